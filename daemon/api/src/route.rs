@@ -1,5 +1,6 @@
 //! Where a request is answered: at the home of its logical cluster, here or in another region.
 
+pub(crate) mod authorization;
 mod documents;
 mod forwarding;
 pub(crate) mod inquiry;

@@ -26,6 +26,7 @@ pub(crate) mod review;
 pub(crate) mod scale;
 pub(crate) mod server_side_apply;
 pub(crate) mod token;
+pub(crate) mod token_review;
 pub(crate) mod update;
 
 pub(crate) mod delete;

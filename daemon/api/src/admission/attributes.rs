@@ -161,25 +161,6 @@ impl<'a> Attributes<'a> {
         self.context.subject(name.into_iter().find(|name| !name.is_empty()).unwrap_or_default())
     }
 
-    /// The sender, as `userInfo` of a review or an expression.
-    pub(crate) fn user_info(&self) -> Value {
-        let user = self.context.user;
-        let mut info = Map::new();
-        if !user.name.is_empty() {
-            info.insert("username".to_owned(), Value::from(user.name.as_str()));
-        }
-        if !user.uid.is_empty() {
-            info.insert("uid".to_owned(), Value::from(user.uid.as_str()));
-        }
-        if !user.groups.is_empty() {
-            info.insert("groups".to_owned(), Value::from(user.groups.clone()));
-        }
-        if !user.extra.is_empty() {
-            info.insert("extra".to_owned(), json!(user.extra));
-        }
-        Value::Object(info)
-    }
-
     /// The request as a review and `request` of expressions show it, for one of the resource's kinds; without what is told
     /// apart from it.
     pub(crate) fn request(&self, matched: &Kind) -> Map<String, Value> {
@@ -203,7 +184,7 @@ impl<'a> Attributes<'a> {
         put("name", Value::from(self.name.as_str()));
         put("namespace", Value::from(self.namespace.as_str()));
         put("operation", Value::from(self.action.as_str()));
-        put("userInfo", self.user_info());
+        put("userInfo", self.context.user.to_json());
         put("dryRun", Value::from(self.dry_run));
         put("options", self.options.clone());
         request

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::{Map, Value, json};
+
 /// A user, as authorization and the objects that it makes see it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct User {
@@ -37,6 +39,24 @@ impl User {
     #[must_use]
     pub fn is_in(&self, group: &str) -> bool {
         self.groups.iter().any(|own| own == group)
+    }
+
+    /// As Kubernetes' `UserInfo`.
+    pub(crate) fn to_json(&self) -> Value {
+        let mut info = Map::new();
+        if !self.name.is_empty() {
+            info.insert("username".to_owned(), Value::from(self.name.as_str()));
+        }
+        if !self.uid.is_empty() {
+            info.insert("uid".to_owned(), Value::from(self.uid.as_str()));
+        }
+        if !self.groups.is_empty() {
+            info.insert("groups".to_owned(), Value::from(self.groups.clone()));
+        }
+        if !self.extra.is_empty() {
+            info.insert("extra".to_owned(), json!(self.extra));
+        }
+        Value::Object(info)
     }
 
     pub(crate) fn authenticated(name: &str, uid: &str, groups: impl Iterator<Item = String>) -> Self {

@@ -9,7 +9,7 @@ use crate::http::body::Answer;
 use crate::http::headers::{AUDIT_ID, ROW_VERSION};
 
 /// The headers that go with a carried request.
-pub(crate) const CARRIED_HEADERS: [HeaderName; 5] =
+const CARRIED_HEADERS: [HeaderName; 5] =
     [http::header::ACCEPT, http::header::CONTENT_TYPE, http::header::USER_AGENT, http::header::IF_NONE_MATCH, AUDIT_ID];
 
 /// Path and query of a carried request.
@@ -22,6 +22,15 @@ pub(crate) fn target(cluster: &ClusterId, rest: &str, raw_query: &str) -> String
 pub(crate) fn carried_headers(headers: &HeaderMap) -> Vec<(String, String)> {
     let text = |name: &HeaderName| Some((name.as_str().to_owned(), headers.get(name)?.to_str().ok()?.to_owned()));
     CARRIED_HEADERS.iter().filter_map(text).collect()
+}
+
+/// The headers that count at the home, whatever the carrying daemon has sent.
+pub(crate) fn received_headers(carried: &[(String, String)]) -> HeaderMap {
+    let header = |(name, value): &(String, String)| {
+        let name = HeaderName::from_bytes(name.as_bytes()).ok().filter(|name| CARRIED_HEADERS.contains(name))?;
+        Some((name, HeaderValue::from_str(value).ok()?))
+    };
+    carried.iter().filter_map(header).collect()
 }
 
 /// The home's answer as this daemon's own.

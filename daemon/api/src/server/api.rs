@@ -10,18 +10,17 @@ use hanse_base::clock::Clock;
 use hanse_base::pulse::Pulse;
 use hanse_base::random::Random;
 use hanse_metrics::exposition::Exposition;
-use http::header::{CONNECTION, HeaderMap, HeaderName};
+use http::header::CONNECTION;
 use tokio::sync::watch;
 use tracing::Instrument;
 
 use crate::admission::Admission;
 use crate::auth::authenticate::{Authenticator, ClientCertificate, Holder};
-use crate::auth::authorize::authorize;
 use crate::auth::user::User;
 use crate::context::metrics::{Counted, Metrics, Origin};
 use crate::context::services::{Services, Slot};
 use crate::egress::Egress;
-use crate::federation::envelope::CARRIED_HEADERS;
+use crate::federation::envelope::received_headers;
 use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
 use crate::http::answer;
 use crate::http::body::{Answer, Body};
@@ -210,7 +209,6 @@ impl Api {
         info.counted = Counted::of(&request);
         let user = self.user(holder, &proof, &mut request).await?;
         info.user = Some(Arc::clone(&user));
-        refuse_impersonation(&parts.headers, &user)?;
         let (method, headers) = (parts.method, parts.headers);
         let purpose = Purpose::Plain;
         self.guarded(Inquiry { method, request, headers, body, user, proof, purpose, carried: false }).await
@@ -252,13 +250,7 @@ impl Api {
         info.counted = Counted::of(&request);
         let user = self.user(holder, &carried.proof, &mut request).await?;
         info.user = Some(Arc::clone(&user));
-        let mut headers = HeaderMap::new();
-        for (name, value) in &carried.headers {
-            let name = HeaderName::from_bytes(name.as_bytes()).ok().filter(|name| CARRIED_HEADERS.contains(name));
-            if let (Some(name), Ok(value)) = (name, http::HeaderValue::from_str(value)) {
-                headers.insert(name, value);
-            }
-        }
+        let headers = received_headers(&carried.headers);
         let (body, proof, purpose) = (&mut RequestBody::Whole(carried.body), carried.proof, carried.purpose);
         self.guarded(Inquiry { method, request, headers, body, user, proof, purpose, carried: true }).await
     }
@@ -271,9 +263,8 @@ impl Api {
         }
     }
 
-    /// Authorizes, counts and limits the time of a request; a panic costs this request only.
+    /// Counts a request and limits its time; a panic costs this request only.
     async fn guarded(self: &Arc<Self>, inquiry: Inquiry<'_>) -> Result<Answer, Failure> {
-        authorize(&inquiry.user, &inquiry.request, &inquiry.method)?;
         let health = matches!(inquiry.request.kind, RequestKind::Health(..));
         if *self.services.closing.borrow() && !health {
             let why = if *self.stopping.borrow() {
@@ -304,13 +295,12 @@ impl Api {
         }
     }
 
-    /// Pages about the server itself stand here; the rest is routed. Below a logical cluster there are only those of one that
-    /// there is.
-    async fn dispatch(&self, inquiry: Inquiry<'_>) -> Result<Answer, Failure> {
+    /// Authorizes a request. Pages about the server itself stand here; the rest is routed.
+    async fn dispatch(&self, mut inquiry: Inquiry<'_>) -> Result<Answer, Failure> {
+        route::authorization::authorize(&self.services, &mut inquiry).await?;
         if !pages::has(&inquiry.request.kind) {
             return route::route(&self.services, &self.admission, inquiry).await;
         }
-        route::expect_cluster(&self.services, &inquiry).await?;
         match &inquiry.request.kind {
             RequestKind::Health(probe, name) => {
                 pages::health(self.checks(*probe), *probe, name.as_deref(), &inquiry.request)
@@ -373,16 +363,4 @@ impl Api {
     pub(crate) fn stopping(&self) -> watch::Receiver<bool> {
         self.stopping.subscribe()
     }
-}
-
-/// Impersonation is not served yet; passing over it would let the request run with the sender's own rights.
-fn refuse_impersonation(headers: &HeaderMap, user: &User) -> Result<(), Failure> {
-    if headers.keys().any(|name| name.as_str().starts_with("impersonate-")) {
-        let who = hanse_schema::cause::quote(&user.name);
-        return Err(Failure::forbidden(
-            crate::http::status::Subject::new("", "users", ""),
-            format!("User {who} cannot impersonate resource \"users\" in API group \"\" at the cluster scope"),
-        ));
-    }
-    Ok(())
 }

@@ -4,15 +4,11 @@
 //! `LocalSubjectAccessReview` and `SelfSubjectRulesReview` (authorization.k8s.io).
 
 use bytes::Bytes;
-use hanse_schema::cause::Cause;
 use hanse_schema::validate;
 use http::StatusCode;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use crate::auth::authenticate::Holder;
 use crate::auth::authorize::may_everything;
-use crate::auth::token::Refused;
-use crate::auth::token::account::confirm;
 use crate::auth::user::User;
 use crate::http::answer;
 use crate::http::body::Answer;
@@ -21,6 +17,7 @@ use crate::http::status::Failure;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
+use crate::verbs::token_review;
 
 /// Answers the question in the body.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
@@ -30,8 +27,8 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     let mut causes = Vec::new();
     (call.kind.rules.validate)(&review, &mut causes);
     let status = match &*call.kind.kind {
-        "SelfSubjectReview" => json!({"userInfo": user_info(call.user)}),
-        "TokenReview" => token(call, &review, &mut causes).await?,
+        "SelfSubjectReview" => json!({"userInfo": call.user.to_json()}),
+        "TokenReview" => token_review::status(call, &review, &mut causes).await?,
         "SelfSubjectAccessReview" => access(call.user, &review["spec"]),
         "SelfSubjectRulesReview" => rules(call.user),
         "SubjectAccessReview" | "LocalSubjectAccessReview" => access(&subject(&review), &review["spec"]),
@@ -48,57 +45,6 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     answer::warn(&mut answer, &warnings);
     answer::warn(&mut answer, &validate::warnings(call.kind, &review, None));
     Ok(answer)
-}
-
-fn user_info(user: &User) -> Value {
-    let mut info = Map::new();
-    info.insert("username".to_owned(), user.name.as_str().into());
-    if !user.uid.is_empty() {
-        info.insert("uid".to_owned(), user.uid.as_str().into());
-    }
-    info.insert("groups".to_owned(), user.groups.clone().into());
-    if !user.extra.is_empty() {
-        info.insert("extra".to_owned(), json!(user.extra));
-    }
-    Value::Object(info)
-}
-
-/// Whose token it is. One that is not known is an answer, not an error.
-async fn token(call: &Call<'_>, review: &Value, causes: &mut Vec<Cause>) -> Result<Value, Failure> {
-    let token = review["spec"]["token"].as_str().unwrap_or_default();
-    if token.is_empty() {
-        causes.push(Cause::required("spec.token", ""));
-        return Ok(Value::Null);
-    }
-    let wanted = review["spec"]["audiences"].as_array().into_iter().flatten();
-    let wanted: Vec<String> = wanted.filter_map(Value::as_str).map(str::to_owned).collect();
-    let wanted = Some(&*wanted).filter(|wanted| !wanted.is_empty());
-    Ok(match holder(call, token, wanted).await? {
-        Ok((user, audiences)) if audiences.is_empty() => json!({"authenticated": true, "user": user_info(&user)}),
-        Ok((user, audiences)) => json!({"authenticated": true, "user": user_info(&user), "audiences": audiences}),
-        Err(Refused::Unknown) => json!({"user": {}, "error": Refused::Unknown.to_string()}),
-        // As upstream, which asks several who may know a token.
-        Err(why) => json!({"user": {}, "error": format!("[{}, {why}]", Refused::Unknown)}),
-    })
-}
-
-/// The user of a token, and for which of the wanted audiences it is. A service account's is known in its own logical cluster only.
-async fn holder(
-    call: &Call<'_>,
-    token: &str,
-    wanted: Option<&[String]>,
-) -> Result<Result<(User, Vec<String>), Refused>, Failure> {
-    let bearer = match call.services.authenticator.holder_of(token, wanted, call.now_ms()) {
-        Ok(Holder::Account(bearer)) if call.cluster == Some(bearer.cluster()) => bearer,
-        Ok(Holder::Account(_)) => return Ok(Err(Refused::Unknown)),
-        Ok(Holder::Known(user)) => {
-            let own = call.services.issuer().map(|issuer| issuer.audience().to_owned());
-            return Ok(Ok((User::clone(&user), own.into_iter().collect())));
-        }
-        Err(why) => return Ok(Err(why)),
-    };
-    let confirmed = confirm(call.home, &bearer, call.now_ms()).await?;
-    Ok(confirmed.map(|()| (bearer.user(), bearer.audiences.clone())))
 }
 
 /// The user that a review is about.

@@ -1,0 +1,49 @@
+//! `TokenReview`: whose token it is.
+
+use hanse_schema::cause::Cause;
+use serde_json::{Value, json};
+
+use crate::auth::authenticate::Holder;
+use crate::auth::token::Refused;
+use crate::auth::token::account::confirm;
+use crate::auth::user::User;
+use crate::http::status::Failure;
+use crate::verbs::call::Call;
+
+/// Whose token it is. One that is not known is an answer, not an error.
+pub(crate) async fn status(call: &Call<'_>, review: &Value, causes: &mut Vec<Cause>) -> Result<Value, Failure> {
+    let token = review["spec"]["token"].as_str().unwrap_or_default();
+    if token.is_empty() {
+        causes.push(Cause::required("spec.token", ""));
+        return Ok(Value::Null);
+    }
+    let wanted = review["spec"]["audiences"].as_array().into_iter().flatten();
+    let wanted: Vec<String> = wanted.filter_map(Value::as_str).map(str::to_owned).collect();
+    let wanted = Some(&*wanted).filter(|wanted| !wanted.is_empty());
+    Ok(match holder(call, token, wanted).await? {
+        Ok((user, audiences)) if audiences.is_empty() => json!({"authenticated": true, "user": user.to_json()}),
+        Ok((user, audiences)) => json!({"authenticated": true, "user": user.to_json(), "audiences": audiences}),
+        Err(Refused::Unknown) => json!({"user": {}, "error": Refused::Unknown.to_string()}),
+        // As upstream, which asks several who may know a token.
+        Err(why) => json!({"user": {}, "error": format!("[{}, {why}]", Refused::Unknown)}),
+    })
+}
+
+/// The user of a token, and for which of the wanted audiences it is. A service account's is known in its own logical cluster only.
+async fn holder(
+    call: &Call<'_>,
+    token: &str,
+    wanted: Option<&[String]>,
+) -> Result<Result<(User, Vec<String>), Refused>, Failure> {
+    let bearer = match call.services.authenticator.holder_of(token, wanted, call.now_ms()) {
+        Ok(Holder::Account(bearer)) if call.cluster == Some(bearer.cluster()) => bearer,
+        Ok(Holder::Account(_)) => return Ok(Err(Refused::Unknown)),
+        Ok(Holder::Known(user)) => {
+            let own = call.services.issuer().map(|issuer| issuer.audience().to_owned());
+            return Ok(Ok((User::clone(&user), own.into_iter().collect())));
+        }
+        Err(why) => return Ok(Err(why)),
+    };
+    let confirmed = confirm(call.home, &bearer, call.now_ms()).await?;
+    Ok(confirmed.map(|()| (bearer.user(), bearer.audiences.clone())))
+}
