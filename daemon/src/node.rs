@@ -128,7 +128,6 @@ impl Node {
             forwarding.clone(),
             Arc::clone(&clock),
         ));
-        let files = files(&config, &group, &federation, &clock);
         let api_config = ApiConfig {
             url: config.api.url.clone(),
             root_ca: root_ca.as_deref().unwrap_or_default().to_owned(),
@@ -136,7 +135,8 @@ impl Node {
             authenticator,
             checks: checks(&group, &home, &overview),
         };
-        let api = Api::new(api_config, federation, Arc::clone(&clock), Arc::clone(&random));
+        let api = Api::new(api_config, Arc::clone(&federation), Arc::clone(&clock), Arc::clone(&random));
+        let files = files(&config, &group, &federation, &api, &clock);
         show(sources, &api, &overview);
         Self {
             config,
@@ -220,11 +220,21 @@ fn show(sources: Sources, api: &Arc<Api>, overview: &Overview) {
 }
 
 /// Backups of the own group, and what is restored into it.
-fn files(config: &Arc<Config>, group: &Group, federation: &Arc<dyn Federation>, clock: &Arc<dyn Clock>) -> Arc<Files> {
+fn files(
+    config: &Arc<Config>,
+    group: &Group,
+    federation: &Arc<dyn Federation>,
+    api: &Arc<Api>,
+    clock: &Arc<dyn Clock>,
+) -> Arc<Files> {
     let home = Arc::clone(federation.local());
     let backups = Backups { config: Arc::clone(config), group: group.clone(), home, clock: Arc::clone(clock) };
-    let restorer =
-        Restorer { federation: Arc::clone(federation), url: config.api.url.clone(), clock: Arc::clone(clock) };
+    let restorer = Restorer {
+        federation: Arc::clone(federation),
+        api: Arc::clone(api),
+        url: config.api.url.clone(),
+        clock: Arc::clone(clock),
+    };
     Arc::new(Files::new(backups, restorer, config.data.join("incoming")))
 }
 

@@ -39,6 +39,11 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// The same request at another path of another logical cluster.
+    pub(crate) fn at<'b>(&'b self, cluster: &'b ClusterId, path: &'b ResourcePath) -> Context<'b> {
+        Context { cluster: Some(cluster), path, view: self.view.clone(), ..*self }
+    }
+
     /// Where the kind's objects are stored.
     pub(crate) fn storage(&self) -> String {
         let (group, plural) = &self.kind.storage;

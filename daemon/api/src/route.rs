@@ -103,7 +103,7 @@ async fn custom(services: &Services, cluster: &ClusterId, path: &ResourcePath) -
 
 /// The part of the kind that the path names.
 fn part(kind: &Kind, path: &ResourcePath) -> Result<Part, Failure> {
-    if workspace::is_move(kind, path) || workspace::is_question(kind, path) {
+    if workspace::is_move(kind, path) || workspace::is_question(path) {
         return Ok(Part::Object);
     }
     let part = part_of(kind, path)?;

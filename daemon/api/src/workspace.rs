@@ -6,17 +6,19 @@
 //! PUT, PATCH, DELETE, move ──► the row's owner ──┬─► here: one transaction at the row's version
 //!                                                └─► carry, wait as above
 //! ```
-//! Reading order: `content`, `types`, `placement`, `create`, `change`, `relocate`, `merge`; beside them `restore`.
+//! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `merge`; beside them `restore`.
 
 pub mod content;
 pub mod restore;
 
+pub(crate) mod arrival;
 mod change;
 mod create;
 mod merge;
 mod parent_admission;
 mod placement;
 mod relocate;
+mod row_write;
 mod types;
 
 use hanse_schema::kind::Kind;
@@ -79,7 +81,7 @@ pub(crate) fn is_move(kind: &Kind, path: &ResourcePath) -> bool {
 pub(crate) async fn write(call: &Call<'_>, sender: Sender<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
     let body = body.read().await?;
     match call.path.verb {
-        Verb::Create if is_question(call.kind, call.path) => parent_admission::answer(call, &sender, &body).await,
+        Verb::Create if is_question(call.path) => parent_admission::answer(call, &sender, &body).await,
         Verb::Create if call.path.subresource.is_some() => relocate::relocate(call, &sender, &body).await,
         Verb::Create => create::create(call, &sender, body).await,
         Verb::Update | Verb::Patch => change::change(call, &sender, body).await,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api::federation::{Federation, Reserved};
+use hanse_api::server::api::Api;
 use hanse_api::workspace::restore::{Plan, Rank, Target, derived_id};
 use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::{Reader, verify};
@@ -30,6 +31,8 @@ use tokio::time::sleep;
 pub(crate) struct Restorer {
     /// The own group, and the way to parents that are at home elsewhere.
     pub(crate) federation: Arc<dyn Federation>,
+    /// Asks the parent's policies and webhooks.
+    pub(crate) api: Arc<Api>,
     /// Where clients of the region reach the API.
     pub(crate) url: String,
     /// For transactions' times.
@@ -83,6 +86,15 @@ impl Restorer {
 
     /// Brings the objects, then makes the workspace.
     async fn fill(&self, plan: &Plan, id: &ClusterId, file: PathBuf, view: &State) -> Result<u64, String> {
+        let mut workspaces = plan.workspaces(self.clock.wall_ms());
+        let first = workspaces.first_mut().ok_or("the backup holds no workspace")?;
+        first.content = self.api.admit_restored(first).await.map_err(|failure| {
+            let status = failure.to_json();
+            let why = status["message"].as_str().unwrap_or_default();
+            format!(
+                "the parent does not admit the workspace: {why}: restore to another path, or change the parent's policy"
+            )
+        })?;
         // A plan is pure: a thread reads and renews, this task submits.
         let mut position = 0;
         for rank in Rank::ALL {
@@ -99,15 +111,13 @@ impl Restorer {
             reading.await.map_err(|error| error.to_string())??;
             position = self.stage(id, position, &mut batch).await?;
         }
-        let now_ms = self.clock.wall_ms();
-        let parents = plan.workspaces(now_ms, false);
-        let first = parents.first().ok_or("the backup holds no workspace")?;
-        let reserved = self.reserve(view, first).await?;
+        first.reserved = self.reserve(view, first).await?;
+        let first = &first.clone();
         let here = view.home_of(&first.parent) == Some(self.federation.local().group());
         // They may have been dropped meanwhile, as by another attempt that failed.
         let mut preconditions = vec![Precondition::Staged(id.clone(), position)];
         preconditions.extend(here.then(|| Precondition::ClusterLive(first.parent.clone())));
-        let operations = vec![Operation::CreateStaged(plan.workspaces(now_ms, reserved))];
+        let operations = vec![Operation::CreateStaged(workspaces)];
         self.make(Txn { preconditions, ..self.txn(operations) }, first).await
     }
 
@@ -325,12 +335,18 @@ mod tests {
     use std::time::Duration;
 
     use bytes::Bytes;
+    use hanse_api::auth::authenticate::Authenticator;
+    use hanse_api::auth::token_file::TokenTable;
+    use hanse_api::egress::HttpsEgress;
+    use hanse_api::egress::address::AddressRules;
     use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
+    use hanse_api::server::api::{Api, ApiConfig};
     use hanse_backup::head::{Head, Subject};
     use hanse_backup::writer::Writer;
-    use hanse_base::clock::SystemClock;
+    use hanse_base::clock::{Clock, SystemClock};
     use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};
     use hanse_base::net::BoxFuture;
+    use hanse_base::random::SystemRandom;
     use hanse_store::home::{Home, HomeError};
     use hanse_store::hub::Hub;
     use hanse_store::key::{Key, Scope};
@@ -453,7 +469,17 @@ mod tests {
 
     fn restorer(home: Arc<dyn Home>) -> Restorer {
         let url = "https://eu".to_owned();
-        Restorer { federation: Arc::new(Alone(home)), url, clock: Arc::new(SystemClock::default()) }
+        let (federation, clock): (Arc<dyn Federation>, Arc<dyn Clock>) =
+            (Arc::new(Alone(home)), Arc::new(SystemClock::default()));
+        let config = ApiConfig {
+            url: url.clone(),
+            root_ca: String::new(),
+            egress: Arc::new(HttpsEgress::new(AddressRules::default())),
+            authenticator: Authenticator::new(TokenTable::default(), None),
+            checks: Vec::new(),
+        };
+        let api = Api::new(config, Arc::clone(&federation), Arc::clone(&clock), Arc::new(SystemRandom));
+        Restorer { federation, api, url, clock }
     }
 
     fn maps(cluster: &ClusterId) -> Scope {

@@ -205,14 +205,16 @@ fn changed<'a>(
     keys.find(|key| new.and_then(|map| map.get(*key)) != old.and_then(|map| map.get(*key)))
 }
 
+/// Whether the key of a label or an annotation is in one of kcp's domains.
+pub(crate) fn is_kcp_key(key: &str) -> bool {
+    key.split_once('/').is_some_and(|(domain, _)| domain == "kcp.io" || domain.ends_with(".kcp.io"))
+}
+
 fn is_reserved(user: &User, key: &str) -> bool {
     let Some((domain, _)) = key.split_once('/') else { return false };
     // kcp's operator marks what it manages.
     let is_open = OPEN_DOMAINS.contains(&domain) || domain == "operator.kcp.io" && user.is_in(KCP_ADMIN);
-    (domain == "kcp.io" || domain.ends_with(".kcp.io"))
-        && !is_open
-        && !OPEN_KEYS.contains(&key)
-        && !IDLE_ANNOTATIONS.contains(&key)
+    is_kcp_key(key) && !is_open && !OPEN_KEYS.contains(&key) && !IDLE_ANNOTATIONS.contains(&key)
 }
 
 /// Keys of kcp's that users may set.

@@ -35,6 +35,11 @@ impl User {
         }
     }
 
+    /// Whom admission sees when an operator restores a workspace. It has no rights.
+    pub(crate) fn restorer() -> Self {
+        Self { name: "system:hanse:restore".to_owned(), ..Self::default() }
+    }
+
     /// Whether the user is a member.
     #[must_use]
     pub fn is_in(&self, group: &str) -> bool {

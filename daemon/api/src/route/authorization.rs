@@ -4,10 +4,12 @@ use http::HeaderMap;
 
 use crate::auth::user::User;
 use crate::context::services::Services;
+use crate::federation::Proof;
 use crate::http::request::RequestKind;
 use crate::http::status::Failure;
 use crate::route::expect_cluster;
 use crate::route::inquiry::Inquiry;
+use crate::workspace::is_question;
 
 /// Authorizes the request.
 ///
@@ -15,6 +17,12 @@ use crate::route::inquiry::Inquiry;
 /// 403; 404 for a page below a logical cluster that does not exist.
 pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<(), Failure> {
     refuse_impersonation(&inquiry.headers, &inquiry.user)?;
+    // An operator who restores a workspace has no credentials of the API. His daemon asks, and a question stores nothing.
+    let asks = matches!(&inquiry.request.kind, RequestKind::Resource(path) if is_question(path));
+    if asks && inquiry.carried && inquiry.proof == Proof::Anonymous {
+        inquiry.user = User::restorer().into();
+        return Ok(());
+    }
     crate::auth::authorize::authorize(&inquiry.user, &inquiry.request, &inquiry.method)?;
     if !matches!(inquiry.request.kind, RequestKind::Resource(_)) {
         expect_cluster(services, inquiry).await?;

@@ -10,6 +10,7 @@ use hanse_base::clock::Clock;
 use hanse_base::pulse::Pulse;
 use hanse_base::random::Random;
 use hanse_metrics::exposition::Exposition;
+use hanse_store::txn::NewWorkspace;
 use http::header::CONNECTION;
 use tokio::sync::watch;
 use tracing::Instrument;
@@ -37,6 +38,7 @@ use crate::route::token_user;
 use crate::server::access_log::{self, Answered, LineLimit, RequestInfo};
 use crate::server::health::Check;
 use crate::server::pages;
+use crate::workspace::arrival;
 
 /// What the server is told when it is made.
 pub struct ApiConfig {
@@ -317,6 +319,14 @@ impl Api {
             let made = http::HeaderValue::from_str(&crate::kinds::stored_object::uuid(&*self.services.random));
             made.unwrap_or(http::HeaderValue::from_static("-"))
         })
+    }
+
+    /// Asks the parent's policies and webhooks about a workspace that is being restored. Returns the content of its row.
+    ///
+    /// # Errors
+    /// They refuse it, or cannot be asked.
+    pub async fn admit_restored(&self, new: &NewWorkspace) -> Result<bytes::Bytes, Failure> {
+        Box::pin(arrival::admit_restored(&self.services, &self.admission, new)).await
     }
 
     /// Adds what the daemon around the server counts to `/metrics`. Only the first call counts.

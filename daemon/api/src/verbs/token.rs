@@ -26,6 +26,7 @@ use crate::kinds::stored_object;
 use crate::verbs::body::{agree_on_namespace, sent};
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
+use crate::verbs::write::check_unstored;
 
 /// Signs the token that the body asks for.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
@@ -36,18 +37,18 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     agree_on_namespace(call, &mut request)?;
     let uid = metadata::uid(&request).to_owned();
     let mut new = Operation::create(request, options.dry_run);
-    warnings.extend(call.admission.mutate(call, &mut new).await?.unwrap_or_default());
-    set(&mut new.object, "uid", &uid);
     let issuer = call.services.expect_issuer()?;
     let state = call.home.read().await?;
-    let account = account(call, &state, &new.object)?;
-    complete(call, issuer, &account, &mut new.object);
-    let mut causes = Vec::new();
-    (TOKEN_REQUEST.rules.validate)(&new.object, &mut causes);
-    if !causes.is_empty() {
-        return Err(invalid("", causes));
-    }
-    warnings.extend(call.admission.validate(call, &new).await?.0);
+    let validate = |request: &mut Value| {
+        set(request, "uid", &uid);
+        let account = account(call, &state, request)?;
+        complete(call, issuer, &account, request);
+        let mut causes = Vec::new();
+        (TOKEN_REQUEST.rules.validate)(request, &mut causes);
+        if causes.is_empty() { Ok(account) } else { Err(invalid("", causes)) }
+    };
+    let (account, told) = check_unstored(call, &mut new, validate).await?;
+    warnings.extend(told);
     let mut request = new.object;
     let secret = bound(call, &state, &request["spec"]["boundObjectRef"])?;
     grant(call, issuer, (account, secret), &mut request)?;

@@ -223,9 +223,23 @@ pub(crate) async fn check_deletion(
     options: &DeleteOptions,
 ) -> Result<Vec<String>, Failure> {
     let mut deletion = Operation::delete(old, options.to_json(), options.dry_run);
-    let mut warnings = call.admission.mutate(call, &mut deletion).await?.unwrap_or_default();
-    warnings.extend(call.admission.validate(call, &deletion).await?.0);
-    Ok(warnings)
+    Ok(check_unstored(call, &mut deletion, |_| Ok(())).await?.1)
+}
+
+/// The write path for an operation that stores no object: a deletion, the request for a token. `validate` runs between mutating and
+/// validating admission. Returns its result, and texts for `Warning` headers.
+///
+/// # Errors
+/// As [`Write::begin`], and what `validate` says.
+pub(crate) async fn check_unstored<T>(
+    call: &Call<'_>,
+    operation: &mut Operation,
+    validate: impl FnOnce(&mut Value) -> Result<T, Failure>,
+) -> Result<(T, Vec<String>), Failure> {
+    let mut warnings = call.admission.mutate(call, operation).await?.unwrap_or_default();
+    let valid = validate(&mut operation.object)?;
+    warnings.extend(call.admission.validate(call, operation).await?.0);
+    Ok((valid, warnings))
 }
 
 fn old_of(old: &Value) -> Option<&Value> {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_schema::kind::Part;
-use hanse_schema::{metadata, validate};
+use hanse_schema::metadata;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::txn::{self, Outcome, Precondition, Refusal, Txn};
@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::content;
 use super::create::{self, projected, refused};
 use super::parent_admission::ParentAdmission;
+use super::row_write::{RowWrite, may_set_system_fields};
 use super::{RowView, Sender, merge, row};
 use crate::admission::Operation;
 use crate::admission::write_rules;
@@ -42,7 +43,7 @@ use crate::verbs::list;
 use crate::verbs::patch::Patch;
 use crate::verbs::selection::Selection;
 use crate::verbs::server_side_apply::Applied;
-use crate::verbs::write::{Wanted, Write};
+use crate::verbs::write::Wanted;
 
 /// Updates or patches a Workspace.
 pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {
@@ -69,7 +70,7 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
     };
     let method = if call.path.verb == Verb::Update { "PUT" } else { "PATCH" };
     if let Change::Replace(wanted) = &intent.change {
-        may_change_system_fields(call, &wanted.object, &found.object)?;
+        may_set_system_fields(call, &wanted.object, Some(&found.object))?;
     }
     let (body, dry_run) = (for_owner(&body, call.path.verb), intent.options.dry_run);
     let outbound = Outbound { method, rest: &sender.request.rest, version, body, dry_run };
@@ -302,8 +303,6 @@ async fn here(
     key: &Key,
     intent: &Intent,
 ) -> Result<Answer, Failure> {
-    let parent = key.cluster();
-    let mut elsewhere = ParentAdmission::of(call, sender, &parent);
     loop {
         let Found { row, object: old } = find(call, key).await?;
         expect_row(call, key, &row)?;
@@ -315,18 +314,8 @@ async fn here(
         content::keep_finalizer(&mut wanted.object);
         let before = content::of_row(&old);
         let deleting = metadata::is_deleting(&old);
-        let mut write = Write::begin((call, &intent.options), Some(old), wanted).await?;
-        if let Some(told) = elsewhere.mutate(key.name(), write.operation()).await? {
-            write.changed(told);
-        }
-        content::keep_finalizer(write.object_mut());
-        may_change_system_fields(call, write.object(), write.old())?;
-        write.validate()?;
-        let told = elsewhere.validate(key.name(), write.operation()).await?;
-        write.warn(told);
-        write.approve().await?;
-        let object = write.object_mut().take();
-        let warnings = write.into_warnings();
+        let (object, warnings) =
+            RowWrite::begin((call, sender, &intent.options), Some(old), wanted).await?.finish().await?;
         let content = content::of_row(&object);
         if content == before || intent.options.dry_run {
             return answered(form, &Bytes::from(object.to_string()), row.version, &warnings);
@@ -351,15 +340,6 @@ pub(crate) fn expect_row(call: &Call<'_>, key: &Key, row: &RowView) -> Result<()
     let Purpose::WriteWorkspace { id, version } = call.purpose else { return Ok(()) };
     if id.as_ref().is_some_and(|id| *id != row.id) || version.is_some_and(|version| version != row.version) {
         return Err(write_rules::modified(call.subject(key.name())));
-    }
-    Ok(())
-}
-
-fn may_change_system_fields(call: &Call<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
-    if !call.user.is_in(MASTERS)
-        && let Some(why) = validate::workspace::forbidden_to_users(object, Some(old))
-    {
-        return Err(Failure::forbidden(call.subject(metadata::name(old)), why));
     }
     Ok(())
 }
@@ -406,9 +386,9 @@ pub(crate) fn rehearse(
     call: &Call<'_>,
     key: &Key,
     (state, row): (&State, &RowView),
-    operation: txn::Operation,
+    operations: Vec<txn::Operation>,
 ) -> Result<Bytes, Failure> {
-    let txn = Txn { time_ms: call.now_ms(), preconditions: vec![], operations: vec![operation] };
+    let txn = Txn { time_ms: call.now_ms(), preconditions: vec![], operations };
     let next = state.rehearsed(txn).map_err(|refusal| refused(call, key.name(), &key.cluster(), refusal))?;
     let shown = projected(&next, &row.id).ok_or_else(|| Failure::NotFound(call.subject(key.name())))?;
     let mut object = parsed(&shown)?;

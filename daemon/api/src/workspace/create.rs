@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::decode::{FieldValidation, redecode};
-use hanse_schema::{default, metadata, validate};
+use hanse_schema::{default, metadata};
 use hanse_store::state::State;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Precondition, Refusal, Txn};
 use http::StatusCode;
@@ -11,10 +11,10 @@ use http::header::HeaderValue;
 use serde_json::Value;
 
 use super::content::{self, NewCluster};
-use super::parent_admission::{ParentAdmission, is_strict};
+use super::parent_admission::is_strict;
+use super::row_write::{RowWrite, may_set_system_fields};
 use super::{Sender, merge, placement, types};
 use crate::admission::write_rules;
-use crate::auth::user::MASTERS;
 use crate::federation::envelope::{carried_answer, with_warnings};
 use crate::federation::{CarryError, Purpose, Reserved};
 use crate::http::answer;
@@ -29,7 +29,7 @@ use crate::verbs::call::Call;
 use crate::verbs::create::generated_name;
 use crate::verbs::form::Form;
 use crate::verbs::server_side_apply::Applied;
-use crate::verbs::write::{Wanted, Write};
+use crate::verbs::write::Wanted;
 
 /// Generated ids: 16 characters of base 36, as kcp's.
 const ID_ALPHABET: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
@@ -80,20 +80,11 @@ async fn place(call: &Call<'_>, sender: &Sender<'_>, new: New<'_>) -> Result<Ans
     match placed(call, sender, &wanted.object)? {
         Some(group) if !options.dry_run => {
             write_rules::may_change(call, &wanted.object, None)?;
-            expect_no_system_fields(call, &wanted.object)?;
+            may_set_system_fields(call, &wanted.object, None)?;
             elsewhere(call, sender, &form, (&group, id, method, body)).await
         }
         _ => here(call, sender, (wanted, options), &id).await,
     }
-}
-
-fn expect_no_system_fields(call: &Call<'_>, object: &Value) -> Result<(), Failure> {
-    if !call.user.is_in(MASTERS)
-        && let Some(why) = validate::workspace::forbidden_to_users(object, None)
-    {
-        return Err(Failure::forbidden(call.subject(metadata::name(object)), why));
-    }
-    Ok(())
 }
 
 fn new_id(call: &Call<'_>) -> Result<ClusterId, Failure> {
@@ -147,28 +138,19 @@ async fn here(
 ) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let parent = call.cluster.ok_or(Failure::MethodNotServed)?;
-    let mut elsewhere = ParentAdmission::of(call, sender, parent);
     let prefix = metadata::generate_name(&wanted.object).to_owned();
     let generated = metadata::name(&wanted.object).is_empty() && !prefix.is_empty();
     content::default_type(&mut wanted.object, parent);
-    let mut write = Write::begin((call, options), None, wanted).await?;
-    let name = metadata::name(write.object()).to_owned();
-    if let Some(told) = elsewhere.mutate(&name, write.operation()).await? {
-        write.changed(told);
-    }
-    expect_no_system_fields(call, write.object())?;
+    let mut row = RowWrite::begin((call, sender, options), None, wanted).await?;
     for _ in 0..ATTEMPTS_MAX {
         if generated {
-            write.renew(Some(&generated_name(call, &prefix)));
+            row.write.renew(Some(&generated_name(call, &prefix)));
         }
-        content::default_type(write.object_mut(), parent);
-        write.validate()?;
-        types::may_use(call, write.object(), metadata::name(write.object()), parent).await?;
-        let name = metadata::name(write.object()).to_owned();
-        let told = elsewhere.validate(&name, write.operation()).await?;
-        write.warn(told);
-        write.approve().await?;
-        let object = if generated { write.object().clone() } else { write.object_mut().take() };
+        content::default_type(row.write.object_mut(), parent);
+        row.write.validate()?;
+        types::may_use(call, row.write.object(), metadata::name(row.write.object()), parent).await?;
+        row.approve().await?;
+        let object = if generated { row.write.object().clone() } else { row.write.object_mut().take() };
         let object = completed(call, object, (parent, id))?;
         match make(call, &object, (parent, id), options.dry_run).await {
             Err(Failure::AlreadyExists(_)) if generated => {}
@@ -176,12 +158,12 @@ async fn here(
             Ok(bytes) => {
                 let mut answer = form.object(StatusCode::CREATED, &bytes)?;
                 answer.headers_mut().insert(ROW_VERSION, HeaderValue::from(FIRST_VERSION));
-                answer::warn(&mut answer, &write.into_warnings());
+                answer::warn(&mut answer, &row.write.into_warnings());
                 return Ok(answer);
             }
         }
     }
-    Err(Failure::GenerateNameConflict(call.subject(metadata::name(write.object()))))
+    Err(Failure::GenerateNameConflict(call.subject(metadata::name(row.write.object()))))
 }
 
 /// A new Workspace with the system's part of it; in canonical form, so that a later write of the same is known as a change of

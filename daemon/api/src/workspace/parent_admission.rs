@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
-use hanse_schema::kind::{Kind, Part};
+use hanse_schema::kind::Part;
 use hanse_schema::metadata;
 use hanse_store::state::State;
 use http::StatusCode;
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::Sender;
 use crate::admission::Operation;
 use crate::context::Context;
-use crate::federation::{Carried, Purpose};
+use crate::federation::{Carried, Proof, Purpose};
 use crate::http::answer::json_page;
 use crate::http::body::Answer;
 use crate::http::request::{ResourcePath, Verb};
@@ -128,6 +128,7 @@ impl<'a> ParentAdmission<'a> {
             Ok(StatusCode::OK) => {}
             // An earlier version asks nobody.
             Ok(StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) => return Ok(None),
+            Ok(StatusCode::FORBIDDEN) if *self.sender.proof == Proof::Anonymous => return Ok(None),
             Ok(StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT) => {
                 return self.out_of_reach(name, &String::from_utf8_lossy(&body));
             }
@@ -177,8 +178,11 @@ fn refusal(code: u16, status: &Value) -> Failure {
 }
 
 /// Whether the request is a question that another region asks.
-pub(crate) fn is_question(kind: &Kind, path: &ResourcePath) -> bool {
-    super::is_workspace(kind) && path.verb == Verb::Create && path.subresource.as_deref() == Some(SEGMENT)
+pub(crate) fn is_question(path: &ResourcePath) -> bool {
+    path.group == "tenancy.kcp.io"
+        && path.resource == "workspaces"
+        && path.verb == Verb::Create
+        && path.subresource.as_deref() == Some(SEGMENT)
 }
 
 /// Answers such a question: with what has become of the object, or with the refusal.
@@ -216,19 +220,7 @@ async fn here(
 ) -> Result<Option<Vec<String>>, Failure> {
     let name = Some(name).filter(|name| !name.is_empty()).map(str::to_owned);
     let path = ResourcePath { name, subresource: part.segment().map(str::to_owned), ..call.path.clone() };
-    let context = Context {
-        services: call.services,
-        home: call.home,
-        cluster: Some(parent),
-        kind: call.kind,
-        part,
-        view: call.view.clone(),
-        path: &path,
-        query: call.query,
-        headers: call.headers,
-        user: call.user,
-        purpose: call.purpose,
-    };
+    let context = Context { part, ..call.at(parent, &path) };
     if !call.admission.concerns(&context) {
         return Ok(None);
     }
@@ -236,32 +228,4 @@ async fn here(
         Step::Mutate => Ok(Some(call.admission.mutate(&context, operation).await?.unwrap_or_default())),
         Step::Validate => Ok(Some(call.admission.validate(&context, operation).await?.0)),
     }
-}
-
-/// Asks those below a workspace's old parent, and those below another new one, about a move. It changes the place only: what they
-/// make of the object is not taken.
-///
-/// # Errors
-/// Somebody refuses it.
-pub(super) async fn check_move(
-    (call, sender): (&Call<'_>, &Sender<'_>),
-    old: Value,
-    (parent, name): (&ClusterId, &str),
-    dry_run: bool,
-) -> Result<Vec<String>, Failure> {
-    let own = call.cluster.ok_or(Failure::MethodNotServed)?;
-    let mut moved = old.clone();
-    if let Some(metadata) = metadata::of_mut(&mut moved) {
-        metadata::set_field(metadata, "name", Value::from(name));
-    }
-    let old_name = metadata::name(&old).to_owned();
-    let mut steps = vec![(own, old_name, Operation::update(moved.clone(), old, dry_run))];
-    if parent != own {
-        steps.push((parent, name.to_owned(), Operation::create(moved, dry_run)));
-    }
-    let mut warnings = Vec::new();
-    for (parent, name, operation) in steps {
-        warnings.extend(ParentAdmission::of(call, sender, parent).check(&name, &operation).await?);
-    }
-    Ok(warnings)
 }

@@ -6,12 +6,12 @@ use hanse_base::id::ClusterId;
 use hanse_store::txn::Operation;
 use http::StatusCode;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::change::{Outbound, Submitted, elsewhere, expect_row, rehearse, submit};
 use super::create::reserve;
-use super::parent_admission::check_move;
-use super::{Sender, row};
+use super::row_write::RowWrite;
+use super::{Sender, arrival, content, row};
 use crate::admission::write_rules;
 use crate::federation::locate::locate;
 use crate::http::answer;
@@ -24,6 +24,7 @@ use crate::kinds::stored_object::parsed;
 use crate::limits::ATTEMPTS_MAX;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
+use crate::verbs::write::Wanted;
 
 /// Where the workspace is to stand.
 #[derive(Debug, Deserialize)]
@@ -36,7 +37,8 @@ struct Order {
 /// Moves the workspace, at its home.
 pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
-    let dry_run = WriteOptions::parse(call.query, "CreateOptions")?.dry_run;
+    let options = WriteOptions::parse(call.query, "CreateOptions")?;
+    let dry_run = options.dry_run;
     let order: Order = serde_json::from_slice(body)
         .map_err(|error| Failure::BadRequest(format!("the body must be {{\"parent\": .., \"name\": ..}}: {error}")))?;
     let name = call.name()?;
@@ -58,19 +60,30 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
         expect_row(call, &key, &row)?;
         let stored = state.get(&key).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
         let old = parsed(&stored.bytes())?;
-        let warnings = check_move((call, sender), old, (&parent, &new_name), dry_run).await?;
+        let (before, deleting) = (content::of_row(&old), stored.deleting());
+        let (object, warnings) = Box::pin(admitted((call, sender, &options), old, (&parent, &new_name))).await?;
         // To ask the parent's home would hold the name there: a dry run goes by what this region knows of it.
         let reserved = dry_run || reserve(call, &state, (&parent, &row.id), &new_name).await?;
-        let (id, version) = (row.id.clone(), row.version);
-        let operation =
-            Operation::MoveWorkspace { id, version, parent: parent.clone(), name: new_name.clone(), reserved };
+        let (id, mut version, mut operations) = (row.id.clone(), row.version, Vec::new());
+        let content = content::of_row(&object);
+        if content != before {
+            operations.push(Operation::UpdateWorkspace { id: id.clone(), version, content, deleting });
+            version = version.saturating_add(1);
+        }
+        operations.push(Operation::MoveWorkspace {
+            id,
+            version,
+            parent: parent.clone(),
+            name: new_name.clone(),
+            reserved,
+        });
         if dry_run {
-            let mut answer = form.object(StatusCode::OK, &rehearse(call, &key, (&state, &row), operation)?)?;
-            answer.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(version));
+            let mut answer = form.object(StatusCode::OK, &rehearse(call, &key, (&state, &row), operations)?)?;
+            answer.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(row.version));
             answer::warn(&mut answer, &warnings);
             return Ok(answer);
         }
-        match submit(call, &key, &row, (vec![], vec![operation])).await? {
+        match submit(call, &key, &row, (vec![], operations)).await? {
             Submitted::Shown(bytes) => {
                 let mut answer = form.object(StatusCode::OK, &bytes)?;
                 answer.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(version.saturating_add(1)));
@@ -82,6 +95,20 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
         }
     }
     Err(write_rules::modified(call.subject(name)))
+}
+
+/// A move takes the write path twice: as an update where the workspace stands, and as a creation where it comes to stand.
+async fn admitted(
+    (call, sender, options): (&Call<'_>, &Sender<'_>, &WriteOptions),
+    old: Value,
+    place: (&ClusterId, &str),
+) -> Result<(Value, Vec<String>), Failure> {
+    let wanted = Wanted { object: old.clone(), managed: true, warnings: Vec::new() };
+    let (mut object, mut warnings) =
+        RowWrite::begin((call, sender, options), Some(old), wanted).await?.finish().await?;
+    warnings.extend(arrival::admit((call, sender, options), place, &mut object).await?);
+    warnings.dedup();
+    Ok((object, warnings))
 }
 
 /// The new parent; the present one when none is named.

@@ -131,10 +131,9 @@ impl Plan {
         Ok((place, Draft::of(&object).ok_or_else(wrong)?))
     }
 
-    /// The workspaces, without their objects: the first is the one that was asked for. `reserved`: whether its parent's home
-    /// holds the name.
+    /// The workspaces, without their objects: the first is the one that was asked for. Its name is not reserved yet.
     #[must_use]
-    pub fn workspaces(&self, now_ms: u64, reserved: bool) -> Vec<NewWorkspace> {
+    pub fn workspaces(&self, now_ms: u64) -> Vec<NewWorkspace> {
         let now = Moment::from_unix_ms(now_ms).format(Precision::Seconds);
         let workspace = |(position, cluster): (usize, &SavedCluster)| {
             let (id, _) = self.new.get(&cluster.id)?;
@@ -144,7 +143,7 @@ impl Plan {
                 id: id.clone(),
                 parent: above.unwrap_or_else(|| self.target.parent.clone()),
                 name: if first { self.target.name.clone() } else { cluster.name.clone() },
-                reserved: reserved || !first,
+                reserved: !first,
                 content: self.content(cluster, id, &now),
                 objects: Vec::new(),
             })
@@ -354,7 +353,7 @@ mod tests {
         let below = cluster("oldchild", "oldcluster");
         assert_eq!(below["metadata"]["annotations"]["kcp.io/path"], "root:x:copy:team");
         assert_eq!(below["spec"]["owner"]["cluster"], "newcluster");
-        let rows = plan().workspaces(0, true);
+        let rows = plan().workspaces(0);
         let uid = |row: &Bytes| serde_json::from_slice::<Value>(row).unwrap()["metadata"]["uid"].clone();
         assert_eq!(
             [uid(&rows[0].content), uid(&rows[1].content)],
@@ -364,7 +363,7 @@ mod tests {
 
     #[test]
     fn the_workspaces_are_ready_again_and_keep_what_their_users_gave_them() {
-        let rows = plan().workspaces(0, false);
+        let rows = plan().workspaces(0);
         let places: Vec<_> = rows.iter().map(|row| (row.parent.as_str(), row.name.as_str(), row.reserved)).collect();
         assert_eq!(places, [("newparent", "copy", false), ("newcluster", "team", true)]);
         let content: Value = serde_json::from_slice(&rows[0].content).unwrap();

@@ -1,6 +1,8 @@
 //! Who is asked about a write: every verb, on built-in and custom kinds, on their parts and on workspaces, past policies and
 //! webhooks that want to be asked about everything.
 
+use hanse_base::id::ClusterId;
+use hanse_store::txn::NewWorkspace;
 use serde_json::{Value, json};
 
 use crate::definitions::{crontab, definition};
@@ -63,8 +65,16 @@ fn rows() -> Vec<Row> {
         (merge(&format!("{WORKSPACES}/org?dryRun=All")), labelled, &["UPDATE workspaces org dry"]),
         (apply(&format!("{WORKSPACES}/org")), applied(workspace_kind.0, workspace_kind.1), &["UPDATE workspaces org"]),
         (apply(&format!("{WORKSPACES}/b")), applied(workspace_kind.0, workspace_kind.1), &["CREATE workspaces b"]),
-        (format!("POST {WORKSPACES}/org/move"), json!({"name": "moved"}), &["UPDATE workspaces org"]),
-        (format!("POST {WORKSPACES}/org/move?dryRun=All"), json!({"name": "moved"}), &["UPDATE workspaces org dry"]),
+        (
+            format!("POST {WORKSPACES}/org/move"),
+            json!({"name": "moved"}),
+            &["UPDATE workspaces org", "CREATE workspaces moved"],
+        ),
+        (
+            format!("POST {WORKSPACES}/org/move?dryRun=All"),
+            json!({"name": "moved"}),
+            &["UPDATE workspaces org dry", "CREATE workspaces moved dry"],
+        ),
         (format!("DELETE {WORKSPACES}/org"), Value::Null, &["DELETE workspaces org"]),
         (format!("DELETE {WORKSPACES}/org?dryRun=All"), Value::Null, &["DELETE workspaces org dry"]),
         // What admits cannot be kept from being repaired.
@@ -224,4 +234,44 @@ async fn a_parents_policies_count_in_every_region_as_long_as_its_home_can_be_rea
     assert_eq!(direct.status, 404, "only daemons ask so");
     eu.link.cut.store(true, std::sync::atomic::Ordering::Relaxed);
     us.post(WORKSPACES, &placed("bad")).await.expect(201);
+}
+
+#[tokio::test]
+async fn a_moved_and_a_restored_workspace_are_creations_for_their_parent_in_every_region() {
+    let regions = regions(&["eu", "us"]);
+    for (region, name) in regions.iter().zip(["a", "b"]) {
+        region.post(WORKSPACES, &json!({"metadata": {"name": name, "labels": {"own": "1"}}})).await.expect(201);
+    }
+    synchronize(&regions);
+    let hook = Hook::reviewing(|request| {
+        use base64::Engine;
+        let path = format!("/metadata/labels/{}", request["operation"].as_str().unwrap());
+        let by = request["userInfo"]["username"].as_str().unwrap().replace(':', ".");
+        let patch = json!([{"op": "add", "path": path, "value": by}]);
+        let patch = base64::engine::general_purpose::STANDARD.encode(patch.to_string());
+        json!({"allowed": request["name"] != "bad", "patchType": "JSONPatch", "patch": patch})
+    })
+    .await;
+    install(&regions[0], true, &hook).await;
+    for (region, name) in regions.iter().zip(["a", "b"]) {
+        let order = format!("{WORKSPACES}/{name}/move");
+        assert!(region.post(&order, &json!({"name": "bad"})).await.failure(400).contains("w.example.com"));
+        region.post(&order, &json!({"name": format!("{name}2")})).await.expect(200);
+        let labels = region.get(&format!("{WORKSPACES}/{name}2")).await.expect(200)["metadata"]["labels"].take();
+        assert_eq!([&labels["own"], &labels["UPDATE"], &labels["CREATE"]], ["1", "kcp-admin", "kcp-admin"]);
+
+        let restored = |name: &str| NewWorkspace {
+            id: ClusterId::new("new").unwrap(),
+            parent: ClusterId::new("root").unwrap(),
+            name: name.to_owned(),
+            reserved: false,
+            content: json!({"metadata": {"uid": "kept", "labels": {"own": "1"}}}).to_string().into(),
+            objects: Vec::new(),
+        };
+        let refusal = region.api.admit_restored(&restored("bad")).await.unwrap_err();
+        assert!(refusal.to_json().to_string().contains("w.example.com"), "{refusal:?}");
+        let row: Value = serde_json::from_slice(&region.api.admit_restored(&restored("c")).await.unwrap()).unwrap();
+        assert_eq!(row["metadata"]["labels"], json!({"CREATE": "system.hanse.restore", "own": "1"}));
+        assert_eq!(row["metadata"]["uid"], "kept");
+    }
 }

@@ -1,0 +1,102 @@
+//! A workspace that comes to a name with its content, by a move or from a backup. For the parent this is a creation: otherwise a
+//! rename would get around a policy about names.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hanse_base::id::{ClusterId, Revision};
+use hanse_schema::kind::{Part, by_plural};
+use hanse_schema::metadata;
+use hanse_store::txn::NewWorkspace;
+use http::{HeaderMap, Method};
+use serde_json::{Map, Value, json};
+
+use super::row_write::RowWrite;
+use super::{Sender, content};
+use crate::admission::Admission;
+use crate::admission::write_rules::is_kcp_key;
+use crate::auth::user::User;
+use crate::context::Context;
+use crate::context::services::Services;
+use crate::federation::{Proof, Purpose};
+use crate::http::query::WriteOptions;
+use crate::http::request::{Request, RequestKind, ResourcePath};
+use crate::http::status::Failure;
+use crate::kinds::conversion::Converter;
+use crate::kinds::stored_object::parsed;
+use crate::kinds::view::View;
+use crate::verbs::call::Call;
+use crate::verbs::write::Wanted;
+
+/// The maps of the metadata that admission may change on arrival. Type, place and identity stay.
+const MAPS: [&str; 2] = ["labels", "annotations"];
+
+/// Sends the users' part of a Workspace down the write path as a creation below the parent, and takes the labels and annotations
+/// that come out. Returns texts for `Warning` headers.
+pub(super) async fn admit(
+    (call, sender, options): (&Call<'_>, &Sender<'_>, &WriteOptions),
+    (parent, name): (&ClusterId, &str),
+    object: &mut Value,
+) -> Result<Vec<String>, Failure> {
+    let mut new =
+        json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": {"name": name}, "spec": {}});
+    for map in MAPS {
+        let entries: Map<_, _> = entries(object, map).filter(|(key, _)| !is_kcp_key(key)).collect();
+        if !entries.is_empty() {
+            new["metadata"][map] = entries.into();
+        }
+    }
+    for field in ["type", "location"] {
+        if let Some(value) = object["spec"].get(field) {
+            new["spec"][field] = value.clone();
+        }
+    }
+    let path = ResourcePath { name: None, subresource: None, ..call.path.clone() };
+    let below = Call { context: call.at(parent, &path), admission: call.admission };
+    let wanted = Wanted { object: new, managed: true, warnings: Vec::new() };
+    let (admitted, warnings) = RowWrite::begin((&below, sender, options), None, wanted).await?.finish().await?;
+    for map in MAPS {
+        let of_system = entries(object, map).filter(|(key, _)| is_kcp_key(key));
+        let mut all: Map<_, _> = of_system.chain(entries(&admitted, map).filter(|(key, _)| !is_kcp_key(key))).collect();
+        all.sort_keys();
+        if let Some(metadata) = metadata::of_mut(object) {
+            metadata::set_field(metadata, map, all.into());
+        }
+    }
+    Ok(warnings)
+}
+
+fn entries<'a>(object: &'a Value, map: &str) -> impl Iterator<Item = (String, Value)> + use<'a> {
+    object["metadata"][map].as_object().into_iter().flatten().map(|(key, value)| (key.clone(), value.clone()))
+}
+
+/// As [`admit`], for a workspace that an operator restores at the admin socket. Returns the content of its row.
+pub(crate) async fn admit_restored(
+    services: &Arc<Services>,
+    admission: &Admission,
+    new: &NewWorkspace,
+) -> Result<Bytes, Failure> {
+    let request = Request::parse(&Method::POST, "/apis/tenancy.kcp.io/v1alpha1/workspaces", "")?;
+    let RequestKind::Resource(path) = &request.kind else { return Err(Failure::NoSuchPath) };
+    let kind = by_plural(&path.group, &path.version, &path.resource).ok_or(Failure::NoSuchPath)?;
+    let cluster = Some(&new.parent);
+    let converter = Converter::new(&services.egress, &services.random, cluster);
+    let context = Context {
+        services,
+        home: services.federation.local(),
+        cluster,
+        kind,
+        part: Part::Object,
+        view: View::new(Arc::clone(kind), Revision::default(), converter),
+        path,
+        query: &request.query,
+        headers: &HeaderMap::new(),
+        user: &User::restorer(),
+        purpose: &Purpose::Plain,
+    };
+    let sender = Sender { proof: &Proof::Anonymous, request: &request, carried: false };
+    let options = WriteOptions::parse(&request.query, "CreateOptions")?;
+    let mut object = parsed(&new.content)?;
+    admit((&Call { context, admission }, &sender, &options), (&new.parent, &new.name), &mut object).await?;
+    Ok(content::of_row(&object))
+}

@@ -1,0 +1,64 @@
+//! The write path for a Workspace. It is [`Write`], with the steps of admission sent to the parent's home where that is another
+//! region. Creations, changes, moves and restored workspaces all take it.
+
+use hanse_schema::{metadata, validate};
+use serde_json::Value;
+
+use super::parent_admission::ParentAdmission;
+use super::{Sender, content};
+use crate::auth::user::MASTERS;
+use crate::http::query::WriteOptions;
+use crate::http::status::Failure;
+use crate::verbs::call::Call;
+use crate::verbs::write::{Wanted, Write};
+
+/// A write of a Workspace that has passed mutating admission.
+pub(super) struct RowWrite<'a> {
+    pub(super) write: Write<'a>,
+    parent: ParentAdmission<'a>,
+}
+
+impl<'a> RowWrite<'a> {
+    /// As [`Write::begin`].
+    pub(super) async fn begin(
+        (call, sender, options): (&'a Call<'a>, &'a Sender<'a>, &WriteOptions),
+        old: Option<Value>,
+        wanted: Wanted,
+    ) -> Result<Self, Failure> {
+        let mut parent = ParentAdmission::of(call, sender, call.cluster.ok_or(Failure::MethodNotServed)?);
+        let exists = old.is_some();
+        let mut write = Write::begin((call, options), old, wanted).await?;
+        let name = metadata::name(write.object()).to_owned();
+        if let Some(told) = parent.mutate(&name, write.operation()).await? {
+            write.changed(told);
+        }
+        if exists {
+            content::keep_finalizer(write.object_mut());
+        }
+        may_set_system_fields(call, write.object(), exists.then(|| write.old()))?;
+        Ok(Self { write, parent })
+    }
+
+    /// As [`Write::approve`].
+    pub(super) async fn approve(&mut self) -> Result<(), Failure> {
+        let name = metadata::name(self.write.object()).to_owned();
+        let told = self.parent.validate(&name, self.write.operation()).await?;
+        self.write.warn(told);
+        self.write.approve().await.map(drop)
+    }
+
+    /// Validates and approves. Returns the object to commit, and texts for `Warning` headers.
+    pub(super) async fn finish(mut self) -> Result<(Value, Vec<String>), Failure> {
+        self.write.validate()?;
+        self.approve().await?;
+        Ok((self.write.object_mut().take(), self.write.into_warnings()))
+    }
+}
+
+/// Only `system:masters` set the fields that the system writes.
+pub(super) fn may_set_system_fields(call: &Call<'_>, object: &Value, old: Option<&Value>) -> Result<(), Failure> {
+    match validate::workspace::forbidden_to_users(object, old).filter(|_| !call.user.is_in(MASTERS)) {
+        Some(why) => Err(Failure::forbidden(call.subject(metadata::name(old.unwrap_or(object))), why)),
+        None => Ok(()),
+    }
+}
