@@ -23,19 +23,32 @@ pub(crate) struct Content {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Count {
     number: u64,
+    /// Of the objects' JSON; kept for logical clusters only.
+    bytes: u64,
     /// Revision of the last event of the resource; kept for logical clusters only.
     changed: Revision,
 }
 
+/// What a logical cluster holds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Objects of all resources.
+    pub objects: u64,
+    /// The bytes of their JSON.
+    pub bytes: u64,
+}
+
 impl Content {
     /// An object has come to stand at the key, by the event of the revision.
-    pub(crate) fn add(&mut self, key: &Key, revision: Revision) {
+    pub(crate) fn add(&mut self, key: &Key, size: usize, revision: Revision) {
         for place in places(key) {
-            let changed = if place.first() == Some(&CLUSTER) { revision } else { Revision::default() };
+            let (bytes, changed) =
+                if place.first() == Some(&CLUSTER) { (size as u64, revision) } else { Default::default() };
             if let Some(count) = self.counts.get_mut(place.as_slice()) {
-                *count = Count { number: count.number + 1, changed: count.changed.max(changed) };
+                *count =
+                    Count { number: count.number + 1, bytes: count.bytes + bytes, changed: count.changed.max(changed) };
             } else {
-                self.counts.insert(Arc::from(place), Count { number: 1, changed });
+                self.counts.insert(Arc::from(place), Count { number: 1, bytes, changed });
             }
         }
     }
@@ -44,22 +57,25 @@ impl Content {
     ///
     /// # Panics
     /// When there was none.
-    pub(crate) fn change(&mut self, key: &Key, revision: Revision) {
+    pub(crate) fn change(&mut self, key: &Key, (before, after): (usize, usize), revision: Revision) {
         let [resource, cluster, ..] = key.parts();
         let place = joined(CLUSTER, &[cluster, resource]);
-        self.counts.get_mut(place.as_slice()).expect("each object is counted").changed = revision;
+        let count = self.counts.get_mut(place.as_slice()).expect("each object is counted");
+        count.bytes = count.bytes + after as u64 - before as u64;
+        count.changed = count.changed.max(revision);
     }
 
     /// The object at the key has gone, by the event of the revision.
     ///
     /// # Panics
     /// When there was none.
-    pub(crate) fn remove(&mut self, key: &Key, revision: Revision) {
+    pub(crate) fn remove(&mut self, key: &Key, size: usize, revision: Revision) {
         for place in places(key) {
             let count = self.counts.get_mut(place.as_slice()).expect("each object is counted");
             count.number -= 1;
             let of_cluster = place.first() == Some(&CLUSTER);
             if of_cluster {
+                count.bytes -= size as u64;
                 count.changed = revision;
             }
             if count.number == 0 {
@@ -94,6 +110,19 @@ impl Content {
             (Some(cluster), Some(namespace)) => joined(NAMESPACE, &[cluster.as_str(), namespace, &scope.resource]),
         };
         Some(self.counts.get(place.as_slice()).map_or(0, |count| count.number))
+    }
+
+    /// What a logical cluster holds.
+    pub(crate) fn usage(&self, cluster: &ClusterId) -> Usage {
+        let prefix = Arc::<[u8]>::from(joined(CLUSTER, &[cluster.as_str(), ""]));
+        let own = self
+            .counts
+            .range::<_, Arc<[u8]>>(Arc::clone(&prefix)..)
+            .take_while(|(place, _)| place.starts_with(&prefix));
+        own.fold(Usage::default(), |sum, (_, count)| Usage {
+            objects: sum.objects + count.number,
+            bytes: sum.bytes + count.bytes,
+        })
     }
 
     /// When what changed, for a snapshot: every logical cluster that holds anything or has lost anything, in order.
@@ -140,7 +169,8 @@ impl Content {
     /// # Panics
     /// When they are not.
     pub(crate) fn check(&self, counted: &Self) {
-        let numbers = |content: &Self| content.counts.iter().map(|(_, count)| count.number).collect::<Vec<_>>();
+        let numbers =
+            |content: &Self| content.counts.iter().map(|(_, count)| (count.number, count.bytes)).collect::<Vec<_>>();
         assert!(self.counts.keys().eq(counted.counts.keys()), "the objects are counted");
         assert_eq!(numbers(self), numbers(counted), "the objects are counted");
         let mut pairs = self.counts.values().zip(counted.counts.values());
@@ -224,7 +254,7 @@ mod tests {
             Key::new("leases", &ab, "n", "x").unwrap(),
         ];
         let mut content = Content::default();
-        keys.iter().for_each(|key| content.add(key, Revision(7)));
+        keys.iter().for_each(|key| content.add(key, 10, Revision(7)));
         let count = |content: &Content, resource: &str, cluster: Option<&ClusterId>, namespace: Option<&str>| {
             let (cluster, namespace) = (cluster.cloned(), namespace.map(str::to_owned));
             content.count(&Scope { resource: resource.into(), cluster, namespace })
@@ -237,7 +267,7 @@ mod tests {
         assert_eq!(count(&content, "configmaps", Some(&a), Some("n")), Some(2));
         assert_eq!(count(&content, "configmaps", Some(&ab), None), Some(0));
         assert_eq!(count(&content, "configmaps", None, Some("n")), None);
-        keys.iter().for_each(|key| content.remove(key, Revision(8)));
+        keys.iter().for_each(|key| content.remove(key, 10, Revision(8)));
         [a, ab].iter().for_each(|cluster| content.forget(cluster));
         assert_eq!(content, Content::default());
     }
@@ -248,18 +278,18 @@ mod tests {
         let (x, y) = (Key::new("configmaps", &a, "n", "x").unwrap(), Key::new("configmaps", &a, "m", "y").unwrap());
         let mut content = Content::default();
         assert_eq!(content.last_change(&a, "configmaps"), Revision(0));
-        content.add(&x, Revision(5));
-        content.add(&y, Revision(6));
-        content.change(&x, Revision(7));
+        content.add(&x, 10, Revision(5));
+        content.add(&y, 10, Revision(6));
+        content.change(&x, (10, 10), Revision(7));
         assert_eq!(content.last_change(&a, "configmaps"), Revision(7));
-        content.remove(&y, Revision(8));
+        content.remove(&y, 10, Revision(8));
         assert_eq!(content.last_change(&a, "configmaps"), Revision(8));
         assert_eq!(content.last_change(&a, "secrets"), Revision(0), "another resource is not touched by it");
-        content.remove(&x, Revision(9));
+        content.remove(&x, 10, Revision(9));
         assert_eq!(content.last_change(&a, "configmaps"), Revision(9));
         assert_eq!(content.last_change(&a, "secrets"), Revision(9), "all that is absent shares one number");
         assert_eq!(content.last_change(&b, "configmaps"), Revision(0));
-        content.add(&y, Revision(10));
+        content.add(&y, 10, Revision(10));
         assert_eq!(content.last_change(&a, "configmaps"), Revision(10));
     }
 }

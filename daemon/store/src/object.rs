@@ -125,6 +125,12 @@ impl Object {
         self.body.joined()
     }
 
+    /// The length of [`Object::bytes`], without putting them together.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.body.len()
+    }
+
     /// `metadata.labels`, sorted by key.
     #[must_use]
     pub fn labels(&self) -> &[(Box<str>, Box<str>)] {

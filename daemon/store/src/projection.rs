@@ -52,8 +52,9 @@ impl State {
     /// must not depend on who has read a snapshot, and who has gone on from the log.
     pub(crate) fn complete_workspaces(&mut self) {
         for key in self.shown.values() {
-            let new = self.objects.get(key).and_then(|old| Object::new(&completed(old)?, old.revision()));
-            if let Some(new) = new {
+            let Some(old) = self.objects.get(key) else { continue };
+            if let Some(new) = completed(old).and_then(|draft| Object::new(&draft, old.revision())) {
+                self.content.change(key, (old.size(), new.size()), new.revision());
                 self.objects.insert(key.clone(), Arc::new(new));
             }
         }

@@ -13,6 +13,7 @@ use imbl::{OrdMap, OrdSet};
 use sha2::{Digest, Sha256};
 
 use crate::content::Content;
+pub use crate::content::Usage;
 use crate::format;
 use crate::history::{Compacted, Event, History, HistoryLimits};
 use crate::key::{Key, Scope};
@@ -122,10 +123,9 @@ impl State {
         let Some(event) = Event::put(key, draft, previous, (revision, &self.pool)) else {
             return Err(Refusal::Malformed { why: "an object has no place for its revision".into() });
         };
-        if event.previous.is_none() {
-            self.content.add(&event.key, revision);
-        } else {
-            self.content.change(&event.key, revision);
+        match &event.previous {
+            None => self.content.add(&event.key, event.object.size(), revision),
+            Some(previous) => self.content.change(&event.key, (previous.size(), event.object.size()), revision),
         }
         self.owned.replace(&event.key, event.previous.as_deref(), Some(&event.object));
         self.objects.insert(event.key.clone(), Arc::clone(&event.object));
@@ -147,7 +147,7 @@ impl State {
         }
         let Some((key, previous)) = self.objects.remove_with_key(key) else { return };
         let revision = self.revision().next();
-        self.content.remove(&key, revision);
+        self.content.remove(&key, previous.size(), revision);
         self.owned.replace(&key, Some(&previous), None);
         self.ending_namespaces.remove(&key);
         self.history.push(Arc::new(Event::deleted(key, previous, revision)));
@@ -221,6 +221,12 @@ impl State {
     #[must_use]
     pub fn count(&self, scope: &Scope) -> u64 {
         self.content.count(scope).unwrap_or_else(|| self.list(scope, None).count() as u64)
+    }
+
+    /// What a logical cluster holds. Costs a look at each of its resources.
+    #[must_use]
+    pub fn usage(&self, cluster: &ClusterId) -> Usage {
+        self.content.usage(cluster)
     }
 
     /// A revision since which no object of the resource was created, changed or deleted in the logical cluster. Exact
@@ -483,7 +489,7 @@ impl State {
             let ending = key.resource() == "namespaces" && object.deleting();
             assert_eq!(self.ending_namespaces.contains(key), ending, "{key:?}");
             assert!(key.resource() == WORKSPACES || self.is_home(key.cluster_str()), "{key:?} is not at home here");
-            content.add(key, object.revision());
+            content.add(key, object.size(), object.revision());
             owned.replace(key, None, Some(object));
         }
         self.content.check(&content);

@@ -315,7 +315,7 @@ impl Loading {
             owners: owners.iter().map(|uid| Box::from(*uid)).collect(),
             held,
         };
-        state.content.add(&key, object.revision);
+        state.content.add(&key, object.size(), object.revision);
         state.owned.replace(&key, None, Some(&object));
         if deleting && key.resource() == "namespaces" {
             state.ending_namespaces.insert(key.clone());
