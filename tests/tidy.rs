@@ -75,6 +75,8 @@ const FLOORS: &[(&str, &[&str])] = &[
             "verbs",
             "admission",
             "context",
+            "access",
+            "publication",
             "kinds",
             "auth",
             "federation",

@@ -3,6 +3,7 @@
 //! Unknown fields are refused, and every error names the file, the line and what to write instead.
 
 mod place;
+mod workspaces;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,11 +15,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hanse_api::egress::address::{AddressRules, Network};
+use hanse_api::limits::WorkspaceLimits;
 use hanse_base::id::{DaemonId, GroupId, RegionName, is_segment};
 use serde::Deserialize;
 use toml::Spanned;
 
 use crate::config::place::Place;
+use crate::config::workspaces::FileWorkspaces;
 
 /// The configuration of one daemon, checked. Paths are absolute when it was read from a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +55,8 @@ pub(crate) struct Config {
     pub(crate) members: Vec<Member>,
     /// Which addresses webhooks may be called at.
     pub(crate) egress: AddressRules,
+    /// What holds for each workspace.
+    pub(crate) workspaces: WorkspaceLimits,
     /// Raft's timing.
     pub(crate) raft: Timing,
     /// Bytes of the data's file system that stay free: see [`crate::process::disk_space`].
@@ -283,6 +288,8 @@ struct File {
     #[serde(default)]
     egress: FileEgress,
     #[serde(default)]
+    workspaces: FileWorkspaces,
+    #[serde(default)]
     raft: Option<Spanned<FileTiming>>,
     #[serde(default)]
     disk: FileDisk,
@@ -482,6 +489,7 @@ impl File {
             members,
             egress,
             raft,
+            workspaces: self.workspaces.check()?,
             disk_reserve_bytes: u64::from(self.disk.reserve_mb) << 20,
         })
     }

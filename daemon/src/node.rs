@@ -36,10 +36,11 @@ use crate::peers::directory::Directories;
 use crate::peers::federation_impl::FederationImpl;
 use crate::peers::forwarding::Forwarding;
 use crate::peers::peer_server::{Admitted, PeerServer};
+use crate::peers::publications::Publications;
 use crate::peers::tree_exchange::{Contacts, Follower, Source};
 use crate::process::disk_space::Space;
 use crate::replica::bootstrap::Bootstrap;
-use crate::replica::leadership::{Leadership, watch_leadership};
+use crate::replica::leadership::{Leadership, watch_leadership, while_leading};
 
 /// What a node is built on.
 pub(crate) struct Ground {
@@ -79,6 +80,7 @@ pub(crate) struct Node {
     pub(crate) api: Arc<Api>,
     /// Backups, and what is restored from them.
     pub(crate) files: Arc<Files>,
+    federation: Arc<dyn Federation>,
     contacts: Contacts,
     admitted: Admitted,
     root_ca: Option<Arc<str>>,
@@ -130,6 +132,7 @@ impl Node {
         ));
         let api_config = ApiConfig {
             url: config.api.url.clone(),
+            workspaces: config.workspaces,
             root_ca: root_ca.as_deref().unwrap_or_default().to_owned(),
             egress,
             authenticator,
@@ -148,6 +151,7 @@ impl Node {
             overview,
             api,
             files,
+            federation,
             contacts,
             admitted,
             root_ca,
@@ -197,6 +201,13 @@ impl Node {
             clock: Arc::clone(&self.clock),
         };
         work.spawn(raiser.run(led.clone(), stops.work.clone()));
+        let publications = Publications {
+            federation: Arc::clone(&self.federation),
+            directories: self.forwarding.directories().clone(),
+            clock: Arc::clone(&self.clock),
+            copy_age_max: config.workspaces.copy_age_max,
+        };
+        work.spawn(while_leading(led.clone(), stops.work.clone(), move || publications.clone().follow()));
         let follower = Follower {
             home,
             forwarding: self.forwarding.clone(),

@@ -10,5 +10,6 @@ pub(crate) mod name_messages;
 pub(crate) mod name_reservation;
 pub(crate) mod peer_access;
 pub(crate) mod peer_server;
+pub(crate) mod publications;
 pub(crate) mod roster_exchange;
 pub(crate) mod tree_exchange;

@@ -193,6 +193,20 @@ pub(crate) struct TreeStatus {
     pub(crate) heads: Vec<Head>,
     /// How far it is behind each other group. Only a leader follows other groups.
     pub(crate) lag: Vec<Lag>,
+    /// Its copies of other groups' publications.
+    #[serde(default)]
+    pub(crate) copies: Vec<CopyStatus>,
+}
+
+/// The copy of one other group's access rules and types.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CopyStatus {
+    /// The group.
+    pub(crate) group: String,
+    /// The time since that group has confirmed it.
+    pub(crate) age_ms: u64,
+    /// The age from which it decides no more.
+    pub(crate) age_ms_max: u64,
 }
 
 /// How far one group's documents are held.

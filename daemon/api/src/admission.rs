@@ -11,11 +11,13 @@
 
 mod activation;
 mod attributes;
+mod authorizer;
 mod compiled;
 mod condition;
 mod environment;
 mod expression;
 mod matching;
+mod permission;
 mod policy;
 pub(crate) mod quota;
 mod reinvocation;
@@ -128,6 +130,7 @@ impl Admission {
     ) -> Result<(Vec<String>, Vec<Precondition>), Failure> {
         let state = context.home.view();
         let Some(cluster) = context.cluster else { return Ok((Vec::new(), Vec::new())) };
+        permission::check(context, operation).await?;
         let causes = policy::check::causes(context.kind, context.part, &operation.object, &operation.old);
         if !causes.is_empty() {
             let name = metadata::name(&operation.object);

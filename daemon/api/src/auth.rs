@@ -1,9 +1,8 @@
-//! Who is asking, and whether that may be: tokens, certificates, users and what they are permitted.
+//! Who is asking: tokens, certificates, users.
 //!
-//! Reading order: [`user`], [`authenticate`], [`authorize`], [`token`].
+//! Reading order: [`user`], [`authenticate`], [`token`].
 
 pub mod authenticate;
-pub mod authorize;
 pub mod token;
 pub mod token_file;
 pub mod user;

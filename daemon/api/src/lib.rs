@@ -16,8 +16,10 @@
 //! verbs        one file for each verb; all writes take one way
 //! admission    who has a say about a write: the server's own rules, policies, webhooks, quotas
 //! context      what a verb knows of its request, and the services that it may use
+//! access       whether a user may: RBAC, kcp's layers, impersonation
+//! publication  copies of other regions' access rules and types
 //! kinds        which kinds there are, their versions, discovery, OpenAPI, tables
-//! auth         who is asking, and whether that may be
+//! auth         who is asking
 //! federation   the port to other regions, and the form in which requests are forwarded
 //! http         URLs, queries, bodies, media types, answers, `Status`, YAML
 //! egress       the one way out at a tenant's wish
@@ -33,6 +35,10 @@ pub mod federation;
 
 pub mod auth;
 pub(crate) mod kinds;
+
+pub mod publication;
+
+mod access;
 
 pub mod context;
 

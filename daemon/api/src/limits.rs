@@ -2,6 +2,19 @@
 
 use std::time::Duration;
 
+/// The limits that the platform's owner sets for workspaces.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WorkspaceLimits {
+    /// For how long the copy of another region's access rules decides while that region is out of reach. After it: 503.
+    pub copy_age_max: Duration,
+}
+
+impl Default for WorkspaceLimits {
+    fn default() -> Self {
+        Self { copy_age_max: Duration::from_secs(24 * 3600) }
+    }
+}
+
 /// Connections of one listener. At the limit no further one is accepted: they wait in the kernel's queue.
 pub const CONNECTIONS_MAX: usize = 16_384;
 /// Requests at work at once, watches apart. Above it: 429 with Retry-After.
@@ -10,8 +23,10 @@ pub const REQUESTS_IN_FLIGHT_MAX: usize = 4_096;
 pub const WATCHES_MAX: usize = 65_536;
 /// Streams of one HTTP/2 connection, as kube-apiserver's. Above it the client waits.
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 250;
-/// All headers of a request: long tokens fit. Above it: 431.
-pub const HEADER_BYTES_MAX: u32 = 64 * 1024;
+/// All headers of a request: long tokens fit, and 1,000 impersonated groups. Above it: 431.
+pub const HEADER_BYTES_MAX: u32 = 128 * 1024;
+/// Headers of one request: each impersonated group is one. Above it: 431.
+pub const HEADERS_MAX: usize = 2_048;
 /// What is buffered for one HTTP/2 stream; a reader that does not read is not sent more.
 pub const STREAM_BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// The body of a request. Above it: 413.

@@ -11,21 +11,18 @@ use std::sync::Arc;
 use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::kind::Verb as KindVerb;
 use hanse_schema::kind::{Kind, Part, by_plural};
-use hanse_store::home::Home;
 
 use crate::admission::Admission;
-use crate::auth::user::MASTERS;
 use crate::context::Context;
 use crate::context::services::Services;
-use crate::federation::Purpose;
-use crate::federation::locate::{Located, locate};
 use crate::http::answer;
 use crate::http::body::Answer;
-use crate::http::request::{ClusterText, RequestKind, ResourcePath, Target, Verb};
-use crate::http::status::{Failure, Subject};
+use crate::http::request::{RequestKind, ResourcePath, Verb};
+use crate::http::status::Failure;
 use crate::kinds::conversion::Converter;
 use crate::kinds::definitions::Found;
 use crate::kinds::view::View;
+use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
 use crate::verbs;
 use crate::verbs::call::Call;
@@ -39,51 +36,22 @@ pub(crate) async fn route(
     services: &Arc<Services>,
     admission: &Admission,
     inquiry: Inquiry<'_>,
+    permit: Permit,
 ) -> Result<Answer, Failure> {
-    if matches!(inquiry.request.kind, RequestKind::Resource(_)) {
-        return resource(services, admission, inquiry).await;
-    }
-    Box::pin(documents::answer(services, &inquiry)).await
-}
-
-/// Whether the logical cluster that a request stands below is there, where it stands below one.
-///
-/// # Errors
-/// 403 or 404, as [`route`].
-pub(crate) async fn expect_cluster(services: &Services, inquiry: &Inquiry<'_>) -> Result<(), Failure> {
-    if let Target::Cluster(text) = &inquiry.request.target {
-        locate_for(services.federation.local(), text, inquiry).await?;
-    }
-    Ok(())
-}
-
-/// A request for objects: checks that there is such a resource and verb, finds the home, answers or forwards.
-async fn resource(services: &Arc<Services>, admission: &Admission, inquiry: Inquiry<'_>) -> Result<Answer, Failure> {
-    let RequestKind::Resource(path) = &inquiry.request.kind else { return Err(Failure::NoSuchPath) };
-    let built_in = by_plural(&path.group, &path.version, &path.resource).map(built_in);
-    if let Some(found) = &built_in {
-        part(&found.kind, path)?;
-    }
-    let text = match &inquiry.request.target {
-        Target::Host => return Err(Failure::NoSuchPath),
-        Target::Wildcard => {
-            let found = built_in.ok_or(Failure::NoSuchPath)?;
-            return answer_here(services, admission, inquiry, (None, found)).await;
-        }
-        Target::Cluster(text) => text,
+    let RequestKind::Resource(path) = &inquiry.request.kind else {
+        return Box::pin(documents::answer(services, &inquiry, permit.place())).await;
     };
-    let home = services.federation.local();
-    let located = locate_for(home, text, &inquiry).await?;
-    // Workspaces are projected in every region: reading is local, writing goes to the home of the workspace.
-    let projected = built_in.as_ref().is_some_and(|found| workspace::is_workspace(&found.kind));
-    if projected || located.group == *home.group() {
-        let found = match built_in {
-            Some(found) => found,
-            None => custom(services, &located.cluster, path).await?,
-        };
-        return answer_here(services, admission, inquiry, (Some(&located.cluster), found)).await;
-    }
-    Box::pin(forwarding::forward(services, inquiry, &located)).await
+    let cluster = match permit.place() {
+        Place::Host => return Err(Failure::NoSuchPath),
+        Place::Elsewhere(located) => return Box::pin(forwarding::forward(services, inquiry, located)).await,
+        Place::Wildcard => None,
+        Place::Here(located) => Some(&located.cluster),
+    };
+    let found = match by_plural(&path.group, &path.version, &path.resource) {
+        Some(kind) => built_in(kind),
+        None => custom(services, cluster.ok_or(Failure::NoSuchPath)?, path).await?,
+    };
+    answer_here(services, admission, inquiry, (cluster, found)).await
 }
 
 fn built_in(kind: &Arc<Kind>) -> Found {
@@ -169,31 +137,4 @@ fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failu
         Verb::List | Verb::Watch => true,
     };
     if !fits || !kind.verbs.contains(&verb) { Err(Failure::MethodNotServed) } else { Ok(()) }
-}
-
-/// Finds the logical cluster; what is told of one that there is not depends on who asks.
-async fn locate_for(home: &Arc<dyn Home>, text: &ClusterText, inquiry: &Inquiry<'_>) -> Result<Located, Failure> {
-    if let Some(located) = locate(&**home, text).await? {
-        return Ok(located);
-    }
-    // A child can be placed here before this region has heard of its parent.
-    if matches!(inquiry.purpose, Purpose::CreateWorkspace { .. })
-        && let Some(id) = text.id()
-        && workspace::parent_known(home, &id).await
-        && let Some(located) = locate(&**home, text).await?
-    {
-        return Ok(located);
-    }
-    Err(match text.id() {
-        None => Failure::NotFound(Subject::new("tenancy.kcp.io", "workspaces", text.as_str())),
-        Some(id) if inquiry.user.is_in(MASTERS) => {
-            Failure::NotFound(Subject::new("core.kcp.io", "logicalclusters", id.as_str()))
-        }
-        Some(id) => Failure::ForbiddenPath(format!(
-            "User {} cannot {} path {}: there is no logical cluster {id} that you may access: access denied",
-            hanse_schema::cause::quote(&inquiry.user.name),
-            inquiry.method.as_str().to_ascii_lowercase(),
-            hanse_schema::cause::quote(&inquiry.request.rest),
-        )),
-    })
 }

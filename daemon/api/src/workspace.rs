@@ -69,6 +69,11 @@ pub(crate) fn is_workspace(kind: &Kind) -> bool {
     kind.storage.0 == "tenancy.kcp.io" && kind.storage.1 == "workspaces"
 }
 
+/// Whether the path is one of Workspaces.
+pub(crate) fn is_projected(path: &ResourcePath) -> bool {
+    path.resource == "workspaces" && path.group == "tenancy.kcp.io" && path.version == "v1alpha1"
+}
+
 /// Whether the request is `POST .../workspaces/<name>/move`.
 pub(crate) fn is_move(kind: &Kind, path: &ResourcePath) -> bool {
     is_workspace(kind)

@@ -271,6 +271,17 @@ impl Found {
     fn tree(&mut self, region: &RegionStatus, regions: &[RegionStatus]) {
         let leader = region.daemons.iter().find(|daemon| daemon.role.as_deref() == Some("leader"));
         let Some((leader, tree)) = leader.and_then(|leader| Some((leader, leader.tree.as_ref()?))) else { return };
+        for copy in &tree.copies {
+            let is_away = regions.iter().any(|other| other.group == copy.group && !other.reachable);
+            if is_away || copy.age_ms > copy.age_ms_max {
+                let (age, limit) = (span(copy.age_ms), span(copy.age_ms_max));
+                self.warning(
+                    format!("region {}", region.region),
+                    format!("its copy of the access rules of region {} is {age} old, the limit is {limit}", copy.group),
+                    "past the limit only administrators list and create workspaces below that region's: bring it back, or raise copy_age_s_max",
+                );
+            }
+        }
         for lag in &tree.lag {
             let is_there = regions.iter().any(|other| other.group == lag.group && other.reachable);
             let about = format!("region {}", region.region);

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
 use hanse_api::egress::HttpsEgress;
+use hanse_api::publication::copy;
 use hanse_api::server::api::Api;
 use hanse_controllers::tally::Tally;
 use hanse_metrics::exposition::Exposition;
@@ -81,6 +82,13 @@ impl Sources {
 
     fn write_state(&self, out: &mut Exposition) {
         let view = self.home.view();
+        for other in copy::groups(&view) {
+            out.sample(
+                &COPY_CONFIRMED,
+                &[other.as_str()],
+                copy::confirmed_ms(&view, &other).unwrap_or_default() / 1_000,
+            );
+        }
         let group = self.home.group().as_str();
         out.sample(&REVISION, &[group], view.revision().0);
         out.sample(&OBJECTS, &[group], view.object_count() as u64);
@@ -202,6 +210,11 @@ const TREE_BEHIND: Metric = Metric::gauge(
 );
 const TREE_CONTACT: Metric =
     Metric::gauge("hanse_tree_session_up", &["group"], "1 while this leader follows another group's part of the tree");
+const COPY_CONFIRMED: Metric = Metric::gauge(
+    "hanse_publications_confirmed_timestamp_seconds",
+    &["group"],
+    "When another group last confirmed this one's copy of its access rules and types",
+);
 const TREE_MERGES: Metric =
     Metric::counter("hanse_tree_changes_merged_total", &[], "Changes of other groups' documents merged by this daemon");
 const CONTROLLERS_WAITING: Metric =
@@ -236,7 +249,7 @@ const BUILD: Metric = Metric::gauge(
 
 /// What this file tells, for the reference page.
 #[cfg(test)]
-const METRICS: [&Metric; 30] = [
+const METRICS: [&Metric; 31] = [
     &REVISION,
     &OBJECTS,
     &CLUSTERS,
@@ -252,6 +265,7 @@ const METRICS: [&Metric; 30] = [
     &CERTIFICATE_END,
     &TREE_BEHIND,
     &TREE_CONTACT,
+    &COPY_CONFIRMED,
     &TREE_MERGES,
     &CONTROLLERS_WAITING,
     &CONTROLLERS_ANSWERED,

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use hanse_api::publication::copy;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
@@ -42,7 +43,8 @@ use crate::replica::first_start::Founding;
 use crate::replica::lineage;
 use crate::replica::workspace_tree::{PAGE_NODES_MAX, digest, heads, walk};
 use crate::status::{
-    CertificateStatus, DaemonStatus, FederationStatus, Follower, Head, LinkStatus, Question, RegionStatus, TreeStatus,
+    CertificateStatus, CopyStatus, DaemonStatus, FederationStatus, Follower, Head, LinkStatus, Question, RegionStatus,
+    TreeStatus,
 };
 
 /// Collects what can be told.
@@ -179,7 +181,7 @@ impl Overview {
             carried: Some(self.admitted.forwarded() as u64),
             certificate_end_ms: self.certificate_end_ms(),
             certificate_error: self.renewal.error(),
-            tree: Some(TreeStatus { digest, workspaces, heads, lag: self.contacts.lag() }),
+            tree: Some(TreeStatus { digest, workspaces, heads, lag: self.contacts.lag(), copies: self.copies(&view) }),
             voters: raft.voters.iter().map(|daemon| daemon.0).collect(),
             learners: raft.learners.iter().map(|daemon| daemon.0).collect(),
             followers: raft.followers.iter().map(follower).collect(),
@@ -202,6 +204,15 @@ impl Overview {
     fn certificate_end_ms(&self) -> Option<u64> {
         let end = self.forwarding.mesh().certificate_end()?.duration_since(SystemTime::UNIX_EPOCH);
         Some(milliseconds(end.unwrap_or_default()))
+    }
+
+    fn copies(&self, view: &State) -> Vec<CopyStatus> {
+        let age_ms_max = milliseconds(self.config.workspaces.copy_age_max);
+        let status = |group| {
+            let age_ms = milliseconds(copy::age(view, &group, self.clock.wall_ms())?);
+            Some(CopyStatus { group: group.to_string(), age_ms, age_ms_max })
+        };
+        copy::groups(view).into_iter().filter_map(status).collect()
     }
 
     fn is_drained(&self, view: &State) -> bool {

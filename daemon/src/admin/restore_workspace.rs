@@ -89,8 +89,7 @@ impl Restorer {
         let mut workspaces = plan.workspaces(self.clock.wall_ms());
         let first = workspaces.first_mut().ok_or("the backup holds no workspace")?;
         first.content = self.api.admit_restored(first).await.map_err(|failure| {
-            let status = failure.to_json();
-            let why = status["message"].as_str().unwrap_or_default();
+            let why = failure.message();
             format!(
                 "the parent does not admit the workspace: {why}: restore to another path, or change the parent's policy"
             )
@@ -473,6 +472,7 @@ mod tests {
             (Arc::new(Alone(home)), Arc::new(SystemClock::default()));
         let config = ApiConfig {
             url: url.clone(),
+            workspaces: hanse_api::limits::WorkspaceLimits::default(),
             root_ca: String::new(),
             egress: Arc::new(HttpsEgress::new(AddressRules::default())),
             authenticator: Authenticator::new(TokenTable::default(), None),

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::config::{Config, Member, group_of};
+use crate::replica::leadership::while_leading;
 
 /// Tells the group what it is.
 pub(crate) struct Bootstrap {
@@ -34,23 +35,8 @@ pub(crate) struct Bootstrap {
 
 impl Bootstrap {
     /// Looks after the group while this daemon leads, until `stop` changes.
-    pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
-        loop {
-            tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => return,
-                led = leads.wait_for(|leads| *leads) => if led.is_err() { return },
-            }
-            // Once established there is nothing to do until this daemon begins to lead again.
-            let establish = async {
-                self.establish().await;
-                std::future::pending::<()>().await;
-            };
-            tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => return,
-                lost = leads.wait_for(|leads| !*leads) => if lost.is_err() { return },
-                () = establish => {}
-            }
-        }
+    pub(crate) async fn run(self, leads: watch::Receiver<bool>, stop: watch::Receiver<bool>) {
+        while_leading(leads, stop, || self.establish()).await;
     }
 
     async fn establish(&self) {

@@ -56,3 +56,27 @@ pub(crate) async fn watch_leadership(
         }
     }
 }
+
+/// Begins `work` whenever this daemon begins to lead, and drops it when it leads no more, until `stop` turns true.
+pub(crate) async fn while_leading<F: Future<Output = ()>>(
+    mut leads: watch::Receiver<bool>,
+    mut stop: watch::Receiver<bool>,
+    work: impl Fn() -> F,
+) {
+    loop {
+        tokio::select! {
+            _ = stop.wait_for(|stop| *stop) => return,
+            led = leads.wait_for(|leads| *leads) => if led.is_err() { return },
+        }
+        let work = work();
+        let term = async {
+            work.await;
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            _ = stop.wait_for(|stop| *stop) => return,
+            lost = leads.wait_for(|leads| !*leads) => if lost.is_err() { return },
+            () = term => {}
+        }
+    }
+}

@@ -6,14 +6,13 @@ use std::sync::Arc;
 
 use hanse_cel::budget::{Budget, EvalError};
 use hanse_cel::interpret::Variables;
-use hanse_cel::library::authorizer::{Authorizer, Decision, Question, ResourceTarget, request_resource, variable};
+use hanse_cel::library::authorizer::{Authorizer, ResourceTarget, request_resource, variable};
 use hanse_cel::value::Value;
 use serde_json::Value as Json;
 
 use crate::admission::attributes::Attributes;
 use crate::admission::environment::NAMESPACE_SHAPE;
 use crate::admission::expression::{CALL_COST_MAX, POLICY_COST_MAX, Variable};
-use crate::auth::user::{KCP_ADMIN, MASTERS, User};
 
 /// The values for one evaluation of one policy. Variables of the policy are evaluated when they are first asked for.
 pub(crate) struct Activation<'a> {
@@ -118,24 +117,6 @@ pub(crate) fn resource_target(attributes: &Attributes<'_>) -> ResourceTarget {
         namespace: attributes.namespace.as_str().into(),
         name: attributes.name.as_str().into(),
         ..ResourceTarget::default()
-    }
-}
-
-/// Answers expressions as [`crate::auth::authorize`] answers requests: administrators may do everything, others nothing.
-pub(crate) struct Asked(User);
-
-impl Asked {
-    /// About what the user may do.
-    pub(crate) fn about(user: &User) -> Arc<dyn Authorizer> {
-        Arc::new(Self(user.clone()))
-    }
-}
-
-impl Authorizer for Asked {
-    fn authorize(&self, question: &Question) -> Decision {
-        let administrator = self.0.is_in(MASTERS) || self.0.is_in(KCP_ADMIN);
-        let allowed = administrator && question.service_account.is_none();
-        Decision { allowed, reason: Box::default(), error: None }
     }
 }
 

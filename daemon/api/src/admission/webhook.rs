@@ -15,8 +15,9 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::admission::activation::{Activation, Asked, Props, resource_target};
+use crate::admission::activation::{Activation, Props, resource_target};
 use crate::admission::attributes::{Attributes, Operation};
+use crate::admission::authorizer;
 use crate::admission::compiled::Compiled;
 use crate::admission::condition::Conditions;
 use crate::admission::matching::Criteria;
@@ -147,7 +148,7 @@ impl Webhook {
             request: &request,
             params: &null,
             namespace: &null,
-            authorizer: Asked::about(attributes.context.user),
+            authorizer: authorizer::of(attributes.context),
             resource: resource_target(attributes),
         };
         let met = self.conditions.met(&Activation::new(&props, &[]));

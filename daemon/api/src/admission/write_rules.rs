@@ -7,7 +7,7 @@ use hanse_store::key::Key;
 use hanse_store::txn::{Exceeded, Precondition, Refusal};
 use serde_json::{Map, Value};
 
-use crate::auth::user::{KCP_ADMIN, MASTERS, User};
+use crate::auth::user::User;
 use crate::context::Context;
 use crate::http::status::{Cause, Failure, Subject};
 use crate::kinds::definitions::{DEFINITIONS, definition_of, is_definition};
@@ -182,7 +182,7 @@ fn may_change_metadata(user: &User, object: &Value, old: Option<&Value>) -> Resu
     if let Some(key) = changed(new, stored, idle) {
         return Err(format!("this version of Hanse does not have what the annotation {} asks for", quote(key)));
     }
-    if user.is_in(MASTERS) {
+    if user.is_master() {
         return Ok(());
     }
     let reserved = |key: &str| is_reserved(user, key);
@@ -213,7 +213,7 @@ pub(crate) fn is_kcp_key(key: &str) -> bool {
 fn is_reserved(user: &User, key: &str) -> bool {
     let Some((domain, _)) = key.split_once('/') else { return false };
     // kcp's operator marks what it manages.
-    let is_open = OPEN_DOMAINS.contains(&domain) || domain == "operator.kcp.io" && user.is_in(KCP_ADMIN);
+    let is_open = OPEN_DOMAINS.contains(&domain) || domain == "operator.kcp.io" && user.is_administrator();
     is_kcp_key(key) && !is_open && !OPEN_KEYS.contains(&key) && !IDLE_ANNOTATIONS.contains(&key)
 }
 

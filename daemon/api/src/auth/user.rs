@@ -21,7 +21,10 @@ pub struct User {
 pub const MASTERS: &str = "system:masters";
 /// kcp's administrators: everything but what is reserved to [`MASTERS`].
 pub const KCP_ADMIN: &str = "system:kcp:admin";
-const AUTHENTICATED: &str = "system:authenticated";
+/// Everybody who has shown valid credentials.
+pub(crate) const AUTHENTICATED: &str = "system:authenticated";
+/// Key of `extra`: the logical clusters in which the user counts. Elsewhere he is nobody.
+pub(crate) const SCOPES: &str = "authentication.kcp.io/scopes";
 
 impl User {
     /// The user of a request without credentials.
@@ -44,6 +47,36 @@ impl User {
     #[must_use]
     pub fn is_in(&self, group: &str) -> bool {
         self.groups.iter().any(|own| own == group)
+    }
+
+    /// Whether the user is in [`MASTERS`], without a scope.
+    pub(crate) fn is_master(&self) -> bool {
+        self.is_in(MASTERS) && !self.extra.contains_key(SCOPES)
+    }
+
+    /// Whether the user may do everything in all logical clusters.
+    pub(crate) fn is_administrator(&self) -> bool {
+        (self.is_in(MASTERS) || self.is_in(KCP_ADMIN)) && !self.extra.contains_key(SCOPES)
+    }
+
+    /// The values of a key of `extra`.
+    pub(crate) fn extra(&self, key: &str) -> &[String] {
+        self.extra.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// A service account of whichever logical cluster is asked.
+    pub(crate) fn account(namespace: &str, name: &str) -> Self {
+        let groups = ["system:serviceaccounts".to_owned(), format!("system:serviceaccounts:{namespace}")];
+        Self::authenticated(&format!("system:serviceaccount:{namespace}:{name}"), "", groups.into_iter())
+    }
+
+    /// Reads a `UserInfo`, a warrant or the spec of a review: they differ in the field that has the name.
+    pub(crate) fn from_json(user: &Value, name: &str) -> Self {
+        let text = |field: &str| user[field].as_str().unwrap_or_default().to_owned();
+        let texts =
+            |list: &Value| list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect();
+        let extra = user["extra"].as_object().into_iter().flatten().map(|(key, list)| (key.clone(), texts(list)));
+        Self { name: text(name), uid: text("uid"), groups: texts(&user["groups"]), extra: extra.collect() }
     }
 
     /// As Kubernetes' `UserInfo`.

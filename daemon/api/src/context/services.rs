@@ -7,6 +7,7 @@ use hanse_base::clock::Clock;
 use hanse_base::random::Random;
 use tokio::sync::watch;
 
+use crate::access::policies::Policies;
 use crate::auth::authenticate::Authenticator;
 use crate::auth::token::Issuer;
 use crate::context::metrics::Metrics;
@@ -28,6 +29,7 @@ pub(crate) struct Services {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Arc<dyn Random>,
     pub(crate) definitions: Definitions,
+    pub(crate) policies: Policies,
     pub(crate) metrics: Metrics,
     /// Turns true once, when the server stops or has nothing to serve any more: watches end, new requests are refused.
     pub(crate) closing: watch::Sender<bool>,

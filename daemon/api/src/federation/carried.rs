@@ -7,7 +7,8 @@ use bytes::Bytes;
 use hanse_base::id::ClusterId;
 
 use crate::federation::{Carried, CarriedAnswer, Proof, Purpose, Secret};
-use crate::limits::{CARRIED_HEAD_BYTES_MAX, REQUEST_BYTES_MAX, TARGET_BYTES_MAX};
+use crate::http::headers::IMPERSONATE;
+use crate::limits::{CARRIED_HEAD_BYTES_MAX, HEADERS_MAX, REQUEST_BYTES_MAX, TARGET_BYTES_MAX};
 
 /// Bytes that are no head.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -15,8 +16,10 @@ use crate::limits::{CARRIED_HEAD_BYTES_MAX, REQUEST_BYTES_MAX, TARGET_BYTES_MAX}
 pub struct HeadError(pub &'static str);
 
 const VERSION: u8 = 1;
+/// The same form, for a request that impersonates. A daemon that knows version 1 only would drop those headers and act with the
+/// sender's own rights: it refuses this version instead.
+const IMPERSONATING: u8 = 2;
 const METHOD_BYTES_MAX: usize = 16;
-const HEADERS_MAX: usize = 32;
 const HEADER_VALUE_BYTES_MAX: usize = 16 * 1024;
 const CERTIFICATES_MAX: usize = 8;
 const CERTIFICATE_BYTES_MAX: usize = 16 * 1024;
@@ -81,7 +84,8 @@ impl Carried {
                 Purpose::WriteWorkspace { id: Some(id), version } => v1::Purpose::WriteRow(id.to_string(), *version),
             },
         };
-        encode(&head)
+        let impersonates = self.headers.iter().any(|(name, _)| name.starts_with(IMPERSONATE));
+        encode(if impersonates { IMPERSONATING } else { VERSION }, &head)
     }
 
     /// Joins a head's bytes and a body.
@@ -123,7 +127,7 @@ impl CarriedAnswer {
     /// The headers are over their limit.
     pub fn encode_head(&self) -> Result<Bytes, HeadError> {
         check_headers(&self.headers)?;
-        encode(&v1::AnswerHead { status: self.status, headers: self.headers.clone() })
+        encode(VERSION, &v1::AnswerHead { status: self.status, headers: self.headers.clone() })
     }
 
     /// Joins a head's bytes and the body that follows.
@@ -140,8 +144,8 @@ impl CarriedAnswer {
     }
 }
 
-fn encode(head: &impl serde::Serialize) -> Result<Bytes, HeadError> {
-    let bytes = postcard::to_extend(head, vec![VERSION]).or(Err(HeadError("the head cannot be encoded")))?;
+fn encode(version: u8, head: &impl serde::Serialize) -> Result<Bytes, HeadError> {
+    let bytes = postcard::to_extend(head, vec![version]).or(Err(HeadError("the head cannot be encoded")))?;
     if bytes.len() > CARRIED_HEAD_BYTES_MAX {
         return Err(HeadError("the head is too large"));
     }
@@ -152,7 +156,7 @@ fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, HeadError> 
     if bytes.len() > CARRIED_HEAD_BYTES_MAX {
         return Err(HeadError("the head is too large"));
     }
-    let Some((&VERSION, rest)) = bytes.split_first() else {
+    let Some((&(VERSION | IMPERSONATING), rest)) = bytes.split_first() else {
         return Err(HeadError("the version is not known"));
     };
     let (head, rest) = postcard::take_from_bytes(rest).or(Err(HeadError("the head is malformed")))?;

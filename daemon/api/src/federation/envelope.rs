@@ -6,11 +6,17 @@ use http::{HeaderMap, StatusCode};
 
 use crate::federation::CarriedAnswer;
 use crate::http::body::Answer;
-use crate::http::headers::{AUDIT_ID, ROW_VERSION};
+use crate::http::headers::{AUDIT_ID, DEEP_REVIEW, IMPERSONATE, ROW_VERSION};
 
 /// The headers that go with a carried request.
-const CARRIED_HEADERS: [HeaderName; 5] =
-    [http::header::ACCEPT, http::header::CONTENT_TYPE, http::header::USER_AGENT, http::header::IF_NONE_MATCH, AUDIT_ID];
+const CARRIED_HEADERS: [HeaderName; 6] = [
+    http::header::ACCEPT,
+    http::header::CONTENT_TYPE,
+    http::header::USER_AGENT,
+    http::header::IF_NONE_MATCH,
+    AUDIT_ID,
+    DEEP_REVIEW,
+];
 
 /// Path and query of a carried request.
 pub(crate) fn target(cluster: &ClusterId, rest: &str, raw_query: &str) -> String {
@@ -21,13 +27,21 @@ pub(crate) fn target(cluster: &ClusterId, rest: &str, raw_query: &str) -> String
 /// The headers that go along.
 pub(crate) fn carried_headers(headers: &HeaderMap) -> Vec<(String, String)> {
     let text = |name: &HeaderName| Some((name.as_str().to_owned(), headers.get(name)?.to_str().ok()?.to_owned()));
-    CARRIED_HEADERS.iter().filter_map(text).collect()
+    CARRIED_HEADERS.iter().filter_map(text).chain(impersonation(headers)).collect()
+}
+
+/// The headers that name the user to act as. The home decides whether the sender may.
+pub(crate) fn impersonation(headers: &HeaderMap) -> impl Iterator<Item = (String, String)> {
+    let named = headers.iter().filter(|(name, _)| name.as_str().starts_with(IMPERSONATE));
+    named.map(|(name, value)| (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned()))
 }
 
 /// The headers that count at the home, whatever the carrying daemon has sent.
 pub(crate) fn received_headers(carried: &[(String, String)]) -> HeaderMap {
     let header = |(name, value): &(String, String)| {
-        let name = HeaderName::from_bytes(name.as_bytes()).ok().filter(|name| CARRIED_HEADERS.contains(name))?;
+        let name = HeaderName::from_bytes(name.as_bytes())
+            .ok()
+            .filter(|name| CARRIED_HEADERS.contains(name) || name.as_str().starts_with(IMPERSONATE))?;
         Some((name, HeaderValue::from_str(value).ok()?))
     };
     carried.iter().filter_map(header).collect()

@@ -2,7 +2,7 @@
 
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::home::Home;
-use hanse_store::state::State;
+use hanse_store::state::{ROOT, State};
 
 use crate::http::request::ClusterText;
 use crate::http::status::Failure;
@@ -33,4 +33,9 @@ fn look(state: &State, text: &ClusterText) -> Option<Located> {
     };
     let group = state.home_of(&cluster)?.clone();
     Some(Located { cluster, group })
+}
+
+/// The logical cluster at the top of the tree.
+pub(crate) fn root() -> ClusterId {
+    ClusterId::new(ROOT).expect("root is the id of a logical cluster")
 }

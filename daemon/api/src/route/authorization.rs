@@ -1,43 +1,168 @@
-//! Whether a request may be made.
+//! Whether a request may be made, and as whom. The home of its logical cluster decides: a request that goes there is only carried.
 
-use http::HeaderMap;
+use std::sync::Arc;
 
+use hanse_base::id::ClusterId;
+
+use crate::access::decision::{DENIED, NO_ENTRY, Rights};
+use crate::access::impersonation;
+use crate::access::rule::Action;
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::Proof;
-use crate::http::request::RequestKind;
-use crate::http::status::Failure;
-use crate::route::expect_cluster;
+use crate::federation::locate::{Located, locate, root};
+use crate::federation::{Proof, Purpose};
+use crate::http::request::{ClusterText, Request, RequestKind, Target, Verb};
+use crate::http::status::{Failure, Subject};
 use crate::route::inquiry::Inquiry;
-use crate::workspace::is_question;
+use crate::workspace;
 
-/// Authorizes the request.
+/// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
+/// clusters without it, and a rename between decision and answer leads nowhere else.
+pub(crate) struct Permit(Place);
+
+/// What a [`Permit`] is for.
+pub(crate) enum Place {
+    /// No logical cluster.
+    Host,
+    /// All logical clusters of this group.
+    Wildcard,
+    /// This daemon answers for the logical cluster.
+    Here(Located),
+    /// The request is carried to the home, which decides.
+    Elsewhere(Located),
+}
+
+impl Permit {
+    pub(crate) fn place(&self) -> &Place {
+        &self.0
+    }
+}
+
+/// Authorizes the request. Where it impersonates, its user is the impersonated one afterwards.
 ///
 /// # Errors
-/// 403; 404 for a page below a logical cluster that does not exist.
-pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<(), Failure> {
-    refuse_impersonation(&inquiry.headers, &inquiry.user)?;
-    // An operator who restores a workspace has no credentials of the API. His daemon asks, and a question stores nothing.
-    let asks = matches!(&inquiry.request.kind, RequestKind::Resource(path) if is_question(path));
-    if asks && inquiry.carried && inquiry.proof == Proof::Anonymous {
-        inquiry.user = User::restorer().into();
-        return Ok(());
+/// 403; 404 to administrators for a logical cluster that does not exist; 503 where nobody can decide.
+pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit, Failure> {
+    let wanted = impersonation::wanted(&inquiry.headers)?;
+    if matches!(inquiry.request.kind, RequestKind::Health(..) | RequestKind::Version)
+        && !inquiry.user.is_administrator()
+    {
+        return Ok(Permit(Place::Host));
     }
-    crate::auth::authorize::authorize(&inquiry.user, &inquiry.request, &inquiry.method)?;
-    if !matches!(inquiry.request.kind, RequestKind::Resource(_)) {
-        expect_cluster(services, inquiry).await?;
+    // The owner of the row has authorized the write. It asks the parent's admission, which stores nothing.
+    let is_question =
+        inquiry.carried && matches!(&inquiry.request.kind, RequestKind::Resource(path) if workspace::is_question(path));
+    if inquiry.proof == Proof::Anonymous {
+        if !is_question {
+            return Err(refused(inquiry, DENIED));
+        }
+        inquiry.user = Arc::new(User::restorer());
+    }
+    let Target::Cluster(text) = &inquiry.request.target else {
+        return Box::pin(outside_clusters(services, inquiry, wanted)).await.map(Permit);
+    };
+    let located = find(services, text, inquiry).await?;
+    if located.group != *services.federation.local().group() && is_for_home(&inquiry.request) {
+        hide_from_strangers(services, inquiry, &located)?;
+        return Ok(Permit(Place::Elsewhere(located)));
+    }
+    impersonate(services, inquiry, &located.cluster, wanted).await?;
+    if !inquiry.user.is_administrator() && !is_question {
+        let action = Action::of(&inquiry.request);
+        services.policies.decide(&located.cluster, &inquiry.user, |rights| rights.expect(&action)).await?;
+    }
+    Ok(Permit(Place::Here(located)))
+}
+
+/// Whether only the home can answer. Workspaces are projected in every region.
+pub(super) fn is_for_home(request: &Request) -> bool {
+    match &request.kind {
+        RequestKind::Resource(path) => !workspace::is_projected(path),
+        RequestKind::Discovery(_) | RequestKind::OpenApi(_) => true,
+        _ => false,
+    }
+}
+
+async fn impersonate(
+    services: &Services,
+    inquiry: &mut Inquiry<'_>,
+    cluster: &ClusterId,
+    wanted: Option<User>,
+) -> Result<(), Failure> {
+    if let Some(wanted) = wanted {
+        let assume = |rights: &Rights<'_>| match rights.may_enter() {
+            true => impersonation::assume(rights, &wanted),
+            false => Err(refused(inquiry, NO_ENTRY)),
+        };
+        inquiry.user = Arc::new(services.policies.decide(cluster, &inquiry.user, assume).await?);
     }
     Ok(())
 }
 
-/// Impersonation is not served yet; passing over it would let the request run with the sender's own rights.
-fn refuse_impersonation(headers: &HeaderMap, user: &User) -> Result<(), Failure> {
-    if headers.keys().any(|name| name.as_str().starts_with("impersonate-")) {
-        let who = hanse_schema::cause::quote(&user.name);
-        return Err(Failure::forbidden(
-            crate::http::status::Subject::new("", "users", ""),
-            format!("User {who} cannot impersonate resource \"users\" in API group \"\" at the cluster scope"),
-        ));
+/// At the host the roles of `root` decide, as in kcp. Objects of all logical clusters are for `system:masters`.
+async fn outside_clusters(
+    services: &Services,
+    inquiry: &mut Inquiry<'_>,
+    wanted: Option<User>,
+) -> Result<Place, Failure> {
+    impersonate(services, inquiry, &root(), wanted).await?;
+    if let (Target::Wildcard, RequestKind::Resource(path)) = (&inquiry.request.target, &inquiry.request.kind) {
+        if !matches!(path.verb, Verb::List | Verb::Watch) {
+            let subject = Subject::new(&path.group, &path.resource, path.name.as_deref().unwrap_or_default());
+            return Err(Failure::MethodNotAllowed(subject, path.verb.as_str().to_owned()));
+        }
+        return if inquiry.user.is_master() { Ok(Place::Wildcard) } else { Err(refused(inquiry, DENIED)) };
+    }
+    if !inquiry.user.is_administrator() {
+        let (action, user) = (Action::of(&inquiry.request), &inquiry.user);
+        let granted =
+            |rights: &Rights<'_>| if rights.grant(&action) { Ok(()) } else { Err(action.refused(&user.name, DENIED)) };
+        services.policies.decide(&root(), user, granted).await?;
+    }
+    Ok(Place::Host)
+}
+
+/// A 503 would tell a stranger that the workspace exists, and where.
+fn hide_from_strangers(services: &Services, inquiry: &Inquiry<'_>, located: &Located) -> Result<(), Failure> {
+    if inquiry.user.is_administrator() || services.policies.reaches(&located.group) {
+        return Ok(());
+    }
+    let view = services.federation.local().view();
+    let is_known = services.policies.expect_young(&view, &located.group).is_ok();
+    if is_known && !Rights::of(&inquiry.user, &services.policies.held(&view, &located.cluster)).may_enter() {
+        return Err(refused(inquiry, NO_ENTRY));
     }
     Ok(())
+}
+
+/// Finds the logical cluster. Only administrators learn that it does not exist.
+async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) -> Result<Located, Failure> {
+    let home = services.federation.local();
+    if let Some(located) = locate(&**home, text).await? {
+        return Ok(located);
+    }
+    // A child can be placed here before this region has heard of its parent.
+    if matches!(inquiry.purpose, Purpose::CreateWorkspace { .. })
+        && let Some(id) = text.id()
+        && workspace::parent_known(home, &id).await
+        && let Some(located) = locate(&**home, text).await?
+    {
+        return Ok(located);
+    }
+    Err(match text.id() {
+        None if inquiry.user.is_administrator() => {
+            Failure::NotFound(Subject::new("tenancy.kcp.io", "workspaces", text.as_str()))
+        }
+        Some(id) if inquiry.user.is_master() => {
+            Failure::NotFound(Subject::new("core.kcp.io", "logicalclusters", id.as_str()))
+        }
+        Some(id) if inquiry.user.is_administrator() => {
+            refused(inquiry, &format!("there is no logical cluster {id} that you may access: {DENIED}"))
+        }
+        _ => refused(inquiry, NO_ENTRY),
+    })
+}
+
+fn refused(inquiry: &Inquiry<'_>, reason: &str) -> Failure {
+    Action::of(&inquiry.request).refused(&inquiry.user.name, reason)
 }

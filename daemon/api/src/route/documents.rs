@@ -17,25 +17,25 @@ use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::{discovery, openapi};
+use crate::route::authorization::Place;
 use crate::route::forwarding::forward;
 use crate::route::inquiry::Inquiry;
-use crate::route::locate_for;
 
 /// The document that a request is for.
 ///
 /// # Errors
 /// There is no such document, group or logical cluster.
-pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry<'_>) -> Result<Answer, Failure> {
+pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry<'_>, place: &Place) -> Result<Answer, Failure> {
     let home = services.federation.local();
-    let mut catalogue = services.definitions.catalogue(&home.view(), None);
-    if let Target::Cluster(text) = &inquiry.request.target {
-        let located = locate_for(home, text, inquiry).await?;
-        if located.group == *home.group() {
-            catalogue = services.definitions.catalogue(&*home.read().await?, Some(&located.cluster));
-        } else if let Some(answer) = forwarded(services, inquiry, &located).await? {
-            return Ok(answer);
-        }
+    if let Place::Elsewhere(located) = place
+        && let Some(answer) = forwarded(services, inquiry, located).await?
+    {
+        return Ok(answer);
     }
+    let catalogue = match place {
+        Place::Here(located) => services.definitions.catalogue(&*home.read().await?, Some(&located.cluster)),
+        _ => services.definitions.catalogue(&home.view(), None),
+    };
     match &inquiry.request.kind {
         RequestKind::OpenApi(path) => described(catalogue, path.clone(), inquiry).await,
         RequestKind::Discovery(path) => discovered(services, &catalogue, path, inquiry),
@@ -122,8 +122,7 @@ async fn forwarded(
     inquiry: &Inquiry<'_>,
     located: &Located,
 ) -> Result<Option<Answer>, Failure> {
-    let regions = services.federation.regions();
-    if inquiry.carried || !regions.iter().any(|region| region.group == located.group && region.reachable) {
+    if inquiry.carried || !services.policies.reaches(&located.group) {
         return Ok(None);
     }
     let inquiry = Inquiry {

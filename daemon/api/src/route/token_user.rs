@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_schema::kind::by_plural;
 
 use crate::auth::token::account::confirm;
 use crate::auth::token::{Bearer, Refused};
@@ -14,10 +13,9 @@ use crate::federation::locate::{Located, locate};
 use crate::federation::{Carried, Proof, Purpose};
 use crate::http::request::{ClusterText, Request, RequestKind, Target};
 use crate::http::status::Failure;
-use crate::workspace;
+use crate::route::authorization::is_for_home;
 
-/// The user of a request that shows a token. As in kcp, a request at the host is meant for the token's own logical cluster;
-/// and elsewhere than there the sender is nobody.
+/// The user of a request that shows a token. As in kcp, a request at the host is meant for the token's own logical cluster.
 ///
 /// # Errors
 /// 401 when the account or what the token is bound to is gone; 503 when that cannot be known.
@@ -27,28 +25,22 @@ pub(crate) async fn user(
     request: &mut Request,
     proof: &Proof,
 ) -> Result<Arc<User>, Failure> {
-    let public = matches!(request.kind, RequestKind::Health(..) | RequestKind::Version);
-    if request.target == Target::Host && !public {
-        request.target = Target::Cluster(ClusterText::new(bearer.cluster().as_str())?);
-    }
-    let text = match &request.target {
-        Target::Cluster(text) => text,
+    let own = ClusterText::new(bearer.cluster().as_str())?;
+    match (&request.target, &request.kind) {
         // What stands there is the same for everybody.
-        Target::Host => return Ok(Arc::new(bearer.user())),
-        Target::Wildcard => return Ok(Arc::new(User::anonymous())),
-    };
-    let home = Arc::clone(services.federation.local());
-    match locate(&*home, text).await? {
-        Some(located) if located.cluster == *bearer.cluster() => {
-            if located.group == *home.group() {
-                confirm(&home, bearer, services.clock.wall_ms()).await?.or_else(refused)?;
-            } else if is_projected(request) {
-                vouched(services, &located, proof).await?;
-            }
-            Ok(Arc::new(bearer.user()))
-        }
-        _ => Ok(Arc::new(User::anonymous())),
+        (_, RequestKind::Health(..) | RequestKind::Version) => return Ok(Arc::new(bearer.user())),
+        (_, RequestKind::Metrics) => {}
+        (Target::Host, _) => request.target = Target::Cluster(own.clone()),
+        _ => {}
     }
+    let home = services.federation.local();
+    let origin = locate(&**home, &own).await?.ok_or(Failure::Unauthorized)?;
+    if origin.group == *home.group() {
+        confirm(home, bearer, services.clock.wall_ms()).await?.or_else(refused)?;
+    } else if !is_carried_there(services, request, &origin).await? {
+        Box::pin(vouched(services, &origin, proof)).await?;
+    }
+    Ok(Arc::new(bearer.user()))
 }
 
 /// Logs why, which the client is not told.
@@ -57,10 +49,15 @@ fn refused(why: Refused) -> Result<(), Failure> {
     Err(Failure::Unauthorized)
 }
 
-/// Whether the request is answered, or sent on, without the home of its logical cluster.
-fn is_projected(request: &Request) -> bool {
-    let RequestKind::Resource(path) = &request.kind else { return false };
-    by_plural(&path.group, &path.version, &path.resource).is_some_and(|kind| workspace::is_workspace(kind))
+/// Whether the request goes to the token's own logical cluster, whose home then looks the account up. If so, it is addressed by
+/// id from here on, so that no rename leads it elsewhere.
+async fn is_carried_there(services: &Services, request: &mut Request, origin: &Located) -> Result<bool, Failure> {
+    let Target::Cluster(text) = &request.target else { return Ok(false) };
+    if !is_for_home(request) || locate(&**services.federation.local(), text).await?.as_ref() != Some(origin) {
+        return Ok(false);
+    }
+    request.target = Target::Cluster(ClusterText::new(origin.cluster.as_str())?);
+    Ok(true)
 }
 
 /// Has the home of the logical cluster look the account up: only a token whose account is there may ask who it is.

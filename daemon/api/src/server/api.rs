@@ -15,6 +15,7 @@ use http::header::CONNECTION;
 use tokio::sync::watch;
 use tracing::Instrument;
 
+use crate::access::policies::Policies;
 use crate::admission::Admission;
 use crate::auth::authenticate::{Authenticator, ClientCertificate, Holder};
 use crate::auth::user::User;
@@ -31,7 +32,8 @@ use crate::http::request::{Request, RequestKind};
 use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
-use crate::limits::{REQUEST_PATIENCE, TARGET_BYTES_MAX};
+use crate::limits::{REQUEST_PATIENCE, TARGET_BYTES_MAX, WorkspaceLimits};
+use crate::publication;
 use crate::route;
 use crate::route::inquiry::Inquiry;
 use crate::route::token_user;
@@ -47,6 +49,8 @@ pub struct ApiConfig {
     /// The certificates with which clients verify this API, PEM, for the ConfigMap `kube-root-ca.crt` of each namespace;
     /// empty when they are not known.
     pub root_ca: String,
+    /// What the owner has set for workspaces.
+    pub workspaces: WorkspaceLimits,
     /// The way out to webhooks.
     pub egress: Arc<dyn Egress>,
     /// Who clients are.
@@ -91,6 +95,7 @@ impl Api {
         });
         let ready = [Check::ping(), shutdown].into_iter().chain(config.checks).collect();
         let services = Services {
+            policies: Policies::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
             url: config.url,
             root_ca: config.root_ca,
             egress: config.egress,
@@ -219,6 +224,10 @@ impl Api {
     /// Answers a request that another daemon has carried here, because this group is the home. It is authenticated and
     /// authorized again, and never carried further: at the wrong home it is 503 with `Retry-After`.
     pub async fn answer_carried(self: &Arc<Self>, carried: Carried) -> CarriedAnswer {
+        if carried.target == publication::message::TARGET {
+            let (home, closing) = (self.services.federation.local(), self.services.closing.subscribe());
+            return Box::pin(publication::source::answer(&**home, &carried.body, closing)).await;
+        }
         let named = carried.headers.iter().find(|(name, _)| name == http::header::ACCEPT.as_str());
         let accept = named.map(|(_, value)| value.clone());
         let begun = self.services.clock.monotonic();
@@ -299,9 +308,9 @@ impl Api {
 
     /// Authorizes a request. Pages about the server itself stand here; the rest is routed.
     async fn dispatch(&self, mut inquiry: Inquiry<'_>) -> Result<Answer, Failure> {
-        route::authorization::authorize(&self.services, &mut inquiry).await?;
+        let permit = route::authorization::authorize(&self.services, &mut inquiry).await?;
         if !pages::has(&inquiry.request.kind) {
-            return route::route(&self.services, &self.admission, inquiry).await;
+            return route::route(&self.services, &self.admission, inquiry, permit).await;
         }
         match &inquiry.request.kind {
             RequestKind::Health(probe, name) => {

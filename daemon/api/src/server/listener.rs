@@ -19,7 +19,7 @@ use crate::auth::authenticate::ClientCertificate;
 use crate::http::request_body::RequestBody;
 use crate::limits::{
     ACCEPT_PAUSE, CLOSING_PATIENCE, CONNECTIONS_MAX, HANDSHAKE_PATIENCE, HEADER_BYTES_MAX, HEADER_PATIENCE,
-    PING_INTERVAL, PING_PATIENCE, PULSE_INTERVAL, SHUTDOWN_PATIENCE, STREAM_BUFFER_BYTES_MAX,
+    HEADERS_MAX, PING_INTERVAL, PING_PATIENCE, PULSE_INTERVAL, SHUTDOWN_PATIENCE, STREAM_BUFFER_BYTES_MAX,
     STREAMS_PER_CONNECTION_MAX,
 };
 use crate::server::api::Api;
@@ -183,6 +183,7 @@ fn builder() -> auto::Builder<TokioExecutor> {
         .http1()
         .timer(TokioTimer::new())
         .header_read_timeout(HEADER_PATIENCE)
+        .max_headers(HEADERS_MAX)
         .max_buf_size(HEADER_BYTES_MAX as usize + 16 * 1024);
     builder
         .http2()

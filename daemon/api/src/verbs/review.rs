@@ -3,15 +3,21 @@
 //! Kinds: `SelfSubjectReview` and `TokenReview` (authentication.k8s.io), `SelfSubjectAccessReview`, `SubjectAccessReview`,
 //! `LocalSubjectAccessReview` and `SelfSubjectRulesReview` (authorization.k8s.io).
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use hanse_schema::validate;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use crate::auth::authorize::may_everything;
+use crate::access::decision::Rights;
+use crate::access::policies::Freshness;
+use crate::access::policy::Policy;
+use crate::access::rule::{Action, Rule, text};
 use crate::auth::user::User;
 use crate::http::answer;
 use crate::http::body::Answer;
+use crate::http::headers::DEEP_REVIEW;
 use crate::http::query::WriteOptions;
 use crate::http::status::Failure;
 use crate::verbs::body::decoded;
@@ -29,9 +35,11 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     let status = match &*call.kind.kind {
         "SelfSubjectReview" => json!({"userInfo": call.user.to_json()}),
         "TokenReview" => token_review::status(call, &review, &mut causes).await?,
-        "SelfSubjectAccessReview" => access(call.user, &review["spec"]),
-        "SelfSubjectRulesReview" => rules(call.user),
-        "SubjectAccessReview" | "LocalSubjectAccessReview" => access(&subject(&review), &review["spec"]),
+        "SelfSubjectAccessReview" => access(call, call.user, &review["spec"]).await?,
+        "SelfSubjectRulesReview" => rules(call, text(&review["spec"]["namespace"])).await?,
+        "SubjectAccessReview" | "LocalSubjectAccessReview" => {
+            access(call, &User::from_json(&review["spec"], "user"), &review["spec"]).await?
+        }
         other => return Err(Failure::Internal(format!("{other} is no review"))),
     };
     if !causes.is_empty() {
@@ -47,35 +55,48 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     Ok(answer)
 }
 
-/// The user that a review is about.
-fn subject(review: &Value) -> User {
-    let spec = &review["spec"];
-    let text = |field: &str| spec[field].as_str().unwrap_or_default().to_owned();
-    let groups = spec["groups"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned);
-    User { name: text("user"), uid: text("uid"), groups: groups.collect(), ..User::default() }
+async fn policy(call: &Call<'_>) -> Result<Arc<Policy>, Failure> {
+    call.services.policies.of(call.cluster.ok_or(Failure::MethodNotServed)?, call.user, Freshness::Newest).await
 }
 
 /// Whether a user may do what the spec says.
-fn access(user: &User, spec: &Value) -> Value {
-    if may_everything(user) {
-        return json!({"allowed": true, "reason": "administrators may do everything"});
+async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Failure> {
+    let is_deep = call.header(DEEP_REVIEW) == Some(b"true");
+    if is_deep && !call.user.is_master() {
+        return Err(Failure::forbidden(call.subject(""), "deep reviews are for system:masters"));
     }
-    let path = spec["nonResourceAttributes"]["path"].as_str().unwrap_or_default();
-    let first = path.trim_start_matches('/').split('/').next().unwrap_or_default();
-    let public = path.starts_with('/') && matches!(first, "healthz" | "livez" | "readyz" | "version");
-    json!({"allowed": public})
+    let action = match spec.get("nonResourceAttributes") {
+        Some(asked) => Action::on_path(text(&asked["verb"]), text(&asked["path"])),
+        None => {
+            let [verb, group, resource, subresource, namespace, name] =
+                ["verb", "group", "resource", "subresource", "namespace", "name"]
+                    .map(|field| text(&spec["resourceAttributes"][field]));
+            Action { verb, group, resource, subresource, namespace, name, path: None }
+        }
+    };
+    let is_public = action.path.is_some_and(|path| ["/healthz", "/livez", "/readyz", "/version"].contains(&path));
+    let policy = policy(call).await?;
+    let rights = Rights::of(user, &policy);
+    if !(is_public || if is_deep { rights.grant(&action) } else { rights.allow(&action) }) {
+        return Ok(json!({"allowed": false}));
+    }
+    Ok(match rights.granted_by(&action).filter(|_| !user.is_master()) {
+        Some(binding) => json!({"allowed": true, "reason": format!("RBAC: allowed by {binding}")}),
+        None => json!({"allowed": true}),
+    })
 }
 
-/// Everything that a user may do in a namespace.
-fn rules(user: &User) -> Value {
-    let public = json!({"verbs": ["get"], "nonResourceURLs": ["/healthz", "/livez", "/readyz", "/version"]});
-    if may_everything(user) {
-        json!({
-            "resourceRules": [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}],
-            "nonResourceRules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}],
-            "incomplete": false,
-        })
-    } else {
-        json!({"resourceRules": [], "nonResourceRules": [public], "incomplete": false})
+/// Everything that the sender may do in a namespace.
+async fn rules(call: &Call<'_>, namespace: &str) -> Result<Value, Failure> {
+    let policy = policy(call).await?;
+    let (mut on_resources, mut on_paths) = (Vec::new(), Vec::new());
+    for Rule { verbs, groups, resources, names, paths } in Rights::of(call.user, &policy).rules(namespace) {
+        if paths.is_empty() {
+            on_resources
+                .push(json!({"verbs": verbs, "apiGroups": groups, "resources": resources, "resourceNames": names}));
+        } else {
+            on_paths.push(json!({"verbs": verbs, "nonResourceURLs": paths}));
+        }
     }
+    Ok(json!({"resourceRules": on_resources, "nonResourceRules": on_paths, "incomplete": false}))
 }

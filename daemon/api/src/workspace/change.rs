@@ -19,7 +19,6 @@ use super::row_write::{RowWrite, may_set_system_fields};
 use super::{RowView, Sender, merge, row};
 use crate::admission::Operation;
 use crate::admission::write_rules;
-use crate::auth::user::MASTERS;
 use crate::federation::envelope::{carried_answer, with_warnings};
 use crate::federation::{CarriedAnswer, Purpose};
 use crate::http::answer;
@@ -94,7 +93,7 @@ async fn missing_one(
 }
 
 fn may_write_part(call: &Call<'_>, name: &str) -> Result<(), Failure> {
-    if call.part == Part::Status && !call.user.is_in(MASTERS) {
+    if call.part == Part::Status && !call.user.is_master() {
         return Err(Failure::forbidden(call.subject(name), "the status of a Workspace is written by the system"));
     }
     Ok(())

@@ -13,9 +13,12 @@ use hanse_store::workspace::is_implied;
 use serde_json::{Map, Value, json};
 
 use super::types;
+use crate::access::identity::global_name;
+use crate::access::rule::RBAC;
 use crate::auth::user::User;
 use crate::http::status::Failure;
 use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
+use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, LOGICAL_CLUSTERS};
 use crate::verbs::namespace_defaults::{Beginning, first_object};
 
 /// Finalizer of every Workspace: it goes when its logical cluster is empty.
@@ -33,7 +36,6 @@ const SHARD_ANNOTATION: &str = "core.kcp.io/shard";
 const REGION_LABEL: &str = "region";
 /// The condition that the projection adds.
 const NAME_CONFLICT: &str = "NameConflict";
-const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
 /// Namespaces that every logical cluster begins with.
 const NAMESPACES: [&str; 2] = ["default", "kube-system"];
 
@@ -142,6 +144,21 @@ pub(crate) struct NewCluster<'a> {
 pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
     let cluster = logical_cluster(new, random)?;
     let mut objects = vec![first_object(LOGICAL_CLUSTERS, new.id, "", &cluster)?];
+    if let Some((user, (parent, ..))) = new.user.zip(new.owner) {
+        let binding = json!({
+            "kind": "ClusterRoleBinding",
+            "apiVersion": "rbac.authorization.k8s.io/v1",
+            "metadata": {
+                "name": "workspace-admin",
+                "uid": stored_object::uuid(random),
+                "creationTimestamp": new.now,
+                "annotations": {CLUSTER_ANNOTATION: new.id.as_str()},
+            },
+            "subjects": [{"kind": "User", "apiGroup": RBAC, "name": global_name(user, parent.as_str())}],
+            "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": "cluster-admin"},
+        });
+        objects.push(first_object(CLUSTER_ROLE_BINDINGS, new.id, "", &binding)?);
+    }
     let beginning = Beginning { cluster: new.id, root_ca: new.root_ca, now: new.now };
     for name in NAMESPACES {
         let namespace = json!({

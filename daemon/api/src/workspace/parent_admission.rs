@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::Sender;
 use crate::admission::Operation;
 use crate::context::Context;
+use crate::federation::envelope::impersonation;
 use crate::federation::{Carried, Proof, Purpose};
 use crate::http::answer::json_page;
 use crate::http::body::Answer;
@@ -114,7 +115,9 @@ impl<'a> ParentAdmission<'a> {
         let carried = Carried {
             method: "POST".to_owned(),
             target: crate::federation::envelope::target(self.parent, &rest, &self.sender.request.raw_query),
-            headers: vec![("content-type".to_owned(), "application/json".to_owned())],
+            headers: impersonation(self.call.headers)
+                .chain([("content-type".to_owned(), "application/json".to_owned())])
+                .collect(),
             body: Bytes::from(question.to_string()),
             proof: self.sender.proof.clone(),
             purpose: Purpose::Plain,
@@ -179,10 +182,7 @@ fn refusal(code: u16, status: &Value) -> Failure {
 
 /// Whether the request is a question that another region asks.
 pub(crate) fn is_question(path: &ResourcePath) -> bool {
-    path.group == "tenancy.kcp.io"
-        && path.resource == "workspaces"
-        && path.verb == Verb::Create
-        && path.subresource.as_deref() == Some(SEGMENT)
+    super::is_projected(path) && path.verb == Verb::Create && path.subresource.as_deref() == Some(SEGMENT)
 }
 
 /// Answers such a question: with what has become of the object, or with the refusal.

@@ -12,6 +12,8 @@ use super::change::{Outbound, Submitted, elsewhere, expect_row, rehearse, submit
 use super::create::reserve;
 use super::row_write::RowWrite;
 use super::{Sender, arrival, content, row};
+use crate::access::decision::NO_ENTRY;
+use crate::access::rule::{Action, TENANCY};
 use crate::admission::write_rules;
 use crate::federation::locate::locate;
 use crate::http::answer;
@@ -47,6 +49,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
     if !hanse_base::id::is_segment(&new_name) {
         return Err(Failure::BadRequest(format!("the name {new_name:?} is not a segment of a workspace path")));
     }
+    may_move(call, name, &parent).await?;
     let key = call.key(name)?;
     for _ in 0..ATTEMPTS_MAX {
         let state = call.home.read().await?;
@@ -97,6 +100,16 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
     Err(write_rules::modified(call.subject(name)))
 }
 
+/// Who moves a workspace takes it from one parent and gives it to another.
+async fn may_move(call: &Call<'_>, name: &str, to: &ClusterId) -> Result<(), Failure> {
+    let Some(from) = call.cluster.filter(|_| !call.user.is_administrator()) else { return Ok(()) };
+    for (parent, verb, name) in [(from, "delete", name), (to, "create", "")] {
+        let action = Action::new(verb, TENANCY, "workspaces", name);
+        call.services.policies.decide(parent, call.user, |rights| rights.expect(&action)).await?;
+    }
+    Ok(())
+}
+
 /// A move takes the write path twice: as an update where the workspace stands, and as a creation where it comes to stand.
 async fn admitted(
     (call, sender, options): (&Call<'_>, &Sender<'_>, &WriteOptions),
@@ -115,6 +128,9 @@ async fn admitted(
 async fn parent(call: &Call<'_>, text: Option<&str>) -> Result<ClusterId, Failure> {
     let Some(text) = text else { return call.cluster.cloned().ok_or(Failure::MethodNotServed) };
     let located = locate(&**call.home, &ClusterText::new(text)?).await?;
-    let missing = || Failure::NotFound(Subject::new("tenancy.kcp.io", "workspaces", text));
+    let missing = || match call.user.is_administrator() {
+        true => Failure::NotFound(Subject::new(TENANCY, "workspaces", text)),
+        false => Action::new("create", TENANCY, "workspaces", "").refused(&call.user.name, NO_ENTRY),
+    };
     located.map(|located| located.cluster).ok_or_else(missing)
 }

@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use super::parent_admission::ParentAdmission;
 use super::{Sender, content};
-use crate::auth::user::MASTERS;
 use crate::http::query::WriteOptions;
 use crate::http::status::Failure;
 use crate::verbs::call::Call;
@@ -57,7 +56,7 @@ impl<'a> RowWrite<'a> {
 
 /// Only `system:masters` set the fields that the system writes.
 pub(super) fn may_set_system_fields(call: &Call<'_>, object: &Value, old: Option<&Value>) -> Result<(), Failure> {
-    match validate::workspace::forbidden_to_users(object, old).filter(|_| !call.user.is_in(MASTERS)) {
+    match validate::workspace::forbidden_to_users(object, old).filter(|_| !call.user.is_master()) {
         Some(why) => Err(Failure::forbidden(call.subject(metadata::name(old.unwrap_or(object))), why)),
         None => Ok(()),
     }

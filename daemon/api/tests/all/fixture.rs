@@ -15,6 +15,7 @@ use hanse_api::egress::address::AddressRules;
 use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
 use hanse_api::http::body::Answer;
 use hanse_api::http::request_body::RequestBody;
+use hanse_api::limits::WorkspaceLimits;
 use hanse_api::server::api::{Api, ApiConfig};
 use hanse_api::workspace::content::root_objects;
 use hanse_base::clock::Clock;
@@ -30,8 +31,8 @@ use hanse_store::txn::{Operation, Outcome, Refusal, Region as Described, Txn};
 use http_body_util::{BodyExt, BodyStream};
 use serde_json::Value;
 
-pub(crate) const TOKENS: &str =
-    "admin,kcp-admin,1,\"system:kcp:admin\"\nmaster,shard-admin,2,\"system:masters\"\nuser,joe,3,team\n";
+pub(crate) const TOKENS: &str = "admin,kcp-admin,1,\"system:kcp:admin\"\nmaster,shard-admin,2,\"system:masters\"\nuser,joe,3,team\n\
+     alice,alice,4,\"acme,staff\"\nbob,bob,5,globex\nvera,vera,6,acme\ned,ed,7,editors\nnina,nina,8\nguest,guest,9\nlocked,locked,10\n";
 pub(crate) const NOW_MS: u64 = 1_790_000_000_000;
 /// Who signs tokens of service accounts, in all regions.
 pub(crate) const ISSUER: &str = "https://hanse.test";
@@ -239,7 +240,7 @@ pub(crate) fn regions(names: &[&str]) -> Vec<Region> {
     regions_with(names, HistoryLimits::default(), Some(&issuer()))
 }
 
-fn regions_with(names: &[&str], limits: HistoryLimits, issuer: Option<&Arc<Issuer>>) -> Vec<Region> {
+pub(crate) fn regions_with(names: &[&str], limits: HistoryLimits, issuer: Option<&Arc<Issuer>>) -> Vec<Region> {
     let founder = GroupId::new(names[0]).unwrap();
     let regions: Vec<Region> =
         names.iter().zip(1_u64..).map(|(name, seed)| one(name, seed, &founder, limits, issuer)).collect();
@@ -285,7 +286,14 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
         authenticator = authenticator.with_issuer(Arc::clone(issuer));
     }
     let egress = Arc::new(HttpsEgress::new(AddressRules::default().with_loopback()));
-    let config = ApiConfig { url, root_ca: String::new(), egress, authenticator, checks: Vec::new() };
+    let config = ApiConfig {
+        url,
+        workspaces: WorkspaceLimits::default(),
+        root_ca: String::new(),
+        egress,
+        authenticator,
+        checks: Vec::new(),
+    };
     let clock = Arc::new(TestClock(AtomicU64::new(NOW_MS)));
     let api = Api::new(config, Arc::clone(&link) as Arc<dyn Federation>, Arc::clone(&clock) as Arc<dyn Clock>, random);
     Region { api, home, gate, link, clock }

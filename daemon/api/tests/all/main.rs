@@ -5,6 +5,8 @@
 mod fixture;
 mod hook;
 
+mod access;
+mod access_table;
 mod content;
 mod definitions;
 mod delete;
@@ -17,9 +19,11 @@ mod namespaces;
 mod objects;
 mod patches;
 mod policies;
+mod publications;
 mod quotas;
 mod regions;
 mod serve;
+mod tenants;
 mod tokens;
 mod watches;
 mod webhooks;

@@ -128,7 +128,7 @@ async fn expressions_see_the_request_its_objects_its_namespace_and_its_sender() 
         "namespaceObject.spec.finalizers == ['kubernetes'] && namespaceObject.status.phase == 'Active'",
         "authorizer.group('').resource('configmaps').namespace('default').check('create').allowed()",
         "authorizer.requestResource.check('delete').allowed()",
-        "!authorizer.serviceAccount('default', 'x').path('/healthz').check('get').allowed()",
+        "!authorizer.serviceAccount('default', 'x').path('/metrics').check('get').allowed()",
         "variables.sum == 3 && variables.twice == 6 && variables.name == 'a'",
     ];
     let variables = json!([

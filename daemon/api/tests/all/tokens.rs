@@ -310,8 +310,8 @@ async fn a_token_is_good_in_its_own_logical_cluster_only() {
     region.account("/clusters/root:org").await;
     let own = region.token("/clusters/root:org", json!({})).await;
     assert_eq!(region.who(&own, "/clusters/root:org").await, NAME);
-    let refused = region.show(&own, &format!("POST {WHO}"), &json!({})).await.failure(403);
-    assert!(refused.contains("User \"system:anonymous\""), "{refused}");
+    region.grant("", NAME, "cluster-admin").await;
+    region.get_by(&own, "/api/v1/namespaces").await.expect(403);
     assert_eq!(region.review(&own, &[]).await, json!({"user": {}, "error": "invalid bearer token"}));
     let nowhere = region.show(&own, &format!("POST /clusters/nowhere{WHO}"), &json!({})).await;
     assert_eq!(nowhere.status, 403);

@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 
 use hanse_base::id::ClusterId;
 use hanse_store::home::Home;
-use hanse_store::key::Scope;
 use hanse_store::memory::MemoryHome;
 use hanse_store::txn::Operation;
 use serde_json::{Value, json};
@@ -430,12 +429,9 @@ async fn a_watch_of_workspaces_sees_those_of_other_regions() {
 /// What the controller does with a workspace that is marked and empty.
 fn finish(home: &MemoryHome, id: &ClusterId) {
     let state = home.view();
-    let everything = ["serviceaccounts", "namespaces", "logicalclusters.core.kcp.io"].map(|resource| {
-        let scope = Scope { resource: resource.to_owned(), cluster: Some(id.clone()), namespace: None };
-        state.list(&scope, None).map(|(key, _)| Operation::Delete(key.clone())).collect::<Vec<_>>()
-    });
+    let everything = state.cluster_content(id, None).cloned().map(Operation::Delete);
     let end = Operation::FinishWorkspace { id: id.clone() };
-    apply(home, everything.into_iter().flatten().chain([end]).collect());
+    apply(home, everything.chain([end]).collect());
 }
 
 #[tokio::test]

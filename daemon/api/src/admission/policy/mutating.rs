@@ -16,8 +16,9 @@ use hanse_schema::patch::json_patch;
 use hanse_store::state::State;
 use serde_json::{Map as JsonMap, Value};
 
-use crate::admission::activation::{Activation, Asked, Props, resource_target};
+use crate::admission::activation::{Activation, Props, resource_target};
 use crate::admission::attributes::{Attributes, Operation};
+use crate::admission::authorizer;
 use crate::admission::expression::{Expression, POLICY_COST_MAX};
 use crate::admission::policy::params;
 use crate::admission::policy::validating::details;
@@ -206,7 +207,7 @@ impl Invocation {
         let request = Value::Object(attributes.request(&self.kind));
         let mut shown = version::both(attributes, operation, &self.kind).await?;
         let null = Value::Null;
-        let authorizer = Asked::about(attributes.context.user);
+        let authorizer = authorizer::of(attributes.context);
         let resource = resource_target(attributes);
         let mut any = false;
         for (index, mutation) in policy.mutations.iter().enumerate() {

@@ -7,8 +7,9 @@ use hanse_schema::kind::Kind;
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
-use crate::admission::activation::{Activation, Asked, Props, resource_target};
+use crate::admission::activation::{Activation, Props, resource_target};
 use crate::admission::attributes::{Attributes, Operation};
+use crate::admission::authorizer;
 use crate::admission::expression::{Expression, OutOfBudget, POLICY_COST_MAX};
 use crate::admission::policy::{
     BOOL, Binding, Policies, Policy, VALIDATING, VALIDATING_BINDINGS, binds, namespace_of, params,
@@ -262,7 +263,7 @@ impl Asking<'_> {
             request: &request,
             params: param,
             namespace: self.namespace,
-            authorizer: Asked::about(self.attributes.context.user),
+            authorizer: authorizer::of(self.attributes.context),
             resource: resource_target(self.attributes),
         };
         match self.policy.conditions.met(&Activation::new(&props, &self.policy.variables)) {

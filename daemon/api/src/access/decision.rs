@@ -1,0 +1,131 @@
+//! Whether a user may do something in a logical cluster: kcp's layers, then the roles.
+
+use std::collections::BTreeSet;
+
+use hanse_schema::cause::quote;
+use hanse_schema::metadata;
+
+use crate::access::defaults::{CLUSTER_ADMINS, GLOBAL_GROUPS};
+use crate::access::identity::Identity;
+use crate::access::policy::Policy;
+use crate::access::role::Binding;
+use crate::access::rule::{Action, RBAC, Rule, TENANCY};
+use crate::auth::user::{KCP_ADMIN, User};
+use crate::http::status::Failure;
+use crate::publication::excerpt::REQUIRED_GROUPS;
+
+/// kcp's reason for every refusal: a better one would tell strangers about the workspace.
+pub(crate) const DENIED: &str = "access denied";
+/// The reason for a workspace that the user may not enter, and for one that does not exist.
+pub(crate) const NO_ENTRY: &str = "access denied: workspace access not permitted (it takes the verb \"access\" on the path \"/\" there, \
+                                   and the groups that the workspace requires)";
+/// Subjects that a refusal names as able to grant what is missing.
+const GRANTORS_MAX: usize = 5;
+
+/// What one user may do in one logical cluster.
+pub(crate) struct Rights<'a> {
+    pub(crate) policy: &'a Policy,
+    pub(crate) user: &'a User,
+    who: Identity<'a>,
+}
+
+impl<'a> Rights<'a> {
+    pub(crate) fn of(user: &'a User, policy: &'a Policy) -> Self {
+        Self { policy, user, who: Identity::of(user, policy.cluster.as_str()) }
+    }
+
+    /// All layers.
+    pub(crate) fn allow(&self, action: &Action<'_>) -> bool {
+        self.may_enter() && self.grant(action)
+    }
+
+    /// As [`Rights::allow`].
+    ///
+    /// # Errors
+    /// 403, with what is missing.
+    pub(crate) fn expect(&self, action: &Action<'_>) -> Result<(), Failure> {
+        if !self.may_enter() {
+            return Err(action.refused(&self.user.name, NO_ENTRY));
+        }
+        if self.grant(action) {
+            return Ok(());
+        }
+        Err(match self.grantors(action) {
+            grantors if grantors.is_empty() => action.refused(&self.user.name, DENIED),
+            grantors => {
+                action.refused(&self.user.name, &format!("{DENIED}; it can be granted by {}", grantors.join(", ")))
+            }
+        })
+    }
+
+    /// The layers before the roles: required groups, and access to the content.
+    pub(crate) fn may_enter(&self) -> bool {
+        if self.user.is_administrator() {
+            return true;
+        }
+        if self.policy.cluster.as_str().starts_with("system:") {
+            return false;
+        }
+        let is_at_home = self.who.is_account && self.who.is_in_scope;
+        is_at_home
+            || self.who.is_in(CLUSTER_ADMINS)
+            || self.has_required_groups() && self.grant(&Action::on_path("access", "/"))
+    }
+
+    fn has_required_groups(&self) -> bool {
+        let Some(required) = metadata::annotation(self.policy.description(), REQUIRED_GROUPS) else { return true };
+        self.who.is_account
+            || GLOBAL_GROUPS.iter().any(|group| self.who.is_in(group))
+            || required.split(';').any(|all| all.split(',').all(|group| self.who.is_in(group)))
+    }
+
+    /// The roles alone, which kcp calls a deep review: one may `use` a type of a workspace that one may not enter.
+    pub(crate) fn grant(&self, action: &Action<'_>) -> bool {
+        self.user.is_administrator() || self.is_below_maximum(action) && self.granted_by(action).is_some()
+    }
+
+    /// The maximal permission policy of the export tenancy.kcp.io: no role of a tenant's lets him write a status there.
+    fn is_below_maximum(&self, action: &Action<'_>) -> bool {
+        (action.group, action.subresource) != (TENANCY, "status")
+            || matches!(action.verb, "get" | "list" | "watch")
+            || self.who.is_in(KCP_ADMIN)
+    }
+
+    /// The first of the user's bindings that grants the action.
+    pub(crate) fn granted_by<'b>(&'b self, action: &Action<'b>) -> Option<&'b Binding> {
+        self.policy.bindings_of(&self.who, action.namespace).find(|binding| grants(self.policy, binding, action))
+    }
+
+    /// All rules that the user holds in a namespace, those of each role once.
+    pub(crate) fn rules<'b>(&'b self, namespace: &'b str) -> impl Iterator<Item = &'b Rule> {
+        let mut seen = BTreeSet::new();
+        let bindings = self.policy.bindings_of(&self.who, namespace);
+        let once = bindings.filter(move |binding| seen.insert((binding.role_kind as u8, &binding.role)));
+        once.filter_map(|binding| self.policy.rules(binding)).flatten()
+    }
+
+    /// Whether the user may list bindings like this one.
+    pub(crate) fn visible(&self, namespace: &str) -> impl Fn(&Binding) -> bool + use<> {
+        let of_cluster = self.grant(&Action::new("list", RBAC, "clusterrolebindings", ""));
+        let of_namespace = self.grant(&Action { namespace, ..Action::new("list", RBAC, "rolebindings", "") });
+        move |binding| if binding.namespace.is_empty() { of_cluster } else { of_namespace }
+    }
+
+    /// Who holds the permission and may bind roles, by the bindings that the user could list himself.
+    fn grantors(&self, action: &Action<'_>) -> Vec<String> {
+        let resource = if action.namespace.is_empty() { "clusterrolebindings" } else { "rolebindings" };
+        let (bind, visible) = (Action::new("create", RBAC, resource, ""), self.visible(action.namespace));
+        let can = |binding: &&Binding| {
+            visible(binding) && [action, &bind].iter().all(|action| grants(self.policy, binding, action))
+        };
+        let subjects = self.policy.bindings(action.namespace).filter(can).flat_map(Binding::subjects);
+        let mut seen = BTreeSet::new();
+        let people = subjects.filter(|subject| !GLOBAL_GROUPS.contains(&subject.1) && seen.insert(*subject));
+        people.take(GRANTORS_MAX).map(|(kind, name)| format!("{kind} {}", quote(name))).collect()
+    }
+}
+
+/// Whether the role of a binding has a rule for the action.
+pub(crate) fn grants(policy: &Policy, binding: &Binding, action: &Action<'_>) -> bool {
+    policy.rules(binding).is_some_and(|mut rules| rules.any(|rule| rule.grants(action)))
+}

@@ -1,0 +1,213 @@
+//! The roles and bindings that every logical cluster has without storing them.
+//!
+//! They grant what Kubernetes 1.36 and kcp grant under these names (plugin/pkg/auth/authorizer/rbac/bootstrappolicy; kcp's
+//! pkg/authorization/bootstrap and config/root). The roles of nodes, the scheduler and the controller manager are absent with
+//! their users. Workloads are named, because a workspace can define such kinds.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use crate::access::role::Binding;
+use crate::access::rule::{RBAC, Rule, TENANCY};
+use crate::auth::user::{AUTHENTICATED, KCP_ADMIN, MASTERS};
+
+/// kcp's group that enters every logical cluster.
+pub(crate) const CLUSTER_ADMINS: &str = "system:kcp:logical-cluster-admin";
+const EXTERNAL_ADMINS: &str = "system:kcp:external-logical-cluster-admin";
+const BOOTSTRAPPERS: &str = "system:kcp:tenancy:workspace-bootstrapper";
+/// Groups with rights in all logical clusters. They need no required groups, and only their members may impersonate them.
+pub(crate) const GLOBAL_GROUPS: [&str; 5] = [MASTERS, KCP_ADMIN, CLUSTER_ADMINS, EXTERNAL_ADMINS, BOOTSTRAPPERS];
+
+const READ: &str = "get list watch";
+const WRITE: &str = "create update patch delete deletecollection";
+const AUTHORIZATION: &str = "authorization.k8s.io";
+const CERTIFICATES: &str = "certificates.k8s.io";
+
+/// The rules of a default ClusterRole.
+pub(crate) fn role(name: &str) -> Option<&'static [Rule]> {
+    static ROLES: LazyLock<HashMap<&str, Vec<Rule>>> =
+        LazyLock::new(|| [of_kubernetes(), of_kcp()].concat().into_iter().collect());
+    ROLES.get(name).map(Vec::as_slice)
+}
+
+/// The bindings of every logical cluster.
+pub(crate) static EVERYWHERE: LazyLock<Vec<Binding>> = LazyLock::new(|| {
+    let same = |role, group| binding(role, role, group);
+    vec![
+        same("cluster-admin", MASTERS),
+        binding("system:kcp:admin:cluster-admin", "cluster-admin", KCP_ADMIN),
+        same("system:discovery", AUTHENTICATED),
+        same("system:basic-user", AUTHENTICATED),
+        same("system:public-info-viewer", AUTHENTICATED),
+        same("system:monitoring", "system:monitoring"),
+        same("system:service-account-issuer-discovery", "system:serviceaccounts"),
+        same(CLUSTER_ADMINS, CLUSTER_ADMINS),
+        same(EXTERNAL_ADMINS, EXTERNAL_ADMINS),
+        same(BOOTSTRAPPERS, BOOTSTRAPPERS),
+    ]
+});
+
+/// What every authenticated user may do in `root`. A stored ClusterRoleBinding replaces the one of its name.
+pub(crate) fn of_root() -> impl Iterator<Item = Binding> {
+    [
+        ("system:kcp:tenancy:authenticated:access", "system:kcp:workspace:access"),
+        ("system:kcp:authenticated:tenancy:reader", "system:kcp:tenancy:reader"),
+        ("system:kcp:authenticated:universal-workspacetype-use", "system:kcp:universal-workspacetype-use"),
+        ("system:kcp:authenticated:apiexport:tenancy:bind", "system:kcp:apiexport:tenancy:bind"),
+        ("system:kcp:authenticated:apiexport:topology:bind", "system:kcp:apiexport:topology:bind"),
+        ("system:kcp:configured-group:home-clusterworkspace-create", "system:kcp:home-clusterworkspace-create"),
+    ]
+    .into_iter()
+    .map(|(name, role)| binding(name, role, AUTHENTICATED))
+}
+
+fn binding(name: &str, role: &str, group: &str) -> Binding {
+    Binding { name: name.to_owned(), role: role.to_owned(), groups: vec![group.into()], ..Binding::default() }
+}
+
+fn of_kubernetes() -> Vec<(&'static str, Vec<Rule>)> {
+    let probes = "/healthz /livez /readyz /version /version/";
+    let admin = vec![
+        on("create", AUTHORIZATION, "localsubjectaccessreviews"),
+        on(&[READ, WRITE].join(" "), RBAC, "roles rolebindings"),
+    ];
+    let approver = |signer| vec![named(on("approve", CERTIFICATES, "signers"), signer)];
+    vec![
+        ("cluster-admin", everything()),
+        ("view", view()),
+        ("edit", [view(), edit()].concat()),
+        ("admin", [view(), edit(), admin.clone()].concat()),
+        ("system:aggregate-to-view", view()),
+        ("system:aggregate-to-edit", edit()),
+        ("system:aggregate-to-admin", admin),
+        ("system:public-info-viewer", vec![paths("get", probes)]),
+        ("system:discovery", vec![paths("get", probes), paths("get", "/api /api/* /apis /apis/* /openapi /openapi/*")]),
+        ("system:monitoring", vec![paths("get", "/metrics /healthz /healthz/* /livez /livez/* /readyz /readyz/*")]),
+        (
+            "system:basic-user",
+            vec![
+                on("create", AUTHORIZATION, "selfsubjectaccessreviews selfsubjectrulesreviews"),
+                on("create", "authentication.k8s.io", "selfsubjectreviews"),
+            ],
+        ),
+        (
+            "system:auth-delegator",
+            vec![
+                on("create", "authentication.k8s.io", "tokenreviews"),
+                on("create", AUTHORIZATION, "subjectaccessreviews"),
+            ],
+        ),
+        (
+            "system:service-account-issuer-discovery",
+            vec![
+                paths("get", "/.well-known/openid-configuration /.well-known/openid-configuration/"),
+                paths("get", "/openid/v1/jwks /openid/v1/jwks/"),
+            ],
+        ),
+        ("system:node-bootstrapper", vec![on("create get list watch", CERTIFICATES, "certificatesigningrequests")]),
+        ("system:certificates.k8s.io:kube-apiserver-client-approver", approver("kubernetes.io/kube-apiserver-client")),
+        ("system:certificates.k8s.io:legacy-unknown-approver", approver("kubernetes.io/legacy-unknown")),
+    ]
+}
+
+fn of_kcp() -> Vec<(&'static str, Vec<Rule>)> {
+    let clusters = |verbs| on(verbs, "core.kcp.io", "logicalclusters logicalclusters/status");
+    let bind = |export| vec![named(on("bind", "apis.kcp.io", "apiexports"), export)];
+    vec![
+        ("system:kcp:workspace:access", vec![paths("access", "/")]),
+        ("system:kcp:metrics-reader", vec![paths("get", "/metrics")]),
+        (
+            "system:kcp:tenancy:reader",
+            vec![on(READ, TENANCY, "workspaces workspacetypes"), on(READ, "core.kcp.io", "logicalclusters")],
+        ),
+        (
+            "system:kcp:universal-workspacetype-use",
+            vec![named(on("use", TENANCY, "workspacetypes"), "universal organization team")],
+        ),
+        ("system:kcp:apiexport:tenancy:bind", bind("tenancy.kcp.io")),
+        ("system:kcp:apiexport:topology:bind", bind("topology.kcp.io")),
+        ("system:kcp:home-clusterworkspace-create", vec![named(on("get create", TENANCY, "workspaces"), "~")]),
+        (BOOTSTRAPPERS, everything()),
+        (CLUSTER_ADMINS, vec![clusters("*"), on("get update delete", TENANCY, "workspaces")]),
+        (
+            EXTERNAL_ADMINS,
+            vec![
+                paths("access", "/"),
+                clusters("get update delete"),
+                on("get update patch delete", TENANCY, "workspaces"),
+                on("get", TENANCY, "workspaceauthenticationconfigurations"),
+                on("get", "", "serviceaccounts secrets"),
+                on("create", AUTHORIZATION, "subjectaccessreviews"),
+            ],
+        ),
+    ]
+}
+
+/// Resources that `view` reads with their status, and that `edit` writes without it.
+const WORKLOADS: [(&str, &str); 7] = [
+    ("", "pods services persistentvolumeclaims replicationcontrollers"),
+    ("apps", "daemonsets deployments replicasets statefulsets"),
+    ("autoscaling", "horizontalpodautoscalers"),
+    ("batch", "cronjobs jobs"),
+    ("networking.k8s.io", "ingresses"),
+    ("policy", "poddisruptionbudgets"),
+    ("resource.k8s.io", "resourceclaims"),
+];
+/// Resources without a status that `view` reads and `edit` writes.
+const PLAIN: [(&str, &str); 5] = [
+    ("", "configmaps events serviceaccounts replicationcontrollers/scale"),
+    ("apps", "deployments/scale replicasets/scale statefulsets/scale"),
+    ("events.k8s.io", "events"),
+    ("networking.k8s.io", "networkpolicies"),
+    ("resource.k8s.io", "resourceclaimtemplates"),
+];
+
+fn view() -> Vec<Rule> {
+    let with_status = WORKLOADS.into_iter().chain([("", "namespaces resourcequotas")]).map(|(group, resources)| {
+        let resources = resources.split(' ').flat_map(|resource| [resource.to_owned(), format!("{resource}/status")]);
+        Rule { resources: resources.collect(), ..on(READ, group, "") }
+    });
+    let read_only = [
+        ("", "bindings endpoints limitranges pods/log"),
+        ("apps", "controllerrevisions"),
+        ("discovery.k8s.io", "endpointslices"),
+    ];
+    PLAIN.into_iter().chain(read_only).map(|(group, resources)| on(READ, group, resources)).chain(with_status).collect()
+}
+
+fn edit() -> Vec<Rule> {
+    let all = [READ, WRITE].join(" ");
+    let hidden_from_view = [
+        on(&all, "", "secrets pods/attach pods/exec pods/portforward pods/proxy services/proxy"),
+        on(&all, "coordination.k8s.io", "leases"),
+        on("create", "", "serviceaccounts/token pods/eviction"),
+        on("impersonate", "", "serviceaccounts"),
+    ];
+    PLAIN
+        .into_iter()
+        .chain(WORKLOADS)
+        .map(|(group, resources)| on(WRITE, group, resources))
+        .chain(hidden_from_view)
+        .collect()
+}
+
+/// The rules of `cluster-admin`.
+pub(crate) fn everything() -> Vec<Rule> {
+    vec![on("*", "*", "*"), paths("*", "*")]
+}
+
+fn on(verbs: &str, group: &str, resources: &str) -> Rule {
+    Rule { verbs: words(verbs), groups: vec![group.to_owned()], resources: words(resources), ..Rule::default() }
+}
+
+fn named(rule: Rule, names: &str) -> Rule {
+    Rule { names: words(names), ..rule }
+}
+
+fn paths(verbs: &str, paths: &str) -> Rule {
+    Rule { verbs: words(verbs), paths: words(paths), ..Rule::default() }
+}
+
+fn words(text: &str) -> Vec<String> {
+    text.split(' ').map(str::to_owned).collect()
+}

@@ -1,0 +1,100 @@
+//! Who a user is inside one logical cluster, after kcp's scopes and warrants (pkg/registry/rbac/validation/kcp.go of kcp's
+//! Kubernetes).
+
+use std::borrow::Cow;
+
+use serde_json::Value;
+
+use crate::auth::user::{AUTHENTICATED, SCOPES, User};
+
+/// Key of `extra`: further users, as JSON, whose rights the user has.
+pub(crate) const WARRANT: &str = "authorization.kcp.io/warrant";
+/// Key of `extra`: the scopes of all warrants. Who may impersonate in one logical cluster must not write warrants for others.
+const WARRANT_SCOPES: &str = "authentication.hanse.dev/warrant-scopes";
+/// Key of `extra`: the logical cluster that has authenticated the user.
+pub(crate) const ORIGIN: &str = "authentication.kcp.io/cluster-name";
+/// How the user names of service accounts begin.
+pub(crate) const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
+/// Warrants of one user that are read, nested ones included. Further ones grant nothing.
+const WARRANTS_MAX: usize = 64;
+
+/// The names and groups that bindings of one logical cluster can know a user by.
+#[derive(Debug, Default)]
+pub(crate) struct Identity<'a> {
+    pub(crate) names: Vec<Cow<'a, str>>,
+    pub(crate) groups: Vec<Cow<'a, str>>,
+    /// Whether the user is a service account.
+    pub(crate) is_account: bool,
+    /// Whether the user counts under his own name here.
+    pub(crate) is_in_scope: bool,
+}
+
+impl<'a> Identity<'a> {
+    /// The user, with all that his warrants add.
+    pub(crate) fn of(user: &'a User, cluster: &str) -> Self {
+        let mut identity = Self::alone(user, cluster);
+        if !admits(user.extra(WARRANT_SCOPES), cluster) {
+            return identity;
+        }
+        let mut warrants = user.extra(WARRANT).to_vec();
+        for _ in 0..WARRANTS_MAX {
+            let Some(warrant) = warrants.pop() else { break };
+            let Ok(warrant) = serde_json::from_str::<Value>(&warrant) else { continue };
+            let other = User::from_json(&warrant, "user");
+            if other.name.starts_with(ACCOUNT_PREFIX) && other.extra(ORIGIN).is_empty() {
+                continue;
+            }
+            let added = Identity::alone(&other, cluster);
+            identity.names.extend(added.names.into_iter().map(|name| Cow::Owned(name.into_owned())));
+            identity.groups.extend(added.groups.into_iter().map(|name| Cow::Owned(name.into_owned())));
+            warrants.extend_from_slice(other.extra(WARRANT));
+        }
+        identity
+    }
+
+    fn alone(user: &'a User, cluster: &str) -> Self {
+        let (scopes, origin) = (user.extra(SCOPES), user.extra(ORIGIN).first());
+        let is_account = user.name.starts_with(ACCOUNT_PREFIX);
+        let is_foreign = is_account && origin.is_some_and(|origin| origin != cluster);
+        let mut identity = Self { is_account, is_in_scope: admits(scopes, cluster) && !is_foreign, ..Self::default() };
+        if identity.is_in_scope {
+            identity.names.push(user.name.as_str().into());
+            identity.groups.extend(user.groups.iter().map(|group| Cow::from(group.as_str())));
+        } else {
+            identity.names.push("system:anonymous".into());
+            identity.groups.extend(user.is_in(AUTHENTICATED).then_some(AUTHENTICATED.into()));
+        }
+        if is_account && admits(scopes, cluster) {
+            identity.names.push(global_name(user, cluster).into());
+        }
+        // An impersonator can claim any origin, but no other scope than his own logical cluster.
+        identity.groups.extend(
+            origin.filter(|origin| admits(scopes, origin)).map(|origin| format!("system:cluster:{origin}").into()),
+        );
+        identity
+    }
+
+    /// Whether the user or one of his warrants is a member.
+    pub(crate) fn is_in(&self, group: &str) -> bool {
+        self.groups.iter().any(|own| own == group)
+    }
+}
+
+/// The name by which other logical clusters know a user of this one.
+pub(crate) fn global_name(user: &User, cluster: &str) -> String {
+    let Some(account) = user.name.strip_prefix(ACCOUNT_PREFIX) else { return user.name.clone() };
+    format!("system:kcp:serviceaccount:{}:{account}", user.extra(ORIGIN).first().map_or(cluster, String::as_str))
+}
+
+/// Makes the user, and his warrants, count in one logical cluster only.
+pub(crate) fn confine(user: &mut User, cluster: &str) {
+    let of_warrants = user.extra.contains_key(WARRANT).then_some(WARRANT_SCOPES);
+    for key in [SCOPES].into_iter().chain(of_warrants) {
+        user.extra.entry(key.to_owned()).or_default().push(format!("cluster:{cluster}"));
+    }
+}
+
+/// Each value must name the logical cluster among its alternatives.
+fn admits(scopes: &[String], cluster: &str) -> bool {
+    scopes.iter().all(|value| value.split(',').any(|scope| scope.strip_prefix("cluster:") == Some(cluster)))
+}

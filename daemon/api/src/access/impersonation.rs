@@ -1,0 +1,84 @@
+//! `kubectl --as`: Kubernetes' `Impersonate-*` headers, with kcp's limits (pkg/server/filters/impersonation.go).
+
+use http::HeaderMap;
+
+use crate::access::decision::Rights;
+use crate::access::defaults::GLOBAL_GROUPS;
+use crate::access::identity::{ACCOUNT_PREFIX, confine};
+use crate::access::rule::Action;
+use crate::auth::user::{AUTHENTICATED, MASTERS, User};
+use crate::http::headers::IMPERSONATE;
+use crate::http::query::{Plus, percent_decode};
+use crate::http::status::{Failure, Subject};
+
+const UNAUTHENTICATED: &str = "system:unauthenticated";
+
+/// The user that the headers name, as they name him.
+///
+/// # Errors
+/// 400: they name no user, or are no text.
+pub(crate) fn wanted(headers: &HeaderMap) -> Result<Option<User>, Failure> {
+    let mut wanted = None;
+    for (name, value) in headers {
+        let Some(part) = name.as_str().strip_prefix(IMPERSONATE) else { continue };
+        let wrong = || Failure::BadRequest(format!("the header {name} is not one of impersonation, or is not UTF-8"));
+        let value = String::from_utf8(value.as_bytes().to_vec()).ok().ok_or_else(wrong)?;
+        let user = wanted.get_or_insert_with(User::default);
+        match part {
+            "user" => user.name = value,
+            "uid" => user.uid = value,
+            "group" => user.groups.push(value),
+            _ => {
+                let key =
+                    part.strip_prefix("extra-").and_then(|key| percent_decode(key, Plus::IsPlus)).ok_or_else(wrong)?;
+                user.extra.entry(key.into_owned()).or_default().push(value);
+            }
+        }
+    }
+    if wanted.as_ref().is_some_and(|user| user.name.is_empty()) {
+        return Err(Failure::BadRequest(
+            "groups, uid or extra are requested without impersonating a user: add --as".to_owned(),
+        ));
+    }
+    Ok(wanted)
+}
+
+/// The user that the request runs as. Unless `system:masters` asks, he counts in this logical cluster only.
+///
+/// # Errors
+/// 403: the sender may not impersonate one of his parts.
+pub(crate) fn assume(sender: &Rights<'_>, wanted: &User) -> Result<User, Failure> {
+    let account = wanted.name.strip_prefix(ACCOUNT_PREFIX).and_then(|rest| rest.split_once(':'));
+    let part = |group, resource, name| Action::new("impersonate", group, resource, name);
+    let mut parts = vec![match account {
+        Some((namespace, name)) => Action { namespace, ..part("", "serviceaccounts", name) },
+        None => part("", "users", &wanted.name),
+    }];
+    parts.extend(wanted.groups.iter().map(|group| part("", "groups", group)));
+    parts.extend((!wanted.uid.is_empty()).then(|| part("authentication.k8s.io", "uids", &wanted.uid)));
+    for (key, values) in &wanted.extra {
+        parts.extend(
+            values
+                .iter()
+                .map(|value| Action { subresource: key, ..part("authentication.k8s.io", "userextras", value) }),
+        );
+    }
+    parts.iter().try_for_each(|part| sender.expect(part))?;
+    let mut user = wanted.clone();
+    if !sender.user.is_master() {
+        let is_beyond = |group: &&str| wanted.is_in(group) && (*group == MASTERS || !sender.user.is_in(group));
+        if let Some(group) = GLOBAL_GROUPS.into_iter().find(is_beyond) {
+            let why = "impersonation is not allowed for the requestor: only its members may impersonate this group";
+            return Err(Failure::forbidden(Subject::new("", "groups", group), why));
+        }
+        confine(&mut user, sender.policy.cluster.as_str());
+    }
+    if let Some((namespace, _)) = account.filter(|_| wanted.groups.is_empty()) {
+        user.groups = User::account(namespace, "").groups;
+    }
+    let implied = if user.name == "system:anonymous" { UNAUTHENTICATED } else { AUTHENTICATED };
+    if !user.is_in(implied) && !user.is_in(UNAUTHENTICATED) {
+        user.groups.push(implied.to_owned());
+    }
+    Ok(user)
+}

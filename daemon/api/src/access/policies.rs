@@ -1,0 +1,202 @@
+//! Where the policy of a logical cluster comes from: the own replica, its home in another region, or the copy of what that home
+//! has published.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use hanse_base::clock::Clock;
+use hanse_base::id::{ClusterId, GroupId, Revision};
+use hanse_store::object::Object;
+use hanse_store::state::State;
+use serde_json::Value;
+
+use crate::access::decision::Rights;
+use crate::access::policy::{Entry, Policy, ROLE_BINDINGS, ROLES};
+use crate::auth::user::User;
+use crate::federation::Federation;
+use crate::http::status::Failure;
+use crate::kinds::cache::Cache;
+use crate::publication::copy;
+use crate::publication::excerpt::{LOGICAL_CLUSTERS, PUBLISHED, excerpt, published, scope};
+use crate::publication::message::{Question, ask};
+
+/// Logical clusters whose policies are kept parsed. Above it those that were not used lately are parsed again when they are.
+const POLICIES_CACHED: usize = 8_192;
+/// How long a decision waits for the home where the copy could serve.
+const HOME_PATIENCE: Duration = Duration::from_millis(1_500);
+
+/// How new a policy must be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    /// As this replica holds it: a moment behind, like the caches of kube-apiserver.
+    Local,
+    /// With everything that its home has acknowledged, if that can be reached.
+    Newest,
+}
+
+/// The policies of all logical clusters. One for each daemon.
+pub(crate) struct Policies {
+    federation: Arc<dyn Federation>,
+    clock: Arc<dyn Clock>,
+    copy_age_max: Duration,
+    held: Cache<ClusterId, Arc<Held>>,
+    /// What homes have answered, with their revision of it.
+    fetched: Cache<ClusterId, (Revision, Arc<Policy>)>,
+}
+
+/// A policy that was made of this replica's objects.
+struct Held {
+    policy: Arc<Policy>,
+    /// The last change of the resources that it is made of.
+    changed: Revision,
+    /// A revision of the state that it is right for.
+    checked: AtomicU64,
+    /// Its objects by their revisions, which no two objects share.
+    entries: HashMap<Revision, Entry>,
+}
+
+impl Policies {
+    pub(crate) fn new(federation: Arc<dyn Federation>, clock: Arc<dyn Clock>, copy_age_max: Duration) -> Self {
+        Self {
+            federation,
+            clock,
+            copy_age_max,
+            held: Cache::new(POLICIES_CACHED),
+            fetched: Cache::new(POLICIES_CACHED),
+        }
+    }
+
+    /// Has the home of a logical cluster decide. Where that is here, only a refusal costs a linearizable read, so that a grant holds
+    /// as soon as it is acknowledged.
+    ///
+    /// # Errors
+    /// What `decide` says; as [`Policies::of`].
+    pub(crate) async fn decide<T>(
+        &self,
+        cluster: &ClusterId,
+        user: &User,
+        decide: impl Fn(&Rights<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let view = self.federation.local().view();
+        if view.home_of(cluster) == Some(view.group())
+            && let Ok(decided) = decide(&Rights::of(user, &self.held(&view, cluster)))
+        {
+            return Ok(decided);
+        }
+        let policy = Box::pin(self.of(cluster, user, Freshness::Newest)).await?;
+        decide(&Rights::of(user, &policy))
+    }
+
+    /// The policy of a logical cluster, for a request of this user.
+    ///
+    /// # Errors
+    /// 503: its home is out of reach, and the copy is too old. Administrators need no grants: for them any copy serves.
+    pub(crate) async fn of(
+        &self,
+        cluster: &ClusterId,
+        user: &User,
+        freshness: Freshness,
+    ) -> Result<Arc<Policy>, Failure> {
+        let home = self.federation.local();
+        let view = home.view();
+        let Some(group) = view.home_of(cluster).filter(|group| *group != home.group()) else {
+            let state = if freshness == Freshness::Local { view } else { home.read().await? };
+            return Ok(self.held(&state, cluster));
+        };
+        let usable =
+            self.expect_young(&view, group).or_else(|why| if user.is_administrator() { Ok(()) } else { Err(why) });
+        if let Err(why) = usable {
+            return self.fetch(group, cluster).await.ok_or(why);
+        }
+        if freshness == Freshness::Newest
+            && self.reaches(group)
+            && let Ok(Some(policy)) = tokio::time::timeout(HOME_PATIENCE, self.fetch(group, cluster)).await
+        {
+            return Ok(policy);
+        }
+        Ok(self.held(&view, cluster))
+    }
+
+    /// Whether a daemon of the group can be reached.
+    pub(crate) fn reaches(&self, group: &GroupId) -> bool {
+        self.federation.regions().iter().any(|region| region.group == *group && region.reachable)
+    }
+
+    /// Whether the copy of another group's publications may decide.
+    ///
+    /// # Errors
+    /// 503 with its age.
+    pub(crate) fn expect_young(&self, state: &State, group: &GroupId) -> Result<(), Failure> {
+        let copy = match copy::age(state, group, self.clock.wall_ms()) {
+            Some(age) if age <= self.copy_age_max => return Ok(()),
+            Some(age) => format!(
+                "the copy of its access rules is {} s old, the limit is {} s",
+                age.as_secs(),
+                self.copy_age_max.as_secs()
+            ),
+            None => "this region has no copy of its access rules yet".to_owned(),
+        };
+        Err(Failure::OutOfReach(format!("region {group:?} is out of reach, and {copy}: try again when it is back")))
+    }
+
+    /// The policy by a state of this group: by the logical cluster's own objects, or by their copies, however old.
+    pub(crate) fn held(&self, state: &State, cluster: &ClusterId) -> Arc<Policy> {
+        let (before, now) = (self.held.get(cluster), state.revision().0);
+        if let Some(held) = before.as_ref().filter(|held| held.checked.load(Ordering::Relaxed) == now) {
+            return Arc::clone(&held.policy);
+        }
+        let elsewhere = state.home_of(cluster).filter(|group| *group != state.group());
+        let resources = PUBLISHED.into_iter().chain([ROLES, ROLE_BINDINGS]);
+        let changed = match elsewhere {
+            Some(group) => copy::last_change(state, group),
+            None => resources.clone().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default(),
+        };
+        if let Some(held) = before.as_ref().filter(|held| held.changed == changed) {
+            held.checked.store(now, Ordering::Relaxed);
+            return Arc::clone(&held.policy);
+        }
+        let mut entries = Vec::new();
+        for resource in resources {
+            let scope = elsewhere
+                .map_or_else(|| scope(resource, Some(cluster)), |group| copy::scope(group, resource, Some(cluster)));
+            for (key, object) in state.list(&scope, None) {
+                let known = before.as_ref().and_then(|held| held.entries.get(&object.revision())).cloned();
+                let namespace = if elsewhere.is_some() { "" } else { key.namespace() };
+                entries.extend(
+                    known.or_else(|| parse(resource, namespace, object)).map(|entry| (object.revision(), entry)),
+                );
+            }
+        }
+        let policy = Arc::new(Policy::new(cluster.clone(), entries.iter().map(|(_, entry)| entry.clone())));
+        let held =
+            Held { policy: Arc::clone(&policy), changed, checked: now.into(), entries: entries.into_iter().collect() };
+        self.held.put(cluster.clone(), Arc::new(held));
+        policy
+    }
+
+    /// Asks the home. It sends the objects only where they have changed since it was last asked.
+    async fn fetch(&self, group: &GroupId, cluster: &ClusterId) -> Option<Arc<Policy>> {
+        let before = self.fetched.get(cluster);
+        let question =
+            Question::Cluster { cluster: cluster.clone(), known: before.as_ref().map(|(revision, _)| *revision) };
+        let page = ask(&*self.federation, group, &question).await.ok()?;
+        if let Some((_, policy)) = before.filter(|(revision, _)| *revision == page.revision) {
+            return Some(policy);
+        }
+        let entries =
+            page.items.into_iter().filter_map(|item| Some(Entry::of(published(&item.resource)?, "", item.object?)));
+        let policy = Arc::new(Policy::new(cluster.clone(), entries));
+        self.fetched.put(cluster.clone(), (page.revision, Arc::clone(&policy)));
+        Some(policy)
+    }
+}
+
+fn parse(resource: &'static str, namespace: &str, object: &Object) -> Option<Entry> {
+    let object: Value = match resource {
+        LOGICAL_CLUSTERS => excerpt(resource, object)?,
+        _ => serde_json::from_slice(&object.bytes()).ok()?,
+    };
+    Some(Entry::of(resource, namespace, object))
+}

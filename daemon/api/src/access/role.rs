@@ -1,0 +1,101 @@
+//! Roles and bindings, as far as decisions need them.
+
+use std::fmt;
+use std::sync::Arc;
+
+use hanse_schema::cause::quote;
+use hanse_schema::metadata;
+use serde_json::Value;
+
+use crate::access::rule::{Rule, items, text};
+
+/// The default roles that others add rules to. Each includes those before it.
+pub(crate) const AGGREGATED: [&str; 3] = ["view", "edit", "admin"];
+
+/// A Role or a ClusterRole.
+#[derive(Debug)]
+pub(crate) struct Role {
+    pub(crate) rules: Vec<Rule>,
+    /// The first of [`AGGREGATED`] that its labels add it to.
+    pub(crate) aggregates_to: Option<usize>,
+}
+
+impl Role {
+    pub(crate) fn of(object: &Value) -> Self {
+        let adds_to =
+            |role| metadata::label(object, &format!("rbac.authorization.k8s.io/aggregate-to-{role}")) == Some("true");
+        Self { rules: Rule::list(&object["rules"]), aggregates_to: AGGREGATED.into_iter().position(adds_to) }
+    }
+}
+
+/// A RoleBinding, or a ClusterRoleBinding.
+#[derive(Debug, Default)]
+pub(crate) struct Binding {
+    pub(crate) name: String,
+    /// Empty for a ClusterRoleBinding.
+    pub(crate) namespace: String,
+    pub(crate) role: String,
+    pub(crate) role_kind: RoleKind,
+    /// Service accounts are among them, by their user names.
+    pub(crate) users: Vec<Arc<str>>,
+    pub(crate) groups: Vec<Arc<str>>,
+}
+
+/// Where a binding's role is looked for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum RoleKind {
+    /// In the binding's namespace.
+    Role,
+    /// Among the stored ClusterRoles, then among the default ones.
+    ClusterRole,
+    /// Among the default ones only: a stored role must not change what a default binding grants.
+    #[default]
+    Default,
+}
+
+impl Binding {
+    pub(crate) fn of(namespace: &str, object: &Value) -> Self {
+        let (mut users, mut groups) = (Vec::new(), Vec::new());
+        for subject in items(&object["subjects"]) {
+            let name = text(&subject["name"]);
+            let place = [text(&subject["namespace"]), namespace].into_iter().find(|place| !place.is_empty());
+            match text(&subject["kind"]) {
+                "User" => users.push(name.into()),
+                "Group" => groups.push(name.into()),
+                "ServiceAccount" => {
+                    users.extend(place.map(|place| format!("system:serviceaccount:{place}:{name}").into()))
+                }
+                _ => {}
+            }
+        }
+        Self {
+            name: metadata::name(object).to_owned(),
+            namespace: namespace.to_owned(),
+            role: text(&object["roleRef"]["name"]).to_owned(),
+            role_kind: if object["roleRef"]["kind"] == "Role" { RoleKind::Role } else { RoleKind::ClusterRole },
+            users,
+            groups,
+        }
+    }
+
+    /// Whether it holds in a namespace; the empty one is the cluster scope.
+    pub(crate) fn holds_in(&self, namespace: &str) -> bool {
+        self.namespace.is_empty() || self.namespace == namespace
+    }
+
+    /// Kind and name of each subject.
+    pub(crate) fn subjects(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.users.iter().map(|name| ("User", &**name)).chain(self.groups.iter().map(|name| ("Group", &**name)))
+    }
+}
+
+impl fmt::Display for Binding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &*self.namespace {
+            "" => write!(f, "ClusterRoleBinding {}", quote(&self.name))?,
+            namespace => write!(f, "RoleBinding {}", quote(&format!("{}/{namespace}", self.name)))?,
+        }
+        let kind = if self.role_kind == RoleKind::Role { "Role" } else { "ClusterRole" };
+        write!(f, " of {kind} {}", quote(&self.role))
+    }
+}

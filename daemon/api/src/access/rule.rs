@@ -1,0 +1,134 @@
+//! What a user wants to do, and whether a `PolicyRule` grants it (k8s.io/kubernetes/pkg/apis/rbac/v1/evaluation_helpers.go).
+
+use hanse_schema::cause::quote;
+use serde_json::Value;
+
+use crate::http::request::{Request, RequestKind, Verb};
+use crate::http::status::{Failure, Subject};
+
+/// The API group of roles and bindings.
+pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";
+/// The API group of workspaces and their types.
+pub(crate) const TENANCY: &str = "tenancy.kcp.io";
+
+/// A verb on a resource or on a path. An empty namespace or name stands for all.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Action<'a> {
+    pub(crate) verb: &'a str,
+    pub(crate) group: &'a str,
+    pub(crate) resource: &'a str,
+    pub(crate) subresource: &'a str,
+    pub(crate) namespace: &'a str,
+    pub(crate) name: &'a str,
+    /// Set where the action is on a path, and on no resource.
+    pub(crate) path: Option<&'a str>,
+}
+
+impl<'a> Action<'a> {
+    /// On a resource, at the cluster scope.
+    pub(crate) fn new(verb: &'a str, group: &'a str, resource: &'a str, name: &'a str) -> Self {
+        Self { verb, group, resource, name, ..Self::default() }
+    }
+
+    /// On a path that is no resource.
+    pub(crate) fn on_path(verb: &'a str, path: &'a str) -> Self {
+        Self { verb, path: Some(path), ..Self::default() }
+    }
+
+    /// What a request does, as k8s.io/apiserver's `RequestInfo` has it.
+    pub(crate) fn of(request: &'a Request) -> Self {
+        let RequestKind::Resource(path) = &request.kind else { return Self::on_path("get", &request.rest) };
+        let named = path.name.as_deref();
+        let lists = matches!(path.verb, Verb::List | Verb::Watch);
+        let selected = || selected_name(request.query.text("fieldSelector")).filter(|_| lists);
+        // A namespace is inside itself.
+        let own = named.filter(|_| path.group.is_empty() && path.resource == "namespaces");
+        Self {
+            subresource: path.subresource.as_deref().unwrap_or_default(),
+            namespace: path.namespace.as_deref().or(own).unwrap_or_default(),
+            ..Self::new(path.verb.as_str(), &path.group, &path.resource, named.or_else(selected).unwrap_or_default())
+        }
+    }
+
+    /// The 403 for a user who may not do it, in upstream's words.
+    pub(crate) fn refused(&self, user: &str, reason: &str) -> Failure {
+        let (user, verb) = (quote(user), self.verb);
+        if let Some(path) = self.path {
+            return Failure::ForbiddenPath(format!("User {user} cannot {verb} path {}: {reason}", quote(path)));
+        }
+        let slash = if self.subresource.is_empty() { "" } else { "/" };
+        let (resource, group) = (quote(&[self.resource, slash, self.subresource].concat()), quote(self.group));
+        let place = match self.namespace {
+            "" => "at the cluster scope".to_owned(),
+            namespace => format!("in the namespace {}", quote(namespace)),
+        };
+        let why = format!("User {user} cannot {verb} resource {resource} in API group {group} {place}: {reason}");
+        Failure::forbidden(Subject::new(self.group, self.resource, self.name), why)
+    }
+}
+
+/// The one name that a field selector admits. A selector with escapes counts as one that admits all.
+fn selected_name(selector: &str) -> Option<&str> {
+    let name = selector.split(',').find_map(|term| term.strip_prefix("metadata.name="))?;
+    let name = name.strip_prefix('=').unwrap_or(name);
+    (!selector.contains('\\') && !name.contains('=')).then_some(name)
+}
+
+/// A `PolicyRule`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Rule {
+    pub(crate) verbs: Vec<String>,
+    pub(crate) groups: Vec<String>,
+    pub(crate) resources: Vec<String>,
+    pub(crate) names: Vec<String>,
+    pub(crate) paths: Vec<String>,
+}
+
+impl Rule {
+    /// The rules of a JSON list. What has another shape grants nothing.
+    pub(crate) fn list(rules: &Value) -> Vec<Self> {
+        let rule = |rule: &Value| {
+            let [verbs, groups, resources, names, paths] =
+                ["verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs"]
+                    .map(|field| texts(&rule[field]));
+            Self { verbs, groups, resources, names, paths }
+        };
+        items(rules).iter().map(rule).collect()
+    }
+
+    /// Whether it grants the action. The namespace is the binding's matter.
+    pub(crate) fn grants(&self, action: &Action<'_>) -> bool {
+        let has = |list: &[String], wanted: &str| list.iter().any(|own| own == "*" || own == wanted);
+        if !has(&self.verbs, action.verb) {
+            return false;
+        }
+        if let Some(path) = action.path {
+            let is_prefix = |own: &str| own.ends_with('*') && path.starts_with(own.trim_end_matches('*'));
+            return self.paths.iter().any(|own| own == path || is_prefix(own));
+        }
+        let is_resource = |own: &String| match own.split_once('/') {
+            None => own == "*" || own == action.resource && action.subresource.is_empty(),
+            Some((resource, part)) => {
+                !part.is_empty() && part == action.subresource && (resource == "*" || resource == action.resource)
+            }
+        };
+        has(&self.groups, action.group)
+            && self.resources.iter().any(is_resource)
+            && (self.names.is_empty() || self.names.iter().any(|name| name == action.name))
+    }
+}
+
+/// The items of a JSON list; none of anything else.
+pub(crate) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The texts of a JSON list.
+pub(crate) fn texts(list: &Value) -> Vec<String> {
+    items(list).iter().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+/// A JSON text; empty for anything else.
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

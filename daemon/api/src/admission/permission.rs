@@ -1,0 +1,60 @@
+//! Permissions that a write needs beyond its verb, because of what it writes.
+
+use hanse_schema::cause::quote;
+use hanse_schema::kind::Part;
+use hanse_schema::metadata;
+use serde_json::Value;
+
+use crate::access::decision::Rights;
+use crate::access::escalation;
+use crate::access::rule::{Action, RBAC, text};
+use crate::admission::attributes::Operation;
+use crate::admission::write_rules::is_signing_request;
+use crate::context::Context;
+use crate::http::request::Verb;
+use crate::http::status::Failure;
+
+/// Checks them.
+///
+/// # Errors
+/// 403 with the one that is missing.
+pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Result<(), Failure> {
+    let Operation { object, old, .. } = operation;
+    // PUT and apply create what is not there.
+    let creates = old.is_null() && context.path.verb != Verb::Create;
+    let (grants, signs) = (context.kind.group == RBAC, is_signing_request(context.kind));
+    let is_concerned = (creates || grants || signs) && !object.is_null() && !context.user.is_administrator();
+    let Some(cluster) = context.cluster.filter(|_| is_concerned) else { return Ok(()) };
+    let path = context.path;
+    let create = Action {
+        namespace: path.namespace.as_deref().unwrap_or_default(),
+        ..Action::new("create", &path.group, &path.resource, path.name.as_deref().unwrap_or_default())
+    };
+    let decide = |rights: &Rights<'_>| {
+        if creates {
+            rights.expect(&create)?;
+        }
+        if grants {
+            escalation::check(rights, &create, object, old)?;
+        }
+        if signs { for_signer(rights, context, object, old) } else { Ok(()) }
+    };
+    Box::pin(context.services.policies.decide(cluster, context.user, decide)).await
+}
+
+/// Upstream's admission plugins CertificateApproval and CertificateSigning.
+fn for_signer(rights: &Rights<'_>, context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+    let verb = match context.part {
+        Part::Approval => "approve",
+        Part::Status if object["status"] != old["status"] => "sign",
+        _ => return Ok(()),
+    };
+    let signer = text(&old["spec"]["signerName"]);
+    let whole_domain = format!("{}/*", signer.split('/').next().unwrap_or_default());
+    if [signer, &whole_domain].iter().any(|name| rights.grant(&Action::new(verb, &context.kind.group, "signers", name)))
+    {
+        return Ok(());
+    }
+    let why = format!("user not permitted to {verb} requests with signerName {}", quote(signer));
+    Err(Failure::forbidden(context.subject(metadata::name(old)), why))
+}

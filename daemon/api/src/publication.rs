@@ -1,0 +1,14 @@
+//! Publications: a copy, in every region, of the few objects that others need while their home is out of reach.
+//!
+//! Each group is the only writer of its publications. The leader of every other group lists them, follows their changes with a
+//! cursor, and commits them as ordinary objects of a `system:` logical cluster. So a copy survives what its region survives, and
+//! a region can spoil the copies of its own logical clusters only.
+//!
+//! Reading order: `excerpt`, `message`, `source`, [`copy`], [`follower`].
+
+pub(crate) mod excerpt;
+pub(crate) mod message;
+pub(crate) mod source;
+
+pub mod copy;
+pub mod follower;

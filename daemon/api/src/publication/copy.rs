@@ -1,0 +1,79 @@
+//! Where a group keeps its copy of another group's publications, and how old that is.
+//!
+//! The copy of `<resource>` in `<cluster>` of `<group>` stands under the resource `published/<resource>`, which no URL can name, in
+//! the logical cluster `system:published:<group>` and the namespace `<cluster>`.
+
+use std::time::Duration;
+
+use hanse_base::id::{ClusterId, GroupId, Revision};
+use hanse_store::key::{Key, Scope};
+use hanse_store::state::State;
+use serde::Deserialize;
+
+use crate::publication::excerpt::PUBLISHED;
+
+const CURSORS: &str = "published/cursors";
+
+/// How far a copy is.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Cursor {
+    /// A revision of the publishing group.
+    pub(crate) revision: Revision,
+    /// When the copy was last known to be complete, by the wall clock of this group's leader.
+    pub(crate) confirmed_ms: u64,
+    /// The resources that the writer has copied. A version that knows others lists again.
+    pub(crate) resources: Vec<String>,
+}
+
+/// The time since the group has confirmed the copy; `None` where there is no whole copy. A clock that was set back does not make a
+/// copy young.
+#[must_use]
+pub fn age(state: &State, group: &GroupId, now_ms: u64) -> Option<Duration> {
+    Some(Duration::from_millis(now_ms.abs_diff(confirmed_ms(state, group)?)))
+}
+
+/// When the group last confirmed the copy, in milliseconds since 1970.
+#[must_use]
+pub fn confirmed_ms(state: &State, group: &GroupId) -> Option<u64> {
+    cursor(state, group).map(|cursor| cursor.confirmed_ms)
+}
+
+/// The groups that there is a copy of.
+#[must_use]
+pub fn groups(state: &State) -> Vec<GroupId> {
+    let all = Scope { resource: CURSORS.to_owned(), cluster: None, namespace: None };
+    state.list(&all, None).filter_map(|(key, _)| GroupId::new(key.name()).ok()).collect()
+}
+
+pub(crate) fn cursor(state: &State, group: &GroupId) -> Option<Cursor> {
+    serde_json::from_slice(&state.get(&cursor_key(group))?.bytes()).ok()
+}
+
+pub(crate) fn cursor_key(group: &GroupId) -> Key {
+    Key::new(CURSORS, &place(group), "", group.as_str()).expect("the name of a group is a segment")
+}
+
+/// The logical cluster that holds the copy.
+pub(crate) fn place(group: &GroupId) -> ClusterId {
+    ClusterId::new(&format!("system:published:{group}")).expect("the name of a group is a segment")
+}
+
+/// The copies of a resource, of one logical cluster or of all.
+pub(crate) fn scope(group: &GroupId, resource: &str, cluster: Option<&ClusterId>) -> Scope {
+    Scope { resource: stored_as(resource), cluster: Some(place(group)), namespace: cluster.map(ToString::to_string) }
+}
+
+/// Where the copy of one object stands.
+pub(crate) fn key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &str) -> Option<Key> {
+    Key::new(&stored_as(resource), &place(group), cluster.as_str(), name).ok()
+}
+
+/// When anything in the copy last changed.
+pub(crate) fn last_change(state: &State, group: &GroupId) -> Revision {
+    let place = place(group);
+    PUBLISHED.iter().map(|resource| state.last_change(&place, &stored_as(resource))).max().unwrap_or_default()
+}
+
+pub(crate) fn stored_as(resource: &str) -> String {
+    format!("published/{resource}")
+}

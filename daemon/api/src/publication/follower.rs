@@ -1,0 +1,197 @@
+//! Keeps the copy of one other group's publications: a list, then changes behind a cursor. The leader of a group runs it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hanse_base::clock::Clock;
+use hanse_base::id::{GroupId, Revision};
+use hanse_store::key::Key;
+use hanse_store::object::Draft;
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
+use serde_json::json;
+
+use crate::federation::Federation;
+use crate::publication::copy;
+use crate::publication::excerpt::{PUBLISHED, published};
+pub use crate::publication::message::PublicationError;
+use crate::publication::message::{Item, Page, Question, ask};
+
+/// The copy of one group. Above it the copy takes nothing new, ages, and in the end decides no more.
+const COPY_BYTES_MAX: u64 = 512 << 20;
+/// A copy without changes is confirmed by a commit this often, or four times within the limit of its age.
+const CONFIRM_EVERY: Duration = Duration::from_secs(300);
+/// Between two questions, so that a burst of changes takes few commits.
+const GATHER: Duration = Duration::from_millis(50);
+const RETRY: Duration = Duration::from_secs(1);
+/// How long an answer may take beyond its wait for changes.
+const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
+const DELETIONS_MAX: usize = 1_000;
+
+/// Follows one group.
+pub struct Follower {
+    federation: Arc<dyn Federation>,
+    clock: Arc<dyn Clock>,
+    group: GroupId,
+    confirm_every: Duration,
+    /// How far the copy is, where that is further than the stored cursor says.
+    position: Option<Revision>,
+}
+
+impl Follower {
+    /// A follower that goes on from the stored cursor.
+    #[must_use]
+    pub fn new(federation: Arc<dyn Federation>, clock: Arc<dyn Clock>, group: GroupId, copy_age_max: Duration) -> Self {
+        Self { federation, clock, group, confirm_every: CONFIRM_EVERY.min(copy_age_max / 4), position: None }
+    }
+
+    /// Follows until it is dropped.
+    pub async fn run(mut self) {
+        // After a break the copy is confirmed at once.
+        let mut wait = Duration::ZERO;
+        loop {
+            let pause;
+            (wait, pause) = match self.step(wait).await {
+                Ok(()) => (self.confirm_every, GATHER),
+                Err(PublicationError::Refused(why)) => {
+                    tracing::warn!(group = %self.group, why, "the publications of a region are not copied");
+                    (Duration::ZERO, self.confirm_every)
+                }
+                Err(error) => {
+                    tracing::debug!(group = %self.group, %error, "the publications of a region cannot be read");
+                    (Duration::ZERO, RETRY)
+                }
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Copies the next changes, or everything. Waits for a change for so long at most.
+    ///
+    /// # Errors
+    /// The copy is as old as it was.
+    pub async fn step(&mut self, wait: Duration) -> Result<(), PublicationError> {
+        let state = self.state().await?;
+        let (cursor, fence) = (copy::cursor(&state, &self.group), self.fence(&state));
+        drop(state);
+        let Some(cursor) = cursor.filter(|cursor| cursor.resources == PUBLISHED) else {
+            return self.list(&fence).await;
+        };
+        let after = self.position.take().unwrap_or(cursor.revision);
+        let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        let page = match self.ask(&Question::Changes { after, wait_ms }, wait).await {
+            Err(PublicationError::Expired) => return self.list(&fence).await,
+            page => page?,
+        };
+        let mut operations = self.differences(&*self.state().await?, &page.items)?;
+        let now_ms = self.clock.wall_ms();
+        if !operations.is_empty() || Duration::from_millis(now_ms.abs_diff(cursor.confirmed_ms)) >= self.confirm_every {
+            operations.extend(self.cursor(page.revision, if page.more { cursor.confirmed_ms } else { now_ms }));
+        }
+        self.commit(&fence, operations).await?;
+        self.position = Some(page.revision);
+        Ok(())
+    }
+
+    /// Removes the copy of a group that has left the federation.
+    ///
+    /// # Errors
+    /// The own group does not answer.
+    pub async fn forget(&self) -> Result<(), PublicationError> {
+        let fence = self.fence(&*self.state().await?);
+        self.keep_only(&fence, &BTreeSet::new()).await?;
+        self.commit(&fence, vec![Operation::Delete(copy::cursor_key(&self.group))]).await
+    }
+
+    /// Copies everything, page by page. The cursor is that of the first page: changes since then come again.
+    async fn list(&self, fence: &Precondition) -> Result<(), PublicationError> {
+        let begun_ms = self.clock.wall_ms();
+        let (mut after, mut first, mut listed) = (None, None, BTreeSet::new());
+        loop {
+            let mut page = self.ask(&Question::List { after }, Duration::ZERO).await?;
+            let revision = *first.get_or_insert(page.revision);
+            self.commit(fence, self.differences(&*self.state().await?, &page.items)?).await?;
+            listed.extend(page.items.iter().filter(|item| item.object.is_some()).filter_map(|item| self.key(item)));
+            after = page.items.pop().filter(|_| page.more).map(|item| (item.resource, item.cluster, item.name));
+            if after.is_none() {
+                self.keep_only(fence, &listed).await?;
+                return self.commit(fence, self.cursor(revision, begun_ms).into_iter().collect()).await;
+            }
+        }
+    }
+
+    async fn keep_only(&self, fence: &Precondition, kept: &BTreeSet<Key>) -> Result<(), PublicationError> {
+        let (state, place, cursor) = (self.state().await?, copy::place(&self.group), copy::cursor_key(&self.group));
+        let gone = state.cluster_content(&place, None).filter(|key| **key != cursor && !kept.contains(*key));
+        let deletions: Vec<Operation> = gone.cloned().map(Operation::Delete).collect();
+        for part in deletions.chunks(DELETIONS_MAX) {
+            self.commit(fence, part.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    /// What makes the copy agree with the items. Resources that only a newer version publishes are passed over.
+    fn differences(&self, state: &State, items: &[Item]) -> Result<Vec<Operation>, PublicationError> {
+        let is_full = state.usage(&copy::place(&self.group)).bytes > COPY_BYTES_MAX;
+        let mut operations = Vec::new();
+        for (key, item) in items.iter().filter_map(|item| Some((self.key(item)?, item))) {
+            let held = state.get(&key).map(|object| object.draft());
+            let Some(object) = &item.object else {
+                operations.extend(held.map(|_| Operation::Delete(key)));
+                continue;
+            };
+            let whole =
+                Draft::of(object).ok_or_else(|| PublicationError::Refused(format!("{key:?} has no metadata")))?;
+            // Without owners and deletion: no controller acts on a copy.
+            let draft = Draft { bytes: whole.bytes, revision_at: whole.revision_at, ..Draft::default() };
+            if is_full && held.as_ref().is_none_or(|held| held.bytes.len() < draft.bytes.len()) {
+                return Err(PublicationError::Refused(format!("it publishes more than {COPY_BYTES_MAX} bytes")));
+            }
+            if held.as_ref() != Some(&draft) {
+                operations.push(Operation::Put(key, draft));
+            }
+        }
+        Ok(operations)
+    }
+
+    fn key(&self, item: &Item) -> Option<Key> {
+        copy::key(&self.group, published(&item.resource)?, &item.cluster, &item.name)
+    }
+
+    fn cursor(&self, revision: Revision, confirmed_ms: u64) -> Option<Operation> {
+        let cursor =
+            json!({"metadata": {}, "revision": revision, "confirmed_ms": confirmed_ms, "resources": PUBLISHED});
+        Some(Operation::Put(copy::cursor_key(&self.group), Draft::of(&cursor)?))
+    }
+
+    /// Holds while nobody else has moved the cursor: a late commit of a former leader must not bring a revoked binding back.
+    fn fence(&self, state: &State) -> Precondition {
+        let key = copy::cursor_key(&self.group);
+        match state.get(&key) {
+            Some(cursor) => Precondition::At(key, cursor.revision()),
+            None => Precondition::Absent(key),
+        }
+    }
+
+    async fn ask(&self, question: &Question, wait: Duration) -> Result<Page, PublicationError> {
+        let answer = tokio::time::timeout(wait + ANSWER_PATIENCE, ask(&*self.federation, &self.group, question)).await;
+        answer.map_err(|late| PublicationError::Unavailable(late.to_string()))?
+    }
+
+    async fn state(&self) -> Result<Arc<State>, PublicationError> {
+        self.federation.local().read().await.map_err(|error| PublicationError::Unavailable(error.to_string()))
+    }
+
+    async fn commit(&self, fence: &Precondition, operations: Vec<Operation>) -> Result<(), PublicationError> {
+        if operations.is_empty() {
+            return Ok(());
+        }
+        let txn = Txn { time_ms: self.clock.wall_ms(), preconditions: vec![fence.clone()], operations };
+        match self.federation.local().submit(txn).await {
+            Ok(Outcome::Done { .. }) => Ok(()),
+            Ok(Outcome::Refused(refusal)) => Err(PublicationError::Unavailable(refusal.to_string())),
+            Err(error) => Err(PublicationError::Unavailable(error.to_string())),
+        }
+    }
+}

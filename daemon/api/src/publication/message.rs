@@ -1,0 +1,82 @@
+//! What daemons ask each other about publications: JSON in a carried request without a user. The version is part of the target; a
+//! daemon that does not know it answers 404.
+
+use hanse_base::id::{ClusterId, GroupId, Revision};
+use http_body_util::{BodyExt, Limited};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::federation::{Carried, Federation, Proof, Purpose};
+
+/// The target of these requests. The listener does not serve it.
+pub(crate) const TARGET: &str = "/publications/v1";
+/// An answer. A logical cluster that publishes more is decided by the copy, which comes in pages.
+pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Question {
+    /// All of one logical cluster, unless it is still at the known revision.
+    Cluster { cluster: ClusterId, known: Option<Revision> },
+    /// A page of everything, behind a resource, a logical cluster and a name.
+    List { after: Option<(String, ClusterId, String)> },
+    /// What has changed behind a revision. Waits for the first change, for so long at most.
+    Changes { after: Revision, wait_ms: u64 },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Page {
+    /// The items hold all changes up to this revision of the publishing group.
+    pub(crate) revision: Revision,
+    pub(crate) items: Vec<Item>,
+    /// Whether the page was full.
+    pub(crate) more: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Item {
+    pub(crate) resource: String,
+    pub(crate) cluster: ClusterId,
+    pub(crate) name: String,
+    /// `None`: nothing is published under this name.
+    pub(crate) object: Option<Value>,
+}
+
+/// Why a copy was not brought up to date.
+#[derive(Debug, thiserror::Error)]
+pub enum PublicationError {
+    /// The publishing group no longer knows the changes behind the cursor: list again.
+    #[error("the cursor is older than the window")]
+    Expired,
+    /// One of both groups does not answer: try again later.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The publishing group has sent what this daemon does not take.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// Asks a daemon of the group.
+pub(crate) async fn ask(
+    federation: &dyn Federation,
+    group: &GroupId,
+    question: &Question,
+) -> Result<Page, PublicationError> {
+    let unavailable = |why: &dyn ToString| PublicationError::Unavailable(why.to_string());
+    let request = Carried {
+        method: "GET".to_owned(),
+        target: TARGET.to_owned(),
+        headers: Vec::new(),
+        body: serde_json::to_vec(question).map_err(|error| unavailable(&error))?.into(),
+        proof: Proof::Anonymous,
+        purpose: Purpose::Plain,
+    };
+    let answer = federation.carry(group, request).await.map_err(|error| unavailable(&error))?;
+    match answer.status {
+        200 => {}
+        410 => return Err(PublicationError::Expired),
+        status => return Err(unavailable(&format!("it answers with {status}"))),
+    }
+    let body = Limited::new(answer.body, ANSWER_BYTES_MAX).collect().await.map_err(|error| unavailable(&error))?;
+    serde_json::from_slice(&body.to_bytes()).map_err(|error| PublicationError::Refused(error.to_string()))
+}

@@ -1,0 +1,116 @@
+//! Answers other regions' questions about the own publications, from a state that holds everything acknowledged.
+
+use std::time::Duration;
+
+use futures_util::future::select_all;
+use hanse_base::id::{ClusterId, Revision};
+use hanse_store::history::Compacted;
+use hanse_store::home::Home;
+use hanse_store::key::Key;
+use hanse_store::state::State;
+use tokio::sync::watch;
+
+use crate::federation::CarriedAnswer;
+use crate::http::body::Body;
+use crate::http::status::Failure;
+use crate::publication::excerpt::{PUBLISHED, excerpt, scope};
+use crate::publication::message::{ANSWER_BYTES_MAX, Item, Page, Question};
+
+/// A page ends with the object that takes it above one of these.
+const PAGE_BYTES: usize = 1 << 20;
+const PAGE_ITEMS: usize = 1_000;
+/// The longest wait for a change.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// The answer to a question; 503 as soon as `closing` turns true.
+pub(crate) async fn answer(home: &dyn Home, question: &[u8], mut closing: watch::Receiver<bool>) -> CarriedAnswer {
+    let page = tokio::select! {
+        page = page(home, question) => page,
+        _ = closing.wait_for(|closing| *closing) => Err(Failure::Unavailable("the server is shutting down".to_owned())),
+    };
+    let bytes = page.and_then(|page| serde_json::to_vec(&page).map_err(|error| Failure::Internal(error.to_string())));
+    let (status, body) = bytes.map_or_else(|failure| (failure.code(), failure.to_bytes()), |bytes| (200, bytes.into()));
+    CarriedAnswer { status, headers: Vec::new(), body: Body::whole(body) }
+}
+
+async fn page(home: &dyn Home, question: &[u8]) -> Result<Page, Failure> {
+    match serde_json::from_slice(question).map_err(|error| Failure::BadRequest(error.to_string()))? {
+        Question::Cluster { cluster, known } => of_cluster(&*home.read().await?, &cluster, known),
+        Question::List { after } => {
+            let after = after.map(|(resource, cluster, name)| Key::new(&resource, &cluster, "", &name));
+            let after = after.transpose().map_err(|error| Failure::BadRequest(error.to_string()))?;
+            let (state, scopes) = (home.read().await?, PUBLISHED.map(|resource| scope(resource, None)));
+            let keys = scopes.iter().flat_map(|scope| state.list(scope, after.as_ref())).map(|(key, _)| key);
+            Ok(filled(&state, keys, (PAGE_ITEMS, PAGE_BYTES)))
+        }
+        Question::Changes { after, wait_ms } => {
+            changes(home, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
+        }
+    }
+}
+
+fn of_cluster(state: &State, cluster: &ClusterId, known: Option<Revision>) -> Result<Page, Failure> {
+    let revision = PUBLISHED.iter().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default();
+    if known == Some(revision) {
+        return Ok(Page { revision, items: Vec::new(), more: false });
+    }
+    let scopes = PUBLISHED.map(|resource| scope(resource, Some(cluster)));
+    let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
+    match filled(state, keys, (usize::MAX, ANSWER_BYTES_MAX)) {
+        Page { more: true, .. } => Err(Failure::TooLarge(format!("{cluster} publishes more than one answer holds"))),
+        page => Ok(Page { revision, ..page }),
+    }
+}
+
+/// Sends what stands at each changed key now, so that it does not matter whether a page of a list has held it already.
+async fn changes(home: &dyn Home, after: Revision, wait: Duration) -> Result<Page, Failure> {
+    let expired = |error: Compacted| Failure::Expired(error.to_string());
+    let mut subscriptions = PUBLISHED.map(|resource| home.hub().subscribe(scope(resource, None), after));
+    let mut events = Vec::new();
+    let waiting = async {
+        while events.is_empty() {
+            events =
+                select_all(subscriptions.iter_mut().map(|subscription| Box::pin(subscription.next()))).await.0?.events;
+        }
+        Ok(())
+    };
+    tokio::time::timeout(wait, waiting).await.unwrap_or(Ok(())).map_err(expired)?;
+    let state = home.read().await?;
+    if after > state.revision() {
+        return Err(expired(Compacted { oldest: state.oldest() }));
+    }
+    let mut revision = state.revision();
+    for subscription in &mut subscriptions {
+        while subscription.position() < revision
+            && let Some(batch) = subscription.take().map_err(expired)?
+        {
+            events.extend(batch.events);
+        }
+        revision = revision.min(subscription.position());
+    }
+    events.retain(|event| event.revision <= revision);
+    events.sort_by_key(|event| event.revision);
+    let page = filled(&state, events.iter().map(|event| &event.key), (PAGE_ITEMS, PAGE_BYTES));
+    let last = events.iter().take(page.items.len()).next_back().filter(|_| page.more);
+    Ok(Page { revision: last.map_or(revision, |event| event.revision), ..page })
+}
+
+/// One item for each key, as far as the limits reach.
+fn filled<'a>(state: &State, keys: impl Iterator<Item = &'a Key>, (items_max, bytes_max): (usize, usize)) -> Page {
+    let (mut page, mut bytes) = (Page { revision: state.revision(), items: Vec::new(), more: false }, 0);
+    for key in keys {
+        if page.items.len() >= items_max || bytes >= bytes_max {
+            return Page { more: true, ..page };
+        }
+        let stored = state.get(key);
+        bytes += stored.map_or(0, |object| object.size());
+        let object = stored.and_then(|object| excerpt(key.resource(), object));
+        page.items.push(Item {
+            resource: key.resource().to_owned(),
+            cluster: key.cluster(),
+            name: key.name().to_owned(),
+            object,
+        });
+    }
+    page
+}

@@ -1,0 +1,60 @@
+//! Follows the publications of every other region, as regions come and go.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hanse_api::federation::Federation;
+use hanse_api::publication::copy;
+use hanse_api::publication::follower::Follower;
+use hanse_base::clock::Clock;
+
+use crate::config::region_of;
+use crate::peers::directory::Directories;
+
+/// What a leader needs for it.
+#[derive(Clone)]
+pub(crate) struct Publications {
+    pub(crate) federation: Arc<dyn Federation>,
+    pub(crate) directories: Directories,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) copy_age_max: Duration,
+}
+
+impl Publications {
+    /// Runs until it is dropped.
+    pub(crate) async fn follow(self) {
+        let follower =
+            |group| Follower::new(Arc::clone(&self.federation), Arc::clone(&self.clock), group, self.copy_age_max);
+        let mut changes = self.directories.changes();
+        loop {
+            changes.mark_unchanged();
+            let others: Vec<_> = self
+                .federation
+                .regions()
+                .into_iter()
+                .filter(|region| !region.local)
+                .map(|region| region.group)
+                .collect();
+            let state = self.federation.local().view();
+            let gone: Vec<_> = copy::groups(&state)
+                .into_iter()
+                .filter(|group| state.membership().removed_regions().contains(&region_of(group)))
+                .collect();
+            drop(state);
+            for group in gone {
+                if let Err(error) = follower(group).forget().await {
+                    tracing::debug!(%error, "the copy of a removed region stays until the next term");
+                }
+            }
+            let following = async {
+                join_all(others.into_iter().map(|group| follower(group).run())).await;
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                () = following => {}
+                changed = changes.changed() => if changed.is_err() { return },
+            }
+        }
+    }
+}
