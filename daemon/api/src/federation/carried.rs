@@ -236,7 +236,7 @@ mod tests {
     fn a_head_of_another_version_or_over_a_limit_is_refused() {
         let good = carried(Proof::Anonymous, Purpose::Plain);
         let mut bytes = good.encode_head().unwrap().to_vec();
-        bytes[0] = 2;
+        bytes[0] = 3;
         assert!(Carried::decode(&bytes, Bytes::new()).is_err());
         let long = Carried { target: "x".repeat(17 * 1024), ..good.clone() };
         assert!(long.encode_head().is_err());
