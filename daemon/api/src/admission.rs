@@ -16,6 +16,7 @@ mod compiled;
 mod condition;
 mod environment;
 mod expression;
+mod kcp_rules;
 mod matching;
 mod permission;
 mod policy;
@@ -113,9 +114,10 @@ impl Admission {
         Ok(warnings.into_warnings())
     }
 
-    /// What stands in the status of a policy when it is written; without effect on other kinds.
+    /// What stands in the status of a policy, or of one of kcp's kinds, when it is written; without effect on other kinds.
     pub(crate) fn settle(&self, context: &Context<'_>, object: &mut Value) {
         policy::status::settle(context, object);
+        kcp_rules::settle(context, object);
     }
 
     /// Asks policies, webhooks and quotas about an operation whose object passed all other checks. Returns texts for `Warning`

@@ -9,6 +9,7 @@ pub(crate) mod stored_object;
 pub(crate) mod conversion;
 pub(crate) mod definitions;
 pub(crate) mod scale;
+pub(crate) mod shard;
 pub(crate) mod table;
 pub(crate) mod view;
 

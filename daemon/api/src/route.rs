@@ -11,16 +11,18 @@ use std::sync::Arc;
 use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::kind::Verb as KindVerb;
 use hanse_schema::kind::{Kind, Part, by_plural};
+use hanse_store::state::ROOT;
 
 use crate::admission::Admission;
 use crate::context::Context;
 use crate::context::services::Services;
 use crate::http::answer;
 use crate::http::body::Answer;
-use crate::http::request::{RequestKind, ResourcePath, Verb};
-use crate::http::status::Failure;
+use crate::http::request::{ADMIN_CLUSTER, RequestKind, ResourcePath, Verb};
+use crate::http::status::{Failure, Subject};
 use crate::kinds::conversion::Converter;
 use crate::kinds::definitions::Found;
+use crate::kinds::shard;
 use crate::kinds::view::View;
 use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
@@ -41,10 +43,25 @@ pub(crate) async fn route(
     let RequestKind::Resource(path) = &inquiry.request.kind else {
         return Box::pin(documents::answer(services, &inquiry, permit.place())).await;
     };
+    let of_shards;
     let cluster = match permit.place() {
         Place::Host => return Err(Failure::NoSuchPath),
         Place::Elsewhere(located) => return Box::pin(forwarding::forward(services, inquiry, located)).await,
         Place::Wildcard => None,
+        Place::Here(located) if shard::is_shards(path) && located.cluster.as_str() == ROOT => {
+            if !path.verb.reads() {
+                let subject = Subject::new(&path.group, &path.resource, path.name.as_deref().unwrap_or_default());
+                return Err(Failure::forbidden(
+                    subject,
+                    "the Shards in root are copies: write them at /services/admin",
+                ));
+            }
+            of_shards = shard::cluster();
+            Some(&of_shards)
+        }
+        Place::Here(located) if located.cluster.as_str() == ADMIN_CLUSTER && !shard::is_shards(path) => {
+            return Err(Failure::NoSuchPath);
+        }
         Place::Here(located) => Some(&located.cluster),
     };
     let found = match by_plural(&path.group, &path.version, &path.resource) {
@@ -93,9 +110,12 @@ async fn answer_here(
     let home = services.federation.local();
     let context = Context { services, home, cluster, kind, part, view, path, query, headers, user, purpose };
     let call = Call { context, admission };
+    let sender = workspace::Sender { proof: &proof, request: &request, carried };
     if workspace::is_workspace(kind) && !path.verb.reads() {
-        let sender = workspace::Sender { proof: &proof, request: &request, carried };
         return Box::pin(workspace::write(&call, sender, body)).await;
+    }
+    if shard::is_shards(path) && !path.verb.reads() {
+        return Box::pin(workspace::shard_write::write(&call, &sender, body)).await;
     }
     let mut answer = verbs::answer(&call, body).await?;
     if let Some(deprecation) = &kind.deprecation {

@@ -6,10 +6,12 @@
 //! PUT, PATCH, DELETE, move ──► the row's owner ──┬─► here: one transaction at the row's version
 //!                                                └─► carry, wait as above
 //! ```
-//! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `merge`; beside them `restore`.
+//! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `merge`; beside them `restore`,
+//! and `system_objects` with `shard_write`.
 
 pub mod content;
 pub mod restore;
+pub mod system_objects;
 
 pub(crate) mod arrival;
 mod change;
@@ -19,6 +21,7 @@ mod parent_admission;
 mod placement;
 mod relocate;
 mod row_write;
+pub(crate) mod shard_write;
 mod types;
 
 use hanse_schema::kind::Kind;

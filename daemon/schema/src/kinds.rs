@@ -47,6 +47,7 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         definition::custom_resource_definition(),
         lease::lease(),
         kcp::logical_cluster(),
+        kcp::shard(),
         kcp::workspace(),
     ];
     kinds.into_iter().map(Arc::new).collect()

@@ -12,3 +12,4 @@ pub mod events;
 pub mod kcp;
 pub mod meta;
 pub mod rbac;
+pub mod shard;

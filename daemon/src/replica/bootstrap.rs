@@ -1,11 +1,13 @@
 //! What a group must be told once: what its region is, and, in the founding region, that `root` lives here.
 //!
-//! Done by whichever daemon leads, each time it begins to lead, and without effect when it has been done.
+//! Done by whichever daemon leads, each time it begins to lead, and without effect when it has been done. For the rest of its
+//! term it keeps the system's own objects.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api::workspace::content::root_objects;
+use hanse_api::workspace::system_objects::SystemObjects;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, RegionName};
 use hanse_base::random::Random;
@@ -36,7 +38,16 @@ pub(crate) struct Bootstrap {
 impl Bootstrap {
     /// Looks after the group while this daemon leads, until `stop` changes.
     pub(crate) async fn run(self, leads: watch::Receiver<bool>, stop: watch::Receiver<bool>) {
-        while_leading(leads, stop, || self.establish()).await;
+        let objects = SystemObjects {
+            home: Arc::clone(&self.home),
+            clock: Arc::clone(&self.clock),
+            random: Arc::clone(&self.random),
+        };
+        let term = || async {
+            self.establish().await;
+            objects.run().await;
+        };
+        while_leading(leads, stop, term).await;
     }
 
     async fn establish(&self) {

@@ -7,10 +7,12 @@ use hanse_store::key::Key;
 use hanse_store::txn::{Exceeded, Precondition, Refusal};
 use serde_json::{Map, Value};
 
+use crate::admission::kcp_rules;
 use crate::auth::user::User;
 use crate::context::Context;
 use crate::http::status::{Cause, Failure, Subject};
 use crate::kinds::definitions::{DEFINITIONS, definition_of, is_definition};
+use crate::kinds::shard::CORDON;
 use crate::kinds::stored_object::CLUSTER_ANNOTATION;
 
 /// Where namespaces are stored.
@@ -165,6 +167,7 @@ pub(crate) fn may_change(context: &Context<'_>, object: &Value, old: Option<&Val
     {
         return Err(Failure::forbidden(subject(), "spec and status of a LogicalCluster are written by the system"));
     }
+    kcp_rules::check(context, object, old.unwrap_or(&Value::Null))?;
     let group = object.pointer("/spec/group").and_then(Value::as_str).unwrap_or_default();
     if is_definition(context.kind) && old.is_none() && group.ends_with(RESERVED_GROUPS) {
         return Err(Failure::forbidden(subject(), format!("{group} is a reserved group")));
@@ -213,10 +216,13 @@ pub(crate) fn is_kcp_key(key: &str) -> bool {
 fn is_reserved(user: &User, key: &str) -> bool {
     let Some((domain, _)) = key.split_once('/') else { return false };
     // kcp's operator marks what it manages.
-    let is_open = OPEN_DOMAINS.contains(&domain) || domain == "operator.kcp.io" && user.is_administrator();
+    let is_open = OPEN_DOMAINS.contains(&domain)
+        || (domain == "operator.kcp.io" || OF_ADMINISTRATORS.contains(&key)) && user.is_administrator();
     is_kcp_key(key) && !is_open && !OPEN_KEYS.contains(&key) && !IDLE_ANNOTATIONS.contains(&key)
 }
 
+/// Keys that administrators may set, and no tenant.
+const OF_ADMINISTRATORS: [&str; 1] = [CORDON];
 /// Keys of kcp's that users may set.
 const OPEN_KEYS: [&str; 6] = [
     // Set by this server on every write, whatever the client sends.
@@ -232,12 +238,11 @@ const OPEN_KEYS: [&str; 6] = [
 const OPEN_DOMAINS: [&str; 3] = ["claimed.internal.apis.kcp.io", "extra.apis.kcp.io", "apis.v1alpha2.kcp.io"];
 /// Annotations that take a logical cluster offline, limit all that it holds, or keep new workspaces from a shard. They may be taken
 /// away where they stand.
-const IDLE_ANNOTATIONS: [&str; 5] = [
+const IDLE_ANNOTATIONS: [&str; 4] = [
     "core.kcp.io/inactive",
     "internal.kcp.io/inactive",
     "core.kcp.io/max-total-objects",
     "experimental.quota.kcp.io/cluster-scoped",
-    "experimental.core.kcp.io/unschedulable",
 ];
 
 /// Whether the kind is v1 Namespace.

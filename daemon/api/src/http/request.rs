@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! /clusters/<path | id | *>/<kubernetes path>      below a logical cluster
+//! /services/admin[/clusters/<any>]/<kubernetes path>   the regions, as Shards
 //! /<kubernetes path>                               at the host: discovery, OpenAPI, version, health
 //! ```
 
@@ -221,6 +222,8 @@ pub struct Request {
     pub raw_query: String,
 }
 
+/// The logical cluster, each region's own, that `/services/admin` stands for.
+pub(crate) const ADMIN_CLUSTER: &str = "system:shards";
 /// Longest text behind `/clusters/`: deeper trees than this allows cannot be written in a URL.
 const CLUSTER_TEXT_BYTES_MAX: usize = 4096;
 
@@ -232,7 +235,10 @@ impl Request {
     pub fn parse(method: &http::Method, path: &str, query: &str) -> Result<Self, Failure> {
         let raw_query = query.to_owned();
         let query = Query::parse(query)?;
-        let (target, rest) = split_target(path)?;
+        let (target, rest) = match path.strip_prefix("/services/admin") {
+            Some(rest) => (Target::Cluster(ClusterText::new(ADMIN_CLUSTER)?), split_target(rest)?.1),
+            None => split_target(path)?,
+        };
         let rest = if rest.is_empty() { "/" } else { rest };
         let segments = segments_of(rest)?;
         let segments: Vec<&str> = segments.iter().map(AsRef::as_ref).collect();

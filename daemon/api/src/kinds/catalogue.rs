@@ -36,6 +36,12 @@ impl Catalogue {
         Arc::clone(&BUILT_IN)
     }
 
+    /// The catalogue of a virtual workspace that serves one of kcp's kinds.
+    pub(crate) fn of_only(plural: &str) -> Arc<Self> {
+        let kinds: Vec<Arc<Kind>> = KINDS.iter().filter(|kind| kind.plural == plural).cloned().collect();
+        Arc::new(Self { discovery: Discovery::new(&kinds), openapi: BUILT_IN.openapi.with(&[]) })
+    }
+
     /// Answers a GET of discovery.
     ///
     /// # Errors

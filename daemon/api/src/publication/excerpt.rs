@@ -6,12 +6,14 @@ use hanse_store::key::Scope;
 use hanse_store::object::Object;
 use serde_json::{Value, json};
 
+use crate::kinds::shard::{REPRESENTATION, SHARDS};
+
 pub(crate) const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
 pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 pub(crate) const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
 
 /// The published resources, in the order of their keys. None has namespaces.
-pub(crate) const PUBLISHED: [&str; 3] = [CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS];
+pub(crate) const PUBLISHED: [&str; 4] = [CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS];
 
 /// Annotation of a LogicalCluster: alternatives, divided by `;`, of groups, divided by `,`.
 pub(crate) const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
@@ -50,6 +52,8 @@ pub(crate) fn excerpt(resource: &str, object: &Object) -> Option<Value> {
             }
             json!({"metadata": metadata, "spec": object["spec"], "status": object["status"]})
         }
+        SHARDS if metadata::annotation(&object, REPRESENTATION).is_some() => return None,
+        SHARDS => object,
         _ => json!({"metadata": metadata, "spec": object["spec"]}),
     })
 }

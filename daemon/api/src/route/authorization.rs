@@ -13,6 +13,7 @@ use crate::federation::locate::{Located, locate, root};
 use crate::federation::{Proof, Purpose};
 use crate::http::request::{ClusterText, Request, RequestKind, Target, Verb};
 use crate::http::status::{Failure, Subject};
+use crate::kinds::shard::is_shards;
 use crate::route::inquiry::Inquiry;
 use crate::workspace;
 
@@ -74,10 +75,10 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
     Ok(Permit(Place::Here(located)))
 }
 
-/// Whether only the home can answer. Workspaces are projected in every region.
+/// Whether only the home can answer. Every region holds all Workspaces and Shards.
 pub(super) fn is_for_home(request: &Request) -> bool {
     match &request.kind {
-        RequestKind::Resource(path) => !workspace::is_projected(path),
+        RequestKind::Resource(path) => !workspace::is_projected(path) && !is_shards(path),
         RequestKind::Discovery(_) | RequestKind::OpenApi(_) => true,
         _ => false,
     }

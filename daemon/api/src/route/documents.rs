@@ -12,7 +12,7 @@ use crate::federation::Purpose;
 use crate::federation::locate::Located;
 use crate::http::answer::json_page;
 use crate::http::body::Answer;
-use crate::http::request::{DiscoveryPath, OpenApiPath, RequestKind, Target};
+use crate::http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind, Target};
 use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::kinds::catalogue::Catalogue;
@@ -33,6 +33,7 @@ pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry<'_>, plac
         return Ok(answer);
     }
     let catalogue = match place {
+        Place::Here(located) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
         Place::Here(located) => services.definitions.catalogue(&*home.read().await?, Some(&located.cluster)),
         _ => services.definitions.catalogue(&home.view(), None),
     };

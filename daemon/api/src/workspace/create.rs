@@ -22,6 +22,7 @@ use crate::http::body::Answer;
 use crate::http::headers::ROW_VERSION;
 use crate::http::query::WriteOptions;
 use crate::http::status::{Failure, Subject};
+use crate::kinds::shard;
 use crate::kinds::stored_object::parsed;
 use crate::limits::{ATTEMPTS_MAX, REVISION_PATIENCE};
 use crate::verbs::body::decoded;
@@ -94,11 +95,12 @@ fn new_id(call: &Call<'_>) -> Result<ClusterId, Failure> {
 
 /// The group to carry the request to; `None` when the workspace is made here.
 fn placed(call: &Call<'_>, sender: &Sender<'_>, object: &Value) -> Result<Option<GroupId>, Failure> {
+    let (state, own) = (call.home.view(), call.home.group().as_str());
     if sender.carried {
-        return Ok(None);
+        return placement::expect_room(shard::room(&state, own), own, metadata::name(object)).map(|()| None);
     }
     let regions = call.services.federation.regions();
-    let view = placement::place(object, metadata::name(object), &regions)?;
+    let view = placement::place(object, metadata::name(object), &regions, &state)?;
     Ok((!view.local).then(|| view.group.clone()))
 }
 

@@ -1,7 +1,6 @@
 //! Waiting until this region shows what another has done, so that one reads one's own writes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use hanse_base::id::ClusterId;
 use hanse_store::home::Home;
@@ -10,20 +9,20 @@ use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
 
 use crate::limits::MERGE_PATIENCE;
+use crate::publication::excerpt::scope;
 
 /// The first state of this replica in which the row has the version, or a later one. `None`: not in time.
 pub(crate) async fn merged(home: &Arc<dyn Home>, id: &ClusterId, version: u64) -> Option<Arc<State>> {
-    until(home, MERGE_PATIENCE, |state| state.workspace_merged(id, version)).await
+    until(home, scope(WORKSPACES, None), |state| state.workspace_merged(id, version)).await
 }
 
 /// Whether this replica has heard of the logical cluster, which was made elsewhere a moment ago.
 pub(crate) async fn parent_known(home: &Arc<dyn Home>, id: &ClusterId) -> bool {
-    until(home, MERGE_PATIENCE, |state| state.home_of(id).is_some()).await.is_some()
+    until(home, scope(WORKSPACES, None), |state| state.home_of(id).is_some()).await.is_some()
 }
 
-/// Waits for the tree's events, looking at each new state.
-async fn until(home: &Arc<dyn Home>, patience: Duration, holds: impl Fn(&State) -> bool) -> Option<Arc<State>> {
-    let scope = Scope { resource: WORKSPACES.to_owned(), cluster: None, namespace: None };
+/// Waits for the events of a scope, looking at each new state.
+pub(super) async fn until(home: &Arc<dyn Home>, scope: Scope, holds: impl Fn(&State) -> bool) -> Option<Arc<State>> {
     let waiting = async {
         let mut subscription = home.hub().subscribe(scope, home.view().revision());
         loop {
@@ -34,5 +33,5 @@ async fn until(home: &Arc<dyn Home>, patience: Duration, holds: impl Fn(&State) 
             subscription.next().await.ok()?;
         }
     };
-    tokio::time::timeout(patience, waiting).await.ok().flatten()
+    tokio::time::timeout(MERGE_PATIENCE, waiting).await.ok().flatten()
 }

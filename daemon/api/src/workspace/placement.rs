@@ -1,32 +1,55 @@
-//! Where a new workspace lives: the local region when it may, else the first by name that may and can be reached.
+//! Where a new workspace lives: the local region when it may, else the first by name that may and can be reached. A region
+//! below its soft limit goes before one above it.
 
 use hanse_schema::cause::Cause;
 use hanse_schema::selector::label::Selector;
+use hanse_store::state::{ROOT, State};
 use serde_json::Value;
 
 use crate::federation::RegionView;
-use crate::http::status::Failure;
+use crate::http::status::{Failure, Subject};
+use crate::kinds::shard::{self, Room};
 
 /// Chooses a region for a Workspace by `spec.location.selector` over the regions' labels.
 ///
 /// # Errors
-/// 422 when none matches, 503 when those that match are out of reach.
-pub(crate) fn place<'a>(object: &Value, name: &str, regions: &'a [RegionView]) -> Result<&'a RegionView, Failure> {
+/// 422 when none matches, 403 when those that match are full or cordoned, 503 when those that match are out of reach.
+pub(crate) fn place<'a>(
+    object: &Value,
+    name: &str,
+    regions: &'a [RegionView],
+    state: &State,
+) -> Result<&'a RegionView, Failure> {
     const FIELD: &str = "spec.location.selector";
     let invalid = |causes: Vec<Cause>| Failure::invalid("tenancy.kcp.io", "Workspace", name, causes);
     let selector = match object.pointer("/spec/location/selector").filter(|selector| !selector.is_null()) {
         Some(selector) => Selector::from_object(selector, FIELD).map_err(invalid)?,
         None => Selector::default(),
     };
-    let mut matching: Vec<&RegionView> =
-        regions.iter().filter(|view| selector.matches_with(|key| view.labels.get(key).map(String::as_str))).collect();
-    // Without a selector a workspace lives where it is made.
-    if selector.is_empty() {
-        matching.retain(|view| view.local);
-    }
-    matching.sort_by(|a, b| (!a.local, &a.region).cmp(&(!b.local, &b.region)));
-    if let Some(view) = matching.iter().find(|view| view.local || view.reachable) {
+    let matches = |view: &&RegionView| {
+        let label = |key: &str| view.labels.get(key).map(String::as_str);
+        // kcp's manifests know the founding region as `root`: a selector that speaks of that name sees it so.
+        let is_root = state.region().is_some_and(|region| region.founder == view.group)
+            && selector
+                .requirements()
+                .iter()
+                .any(|term| term.key == "name" && term.values.iter().any(|name| name == ROOT));
+        selector.matches_with(|key| if is_root && key == "name" { Some(ROOT) } else { label(key) })
+    };
+    let matching: Vec<&RegionView> = regions.iter().filter(matches).collect();
+    let room = |view: &RegionView| shard::room(state, view.group.as_str());
+    if let Some(view) = matching.iter().find(|view| view.local && room(view) == Room::Free) {
         return Ok(view);
+    }
+    let mut ranked: Vec<(Room, &RegionView)> = matching.iter().map(|view| (room(view), *view)).collect();
+    ranked.sort_by_key(|(room, view)| (*room, !view.local, &view.region));
+    if let Some((_, view)) =
+        ranked.iter().find(|(room, view)| *room < Room::AtHardLimit && (view.local || view.reachable))
+    {
+        return Ok(view);
+    }
+    if let Some((room, view)) = ranked.first() {
+        expect_room(*room, view.region.as_str(), name)?;
     }
     if matching.is_empty() {
         let known: Vec<&str> = regions.iter().map(|view| view.region.as_str()).collect();
@@ -40,11 +63,27 @@ pub(crate) fn place<'a>(object: &Value, name: &str, regions: &'a [RegionView]) -
     )))
 }
 
+/// Whether a region takes a workspace.
+///
+/// # Errors
+/// 403 with the reason.
+pub(crate) fn expect_room(room: Room, region: &str, name: &str) -> Result<(), Failure> {
+    let why = match room {
+        Room::Free | Room::AboveSoftLimit => return Ok(()),
+        Room::AtHardLimit => "has reached its limit of workspaces",
+        Room::Cordoned => "is cordoned",
+    };
+    let why = format!("Unschedulable: region {region} {why}: choose another one in spec.location.selector");
+    Err(Failure::forbidden(Subject::new("tenancy.kcp.io", "workspaces", name), why))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
 
     use hanse_base::id::{GroupId, RegionName};
+    use hanse_store::home::Home;
+    use hanse_store::memory::MemoryHome;
     use serde_json::{Value, json};
 
     use super::place;
@@ -67,7 +106,9 @@ mod tests {
     fn check(selector: Value, expected: Result<&str, u16>) {
         let object = json!({"spec": {"location": {"selector": selector}}});
         let regions = regions();
-        let placed = place(&object, "w", &regions).map(|view| view.region.as_str()).map_err(|failure| failure.code());
+        let state = MemoryHome::new(GroupId::new("eu").unwrap()).view();
+        let placed =
+            place(&object, "w", &regions, &state).map(|view| view.region.as_str()).map_err(|failure| failure.code());
         assert_eq!(placed, expected, "{object}");
     }
 

@@ -23,6 +23,7 @@ mod publications;
 mod quotas;
 mod regions;
 mod serve;
+mod shards;
 mod tenants;
 mod tokens;
 mod watches;

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api::publication::follower::Follower;
+use hanse_api::workspace::system_objects::SystemObjects;
+use hanse_base::random::SystemRandom;
 use hanse_store::home::Home;
 use serde_json::{Value, json};
 
@@ -39,6 +41,21 @@ pub(crate) async fn publish(regions: &[Region]) {
         for to in regions.iter().filter(|to| !Arc::ptr_eq(&to.home, &from.home)) {
             follower(to, from).step(Duration::ZERO).await.unwrap();
         }
+    }
+}
+
+/// What the leaders of all regions do with their system objects, and what they tell each other of them.
+pub(crate) async fn settle(regions: &[Region]) {
+    for _ in 0..3 {
+        for region in regions {
+            let objects = SystemObjects {
+                home: region.home.clone(),
+                clock: region.clock.clone(),
+                random: Arc::new(SystemRandom),
+            };
+            assert_eq!(objects.step().await, Ok(true));
+        }
+        publish(regions).await;
     }
 }
 

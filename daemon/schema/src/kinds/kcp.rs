@@ -1,9 +1,11 @@
 //! Kinds of kcp.
 
+use serde_json::Value;
+
 use super::{NO_RULES, column, core_kind, date, name, names, object_name, object_namespace};
 use crate::field::TypeDescriptor;
-use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable};
-use crate::types::kcp;
+use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable, Verb};
+use crate::types::{kcp, shard};
 use crate::{default, validate};
 
 pub(super) fn logical_cluster() -> Kind {
@@ -30,6 +32,32 @@ pub(super) fn logical_cluster() -> Kind {
             ..NO_RULES
         },
         ..kcp_kind("LogicalCluster", &kcp::LOGICAL_CLUSTER)
+    }
+}
+
+pub(super) fn shard() -> Kind {
+    let schedulable = |shard: &Value, _| {
+        let mut conditions = shard["status"]["conditions"].as_array().into_iter().flatten();
+        conditions
+            .find(|condition| condition["type"] == "Schedulable")
+            .map(|found| found["status"].clone())
+            .unwrap_or_default()
+    };
+    Kind {
+        group: "core.kcp.io".into(),
+        plural: "shards".into(),
+        singular: "shard".into(),
+        verbs: &[Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch],
+        columns: vec![
+            name(),
+            column("Region", "Name of the region.", Cell::OptionalText(&["metadata", "labels", "region"])),
+            column("URL", "Address of its API.", Cell::OptionalText(&["spec", "baseURL"])),
+            column("External URL", "Address of its API for users.", Cell::OptionalText(&["spec", "externalURL"])),
+            column("Schedulable", "Whether it takes new workspaces.", Cell::Made(schedulable)),
+            date(),
+        ],
+        storage: ("core.kcp.io".into(), "shards".into()),
+        ..kcp_kind("Shard", &shard::SHARD)
     }
 }
 

@@ -1,0 +1,87 @@
+//! Regions as kcp's Shards. Every region holds one object for each region in the logical cluster `system:shards`: its own, and
+//! copies of what the others publish.
+
+use hanse_base::id::ClusterId;
+use hanse_schema::metadata;
+use hanse_schema::quantity::Quantity;
+use hanse_store::key::{Key, Scope};
+use hanse_store::state::State;
+use serde_json::{Value, json};
+
+use crate::http::request::{ADMIN_CLUSTER, ResourcePath};
+
+/// Where Shards are stored.
+pub(crate) const SHARDS: &str = "shards.core.kcp.io";
+/// A region with this annotation takes no new workspaces, whatever its value.
+pub(crate) const CORDON: &str = "experimental.core.kcp.io/unschedulable";
+/// Annotation of a Shard that is a copy.
+pub(crate) const REPRESENTATION: &str = "core.kcp.io/shard-representation";
+
+/// How willing a region is to take a workspace, the best first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Room {
+    Free,
+    AboveSoftLimit,
+    AtHardLimit,
+    Cordoned,
+}
+
+/// Whether the path is one of Shards.
+pub(crate) fn is_shards(path: &ResourcePath) -> bool {
+    path.resource == "shards" && path.group == "core.kcp.io"
+}
+
+pub(crate) fn cluster() -> ClusterId {
+    ClusterId::new(ADMIN_CLUSTER).expect("a constant that follows the grammar")
+}
+
+pub(crate) fn scope() -> Scope {
+    Scope { resource: SHARDS.to_owned(), cluster: Some(cluster()), namespace: None }
+}
+
+/// A Shard as this region holds it.
+pub(crate) fn get(state: &State, name: &str) -> Option<Value> {
+    serde_json::from_slice(&state.get(&Key::new(SHARDS, &cluster(), "", name).ok()?)?.bytes()).ok()
+}
+
+/// The workspaces that are at home in this group. `root` is none.
+pub(crate) fn used(state: &State) -> u64 {
+    let is_founder = state.region().is_some_and(|region| region.founder == *state.group());
+    (state.cluster_count() as u64).saturating_sub(is_founder.into())
+}
+
+/// The room of a region: by the own count for this one, by what it has published for another.
+pub(crate) fn room(state: &State, name: &str) -> Room {
+    let Some(shard) = get(state, name) else { return Room::Free };
+    let used =
+        if name == state.group().as_str() { Some(used(state)) } else { number(&shard["status"]["used"]["workspaces"]) };
+    let reached = |limit: &str| {
+        number(&shard["spec"]["resourceLimits"][limit]["workspaces"]).is_some_and(|limit| used >= Some(limit))
+    };
+    match metadata::annotation(&shard, CORDON) {
+        Some(_) => Room::Cordoned,
+        None if reached("hard") => Room::AtHardLimit,
+        None if reached("soft") => Room::AboveSoftLimit,
+        None => Room::Free,
+    }
+}
+
+/// A quantity as a count; `None` for a negative one.
+pub(crate) fn number(quantity: &Value) -> Option<u64> {
+    u64::try_from(Quantity::parse(quantity.as_str()?).ok()?.whole_units()).ok()
+}
+
+/// Writes the status of the own Shard.
+pub(crate) fn set_status(shard: &mut Value, used: u64, now: &str) {
+    let condition = |kind: &str, status: &str| {
+        let mut before = shard["status"]["conditions"].as_array().into_iter().flatten();
+        let same = before.find(|before| before["type"] == kind && before["status"] == status);
+        json!({"type": kind, "status": status, "lastTransitionTime": same.and_then(|same| same["lastTransitionTime"].as_str()).unwrap_or(now)})
+    };
+    let mut schedulable = condition("Schedulable", "True");
+    if metadata::annotation(shard, CORDON).is_some() {
+        schedulable = condition("Schedulable", "False");
+        schedulable["reason"] = "Cordoned".into();
+    }
+    shard["status"] = json!({"used": {"workspaces": used.to_string()}, "conditions": [schedulable, condition("ResourceLimitsApplied", "True")]});
+}

@@ -1,0 +1,130 @@
+//! Keeps the objects that the system writes for all: one Shard for each region. The leader of a group runs it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::select_all;
+use hanse_base::clock::Clock;
+use hanse_base::id::GroupId;
+use hanse_base::random::Random;
+use hanse_schema::decode::{FieldValidation, redecode};
+use hanse_schema::kind::by_plural;
+use hanse_schema::metadata;
+use hanse_schema::time::{Moment, Precision};
+use hanse_store::home::{Home, HomeError};
+use hanse_store::key::Key;
+use hanse_store::object::Draft;
+use hanse_store::state::{ROOT, State};
+use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
+use serde_json::{Value, json};
+
+use crate::kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
+use crate::kinds::stored_object::{self, annotate_cluster, set_annotation};
+use crate::publication::copy;
+use crate::publication::excerpt::{LOGICAL_CLUSTERS, scope};
+
+/// Between two steps, so that a burst of creations takes few writes of their count.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// The writer of a group's system objects.
+pub struct SystemObjects {
+    /// The group.
+    pub home: Arc<dyn Home>,
+    /// For times of objects.
+    pub clock: Arc<dyn Clock>,
+    /// For uids of objects.
+    pub random: Arc<dyn Random>,
+}
+
+impl SystemObjects {
+    /// Runs until it is dropped. It has no timer while nothing changes.
+    pub async fn run(&self) {
+        loop {
+            let (hub, seen) = (self.home.hub(), self.home.view().revision());
+            let resources = [LOGICAL_CLUSTERS, SHARDS, &copy::stored_as(SHARDS)];
+            let mut subscriptions = resources.map(|resource| hub.subscribe(scope(resource, None), seen));
+            let is_done = self.step().await == Ok(true);
+            tokio::time::sleep(PAUSE).await;
+            if is_done {
+                drop(select_all(subscriptions.iter_mut().map(|subscription| Box::pin(subscription.next()))).await);
+            }
+        }
+    }
+
+    /// Writes what is not as it should be. False where another write came between.
+    ///
+    /// # Errors
+    /// The group does not answer.
+    pub async fn step(&self) -> Result<bool, HomeError> {
+        let state = self.home.read().await?;
+        let mut txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations: Vec::new() };
+        let now = Moment::from_unix_ms(txn.time_ms).format(Precision::Seconds);
+        let shards = shards(&state, &now);
+        let all = shard::scope();
+        let gone =
+            state.list(&all, None).filter(|(key, _)| !shards.iter().any(|shard| metadata::name(shard) == key.name()));
+        txn.operations.extend(gone.map(|(key, _)| Operation::Delete(key.clone())));
+        let wanted = shards
+            .into_iter()
+            .filter_map(|shard| Some((Key::new(SHARDS, &shard::cluster(), "", metadata::name(&shard)).ok()?, shard)));
+        for (key, object) in wanted {
+            let Some(draft) = self.draft(&key, object, &now) else { continue };
+            txn.preconditions.push(match state.get(&key) {
+                Some(stored) if stored.draft() == draft => continue,
+                Some(stored) => Precondition::At(key.clone(), stored.revision()),
+                None => Precondition::Absent(key.clone()),
+            });
+            txn.operations.push(Operation::Put(key, draft));
+        }
+        Ok(txn.operations.is_empty() || matches!(self.home.submit(txn).await?, Outcome::Done { .. }))
+    }
+
+    /// The object in canonical form; `None` where another region has sent what clients could not decode.
+    fn draft(&self, key: &Key, mut object: Value, now: &str) -> Option<Draft> {
+        let (plural, group) = key.resource().split_once('.')?;
+        let kind = by_plural(group, "v1alpha1", plural)?;
+        (object["apiVersion"], object["kind"]) = (json!(kind.api_version()), json!(kind.kind));
+        if metadata::uid(&object).is_empty() {
+            object["metadata"]["uid"] = stored_object::uuid(&*self.random).into();
+            object["metadata"]["creationTimestamp"] = now.into();
+            object["metadata"]["generation"] = 1.into();
+        }
+        annotate_cluster(&mut object, &key.cluster());
+        stored_object::draft(&redecode(kind, &object, FieldValidation::Ignore).ok()?.value).ok()
+    }
+}
+
+/// The own Shard, a copy of each other region's, and the founding region's once more as `root`.
+fn shards(state: &State, now: &str) -> Vec<Value> {
+    let Some(region) = state.region() else { return Vec::new() };
+    let labels = |name: &str, region: &str| json!({"name": name, "region": region, "survives": "zone"});
+    let name = state.group().as_str();
+    let mut own =
+        shard::get(state, name).unwrap_or_else(|| json!({"metadata": {"name": name, "labels": labels(name, name)}}));
+    for field in ["baseURL", "externalURL", "virtualWorkspaceURL"] {
+        own["spec"][field] = region.url.as_str().into();
+    }
+    shard::set_status(&mut own, shard::used(state), now);
+    let copy_of = |original: &Value, name: &str, region: &str| {
+        let mut copy = shard::get(state, name)
+            .unwrap_or_else(|| json!({"metadata": {"name": name, "labels": labels(name, region)}}));
+        copy["metadata"]["annotations"] = json!({REPRESENTATION: "true"});
+        if let Some(cordon) = metadata::annotation(original, CORDON) {
+            set_annotation(&mut copy, CORDON, cordon);
+        }
+        (copy["spec"], copy["status"]) = (original["spec"].clone(), original["status"].clone());
+        copy
+    };
+    let mut all = vec![own];
+    for (key, object) in state.list(&scope(&copy::stored_as(SHARDS), None), None) {
+        // A region speaks for itself only.
+        let is_own = GroupId::new(key.name())
+            .is_ok_and(|group| copy::key(&group, SHARDS, &shard::cluster(), key.name()).as_ref() == Some(key));
+        let original = serde_json::from_slice(&object.bytes()).ok().filter(|_| is_own);
+        all.extend(original.map(|original| copy_of(&original, key.name(), key.name())));
+    }
+    let named = |name: &str| all.iter().find(|shard| metadata::name(shard) == name);
+    let founder = region.founder.as_str();
+    let alias = named(founder).filter(|_| named(ROOT).is_none()).map(|original| copy_of(original, ROOT, founder));
+    all.into_iter().chain(alias).collect()
+}

@@ -1,0 +1,78 @@
+//! Regions as Shards: what they show, cordons and limits.
+
+use serde_json::{Value, json};
+
+use crate::fixture::Region;
+use crate::tenants::{ACME, WORKSPACES, settle, tenants};
+
+const SHARDS: &str = "/apis/core.kcp.io/v1alpha1/shards";
+const ADMIN: &str = "//services/admin/apis/core.kcp.io/v1alpha1/shards";
+const CORDON: &str = "experimental.core.kcp.io/unschedulable";
+
+/// The region of a new workspace, or why there is none.
+async fn placed(region: &Region, labels: Value) -> String {
+    let workspace =
+        json!({"metadata": {"generateName": "w-"}, "spec": {"location": {"selector": {"matchLabels": labels}}}});
+    let answer = region.post(WORKSPACES, &workspace).await.json();
+    answer["metadata"]["labels"]["region"].as_str().or(answer["message"].as_str()).unwrap().to_owned()
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_region_shows_all_regions_and_the_founder_as_root() {
+    let all = tenants().await;
+    settle(&all).await;
+    for region in &all {
+        for path in [SHARDS, ADMIN, &format!("//services/admin/clusters/root{SHARDS}")] {
+            let list = region.get(path).await.expect(200);
+            let row = |shard: &Value| {
+                json!([
+                    shard["metadata"]["labels"]["name"],
+                    shard["spec"]["baseURL"],
+                    shard["status"]["used"]["workspaces"]
+                ])
+            };
+            let (eu, us) = ("https://eu.example:6443", "https://us.example:6443");
+            assert_eq!(
+                list["items"].as_array().unwrap().iter().map(row).collect::<Value>(),
+                json!([["eu", eu, "1"], ["root", eu, "1"], ["us", us, "2"]])
+            );
+            region.get_by("alice", path).await.expect(403);
+        }
+        assert_eq!(region.get_by("alice", &format!("{ACME}{SHARDS}")).await.expect(200)["items"], json!([]));
+        region.by("alice", &format!("PATCH {ACME}{SHARDS}/eu"), &json!({})).await.expect(404);
+        region.get("//services/admin/api/v1/namespaces").await.expect(404);
+        assert_eq!(region.get("//services/admin/apis").await.expect(200)["groups"].as_array().unwrap().len(), 1);
+    }
+    let revisions = || all.iter().map(Region::home_revision).collect::<Vec<_>>();
+    let before = revisions();
+    settle(&all).await;
+    assert_eq!(revisions(), before, "what is as it should be is not written");
+    assert_eq!(placed(&all[1], json!({"name": "root"})).await, "eu");
+}
+
+#[tokio::test(start_paused = true)]
+async fn cordons_and_limits_are_set_in_any_region_and_steer_new_workspaces() {
+    let all = tenants().await;
+    let (eu, us) = (&all[0], &all[1]);
+    settle(&all).await;
+    let cordon = |value: Value| json!({"metadata": {"annotations": {CORDON: value}}});
+    eu.merge(&format!("{SHARDS}/eu"), &cordon("true".into())).await.expect(403);
+    eu.merge(&format!("{ADMIN}/us"), &json!({"spec": {"baseURL": "https://x"}})).await.expect(403);
+    eu.merge(&format!("{ADMIN}/us"), &json!({"spec": {"resourceLimits": {"hard": {"pods": 1}}}})).await.expect(422);
+
+    us.merge(&format!("{ADMIN}/eu"), &cordon("true".into())).await.expect(200);
+    assert!(placed(us, json!({"region": "eu"})).await.contains("eu is cordoned"), "also before the copy shows it");
+    assert_eq!(placed(eu, json!({})).await, "us");
+    settle(&all).await;
+    assert_eq!(us.get(&format!("{ADMIN}/root")).await.expect(200)["status"]["conditions"][0]["status"], "False");
+    eu.merge(&format!("{ADMIN}/root"), &cordon(Value::Null)).await.expect(200);
+
+    let mut shard = eu.get(&format!("{ADMIN}/us")).await.expect(200);
+    shard["spec"]["resourceLimits"] = json!({"soft": {"workspaces": 3}, "hard": {"workspaces": "4"}});
+    eu.put(&format!("{ADMIN}/us"), &shard).await.expect(200);
+    settle(&all).await;
+    eu.put(&format!("{ADMIN}/us"), &shard).await.expect(409);
+    assert_eq!(placed(us, json!({})).await, "eu");
+    assert_eq!(placed(us, json!({"region": "us"})).await, "us");
+    assert!(placed(us, json!({"region": "us"})).await.contains("has reached its limit"));
+}
