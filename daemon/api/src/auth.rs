@@ -3,6 +3,7 @@
 //! Reading order: [`user`], [`authenticate`], [`token`].
 
 pub mod authenticate;
+pub mod certificate;
 pub mod token;
 pub mod token_file;
 pub mod user;

@@ -1,14 +1,12 @@
 //! Who is asking: bearer tokens from the token file, service accounts, client certificates, or nobody (`system:anonymous`).
 
 use std::fmt;
-use std::ops::Range;
 use std::sync::Arc;
 
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
-use rustls_pki_types::{CertificateDer, UnixTime};
-use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
+use crate::auth::certificate::{self, ClientCertificate, Verified};
 use crate::auth::token::{Bearer, Issuer, Refused};
 use crate::auth::token_file::TokenTable;
 use crate::auth::user::User;
@@ -24,10 +22,10 @@ pub enum Holder {
     Account(Box<Bearer>),
 }
 
-/// ClusterLocks credentials into users.
+/// Turns credentials into users.
 pub struct Authenticator {
     tokens: TokenTable,
-    /// Checks certificates that a carried request shows; those of connections were checked by the TLS handshake.
+    /// Verifies client certificates.
     clients: Option<Arc<dyn ClientCertVerifier>>,
     /// Signs and checks tokens of service accounts.
     issuer: Option<Arc<Issuer>>,
@@ -35,7 +33,7 @@ pub struct Authenticator {
 }
 
 impl Authenticator {
-    /// `clients` is the verifier that the listener's TLS uses; without it no certificate is accepted.
+    /// `clients` verifies client certificates; without it no certificate is accepted.
     #[must_use]
     pub fn new(tokens: TokenTable, clients: Option<Arc<dyn ClientCertVerifier>>) -> Self {
         Self { tokens, clients, issuer: None, anonymous: Arc::new(User::anonymous()) }
@@ -62,9 +60,11 @@ impl Authenticator {
         certificate: Option<&ClientCertificate>,
         now_ms: u64,
     ) -> Result<(Holder, Proof), Failure> {
-        if let Some(certificate) = certificate.filter(|certificate| self.counts(certificate, now_ms)) {
+        if let Some(certificate) = certificate
+            && let Some(user) = self.certificate_user(certificate, now_ms)
+        {
             let proof = Proof::Certificate(certificate.chain.as_ref().clone());
-            return Ok((Holder::Known(Arc::clone(&certificate.user)), proof));
+            return Ok((Holder::Known(user), proof));
         }
         let nobody = || match certificate {
             Some(_) => Err(Failure::Unauthorized),
@@ -82,10 +82,18 @@ impl Authenticator {
         }
     }
 
-    /// Whether a connection's certificate is good now. Only where a part of its chain has ended is the whole checked again:
-    /// it may hold certificates that are not needed.
-    fn counts(&self, certificate: &ClientCertificate, now_ms: u64) -> bool {
-        certificate.valid_s.contains(&(now_ms / 1_000)) || self.certificate_user(&certificate.chain, now_ms).is_ok()
+    /// Verifies the chain that a client showed in its handshake. `None` when it showed none.
+    pub(crate) fn certificate(&self, chain: Vec<Vec<u8>>, now_ms: u64) -> Option<ClientCertificate> {
+        (!chain.is_empty()).then(|| ClientCertificate { verified: self.verify(&chain, now_ms), chain: Arc::new(chain) })
+    }
+
+    /// The user of a connection's certificate. A chain that did not verify, or of which a part has expired, is verified again:
+    /// it may have become valid, or hold certificates that are not needed.
+    fn certificate_user(&self, certificate: &ClientCertificate, now_ms: u64) -> Option<Arc<User>> {
+        match &certificate.verified {
+            Some(verified) if verified.valid_s.contains(&(now_ms / 1_000)) => Some(Arc::clone(&verified.user)),
+            _ => self.verify(&certificate.chain, now_ms).map(|verified| verified.user),
+        }
     }
 
     /// Whose bearer token it is, for those who want one for these audiences; `None` stands for the API itself.
@@ -126,19 +134,14 @@ impl Authenticator {
         match proof {
             Proof::Anonymous => Ok(self.nobody()),
             Proof::Token(token) => self.holder(token.expose(), now_ms),
-            Proof::Certificate(chain) => self.certificate_user(chain, now_ms).map(Holder::Known),
+            Proof::Certificate(chain) => {
+                self.verify(chain, now_ms).map(|verified| Holder::Known(verified.user)).ok_or(Failure::Unauthorized)
+            }
         }
     }
 
-    fn certificate_user(&self, chain: &[Vec<u8>], now_ms: u64) -> Result<Arc<User>, Failure> {
-        let clients = self.clients.as_ref().ok_or(Failure::Unauthorized)?;
-        let (leaf, intermediates) = chain.split_first().ok_or(Failure::Unauthorized)?;
-        let intermediates: Vec<_> = intermediates.iter().map(|der| CertificateDer::from(der.as_slice())).collect();
-        let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(now_ms));
-        clients
-            .verify_client_cert(&CertificateDer::from(leaf.as_slice()), &intermediates, now)
-            .or(Err(Failure::Unauthorized))?;
-        ClientCertificate::new(chain.to_vec()).map(|certificate| certificate.user).ok_or(Failure::Unauthorized)
+    fn verify(&self, chain: &[Vec<u8>], now_ms: u64) -> Option<Verified> {
+        certificate::verify(self.clients.as_deref()?, chain, now_ms)
     }
 }
 
@@ -148,46 +151,12 @@ impl fmt::Debug for Authenticator {
     }
 }
 
-/// The certificate of a connection: read once, when the handshake is done. The handshake has checked it for that moment.
-#[derive(Debug, Clone)]
-pub struct ClientCertificate {
-    user: Arc<User>,
-    chain: Arc<Vec<Vec<u8>>>,
-    /// When all certificates of the chain are valid, in seconds since 1970.
-    valid_s: Range<u64>,
-}
-
-impl ClientCertificate {
-    /// Reads the user (common name) and the groups (organizations) of the leaf. `None` when there is no common name.
-    #[must_use]
-    pub fn new(chain: Vec<Vec<u8>>) -> Option<Self> {
-        let (_, leaf) = X509Certificate::from_der(chain.first()?).ok()?;
-        let subject = leaf.subject();
-        let name = subject.iter_common_name().next()?.as_str().ok()?;
-        let groups = subject.iter_organization().filter_map(|group| group.as_str().ok()).map(str::to_owned);
-        let user = Arc::new(User::authenticated(name, "", groups));
-        let valid_s = validity(&chain);
-        Some(Self { user, chain: Arc::new(chain), valid_s })
-    }
-}
-
-/// When all of these certificates are valid; never, where one cannot be read.
-fn validity(chain: &[Vec<u8>]) -> Range<u64> {
-    chain.iter().fold(0..u64::MAX, |valid, certificate| {
-        let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return 0..0 };
-        let own = certificate.validity();
-        let seconds = |time: ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0);
-        // The last second counts.
-        valid.start.max(seconds(own.not_before))..valid.end.min(seconds(own.not_after) + 1)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use http::{HeaderMap, HeaderValue};
     use proptest::prelude::proptest;
 
-    use super::{Authenticator, ClientCertificate, Holder, TokenTable, User};
+    use super::{Authenticator, Holder, TokenTable, User};
     use crate::federation::{Proof, Secret};
     use crate::http::status::Failure;
 
@@ -255,9 +224,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_token_file_and_no_certificate_panics(text in "(\\PC|[\",\n]){0,80}", der in proptest::collection::vec(0_u8.., 0..64)) {
+        fn no_token_file_panics(text in "(\\PC|[\",\n]){0,80}") {
             drop(TokenTable::parse(&text));
-            drop(ClientCertificate::new(vec![der]));
         }
     }
 }

@@ -17,7 +17,8 @@ use tracing::Instrument;
 
 use crate::access::policies::Policies;
 use crate::admission::Admission;
-use crate::auth::authenticate::{Authenticator, ClientCertificate, Holder};
+use crate::auth::authenticate::{Authenticator, Holder};
+use crate::auth::certificate::ClientCertificate;
 use crate::auth::user::User;
 use crate::context::metrics::{Counted, Metrics, Origin};
 use crate::context::services::{Services, Slot};

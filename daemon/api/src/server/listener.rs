@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
-use crate::auth::authenticate::ClientCertificate;
+use crate::auth::certificate::KeyPossession;
 use crate::http::request_body::RequestBody;
 use crate::limits::{
     ACCEPT_PAUSE, CLOSING_PATIENCE, CONNECTIONS_MAX, HANDSHAKE_PATIENCE, HEADER_BYTES_MAX, HEADER_PATIENCE,
@@ -64,7 +64,7 @@ pub fn tls_config(
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let builder = match clients {
-        Some(clients) => builder.with_client_cert_verifier(clients),
+        Some(clients) => builder.with_client_cert_verifier(Arc::new(KeyPossession(clients))),
         None => builder.with_no_client_auth(),
     };
     let mut config = builder.with_single_cert(chain, key)?;
@@ -148,7 +148,7 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream) {
     };
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let chain: Vec<Vec<u8>> = chain.iter().map(|certificate| certificate.to_vec()).collect();
-    let certificate = if chain.is_empty() { None } else { ClientCertificate::new(chain) };
+    let certificate = api.services().authenticator.certificate(chain, api.services().clock.wall_ms());
     let mut stopping = api.stopping();
     let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
         let (api, certificate) = (Arc::clone(&api), certificate.clone());

@@ -281,7 +281,7 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
         peers: OnceLock::new(),
         carried: Mutex::default(),
     });
-    let mut authenticator = Authenticator::new(TokenTable::parse(TOKENS).unwrap(), None);
+    let mut authenticator = Authenticator::new(TokenTable::parse(TOKENS).unwrap(), Some(crate::serve::clients()));
     if let Some(issuer) = issuer {
         authenticator = authenticator.with_issuer(Arc::clone(issuer));
     }

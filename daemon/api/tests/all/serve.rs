@@ -1,7 +1,7 @@
 //! The listener: TLS, HTTP/1.1 and HTTP/2 over real sockets on loopback, and a stop that loses nothing.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use hanse_api::server::listener::{client_verifier, tls_config};
@@ -23,8 +23,16 @@ struct Server {
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
     root: CertificateDer<'static>,
-    /// Signs the certificates of clients.
-    authority: rcgen::Issuer<'static, rcgen::KeyPair>,
+}
+
+/// Signs the certificates of clients.
+static AUTHORITY: LazyLock<rcgen::CertifiedIssuer<'static, rcgen::KeyPair>> = LazyLock::new(|| {
+    rcgen::CertifiedIssuer::self_signed(rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap())
+        .unwrap()
+});
+
+pub(crate) fn clients() -> Arc<dyn rustls::server::danger::ClientCertVerifier> {
+    client_verifier(vec![AUTHORITY.der().clone()]).unwrap()
 }
 
 /// When the certificates of clients end: 1 January 3000.
@@ -34,9 +42,7 @@ async fn serve() -> Server {
     let signed = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
     let root = signed.cert.der().clone();
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(signed.signing_key.serialize_der()));
-    let authority = rcgen::Issuer::from_ca_cert_der(&root, signed.signing_key).unwrap();
-    let clients = client_verifier(vec![root.clone()]).unwrap();
-    let tls = tls_config(vec![root.clone()], key, Some(clients)).unwrap();
+    let tls = tls_config(vec![root.clone()], key, Some(clients())).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (stop, stopped) = watch::channel(false);
@@ -46,7 +52,7 @@ async fn serve() -> Server {
     tasks.spawn(api.serve(listener, watch::Sender::new(tls).subscribe(), stopped));
     #[expect(clippy::disallowed_methods, reason = "the test awaits it")]
     let task = tokio::spawn(async move { while tasks.join_next().await.is_some() {} });
-    Server { region, address, stop, task, root, authority }
+    Server { region, address, stop, task, root }
 }
 
 type Sent = http::Response<hyper::body::Incoming>;
@@ -216,7 +222,7 @@ async fn a_client_certificate_counts_until_it_ends_on_a_connection_that_goes_on(
     params.distinguished_name.push(rcgen::DnType::OrganizationName, "system:masters");
     params.not_after = rcgen::date_time_ymd(3000, 1, 1);
     let key = rcgen::KeyPair::generate().unwrap();
-    let chain = vec![params.signed_by(&key, &server.authority).unwrap().der().clone()];
+    let chain = vec![params.signed_by(&key, &*AUTHORITY).unwrap().der().clone()];
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
     let mut config = client(&server, rustls::DEFAULT_VERSIONS).with_client_auth_cert(chain, key).unwrap();
     config.alpn_protocols = vec![b"h2".to_vec()];
@@ -240,6 +246,43 @@ async fn a_client_certificate_counts_until_it_ends_on_a_connection_that_goes_on(
     server.stop.send_replace(true);
     server.task.await.unwrap();
     connection.await.unwrap();
+}
+
+#[tokio::test]
+async fn a_certificate_that_does_not_verify_gets_401_and_one_without_its_key_no_connection() {
+    let server = serve().await;
+    let (key, other_key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::OrganizationName, "system:masters");
+    let good = params.signed_by(&key, &*AUTHORITY).unwrap().der().clone();
+    let foreign = params.self_signed(&key).unwrap().der().clone();
+    params.not_after = rcgen::date_time_ymd(2001, 1, 1);
+    let expired = params.signed_by(&key, &*AUTHORITY).unwrap().der().clone();
+    for version in [&rustls::version::TLS13, &rustls::version::TLS12] {
+        let status = async |leaf: &CertificateDer<'static>, key: &rcgen::KeyPair, authorization: &str| {
+            let key = rustls::crypto::ring::sign::any_supported_type(&PrivateKeyDer::Pkcs8(key.serialize_der().into()));
+            let shown =
+                rustls::sign::SingleCertAndKey::from(rustls::sign::CertifiedKey::new(vec![leaf.clone()], key.unwrap()));
+            let config = Arc::new(client(&server, &[version]).with_client_cert_resolver(Arc::new(shown)));
+            let (name, tcp) =
+                (ServerName::try_from("localhost").unwrap(), TcpStream::connect(server.address).await.unwrap());
+            let mut stream = tokio_rustls::TlsConnector::from(config).connect(name, tcp).await.ok()?;
+            let head =
+                format!("GET /clusters/root{MAPS} HTTP/1.1\r\nhost: a\r\nauthorization: {authorization}\r\n\r\n");
+            stream.write_all(head.as_bytes()).await.ok()?;
+            let mut line = [0; 12];
+            stream.read_exact(&mut line).await.ok()?;
+            String::from_utf8_lossy(&line[9..]).parse::<u16>().ok()
+        };
+        assert_eq!(status(&good, &key, "").await, Some(200));
+        assert_eq!(status(&good, &other_key, "").await, None);
+        for bad in [&foreign, &expired, &CertificateDer::from(vec![1, 2, 3])] {
+            assert_eq!(status(bad, &key, "").await, Some(401));
+            assert_eq!(status(bad, &key, "Bearer admin").await, Some(200));
+        }
+    }
+    server.stop.send_replace(true);
+    server.task.await.unwrap();
 }
 
 #[tokio::test]

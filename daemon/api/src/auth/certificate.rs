@@ -1,0 +1,105 @@
+//! Client certificates. The TLS handshake proves only that the client holds the certificate's key. The chain is verified afterwards,
+//! so a client with an unknown or expired certificate gets 401, on which it renews, and may use other credentials.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::server::ParsedCertificate;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls_pki_types::{CertificateDer, UnixTime};
+use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
+
+use crate::auth::user::User;
+
+/// The certificate chain of a connection, with the result of its verification after the handshake.
+#[derive(Debug, Clone)]
+pub struct ClientCertificate {
+    pub(super) chain: Arc<Vec<Vec<u8>>>,
+    /// `None` when the chain did not verify.
+    pub(super) verified: Option<Verified>,
+}
+
+/// What a verified chain proves.
+#[derive(Debug, Clone)]
+pub(super) struct Verified {
+    pub(super) user: Arc<User>,
+    /// When all certificates of the chain are valid, in seconds since 1970.
+    pub(super) valid_s: Range<u64>,
+}
+
+/// Verifies a chain, and reads the user (common name) and the groups (organizations) of its leaf.
+pub(super) fn verify(authorities: &dyn ClientCertVerifier, chain: &[Vec<u8>], now_ms: u64) -> Option<Verified> {
+    let certificates: Vec<_> = chain.iter().map(|der| CertificateDer::from(der.as_slice())).collect();
+    let (leaf, intermediates) = certificates.split_first()?;
+    let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
+    let verified = authorities.verify_client_cert(leaf, intermediates, now);
+    verified.inspect_err(|why| tracing::debug!(%why, "a client certificate does not verify")).ok()?;
+    let (_, leaf) = X509Certificate::from_der(leaf).ok()?;
+    let name = leaf.subject().iter_common_name().next()?.as_str().ok()?;
+    let groups = leaf.subject().iter_organization().filter_map(|group| group.as_str().ok()).map(str::to_owned);
+    Some(Verified { user: Arc::new(User::authenticated(name, "", groups)), valid_s: validity(chain) })
+}
+
+/// When all of these certificates are valid; never, where one cannot be read.
+fn validity(chain: &[Vec<u8>]) -> Range<u64> {
+    chain.iter().fold(0..u64::MAX, |valid, certificate| {
+        let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return 0..0 };
+        let own = certificate.validity();
+        let seconds = |time: ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0);
+        // The last second counts.
+        valid.start.max(seconds(own.not_before))..valid.end.min(seconds(own.not_after) + 1)
+    })
+}
+
+/// The listener's verifier: asks for a certificate, accepts any chain, and checks that the client holds the key.
+#[derive(Debug)]
+pub(crate) struct KeyPossession(pub(crate) Arc<dyn ClientCertVerifier>);
+
+impl ClientCertVerifier for KeyPossession {
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.0.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.0.verify_tls12_signature(message, leaf, signature).or_else(|error| excuse_unreadable(leaf, error))
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.0.verify_tls13_signature(message, leaf, signature).or_else(|error| excuse_unreadable(leaf, error))
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_verify_schemes()
+    }
+}
+
+/// A leaf that rustls cannot parse (X.509 version 1, for example) never passes [`verify`], so its key needs no proof.
+fn excuse_unreadable(leaf: &CertificateDer<'_>, error: Error) -> Result<HandshakeSignatureValid, Error> {
+    if ParsedCertificate::try_from(leaf).is_ok() { Err(error) } else { Ok(HandshakeSignatureValid::assertion()) }
+}
