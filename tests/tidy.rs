@@ -80,6 +80,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "kinds",
             "auth",
             "federation",
+            "config_file",
             "http",
             "egress",
             "limits",

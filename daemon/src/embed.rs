@@ -87,6 +87,7 @@ pub fn start(ground: Ground) -> Result<Embedded, WiringError> {
         root_ca: None,
         renewal: RenewalState::default(),
         serving: ServingState::default(),
+        credentials: Arc::default(),
         space: Space::default(),
     });
     // Nothing stops in order here: a simulated process ends when its runtime does.

@@ -1,9 +1,11 @@
 //! Keys and certificates: who signs whom, what the files hold that the configuration names, and how certificates are renewed.
 //!
-//! Reading order: [`key_files`], [`pki`], [`authority`]; [`renewal`] for other daemons, [`api_certificate`] and [`serving`] for clients.
+//! Reading order: [`key_files`], [`pki`], [`authority`]; [`renewal`] for other daemons, [`api_certificate`], [`serving`] and
+//! [`credentials`] for clients.
 
 pub(crate) mod api_certificate;
 pub(crate) mod authority;
+pub(crate) mod credentials;
 pub(crate) mod key_files;
 pub(crate) mod pki;
 pub(crate) mod renewal;

@@ -28,6 +28,7 @@ use crate::admin::metrics::Sources;
 use crate::admin::overview::{Overview, Views};
 use crate::admin::restore_workspace::Restorer;
 use crate::config::Config;
+use crate::keys::credentials::CredentialsState;
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
 use crate::members::format::FormatRaiser;
@@ -64,6 +65,8 @@ pub(crate) struct Ground {
     pub(crate) renewal: RenewalState,
     /// The certificate that the API shows.
     pub(crate) serving: ServingState,
+    /// Which files of credentials cannot be reloaded.
+    pub(crate) credentials: CredentialsState,
     /// Room on the disk.
     pub(crate) space: Space,
 }
@@ -106,8 +109,7 @@ pub(crate) struct Stops {
 impl Node {
     /// Builds all parts.
     pub(crate) fn new(ground: Ground) -> Self {
-        let Ground { config, clock, random, group, home, links, authenticator, root_ca, renewal, serving, space } =
-            ground;
+        let Ground { config, clock, random, group, home, links, authenticator, root_ca, .. } = ground;
         let forwarding = Forwarding::new(links, Arc::clone(&config), Directories::new(&config));
         let (contacts, admitted) = (Contacts::default(), Admitted::default());
         let views = Views {
@@ -116,9 +118,10 @@ impl Node {
             forwarding: forwarding.clone(),
             contacts: contacts.clone(),
             admitted: admitted.clone(),
-            renewal,
-            serving,
-            space,
+            renewal: ground.renewal,
+            serving: ground.serving,
+            credentials: ground.credentials,
+            space: ground.space,
         };
         let egress = Arc::new(HttpsEgress::new(config.egress.clone()));
         let sources = Sources::new(&views, Arc::clone(&egress), clock.wall_ms());

@@ -36,6 +36,7 @@ use tokio::time::timeout;
 use crate::admin::overview::Overview;
 use crate::admin::socket;
 use crate::config::{Config, Member, group_of};
+use crate::keys::credentials::{Credentials, CredentialsState};
 use crate::keys::key_files::{self, KeyError};
 use crate::keys::pki::PkiError;
 use crate::keys::renewal::{Renewal, RenewalState, renew_at_start};
@@ -62,7 +63,7 @@ pub(crate) enum RunError {
     /// A key, certificate or token file cannot be used.
     #[error(transparent)]
     Keys(#[from] KeyError),
-    /// The own certificate cannot be renewed.
+    /// The own certificate cannot be renewed, or a file of credentials cannot be used.
     #[error(transparent)]
     Pki(#[from] PkiError),
     /// The API's address cannot be listened on.
@@ -190,6 +191,7 @@ struct Process {
     incoming: mpsc::Receiver<Incoming>,
     sockets: Sockets,
     serving: Serving,
+    credentials: Credentials,
     renewal: RenewalState,
     space: Space,
     reserve: Reserve,
@@ -209,6 +211,8 @@ impl Daemon {
         let clients = key_files::client_verifier(&config)?;
         let root_ca = key_files::root_ca(&config)?;
         let authenticator = key_files::authenticator(&config, Arc::clone(&clients))?;
+        let unloaded = CredentialsState::default();
+        let credentials = Credentials::load(&config, &authenticator, Arc::clone(&unloaded))?;
         let (renewal, certificate) = (RenewalState::default(), ServingState::default());
         let (serving, tls) = Serving::start(Arc::clone(&config), clients, certificate.clone())?;
         let sockets = open_sockets(&config, tls).await?;
@@ -238,14 +242,15 @@ impl Daemon {
             root_ca: Some(Arc::from(root_ca)),
             renewal: renewal.clone(),
             serving: certificate,
+            credentials: unloaded,
             space: space.clone(),
         });
-        Ok(Self::spawn(&node, Process { mesh, incoming, sockets, serving, renewal, space, reserve }))
+        Ok(Self::spawn(&node, Process { mesh, incoming, sockets, serving, credentials, renewal, space, reserve }))
     }
 
     /// Starts the node, and what a process does beside it.
     fn spawn(node: &Node, process: Process) -> Self {
-        let Process { mesh, incoming, sockets, serving, renewal, space, reserve } = process;
+        let Process { mesh, incoming, sockets, serving, credentials, renewal, space, reserve } = process;
         let (stop_work, stop) = watch::channel(false);
         let (stop_peers, peers_stop) = watch::channel(false);
         let Node { config, random, group, api, overview, .. } = node;
@@ -265,6 +270,7 @@ impl Daemon {
         peers.spawn(follow.run(peers_stop));
         work.spawn(Arc::clone(api).serve(sockets.api, sockets.tls, stop.clone()));
         work.spawn(serving.run(stop.clone()));
+        work.spawn(credentials.run(Arc::clone(api), stop.clone()));
         let own_address = OwnAddress { config: Arc::clone(config), verbs: Arc::clone(overview.verbs()) };
         work.spawn(own_address.run(stop.clone()));
         let join_server = JoinServer { verbs: Arc::clone(overview.verbs()), random: Arc::clone(random) };

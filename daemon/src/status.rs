@@ -149,6 +149,9 @@ pub(crate) struct DaemonStatus {
     pub(crate) engine_answers: Option<bool>,
     /// Its certificates.
     pub(crate) certificates: Vec<CertificateStatus>,
+    /// Why files of credentials cannot be reloaded.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) credential_errors: Vec<String>,
 }
 
 /// When a certificate ends.

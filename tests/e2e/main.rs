@@ -9,6 +9,7 @@ mod crds;
 mod door;
 mod formats;
 mod hostile;
+mod identity;
 mod install;
 mod kubectl;
 mod lineage;

@@ -21,6 +21,7 @@
 //! kinds        which kinds there are, their versions, discovery, OpenAPI, tables
 //! auth         who is asking
 //! federation   the port to other regions, and the form in which requests are forwarded
+//! config_file  the files that an operator writes
 //! http         URLs, queries, bodies, media types, answers, `Status`, YAML
 //! egress       the one way out at a tenant's wish
 //! limits       numbers
@@ -31,6 +32,7 @@ pub mod limits;
 pub mod egress;
 pub mod http;
 
+pub mod config_file;
 pub mod federation;
 
 pub mod auth;

@@ -184,6 +184,13 @@ impl Found {
         self.disk(&about, daemon);
         self.clock(&about, daemon);
         self.certificates(&about, daemon);
+        for error in &daemon.credential_errors {
+            self.warning(
+                about.clone(),
+                error.clone(),
+                "correct the file: its last good content stays in force, but the daemon would not start with it",
+            );
+        }
         for follower in daemon.followers.iter().filter(|follower| follower.lag > LAG_ENTRIES) {
             self.warning(
                 about.clone(),

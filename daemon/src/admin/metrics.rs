@@ -17,6 +17,7 @@ use hanse_store::home::Home;
 use hanse_sync::mesh::LinkState;
 
 use crate::admin::overview::Views;
+use crate::keys::credentials::CredentialsState;
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
 use crate::peers::forwarding::Forwarding;
@@ -36,6 +37,7 @@ pub(crate) struct Sources {
     pub(crate) space: Space,
     renewal: RenewalState,
     serving: ServingState,
+    credentials: CredentialsState,
     pub(crate) started_ms: u64,
     /// The server that shows this: not kept alive by it.
     pub(crate) api: OnceLock<Weak<Api>>,
@@ -54,6 +56,7 @@ impl Sources {
             space: views.space.clone(),
             renewal: views.renewal.clone(),
             serving: views.serving.clone(),
+            credentials: Arc::clone(&views.credentials),
             started_ms,
             api: OnceLock::new(),
         }
@@ -66,6 +69,7 @@ impl Sources {
         self.write_disk(out);
         self.write_links(out);
         self.write_certificates(out);
+        out.sample(&CREDENTIALS_BROKEN, &[], self.credentials.load().len() as u64);
         for lag in self.contacts.lag() {
             if let Some(behind) = lag.behind {
                 out.sample(&TREE_BEHIND, &[&lag.group], behind);
@@ -203,6 +207,11 @@ const CERTIFICATE_END: Metric = Metric::gauge(
     &["purpose"],
     "When a certificate ends, in seconds since 1970: `api` for clients, `peers` for other daemons, and the region's `authority`, where it is at hand",
 );
+const CREDENTIALS_BROKEN: Metric = Metric::gauge(
+    "hanse_credential_files_broken",
+    &[],
+    "Files of credentials that have changed and cannot be reloaded",
+);
 const TREE_BEHIND: Metric = Metric::gauge(
     "hanse_tree_behind_changes",
     &["group"],
@@ -249,7 +258,7 @@ const BUILD: Metric = Metric::gauge(
 
 /// What this file tells, for the reference page.
 #[cfg(test)]
-const METRICS: [&Metric; 31] = [
+const METRICS: [&Metric; 32] = [
     &REVISION,
     &OBJECTS,
     &CLUSTERS,
@@ -263,6 +272,7 @@ const METRICS: [&Metric; 31] = [
     &LINK_BYTES,
     &PEER_INFO,
     &CERTIFICATE_END,
+    &CREDENTIALS_BROKEN,
     &TREE_BEHIND,
     &TREE_CONTACT,
     &COPY_CONFIRMED,

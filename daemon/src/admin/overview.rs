@@ -27,6 +27,7 @@ use crate::admin::diagnosis::{findings, outsider};
 use crate::admin::metrics::Sources;
 use crate::admin::socket::{Administration, Request};
 use crate::config::{Config, Member, group_of};
+use crate::keys::credentials::CredentialsState;
 use crate::keys::key_files;
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
@@ -56,6 +57,7 @@ pub(crate) struct Overview {
     contacts: Contacts,
     renewal: RenewalState,
     serving: ServingState,
+    credentials: CredentialsState,
     clock: Arc<dyn Clock>,
     random: Arc<dyn Random>,
     verbs: Arc<Verbs>,
@@ -94,6 +96,8 @@ pub(crate) struct Views {
     pub(crate) renewal: RenewalState,
     /// What the API shows.
     pub(crate) serving: ServingState,
+    /// Which files of credentials cannot be reloaded.
+    pub(crate) credentials: CredentialsState,
     /// Room on the disk.
     pub(crate) space: Space,
 }
@@ -101,7 +105,7 @@ pub(crate) struct Views {
 impl Overview {
     /// Begins to count the uptime.
     pub(crate) fn new(config: Arc<Config>, views: Views, clock: Arc<dyn Clock>, random: Arc<dyn Random>) -> Self {
-        let Views { group, home, forwarding, contacts, admitted, renewal, serving, space } = views;
+        let Views { group, home, forwarding, contacts, admitted, renewal, serving, credentials, space } = views;
         let verbs = Arc::new(Verbs {
             config: Arc::clone(&config),
             group: group.clone(),
@@ -117,6 +121,7 @@ impl Overview {
             contacts,
             renewal,
             serving,
+            credentials,
             clock,
             random,
             verbs,
@@ -198,6 +203,7 @@ impl Overview {
             failure,
             engine_answers: Some(engine_answers),
             certificates: self.certificates().await,
+            credential_errors: self.credentials.load().to_vec(),
         }
     }
 

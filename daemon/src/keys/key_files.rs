@@ -77,15 +77,12 @@ pub(crate) fn root_ca(config: &Config) -> Result<String, KeyError> {
     Ok(text)
 }
 
-/// Who clients of the API are.
+/// An authenticator for [`crate::keys::credentials`] to fill.
 ///
 /// # Errors
 /// See [`KeyError`].
 pub(crate) fn authenticator(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<Authenticator, KeyError> {
-    let path = &config.api.tokens;
-    let tokens = TokenTable::parse(&read(path)?)
-        .map_err(|error| KeyError::Content { path: path.clone(), why: error.to_string() })?;
-    let authenticator = Authenticator::new(tokens, Some(clients));
+    let authenticator = Authenticator::new(TokenTable::default(), Some(clients));
     let Some(path) = &config.api.service_account_key else { return Ok(authenticator) };
     let issuer = Issuer::new(&config.api.service_account_issuer, key(path)?.secret_der())
         .map_err(|error| KeyError::Content { path: path.clone(), why: error.to_string() })?;

@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hanse_api::auth::token_file;
+use hanse_api::config_file::{self, FileError};
 use hanse_base::random::{Random, SystemRandom};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -40,6 +42,14 @@ pub(crate) enum PkiError {
         path: PathBuf,
         /// What is wrong with it.
         why: String,
+    },
+    /// A file that the operator has edited has a mistake.
+    #[error("{path} cannot be used: {source}", path = path.display())]
+    Unusable {
+        /// The file.
+        path: PathBuf,
+        /// The mistake, and how to correct it.
+        source: FileError,
     },
     /// The library refuses to make a certificate.
     #[error("a certificate for {what} cannot be made: {source}")]
@@ -189,12 +199,8 @@ impl Tokens {
             let line = format!("{token},{ADMIN_USER},{ADMIN_USER},\"{ADMIN_GROUP}\"\n");
             write_file(path, line.as_bytes(), SECRET)?;
         }
-        let text = read_file(path)?;
-        let kcp_admin = text.lines().find_map(|line| {
-            let mut fields = line.split(',');
-            let token = fields.next()?.trim();
-            (fields.next()?.trim() == ADMIN_USER && !token.is_empty()).then(|| token.to_owned())
-        });
+        let rows = token_file::rows(read_file(path)?.as_bytes()).map_err(|source| unusable(path, source))?;
+        let kcp_admin = rows.into_iter().find_map(|(token, user)| (user.name == ADMIN_USER).then_some(token));
         let why = || format!("it has no line `TOKEN,{ADMIN_USER},UID,\"{ADMIN_GROUP}\"`");
         kcp_admin
             .map(|kcp_admin| Self { kcp_admin })
@@ -292,9 +298,14 @@ pub(crate) fn write_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Pki
 /// Reads a file of text.
 ///
 /// # Errors
-/// [`PkiError::Disk`].
+/// [`PkiError::Disk`], [`PkiError::Unusable`].
 pub(crate) fn read_file(path: &Path) -> Result<String, PkiError> {
-    fs::read_to_string(path).map_err(|source| PkiError::Disk { path: path.to_owned(), source })
+    let bytes = fs::read(path).map_err(|source| PkiError::Disk { path: path.to_owned(), source })?;
+    config_file::text(&bytes).map_err(|source| unusable(path, source))
+}
+
+fn unusable(path: &Path, source: FileError) -> PkiError {
+    PkiError::Unusable { path: path.to_owned(), source }
 }
 
 /// Whether there is such a file.

@@ -165,7 +165,7 @@ fn bearer_tokens() -> Vec<Vec<u8>> {
 
 /// A file of bearer tokens: a refusal does not show them.
 fn token_file(bytes: &[u8]) -> bool {
-    TokenTable::parse(&String::from_utf8_lossy(bytes)).is_ok()
+    TokenTable::parse(bytes).is_ok()
 }
 
 fn token_files() -> Vec<Vec<u8>> {

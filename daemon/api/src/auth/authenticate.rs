@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
 
@@ -24,7 +25,7 @@ pub enum Holder {
 
 /// Turns credentials into users.
 pub struct Authenticator {
-    tokens: TokenTable,
+    tokens: ArcSwap<TokenTable>,
     /// Verifies client certificates.
     clients: Option<Arc<dyn ClientCertVerifier>>,
     /// Signs and checks tokens of service accounts.
@@ -36,13 +37,18 @@ impl Authenticator {
     /// `clients` verifies client certificates; without it no certificate is accepted.
     #[must_use]
     pub fn new(tokens: TokenTable, clients: Option<Arc<dyn ClientCertVerifier>>) -> Self {
-        Self { tokens, clients, issuer: None, anonymous: Arc::new(User::anonymous()) }
+        Self { tokens: ArcSwap::from_pointee(tokens), clients, issuer: None, anonymous: Arc::new(User::anonymous()) }
     }
 
     /// Lets service accounts in, and lets them have tokens.
     #[must_use]
     pub fn with_issuer(self, issuer: Arc<Issuer>) -> Self {
         Self { issuer: Some(issuer), ..self }
+    }
+
+    /// Replaces the users of the token file.
+    pub fn set_tokens(&self, tokens: TokenTable) {
+        self.tokens.store(Arc::new(tokens));
     }
 
     pub(crate) fn issuer(&self) -> Option<&Arc<Issuer>> {
@@ -103,8 +109,8 @@ impl Authenticator {
     pub(crate) fn holder_of(&self, token: &str, audiences: Option<&[String]>, now_ms: u64) -> Result<Holder, Refused> {
         // Tokens of the file are for the API itself.
         let for_api = audiences.is_none_or(|wanted| wanted.iter().any(|audience| self.is_own_audience(audience)));
-        if let Some(user) = self.tokens.user(token).filter(|_| for_api) {
-            return Ok(Holder::Known(Arc::clone(user)));
+        if let Some(user) = self.tokens.load().user(token).filter(|_| for_api) {
+            return Ok(Holder::Known(user));
         }
         let issuer = self.issuer.as_ref().filter(|issuer| issuer.is_named_by(token)).ok_or(Refused::Unknown)?;
         let own = [issuer.audience().to_owned()];
@@ -147,7 +153,7 @@ impl Authenticator {
 
 impl fmt::Debug for Authenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authenticator").field("tokens", &self.tokens).finish_non_exhaustive()
+        f.debug_struct("Authenticator").field("tokens", &self.tokens.load()).finish_non_exhaustive()
     }
 }
 
@@ -200,17 +206,6 @@ mod tests {
         assert_eq!(carried(Proof::Token(Secret::new("x"))), Err(Failure::Unauthorized));
         assert_eq!(carried(Proof::Anonymous), Ok("system:anonymous".to_owned()));
         assert_eq!(carried(Proof::Certificate(vec![vec![1, 2, 3]])), Err(Failure::Unauthorized));
-    }
-
-    #[test]
-    fn a_malformed_line_is_named_but_not_shown() {
-        for bad in
-            ["hush", "hush,user", ",user,uid", "hush,,uid", "hush,user,uid,a,b", "hush,\"user,uid", "hush,\"u\"x,uid"]
-        {
-            let error = TokenTable::parse(&format!("\n{bad}\n")).unwrap_err();
-            assert_eq!(error.line, 2, "{bad}");
-            assert!(!error.to_string().contains("hush"), "{error}");
-        }
     }
 
     #[test]

@@ -1,64 +1,31 @@
-//! The file with users' tokens.
+//! The file with users' tokens: kube-apiserver's `--token-auth-file`, also as a spreadsheet saves it.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
-use subtle::ConstantTimeEq;
 
 use crate::auth::user::User;
+use crate::config_file::{self, FileError};
 
-/// The token file's content: only hashes of the tokens are kept, and they are compared in constant time.
+/// The token file's content. Only hashes are kept and compared, so the time of a look-up reveals nothing of a token.
 #[derive(Default)]
-pub struct TokenTable(Vec<([u8; 32], Arc<User>)>);
-
-/// A line of the token file that is not understood.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("line {line} of the token file is malformed: {rule}")]
-pub struct TokenFileError {
-    /// Its number, from 1.
-    pub line: usize,
-    /// The rule that it breaks.
-    pub rule: &'static str,
-}
-
-const TOKENS_MAX: usize = 1_000;
+pub struct TokenTable(HashMap<[u8; 32], Arc<User>>);
 
 impl TokenTable {
-    /// Reads kube-apiserver's format: `token,user,uid,"group1,group2"`, the groups optional. Empty lines and those
-    /// that begin with `#` are skipped.
+    /// Reads lines of the form `token,user,uid,"group1,group2"`; the groups are optional. Semicolons or tabs may separate the
+    /// columns. Skips headings, empty rows and lines that begin with `#`. As upstream, the last line with a token counts.
     ///
     /// # Errors
-    /// The first line that is not understood. The line itself is never shown: it holds a secret.
-    pub fn parse(text: &str) -> Result<Self, TokenFileError> {
-        let mut rows = Vec::new();
-        for (index, line) in text.lines().enumerate() {
-            let line = line.trim();
-            if line.is_empty() || line.starts_with('#') {
-                continue;
-            }
-            let error = |rule| TokenFileError { line: index + 1, rule };
-            let fields = csv_fields(line).ok_or(error("a quote is not closed, or something follows a closed one"))?;
-            let [token, name, uid, groups @ ..] = fields.as_slice() else {
-                return Err(error("it must have at least token, user and uid"));
-            };
-            if token.is_empty() || name.is_empty() || groups.len() > 1 {
-                return Err(error("it must be token,user,uid,\"group1,group2\" with a token and a user"));
-            }
-            if rows.len() == TOKENS_MAX {
-                return Err(error("there are more than 1000 tokens"));
-            }
-            let groups = groups.first().map(String::as_str).unwrap_or_default();
-            let groups = groups.split(',').map(|group| group.trim().to_owned());
-            rows.push((digest(token), Arc::new(User::authenticated(name, uid, groups))));
-        }
-        Ok(Self(rows))
+    /// Names the first line that is not understood. The line itself is never shown: it holds a secret.
+    pub fn parse(file: impl AsRef<[u8]>) -> Result<Self, FileError> {
+        Ok(Self(rows(file.as_ref())?.into_iter().map(|(token, user)| (digest(&token), Arc::new(user))).collect()))
     }
 
-    /// The user of a token. Takes the same time for every token.
-    pub(crate) fn user(&self, token: &str) -> Option<&Arc<User>> {
-        let wanted = digest(token);
-        self.0.iter().fold(None, |found, (own, user)| if bool::from(own.ct_eq(&wanted)) { Some(user) } else { found })
+    /// The user of a token.
+    pub(crate) fn user(&self, token: &str) -> Option<Arc<User>> {
+        self.0.get(&digest(token)).cloned()
     }
 }
 
@@ -68,37 +35,152 @@ impl fmt::Debug for TokenTable {
     }
 }
 
+/// The tokens of a file, each with its user.
+///
+/// # Errors
+/// As [`TokenTable::parse`].
+pub fn rows(file: &[u8]) -> Result<Vec<(String, User)>, FileError> {
+    let mut rows = Vec::new();
+    for (line, number) in config_file::text(file)?.lines().zip(1_usize..) {
+        rows.extend(row(line).map_err(|why| FileError(format!("line {number} {why}: write {FORM}")))?);
+        if rows.len() > TOKENS_MAX {
+            return Err(FileError(format!("line {number} is past the limit of {TOKENS_MAX} tokens: remove some")));
+        }
+    }
+    Ok(rows)
+}
+
+/// `None` for a line that names no user.
+fn row(line: &str) -> Result<Option<(String, User)>, &'static str> {
+    let start = line.trim_start().trim_start_matches('"');
+    // Excel reads and writes `sep=;` as a first line.
+    if start.starts_with('#') || start.strip_prefix("sep=").is_some_and(|rest| rest.len() <= 2) {
+        return Ok(None);
+    }
+    if line.chars().all(|c| c.is_whitespace() || matches!(c, ',' | ';' | '"' | '\x1a')) {
+        return Ok(None);
+    }
+    // Each line has its own separator: people append lines with commas to a file with semicolons.
+    let separator = line.trim_start().chars().find(|c| matches!(c, ',' | ';' | '\t')).unwrap_or(',');
+    let cells = cells(line, separator).filter(|cells| cells.len() >= 3).or_else(|| cells(line, ','));
+    let cells = cells.ok_or("has a quote that is not closed, or text after a closing quote")?;
+    if is_heading(&cells)? {
+        return Ok(None);
+    }
+    let [token, name, uid, rest @ ..] = cells.as_slice() else { return Err("has fewer than three columns") };
+    if token.is_empty() || name.is_empty() {
+        return Err("has no token or no user");
+    }
+    if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err("has a token with a space or a character outside ASCII");
+    }
+    if token.contains("E+") && token.replace(',', ".").parse::<f64>().is_ok() {
+        return Err("has a token that a spreadsheet has rounded as a number");
+    }
+    if rest.iter().skip(1).any(|cell| !cell.is_empty()) {
+        return Err("has more than four columns (several groups stand in one pair of straight quotes)");
+    }
+    let groups = rest.iter().flat_map(|groups| groups.split(',')).map(|group| group.trim().to_owned());
+    Ok(Some((token.clone(), User::authenticated(name, uid, groups))))
+}
+
+/// A heading must never become a user whose token is the word "token".
+fn is_heading(cells: &[String]) -> Result<bool, &'static str> {
+    let column = |cell: &String| match &*cell.to_lowercase().replace([' ', '_', '-'], "") {
+        "token" | "tokens" | "bearertoken" | "accesstoken" | "apitoken" => Some(0),
+        "user" | "username" | "name" | "login" => Some(1),
+        "uid" | "id" | "userid" | "useruid" => Some(2),
+        "group" | "groups" | "groupnames" => Some(3),
+        _ => None,
+    };
+    let named: Vec<(usize, usize)> =
+        cells.iter().enumerate().filter_map(|(at, cell)| Some((at, column(cell)?))).collect();
+    let names_token = named.iter().any(|(_, column)| *column == 0);
+    if !(named.contains(&(0, 0)) || (names_token && named.len() > 1) || named == [(1, 1), (2, 2), (3, 3)]) {
+        return Ok(false);
+    }
+    if named.iter().all(|(at, column)| at == column) {
+        Ok(true)
+    } else {
+        Err("is a heading with the columns in another order")
+    }
+}
+
+/// The cells of one line, without the spaces around them; `""` in quotes is a quote.
+fn cells(line: &str, separator: char) -> Option<Vec<String>> {
+    let mut cells = Vec::new();
+    let mut characters = line.chars().peekable();
+    let is_padding = |c: &char| c.is_whitespace() && *c != separator;
+    loop {
+        let mut cell = String::new();
+        while characters.next_if(is_padding).is_some() {}
+        if characters.next_if_eq(&'"').is_some() {
+            loop {
+                match characters.next()? {
+                    '"' if characters.next_if_eq(&'"').is_none() => break,
+                    other => cell.push(other),
+                }
+            }
+            while characters.next_if(is_padding).is_some() {}
+        } else {
+            cell.extend(std::iter::from_fn(|| characters.next_if(|c| *c != separator)));
+        }
+        cells.push(cell.trim().to_owned());
+        match characters.next() {
+            None => return Some(cells),
+            Some(next) if next == separator => {}
+            Some(_) => return None,
+        }
+    }
+}
+
 fn digest(token: &str) -> [u8; 32] {
     Sha256::digest(token.as_bytes()).into()
 }
 
-/// Fields of one CSV line; `""` in quotes is a quote.
-fn csv_fields(line: &str) -> Option<Vec<String>> {
-    let mut fields = Vec::new();
-    let mut rest = line;
-    loop {
-        let Some(quoted) = rest.strip_prefix('"') else {
-            let (field, after) = rest.split_once(',').map_or((rest, None), |(field, after)| (field, Some(after)));
-            fields.push(field.to_owned());
-            match after {
-                Some(after) => rest = after,
-                None => return Some(fields),
+const FORM: &str = "TOKEN,USER,UID,\"GROUP1,GROUP2\", and begin other lines with #";
+/// A daemon that joins receives the file in one message.
+const TOKENS_MAX: usize = 1_000;
+
+#[cfg(test)]
+mod tests {
+    use super::rows;
+
+    #[test]
+    fn a_file_is_read_as_spreadsheets_save_it() {
+        let plain = rows("abc,jörg,1,\"a,b\"\ndef,ann,\n".as_bytes()).unwrap();
+        assert_eq!((&*plain[0].1.name, plain[0].1.groups.len(), &*plain[1].0), ("jörg", 3, "def"));
+        for text in [
+            "\u{feff}abc,jörg,1,\"a,b\"\r\ndef,ann,,\r\n,,,\r\n",
+            "Token, User name, UID, Groups\r abc , jörg\u{a0}, 1 , \"a, b\" \rdef,ann,,,,",
+            "sep=;\nToken;Benutzer;Nummer;Gruppen\nabc;jörg;1;a,b\n;;;\ndef,ann,",
+            "\u{feff}\"# staff, 2026\"\t\t\nabc\tjörg\t1\t\"a,b\"\ndef\tann\t\t\n",
+            "secret,user,uid,groups\n\"abc\";\"jörg\";\"1\";\"a,b\"\n\"def\";\"ann\";\"\"",
+        ] {
+            let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+            for file in [text.as_bytes().to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+                assert_eq!(rows(&file).as_ref(), Ok(&plain), "{text}");
             }
-            continue;
-        };
-        let mut field = String::new();
-        let mut characters = quoted.char_indices().peekable();
-        let end = loop {
-            match characters.next()? {
-                (_, '"') if characters.next_if(|(_, next)| *next == '"').is_some() => field.push('"'),
-                (at, '"') => break at + 1,
-                (_, other) => field.push(other),
-            }
-        };
-        fields.push(field);
-        match quoted.get(end..)? {
-            "" => return Some(fields),
-            after => rest = after.strip_prefix(',')?,
+        }
+    }
+
+    #[test]
+    fn a_malformed_line_is_named_but_not_shown() {
+        for (line, why) in [
+            (&b"hush,user"[..], "fewer than three"),
+            (b",ann,1", "no token"),
+            (b"\thush\t1\tteam", "no token"),
+            (b"hush,,1", "no user"),
+            (b"hush,ann,1,a,b", "more than four"),
+            (b"hush,\"ann,1", "not closed"),
+            (b"hush,\"a\"x,1", "after a closing"),
+            (b"hush hush,ann,1", "with a space"),
+            (b"1.23457E+19,ann,1", "rounded"),
+            (b"user,token,uid", "another order"),
+            (b"hush,j\xf6rg,1", "save the file as UTF-8"),
+        ] {
+            let error = rows(&[b"\n", line].concat()).unwrap_err().to_string();
+            assert!(error.starts_with("line 2 ") && error.contains(why) && !error.contains("hush"), "{error}");
         }
     }
 }

@@ -371,6 +371,12 @@ impl Api {
         (self.services.requests.load(Ordering::Relaxed), self.services.watches.load(Ordering::Relaxed))
     }
 
+    /// Identifies clients. The daemon updates it when the files of credentials change.
+    #[must_use]
+    pub fn authenticator(&self) -> &Authenticator {
+        &self.services.authenticator
+    }
+
     pub(crate) fn services(&self) -> &Services {
         &self.services
     }

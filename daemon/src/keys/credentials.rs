@@ -1,0 +1,104 @@
+//! Loads the files that say who clients are, and reloads each when it changes. A file that cannot be used stops a start. In a
+//! running daemon its last good content stays in force, and the log, `hanse status` and a metric report it.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use hanse_api::auth::authenticate::Authenticator;
+use hanse_api::auth::token_file::TokenTable;
+use hanse_api::config_file::FileError;
+use hanse_api::server::api::Api;
+use sha2::{Digest, Sha256};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::config::Config;
+use crate::keys::pki::{PkiError, read_file};
+
+/// The files of credentials of one daemon.
+pub(crate) struct Credentials {
+    files: Vec<File>,
+    state: CredentialsState,
+}
+
+/// Why files are not in force, one sentence for each. Clones share the list.
+pub(crate) type CredentialsState = Arc<ArcSwap<Vec<String>>>;
+
+type Load = Box<dyn Fn(&Authenticator, &str) -> Result<(), FileError> + Send + Sync>;
+
+struct File {
+    path: PathBuf,
+    load: Load,
+    /// The hash of the content in force.
+    loaded: Option<[u8; 32]>,
+}
+
+impl Credentials {
+    /// Loads all files into the authenticator.
+    ///
+    /// # Errors
+    /// A file cannot be read or used.
+    pub(crate) fn load(
+        config: &Config,
+        authenticator: &Authenticator,
+        state: CredentialsState,
+    ) -> Result<Self, PkiError> {
+        let mut files = Vec::new();
+        let mut follow = |path: &PathBuf, load: Load| files.push(File { path: path.clone(), load, loaded: None });
+        follow(&config.api.tokens, Box::new(|to, text| TokenTable::parse(text).map(|tokens| to.set_tokens(tokens))));
+        for file in &mut files {
+            file.load(authenticator, &read_file(&file.path)?)?;
+        }
+        Ok(Self { files, state })
+    }
+
+    /// Reloads what changes, until `stop` is set.
+    pub(crate) async fn run(mut self, api: Arc<Api>, mut stop: watch::Receiver<bool>) {
+        while timeout(LOOK_EVERY, stop.wait_for(|stop| *stop)).await.is_err() {
+            let api = Arc::clone(&api);
+            // A disk that hangs must not block the runtime.
+            let looked = tokio::task::spawn_blocking(move || {
+                self.reload(api.authenticator());
+                self
+            });
+            let Ok(looked) = looked.await else { return };
+            self = looked;
+        }
+    }
+
+    fn reload(&mut self, authenticator: &Authenticator) {
+        let errors = self.files.iter_mut().filter_map(|file| file.reload(authenticator).err());
+        let errors: Vec<String> = errors.map(|error| error.to_string()).collect();
+        for error in errors.iter().filter(|error| !self.state.load().contains(error)) {
+            tracing::warn!(%error, "a file of credentials is not reloaded; its last good content stays in force");
+        }
+        self.state.store(Arc::new(errors));
+    }
+}
+
+impl File {
+    fn load(&mut self, authenticator: &Authenticator, text: &str) -> Result<(), PkiError> {
+        (self.load)(authenticator, text).map_err(|source| PkiError::Unusable { path: self.path.clone(), source })?;
+        self.loaded = Some(Sha256::digest(text).into());
+        Ok(())
+    }
+
+    fn reload(&mut self, authenticator: &Authenticator) -> Result<(), PkiError> {
+        let text = read_file(&self.path)?;
+        if self.loaded == Some(Sha256::digest(&text).into()) {
+            return Ok(());
+        }
+        std::thread::sleep(SETTLE);
+        if read_file(&self.path)? == text {
+            self.load(authenticator, &text)?;
+            tracing::info!(file = %self.path.display(), "reloaded a file of credentials");
+        }
+        Ok(())
+    }
+}
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How long new content must stay unchanged. An editor that writes in place leaves the file empty for a moment.
+const SETTLE: Duration = Duration::from_millis(100);
