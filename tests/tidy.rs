@@ -83,6 +83,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "config_file",
             "http",
             "egress",
+            "cache",
             "limits",
         ],
     ),

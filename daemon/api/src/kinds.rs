@@ -2,7 +2,6 @@
 //!
 //! Reading order: [`definitions`](self), `view` with `conversion`, [`table`], `catalogue` with [`discovery`] and [`openapi`].
 
-pub(crate) mod cache;
 pub(crate) mod cluster_lock;
 pub(crate) mod stored_object;
 

@@ -24,9 +24,11 @@
 //! config_file  the files that an operator writes
 //! http         URLs, queries, bodies, media types, answers, `Status`, YAML
 //! egress       the one way out at a tenant's wish
+//! cache        a bounded cache
 //! limits       numbers
 //! ```
 
+mod cache;
 pub mod limits;
 
 pub mod egress;

@@ -7,7 +7,7 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 
-use crate::kinds::cache::Cache;
+use crate::cache::Cache;
 
 /// Configurations of one kind, by key and revision. What is compiled takes about as much memory as its object has bytes, so
 /// there is less room for large ones.

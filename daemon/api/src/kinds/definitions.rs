@@ -21,8 +21,8 @@ use hanse_store::txn::Precondition;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use crate::cache::Cache;
 use crate::http::status::Failure;
-use crate::kinds::cache::Cache;
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::cluster_lock::{ClusterLock, ClusterLocks};
 use crate::kinds::openapi::Defined;
