@@ -152,6 +152,9 @@ pub(crate) struct DaemonStatus {
     /// Why files of credentials cannot be reloaded.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) credential_errors: Vec<String>,
+    /// The ids of its keys of service accounts, that of the signing key first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) service_account_keys: Vec<String>,
 }
 
 /// When a certificate ends.

@@ -1,12 +1,14 @@
 //! Who a client is, in every region, while the operator changes the files of credentials.
 
+use std::cell::Cell;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use hanse_tests::client::{Access, Client};
 use hanse_tests::federation::Federation;
+use serde_json::{Value, json};
 
 use crate::{CONFIGMAPS, runtime};
 
@@ -79,4 +81,75 @@ fn the_token_file_is_reloaded_and_a_broken_one_is_reported() -> Result<()> {
     federation.stop()?;
     replace(&path, &sheet)?;
     federation.up_again()
+}
+
+/// Starts the federation again, with a change in each daemon's configuration.
+pub(crate) fn reconfigure(federation: &mut Federation, from: &str, to: &str) -> Result<()> {
+    federation.stop()?;
+    for name in DAEMONS {
+        let path = federation.path().join(name).join("hansed.toml");
+        replace(&path, fs::read_to_string(&path)?.replacen(from, to, 1))?;
+    }
+    federation.up_again()
+}
+
+/// Who the client is at the home of `root`.
+async fn whoami(client: &Client) -> Result<Value> {
+    let review = client.post("/clusters/root/apis/authentication.k8s.io/v1/selfsubjectreviews", &json!({})).await?;
+    Ok(review.ok()?["status"]["userInfo"].take())
+}
+
+/// A new token of the service account `default` in `root`.
+async fn account_token(admin: &Client) -> Result<String> {
+    let made = admin
+        .post("/clusters/root/api/v1/namespaces/default/serviceaccounts/default/token", &json!({"spec": {}}))
+        .await?;
+    Ok(made.ok()?["status"]["token"].as_str().context("a token")?.to_owned())
+}
+
+#[test]
+fn the_key_of_service_accounts_is_rotated_under_load_without_a_failed_request() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let old = fs::read_to_string(federation.path().join("pki/service-account.key"))?;
+    let new = rcgen::KeyPair::generate()?.serialize_pem();
+    let files = DAEMONS.map(|name| federation.path().join(name).join("own.key"));
+    files.iter().try_for_each(|file| replace(file, &old))?;
+    reconfigure(&mut federation, "../pki/service-account.key", "own.key")?;
+    let admins = [federation.client(DAEMONS[0])?, federation.client(DAEMONS[1])?];
+    let (rounds, done) = (Cell::new(0), Cell::new(false));
+    let load = async {
+        while !done.get() {
+            let fresh = clients(&federation, &account_token(&admins[1]).await?)?;
+            futures_util::future::try_join_all(fresh.iter().cycle().take(16).map(whoami)).await?;
+            rounds.set(rounds.get() + 1);
+        }
+        anyhow::Ok(())
+    };
+    let give = async |daemon: usize, keys: &[&str]| {
+        let published = async || anyhow::Ok(admins[daemon].get("/openid/v1/jwks").await?.ok()?["keys"].take());
+        let before = published().await?;
+        replace(&files[daemon], keys.concat())?;
+        until("the keys are reloaded", async || Ok(published().await? != before)).await?;
+        ensure!(published().await?.as_array().map(Vec::len) == Some(keys.len()));
+        let round = rounds.get();
+        until("the load goes on", async || Ok(rounds.get() > round + 2)).await
+    };
+    let rotation = async {
+        let first = clients(&federation, &account_token(&admins[0]).await?)?;
+        give(0, &[&old, &new]).await?;
+        until("a missing key is reported", async || Ok(findings(&federation)?.contains("lacks a key"))).await?;
+        give(1, &[&old, &new]).await?;
+        ensure!(!findings(&federation)?.contains("lacks a key"));
+        give(0, &[&new, &old]).await?;
+        give(1, &[&new, &old]).await?;
+        whoami(&first[1]).await?;
+        give(0, &[&new]).await?;
+        give(1, &[&new]).await?;
+        done.set(true);
+        all_get("the old key's token is refused", &first, 401).await
+    };
+    runtime()?.block_on(async {
+        all_get("both regions serve root", &admins, 200).await?;
+        tokio::try_join!(load, rotation).map(drop)
+    })
 }

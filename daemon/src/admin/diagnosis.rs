@@ -22,6 +22,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
     }
     found.links(regions);
     found.versions(regions);
+    found.service_account_keys(regions);
     found.findings.sort();
     found.findings
 }
@@ -197,6 +198,25 @@ impl Found {
                 format!("daemon {} lags {} entries behind it", follower.daemon, follower.lag),
                 "it catches up by itself; if the number grows, look at that daemon's disk and link",
             );
+        }
+    }
+
+    /// A key must be in every daemon before one of them signs with it.
+    fn service_account_keys(&mut self, regions: &[RegionStatus]) {
+        let daemons =
+            regions.iter().flat_map(|region| &region.daemons).filter(|daemon| !daemon.service_account_keys.is_empty());
+        for daemon in daemons.clone() {
+            let lacks = |key| !daemon.service_account_keys.contains(key);
+            if let Some(other) = daemons.clone().find(|other| other.service_account_keys.iter().any(lacks)) {
+                self.warning(
+                    format!("daemon {}", daemon.name),
+                    format!(
+                        "it lacks a key of service accounts that {} has, and refuses what that key signs",
+                        other.name
+                    ),
+                    "give all daemons the same service_account_key before the next step of a rotation",
+                );
+            }
         }
     }
 

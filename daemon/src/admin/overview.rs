@@ -204,7 +204,12 @@ impl Overview {
             engine_answers: Some(engine_answers),
             certificates: self.certificates().await,
             credential_errors: self.credentials.load().to_vec(),
+            service_account_keys: self.service_account_keys().unwrap_or_default(),
         }
+    }
+
+    fn service_account_keys(&self) -> Option<Vec<String>> {
+        Some(self.sources.get()?.api.get()?.upgrade()?.authenticator().issuer()?.key_ids())
     }
 
     fn certificate_end_ms(&self) -> Option<u64> {

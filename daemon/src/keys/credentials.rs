@@ -48,6 +48,9 @@ impl Credentials {
         let mut files = Vec::new();
         let mut follow = |path: &PathBuf, load: Load| files.push(File { path: path.clone(), load, loaded: None });
         follow(&config.api.tokens, Box::new(|to, text| TokenTable::parse(text).map(|tokens| to.set_tokens(tokens))));
+        if let (Some(path), Some(issuer)) = (&config.api.service_account_key, authenticator.issuer().cloned()) {
+            follow(path, Box::new(move |_, text| issuer.set_keys(text)));
+        }
         for file in &mut files {
             file.load(authenticator, &read_file(&file.path)?)?;
         }

@@ -51,7 +51,9 @@ impl Authenticator {
         self.tokens.store(Arc::new(tokens));
     }
 
-    pub(crate) fn issuer(&self) -> Option<&Arc<Issuer>> {
+    /// What signs tokens of service accounts, where the daemon has a key.
+    #[must_use]
+    pub fn issuer(&self) -> Option<&Arc<Issuer>> {
         self.issuer.as_ref()
     }
 

@@ -1,6 +1,6 @@
 //! Tokens of service accounts: signed here, good in the account's own logical cluster, and void when the account is gone.
 //!
-//! All daemons of a federation have the same key, so each can tell whether a token was signed by the federation. Whether its
+//! All daemons of a federation have the same keys, so each can tell whether a token was signed by the federation. Whether its
 //! account still exists is known at the home of its logical cluster only: who answers there looks it up, who carries a request
 //! there leaves it to the home.
 //!
@@ -11,24 +11,29 @@
 //! A token is a secret: no part of it stands in a log, an error or `Debug`. Source: KEP-1205, RFC 7519,
 //! k8s.io/kubernetes/pkg/serviceaccount; kcp adds the claim `kubernetes.io/clusterName`.
 //!
-//! Reading order: `claims`, `signer`, [`Issuer`], `secret`, `holder`, `page`.
+//! Reading order: `claims`, `signer`, `keys`, [`Issuer`], `secret`, `holder`, `page`.
 
 pub(crate) mod account;
 mod claims;
+mod keys;
 pub(crate) mod page;
 mod signer;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use hanse_base::id::ClusterId;
 use serde::Deserialize;
 
 use crate::auth::user::User;
+use crate::config_file::FileError;
 use crate::http::status::Failure;
 
 pub(crate) use claims::Reference;
 use claims::{Audiences, Claims, Private};
+use keys::Keys;
 pub use signer::KeyRefused;
 pub(crate) use signer::TOKEN_BYTES_MAX;
 use signer::{Compact, Signer};
@@ -37,7 +42,7 @@ use signer::{Compact, Signer};
 pub struct Issuer {
     /// `iss` of all tokens, and the audience of the API itself.
     name: String,
-    signer: Signer,
+    keys: ArcSwap<Keys>,
 }
 
 /// What a new token is to say.
@@ -87,7 +92,7 @@ pub(crate) enum Refused {
 /// A token whose signature, time and audience are good. Whether its account exists is not yet known.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Bearer {
-    claims: Claims,
+    claims: Arc<Claims>,
     cluster: ClusterId,
     /// The audiences that it shares with whom it was shown to.
     pub(crate) audiences: Vec<String>,
@@ -99,7 +104,21 @@ impl Issuer {
     /// # Errors
     /// The key cannot be used.
     pub fn new(name: &str, pkcs8: &[u8]) -> Result<Self, KeyRefused> {
-        Ok(Self { name: name.to_owned(), signer: Signer::new(pkcs8)? })
+        Ok(Self { name: name.to_owned(), keys: ArcSwap::from_pointee(Keys::new(Signer::new(pkcs8)?, Vec::new())) })
+    }
+
+    /// Replaces the keys by those of a PEM file. The first signs, and all verify.
+    ///
+    /// # Errors
+    /// A key cannot be used; the keys stay as they are.
+    pub fn set_keys(&self, pem: &str) -> Result<(), FileError> {
+        Keys::parse(pem).map(|keys| self.keys.store(Arc::new(keys)))
+    }
+
+    /// The ids of the keys, that of the signing key first.
+    #[must_use]
+    pub fn key_ids(&self) -> Vec<String> {
+        self.keys.load().all().map(|key| key.id.clone()).collect()
     }
 
     /// The audience of the API itself: what a token is for when nobody says it.
@@ -129,7 +148,7 @@ impl Issuer {
         };
         let failed = || Failure::Internal("failed to generate token".to_owned());
         let payload = serde_json::to_vec(&claims).ok().ok_or_else(failed)?;
-        let token = self.signer.sign(&payload).ok_or_else(failed)?;
+        let token = self.keys.load().signing.sign(&payload).ok_or_else(failed)?;
         if token.len() > TOKEN_BYTES_MAX {
             let bytes = token.len();
             return Err(Failure::TooLarge(format!("the token would have {bytes} bytes, limit is {TOKEN_BYTES_MAX}")));
@@ -140,7 +159,7 @@ impl Issuer {
     /// A payload with a good signature, whatever it says.
     #[cfg(feature = "fuzzing")]
     pub(crate) fn sign_payload(&self, payload: &[u8]) -> Option<String> {
-        self.signer.sign(payload)
+        self.keys.load().signing.sign(payload)
     }
 
     /// Whether a text says that it is a token of this issuer, which is not to be believed.
@@ -159,20 +178,15 @@ impl Issuer {
     /// # Errors
     /// See [`Refused`].
     pub(crate) fn verify(&self, token: &str, wanted: &[String], now_ms: u64) -> Result<Bearer, Refused> {
-        let token = Compact::new(token).ok_or(Refused::Unknown)?;
-        if !self.signer.has_signed(&token) {
-            return Err(Refused::Signature);
-        }
-        let payload = token.payload().ok_or(Refused::Signature)?;
-        let claims: Claims = serde_json::from_slice(&payload).or(Err(Refused::Unknown))?;
+        let claims = self.keys.load().claims(token)?;
         let cluster = ClusterId::new(&claims.private.cluster).or(Err(Refused::Unknown))?;
         if claims.issuer != self.name {
             return Err(Refused::Unknown);
         }
         let audiences = claims.audiences.among(wanted);
         if audiences.is_empty() {
-            let Audiences::Many(own) = claims.audiences else { return Err(Refused::Unknown) };
-            return Err(Refused::Audience(own, wanted.to_vec()));
+            let Audiences::Many(own) = &claims.audiences else { return Err(Refused::Unknown) };
+            return Err(Refused::Audience(own.clone(), wanted.to_vec()));
         }
         check_time(&claims, now_ms)?;
         Ok(Bearer { claims, cluster, audiences })

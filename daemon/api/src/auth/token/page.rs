@@ -6,7 +6,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use serde_json::json;
 
 use super::Issuer;
-use super::signer::ALGORITHM;
+use super::signer::{ALGORITHM, Signer};
 use crate::http::body::{Answer, Body};
 use crate::http::request::OpenIdPath;
 
@@ -23,7 +23,10 @@ pub(crate) fn page(issuer: &Issuer, path: OpenIdPath, url: &str) -> Answer {
                 "id_token_signing_alg_values_supported": [ALGORITHM],
             }),
         ),
-        OpenIdPath::Keys => ("application/jwk-set+json", json!({"keys": [issuer.signer.public_key()]})),
+        OpenIdPath::Keys => (
+            "application/jwk-set+json",
+            json!({"keys": issuer.keys.load().all().map(Signer::public_key).collect::<Vec<_>>()}),
+        ),
     };
     let mut answer = Answer::new(Body::whole(Bytes::from(content.to_string())));
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));

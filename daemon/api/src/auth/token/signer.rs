@@ -18,9 +18,9 @@ use sha2::{Digest, Sha256};
 pub struct KeyRefused;
 
 /// A key pair with its id.
-pub(super) struct Signer {
+pub(crate) struct Signer {
     key: EcdsaKeyPair,
-    id: String,
+    pub(super) id: String,
 }
 
 impl Signer {

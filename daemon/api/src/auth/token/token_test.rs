@@ -42,6 +42,27 @@ fn encoded(value: &Value) -> String {
 }
 
 #[test]
+fn a_token_counts_while_its_key_is_in_the_file() {
+    let (issuer, cluster) = (issuer(), ClusterId::new("abc").unwrap());
+    let [old, new] = [(); 2].map(|()| rcgen::KeyPair::generate().unwrap().serialize_pem());
+    let tokens = [format!("{old}{new}"), format!("{new}{old}")].map(|file| {
+        issuer.set_keys(&file).unwrap();
+        issuer.sign(grant(&cluster, &[NAME])).unwrap()
+    });
+    let refusals = |at_s| tokens.each_ref().map(|token| verify(&issuer, token, at_s).err());
+    let other_curve = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap().serialize_pem();
+    for (file, why) in
+        [(String::new(), "no private key"), (new.repeat(9), "more than 8"), (old + &other_curve, "key 2 is no")]
+    {
+        assert!(issuer.set_keys(&file).unwrap_err().to_string().contains(why), "{why}");
+    }
+    assert_eq!(refusals(NOW_S), [None, None]);
+    assert_eq!(refusals(NOW_S + 700), [Some(Refused::Expired), Some(Refused::Expired)], "cached tokens expire");
+    issuer.set_keys(&new).unwrap();
+    assert_eq!(refusals(NOW_S), [Some(Refused::Signature), None]);
+}
+
+#[test]
 fn a_token_says_what_upstreams_and_kcps_say() {
     let (issuer, cluster) = (issuer(), ClusterId::new("abc").unwrap());
     let token = issuer.sign(grant(&cluster, &[NAME, "vault"])).unwrap();
@@ -141,7 +162,7 @@ fn what_others_have_signed_or_changed_is_refused() {
 fn hmac_with_the_public_key_as_the_secret_is_no_signature() {
     let (issuer, cluster) = (issuer(), ClusterId::new("abc").unwrap());
     let token = issuer.sign(grant(&cluster, &[NAME])).unwrap();
-    let key = issuer.signer.public_key();
+    let key = issuer.keys.load().signing.public_key();
     let point: Vec<u8> =
         ["x", "y"].iter().flat_map(|c| URL_SAFE_NO_PAD.decode(key[c].as_str().unwrap()).unwrap()).collect();
     for secret in [point.clone(), [vec![4], point].concat(), key.to_string().into_bytes()] {

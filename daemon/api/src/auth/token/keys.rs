@@ -1,0 +1,70 @@
+//! The keys of service accounts. The first signs and all verify, so that a key can be replaced while its tokens are in use.
+
+use std::sync::Arc;
+
+use rustls_pki_types::PrivateKeyDer;
+use rustls_pki_types::pem::PemObject;
+use sha2::{Digest, Sha256};
+
+use super::Refused;
+use super::claims::Claims;
+use super::signer::{Compact, Signer};
+use crate::cache::Cache;
+use crate::config_file::FileError;
+
+/// One content of the key file.
+pub(crate) struct Keys {
+    pub(crate) signing: Signer,
+    others: Vec<Signer>,
+    /// The claims of tokens with a good signature, by the token's hash. It ends with these keys, so a removed key leaves nothing.
+    verified: Cache<[u8; 32], Arc<Claims>>,
+}
+
+impl Keys {
+    pub(super) fn new(signing: Signer, others: Vec<Signer>) -> Self {
+        Self { signing, others, verified: Cache::new(TOKENS_CACHED) }
+    }
+
+    pub(super) fn parse(pem: &str) -> Result<Self, FileError> {
+        let keys = PrivateKeyDer::pem_slice_iter(pem.as_bytes()).zip(1_usize..).map(|(key, number)| {
+            let signer = key.ok().and_then(|key| Signer::new(key.secret_der()).ok());
+            signer.ok_or_else(|| FileError(format!("key {number} is no P-256 key in PKCS#8: make one with {MAKE}")))
+        });
+        let mut keys = keys.collect::<Result<Vec<_>, _>>()?;
+        match keys.len() {
+            0 => Err(FileError(format!("it holds no private key: make one with {MAKE}"))),
+            1..=KEYS_MAX => Ok(Self::new(keys.remove(0), keys)),
+            _ => Err(FileError(format!("it holds more than {KEYS_MAX} keys: remove the oldest"))),
+        }
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Signer> {
+        std::iter::once(&self.signing).chain(&self.others)
+    }
+
+    /// The claims of a token that one of the keys has signed. The caller checks time and audience.
+    pub(super) fn claims(&self, token: &str) -> Result<Arc<Claims>, Refused> {
+        let hash = Sha256::digest(token).into();
+        if let Some(claims) = self.verified.get(&hash) {
+            return Ok(claims);
+        }
+        let compact = Compact::new(token).ok_or(Refused::Unknown)?;
+        if !self.all().any(|key| key.has_signed(&compact)) {
+            return Err(Refused::Signature);
+        }
+        let payload = compact.payload().ok_or(Refused::Signature)?;
+        let claims = Arc::new(serde_json::from_slice(&payload).or(Err(Refused::Unknown))?);
+        if token.len() <= CACHED_TOKEN_BYTES_MAX {
+            self.verified.put(hash, Arc::clone(&claims));
+        }
+        Ok(claims)
+    }
+}
+
+const MAKE: &str = "`openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256`";
+/// A token without a key id costs one signature check for each key.
+const KEYS_MAX: usize = 8;
+/// Above it, tokens that were not used lately are verified again.
+const TOKENS_CACHED: usize = 8_192;
+/// Tenants choose the audiences of their tokens: a longer token is verified each time.
+const CACHED_TOKEN_BYTES_MAX: usize = 2_048;
