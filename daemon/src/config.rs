@@ -78,6 +78,8 @@ pub(crate) struct Api {
     pub(crate) client_ca: PathBuf,
     /// Bearer tokens in the form of kube-apiserver's token file.
     pub(crate) tokens: PathBuf,
+    /// Kubernetes' AuthenticationConfiguration: the OIDC issuers.
+    pub(crate) authentication_config: Option<PathBuf>,
     /// What clients verify the server certificate with, PEM: published in every namespace as `kube-root-ca.crt`.
     pub(crate) ca: Option<PathBuf>,
     /// What signs tokens of service accounts, PEM; the same in all daemons of the federation. Without it there are no tokens.
@@ -340,6 +342,7 @@ struct FileApi {
     key: Place,
     client_ca: Place,
     tokens: Place,
+    authentication_config: Option<Place>,
     #[serde(default)]
     ca: Option<Place>,
     #[serde(default)]
@@ -357,6 +360,7 @@ impl FileApi {
             key: directory.join(self.key),
             client_ca: directory.join(self.client_ca),
             tokens: directory.join(self.tokens),
+            authentication_config: self.authentication_config.map(|file| directory.join(file)),
             ca: self.ca.map(|ca| directory.join(ca)),
             service_account_key: self.service_account_key.map(|key| directory.join(key)),
             service_account_issuer: match &self.service_account_issuer {

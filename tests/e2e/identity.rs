@@ -2,7 +2,9 @@
 
 use std::cell::Cell;
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -151,5 +153,57 @@ fn the_key_of_service_accounts_is_rotated_under_load_without_a_failed_request() 
     runtime()?.block_on(async {
         all_get("both regions serve root", &admins, 200).await?;
         tokio::try_join!(load, rotation).map(drop)
+    })
+}
+
+#[test]
+fn oidc_users_get_in_everywhere_while_the_issuer_rotates_its_keys() -> Result<()> {
+    let go = || {
+        let mut go = Command::new("go");
+        go.current_dir(hanse_tests::binary::project().join("tests/go"));
+        go
+    };
+    if !go().args(["list", "./issuer"]).output().is_ok_and(|output| output.status.success()) {
+        println!("skipped: no Go on this machine");
+        return Ok(());
+    }
+    let mut federation = Federation::up("eu,us", 1)?;
+    let mut process = go().args(["run", "./issuer"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let mut orders = process.stdin.take().context("the input is piped")?;
+    let mut lines = BufReader::new(process.stdout.take().context("the output is piped")?).lines();
+    let mut next = || anyhow::Ok(serde_json::from_str::<Value>(&lines.next().context("the issuer has ended")??)?);
+    let mut issuer = next()?;
+    issuer["audiences"] = json!(["hanse"]);
+    let claims = json!({"iss": issuer["url"], "aud": "hanse", "exp": 1_u64 << 33, "sub": "ann", "roles": ["admin"]});
+    let mappings = json!({"username": {"expression": "'oidc:' + claims.sub"}, "groups": {"claim": "roles", "prefix": "system:kcp:"}});
+    let file =
+        |jwt: Value| format!("apiVersion: apiserver.config.k8s.io/v1\nkind: AuthenticationConfiguration\njwt: {jwt}\n");
+    let path = federation.path().join("oidc.yaml");
+    replace(&path, file(json!([{"issuer": issuer, "claimMappings": mappings}])))?;
+    reconfigure(&mut federation, "[api]\n", "[api]\nauthentication_config = \"../oidc.yaml\"\n")?;
+    runtime()?.block_on(async {
+        let admin = [federation.client("us-1")?];
+        all_get("us forwards to root", &admin, 200).await?;
+        let mut users = Vec::new();
+        for algorithm in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384"] {
+            writeln!(orders, "{}", json!({"alg": algorithm, "claims": claims}))?;
+            let token = next()?;
+            let ann = clients(&federation, token.as_str().context("a token")?)?;
+            ensure!(whoami(&ann[1]).await.context(algorithm)?["username"] == "oidc:ann");
+            let review = json!({"spec": {"token": token}});
+            let review =
+                admin[0].post("/clusters/root/apis/authentication.k8s.io/v1/tokenreviews", &review).await?.ok()?;
+            ensure!(review["status"]["user"]["groups"][0] == "system:kcp:admin", "{}", review["status"]);
+            users.push(ann);
+        }
+        all_get("a withdrawn key ends", &users[0], 401).await?;
+        drop(orders);
+        process.wait()?;
+        all_get("the newest key counts", &users[7], 200).await?;
+        replace(&path, file(json!([])) + "anonymous: {enabled: false}\n")?;
+        all_get("the issuer is removed from the file", &users[7], 401).await?;
+        let stranger = Client::new(Access { token: None, ..federation.access("eu-1")? })?;
+        ensure!(stranger.get("/version").await?.status == 401);
+        Ok(())
     })
 }

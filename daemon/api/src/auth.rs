@@ -4,6 +4,9 @@
 
 pub mod authenticate;
 pub mod certificate;
+mod external;
+mod jws;
+pub mod oidc;
 pub mod token;
 pub mod token_file;
 pub mod user;

@@ -1,5 +1,9 @@
 //! Reads the files that an operator writes, as editors and spreadsheets save them.
 
+use serde::de::DeserializeOwned;
+
+use crate::http::yaml;
+
 /// Why a file cannot be used, and what to write instead. Never shows a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -27,4 +31,30 @@ pub fn text(bytes: &[u8]) -> Result<String, FileError> {
         }
         None => Ok(text),
     }
+}
+
+/// Reads a YAML or JSON document of a kind, without its `apiVersion` and `kind`. An error names the path of the field.
+pub(crate) fn document<T: DeserializeOwned>(text: &str, kind: &str, versions: &[&str]) -> Result<T, FileError> {
+    let read = yaml::to_json(text.as_bytes()).map_err(|problem| FileError(problem.to_string()))?;
+    if let Some(complaint) = read.complaint() {
+        return Err(FileError(complaint));
+    }
+    let mut value = read.value;
+    drop_nulls(&mut value);
+    let mut take =
+        |field: &str| value.as_object_mut().and_then(|fields| fields.shift_remove(field)).unwrap_or_default();
+    if take("kind") != kind || !versions.contains(&take("apiVersion").as_str().unwrap_or_default()) {
+        let version = versions.first().unwrap_or(&"");
+        return Err(FileError(format!("it is no {kind}: begin it with `apiVersion: {version}` and `kind: {kind}`")));
+    }
+    serde_path_to_error::deserialize(value).map_err(|error| FileError(error.to_string()))
+}
+
+/// As in Kubernetes, a key without a value is the same as no key. The YAML reader limits the depth.
+fn drop_nulls(value: &mut serde_json::Value) {
+    if let Some(fields) = value.as_object_mut() {
+        fields.retain(|_, field| !field.is_null());
+        fields.values_mut().for_each(drop_nulls);
+    }
+    value.as_array_mut().into_iter().flatten().for_each(drop_nulls);
 }

@@ -1,4 +1,5 @@
 //! What leaves this process over HTTPS because a tenant asks for it: calls of admission webhooks and of conversion webhooks.
+//! Servers that the operator names are called by the same client, through a [`Caller`].
 //!
 //! Promise: one way out, with one set of rules. A name is resolved once, and the address that is connected to is one that
 //! the operator's [`AddressRules`] allow; certificates are verified against the tenant's bundle or the system's roots;
@@ -29,6 +30,7 @@ use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_base::net::BoxFuture;
 use hanse_metrics::exposition::Exposition;
+use http::Method;
 use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, HOST, USER_AGENT};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -83,6 +85,40 @@ pub trait Egress: Send + Sync + 'static {
     /// # Errors
     /// See [`EgressError`]. What the other side has done is unknown then.
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>>;
+
+    /// As [`Egress::post`], with GET; the call's body is empty.
+    ///
+    /// # Errors
+    /// See [`Fault`].
+    fn get(&self, call: Post) -> BoxFuture<'_, Result<Bytes, Fault>>;
+}
+
+/// A way out, and the logical cluster whose limits its calls count against.
+#[derive(Clone)]
+pub struct Caller {
+    pub(crate) egress: Arc<dyn Egress>,
+    pub(crate) cluster: ClusterId,
+}
+
+impl Caller {
+    /// A separate way out for a server that the operator names. Tenants cannot use up its limits, and it may reach this machine.
+    ///
+    /// # Panics
+    /// Never: its name is a valid id.
+    #[must_use]
+    pub fn of_operator() -> Self {
+        let egress = Arc::new(HttpsEgress::new(AddressRules::default().with_loopback()));
+        Self { egress, cluster: ClusterId::new("system:operator").expect("it is an id") }
+    }
+
+    pub(crate) async fn get(&self, endpoint: &Arc<Endpoint>) -> Result<Bytes, Fault> {
+        self.egress.get(self.call(endpoint, Bytes::new())).await
+    }
+
+    fn call(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Post {
+        let (endpoint, cluster) = (Arc::clone(endpoint), self.cluster.clone());
+        Post { endpoint, cluster, body, patience: CALLER_PATIENCE, tells_patience: false }
+    }
 }
 
 /// A call that has no answer to be used.
@@ -199,10 +235,10 @@ impl HttpsEgress {
         self.measures.write(out, EGRESS_CALLS_MAX - self.calls.available_permits());
     }
 
-    async fn call(&self, call: &Post, deadline: Instant) -> Result<Bytes, Fault> {
+    async fn call(&self, method: Method, call: &Post, deadline: Instant) -> Result<Bytes, Fault> {
         let slots = timeout_at(deadline, self.slots(call)).await;
         let Ok(_slots) = slots else { return Err(Fault::Busy) };
-        let answer = timeout_at(deadline, self.attempt(call)).await;
+        let answer = timeout_at(deadline, self.attempt(method, call)).await;
         answer.unwrap_or(Err(Fault::TimedOut))
     }
 
@@ -213,10 +249,10 @@ impl HttpsEgress {
         (cluster, host, Arc::clone(&self.calls).acquire_owned().await.ok())
     }
 
-    async fn attempt(&self, call: &Post) -> Result<Bytes, Fault> {
+    async fn attempt(&self, method: Method, call: &Post) -> Result<Bytes, Fault> {
         let endpoint = &*call.endpoint;
         let destination = endpoint.destination();
-        let mut unsent = request(call)?;
+        let mut unsent = request(method, call)?;
         // A connection that was kept may have been closed by the other side meanwhile; then nothing was sent on it.
         while let Some(mut sender) = self.pool.take(&destination) {
             match sender.send(unsent).await {
@@ -269,10 +305,14 @@ impl Egress for HttpsEgress {
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>> {
         Box::pin(async move {
             let begun = Instant::now();
-            let answer = self.call(&call, begun + call.patience()).await;
+            let answer = self.call(Method::POST, &call, begun + call.patience()).await;
             self.measures.ended(begun.elapsed(), answer.as_ref().err());
             answer.map_err(|fault| EgressError { url: call.url(), fault })
         })
+    }
+
+    fn get(&self, call: Post) -> BoxFuture<'_, Result<Bytes, Fault>> {
+        Box::pin(async move { self.call(Method::GET, &call, Instant::now() + call.patience()).await })
     }
 }
 
@@ -282,8 +322,10 @@ impl fmt::Debug for HttpsEgress {
     }
 }
 
-fn request(call: &Post) -> Result<http::Request<Full<Bytes>>, Fault> {
-    let request = http::Request::post(call.url())
+fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fault> {
+    let request = http::Request::builder()
+        .method(method)
+        .uri(call.url())
         .header(HOST, call.endpoint.authority())
         .header(ACCEPT, "application/json, */*")
         .header(CONTENT_TYPE, "application/json")
@@ -297,6 +339,8 @@ fn request(call: &Post) -> Result<http::Request<Full<Bytes>>, Fault> {
 pub const EGRESS_ANSWER_BYTES_MAX: usize = 3 * 1024 * 1024;
 /// The longest patience that a caller can have: that of conversion, and the most that a webhook's `timeoutSeconds` can be.
 pub const EGRESS_PATIENCE_MAX: Duration = Duration::from_secs(30);
+/// How long a call of a [`Caller`] may take.
+const CALLER_PATIENCE: Duration = Duration::from_secs(10);
 /// Calls at work at once. Above it a call waits as long as its patience lasts; so with the next two.
 pub const EGRESS_CALLS_MAX: usize = 512;
 /// Calls at work at once for one logical cluster.

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use hanse_api::auth::authenticate::Authenticator;
+use hanse_api::auth::oidc::AuthenticationConfiguration;
 use hanse_api::auth::token_file::TokenTable;
 use hanse_api::config_file::FileError;
+use hanse_api::egress::Caller;
 use hanse_api::server::api::Api;
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
@@ -50,6 +52,11 @@ impl Credentials {
         follow(&config.api.tokens, Box::new(|to, text| TokenTable::parse(text).map(|tokens| to.set_tokens(tokens))));
         if let (Some(path), Some(issuer)) = (&config.api.service_account_key, authenticator.issuer().cloned()) {
             follow(path, Box::new(move |_, text| issuer.set_keys(text)));
+        }
+        if let Some(path) = &config.api.authentication_config {
+            let (own, caller) = (config.api.service_account_issuer.clone(), Caller::of_operator());
+            let parse = move |text: &str| AuthenticationConfiguration::parse(text, &own, &caller);
+            follow(path, Box::new(move |to, text| parse(text).map(|parsed| to.set_configuration(parsed))));
         }
         for file in &mut files {
             file.load(authenticator, &read_file(&file.path)?)?;

@@ -1,13 +1,14 @@
-//! Who is asking: bearer tokens from the token file, service accounts, client certificates, or nobody (`system:anonymous`).
+//! Who is asking: bearer tokens from the token file, service accounts, OIDC, client certificates, or nobody (`system:anonymous`).
 
 use std::fmt;
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
 
 use crate::auth::certificate::{self, ClientCertificate, Verified};
+use crate::auth::oidc::AuthenticationConfiguration;
 use crate::auth::token::{Bearer, Issuer, Refused};
 use crate::auth::token_file::TokenTable;
 use crate::auth::user::User;
@@ -30,6 +31,7 @@ pub struct Authenticator {
     clients: Option<Arc<dyn ClientCertVerifier>>,
     /// Signs and checks tokens of service accounts.
     issuer: Option<Arc<Issuer>>,
+    configuration: ArcSwapOption<AuthenticationConfiguration>,
     anonymous: Arc<User>,
 }
 
@@ -37,7 +39,13 @@ impl Authenticator {
     /// `clients` verifies client certificates; without it no certificate is accepted.
     #[must_use]
     pub fn new(tokens: TokenTable, clients: Option<Arc<dyn ClientCertVerifier>>) -> Self {
-        Self { tokens: ArcSwap::from_pointee(tokens), clients, issuer: None, anonymous: Arc::new(User::anonymous()) }
+        Self {
+            tokens: ArcSwap::from_pointee(tokens),
+            clients,
+            issuer: None,
+            configuration: ArcSwapOption::empty(),
+            anonymous: Arc::new(User::anonymous()),
+        }
     }
 
     /// Lets service accounts in, and lets them have tokens.
@@ -51,6 +59,14 @@ impl Authenticator {
         self.tokens.store(Arc::new(tokens));
     }
 
+    /// Replaces the OIDC issuers, and the rule for requests without credentials.
+    pub fn set_configuration(&self, mut configuration: AuthenticationConfiguration) {
+        if let Some(previous) = &*self.configuration.load() {
+            configuration.jwt.inherit_keys(&previous.jwt);
+        }
+        self.configuration.store(Some(Arc::new(configuration)));
+    }
+
     /// What signs tokens of service accounts, where the daemon has a key.
     #[must_use]
     pub fn issuer(&self) -> Option<&Arc<Issuer>> {
@@ -62,7 +78,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// 401.
-    pub fn user(
+    pub async fn user(
         &self,
         headers: &HeaderMap,
         certificate: Option<&ClientCertificate>,
@@ -83,7 +99,7 @@ impl Authenticator {
         match text.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
                 let token = token.trim();
-                Ok((self.holder(token, now_ms)?, Proof::Token(Secret::new(token))))
+                Ok((self.holder(token, now_ms).await?, Proof::Token(Secret::new(token))))
             }
             // Other schemes are nobody's here; upstream passes over them.
             _ => nobody(),
@@ -104,27 +120,44 @@ impl Authenticator {
         }
     }
 
-    /// Whose bearer token it is, for those who want one for these audiences; `None` stands for the API itself.
+    /// Whose bearer token it is, and for which of the wanted audiences. `None` stands for the API itself.
     ///
     /// # Errors
     /// Why it is nobody's.
-    pub(crate) fn holder_of(&self, token: &str, audiences: Option<&[String]>, now_ms: u64) -> Result<Holder, Refused> {
-        // Tokens of the file are for the API itself.
-        let for_api = audiences.is_none_or(|wanted| wanted.iter().any(|audience| self.is_own_audience(audience)));
-        if let Some(user) = self.tokens.load().user(token).filter(|_| for_api) {
-            return Ok(Holder::Known(user));
+    pub(crate) async fn holder_of(
+        &self,
+        token: &str,
+        wanted: Option<&[String]>,
+        now_ms: u64,
+    ) -> Result<(Holder, Vec<String>), Refused> {
+        let own: Vec<String> = self.issuer.iter().map(|issuer| issuer.audience().to_owned()).collect();
+        // As upstream, tokens of the file and of OIDC are for the API itself.
+        let for_api = wanted.is_none_or(|wanted| wanted.iter().any(|audience| own.contains(audience)));
+        if for_api && let Some(user) = self.tokens.load().user(token) {
+            return Ok((Holder::Known(user), own));
         }
-        let issuer = self.issuer.as_ref().filter(|issuer| issuer.is_named_by(token)).ok_or(Refused::Unknown)?;
-        let own = [issuer.audience().to_owned()];
-        issuer.verify(token, audiences.unwrap_or(&own), now_ms).map(|bearer| Holder::Account(Box::new(bearer)))
+        let wanted = wanted.unwrap_or(&own);
+        if let Some(issuer) = self.issuer.as_ref().filter(|issuer| issuer.is_named_by(token)) {
+            let bearer = issuer.verify(token, wanted, now_ms)?;
+            let audiences = bearer.audiences.clone();
+            return Ok((Holder::Account(Box::new(bearer)), audiences));
+        }
+        if let Some(configuration) = self.configuration.load_full()
+            && let Some(user) = Box::pin(configuration.jwt.user(token, now_ms)).await
+        {
+            let user = user.map_err(Refused::Oidc)?;
+            return if for_api { Ok((Holder::Known(user), own)) } else { Err(Refused::Unknown) };
+        }
+        Err(Refused::Unknown)
     }
 
-    fn is_own_audience(&self, audience: &str) -> bool {
-        self.issuer.as_ref().is_some_and(|issuer| issuer.audience() == audience)
+    /// Whether a request without credentials may go on to authorization.
+    pub(crate) fn admits_anonymous(&self, path: &str) -> bool {
+        self.configuration.load().as_ref().is_none_or(|configuration| configuration.admits_anonymous(path))
     }
 
-    fn holder(&self, token: &str, now_ms: u64) -> Result<Holder, Failure> {
-        self.holder_of(token, None, now_ms).map_err(|why| {
+    async fn holder(&self, token: &str, now_ms: u64) -> Result<Holder, Failure> {
+        self.holder_of(token, None, now_ms).await.map(|(holder, _)| holder).map_err(|why| {
             tracing::debug!(%why, "a token is refused");
             Failure::Unauthorized
         })
@@ -138,10 +171,10 @@ impl Authenticator {
     ///
     /// # Errors
     /// 401.
-    pub fn carried_user(&self, proof: &Proof, now_ms: u64) -> Result<Holder, Failure> {
+    pub async fn carried_user(&self, proof: &Proof, now_ms: u64) -> Result<Holder, Failure> {
         match proof {
             Proof::Anonymous => Ok(self.nobody()),
-            Proof::Token(token) => self.holder(token.expose(), now_ms),
+            Proof::Token(token) => self.holder(token.expose(), now_ms).await,
             Proof::Certificate(chain) => {
                 self.verify(chain, now_ms).map(|verified| Holder::Known(verified.user)).ok_or(Failure::Unauthorized)
             }
@@ -161,6 +194,7 @@ impl fmt::Debug for Authenticator {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
     use http::{HeaderMap, HeaderValue};
     use proptest::prelude::proptest;
 
@@ -185,8 +219,9 @@ mod tests {
     #[test]
     fn tokens_are_known_and_others_are_refused() {
         let authenticator = Authenticator::new(TokenTable::parse(FILE).unwrap(), None);
-        let user =
-            |headers: &HeaderMap| authenticator.user(headers, None, 0).map(|(holder, proof)| (known(holder), proof));
+        let user = |headers: &HeaderMap| {
+            authenticator.user(headers, None, 0).now_or_never().unwrap().map(|(holder, proof)| (known(holder), proof))
+        };
         let (admin, proof) = user(&bearer("Bearer abc")).unwrap();
         assert_eq!((admin.name.as_str(), admin.uid.as_str()), ("kcp-admin", "u1"));
         assert_eq!(admin.groups, ["system:kcp:admin", "team", "system:authenticated"]);
@@ -203,7 +238,8 @@ mod tests {
     #[test]
     fn a_carried_proof_is_checked_again() {
         let authenticator = Authenticator::new(TokenTable::parse(FILE).unwrap(), None);
-        let carried = |proof| authenticator.carried_user(&proof, 0).map(|holder| known(holder).name);
+        let carried =
+            |proof| authenticator.carried_user(&proof, 0).now_or_never().unwrap().map(|holder| known(holder).name);
         assert_eq!(carried(Proof::Token(Secret::new("abc"))), Ok("kcp-admin".to_owned()));
         assert_eq!(carried(Proof::Token(Secret::new("x"))), Err(Failure::Unauthorized));
         assert_eq!(carried(Proof::Anonymous), Ok("system:anonymous".to_owned()));

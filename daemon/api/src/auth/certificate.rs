@@ -12,6 +12,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
+use crate::auth::external;
 use crate::auth::user::User;
 
 /// The certificate chain of a connection, with the result of its verification after the handshake.
@@ -40,7 +41,7 @@ pub(super) fn verify(authorities: &dyn ClientCertVerifier, chain: &[Vec<u8>], no
     let (_, leaf) = X509Certificate::from_der(leaf).ok()?;
     let name = leaf.subject().iter_common_name().next()?.as_str().ok()?;
     let groups = leaf.subject().iter_organization().filter_map(|group| group.as_str().ok()).map(str::to_owned);
-    Some(Verified { user: Arc::new(User::authenticated(name, "", groups)), valid_s: validity(chain) })
+    Some(Verified { user: Arc::new(external::user(name, "", groups)), valid_s: validity(chain) })
 }
 
 /// When all of these certificates are valid; never, where one cannot be read.

@@ -25,8 +25,8 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use hanse_base::id::ClusterId;
-use serde::Deserialize;
 
+use crate::auth::jws::{Compact, TOKEN_BYTES_MAX};
 use crate::auth::user::User;
 use crate::config_file::FileError;
 use crate::http::status::Failure;
@@ -35,8 +35,7 @@ pub(crate) use claims::Reference;
 use claims::{Audiences, Claims, Private};
 use keys::Keys;
 pub use signer::KeyRefused;
-pub(crate) use signer::TOKEN_BYTES_MAX;
-use signer::{Compact, Signer};
+use signer::Signer;
 
 /// Signs tokens and checks them. The same in all daemons of a federation.
 pub struct Issuer {
@@ -65,6 +64,8 @@ pub(crate) struct Grant<'a> {
 pub(crate) enum Refused {
     #[error("invalid bearer token")]
     Unknown,
+    #[error("oidc: {0}")]
+    Oidc(String),
     #[error("invalid signature")]
     Signature,
     #[error("token audiences {0:?} is invalid for the target audiences {1:?}")]
@@ -164,13 +165,7 @@ impl Issuer {
 
     /// Whether a text says that it is a token of this issuer, which is not to be believed.
     pub(crate) fn is_named_by(&self, token: &str) -> bool {
-        #[derive(Deserialize)]
-        struct Named {
-            iss: String,
-        }
-        let payload = Compact::new(token).and_then(|token| token.payload());
-        payload
-            .is_some_and(|payload| serde_json::from_slice::<Named>(&payload).is_ok_and(|named| named.iss == self.name))
+        Compact::new(token).and_then(|token| token.issuer()).is_some_and(|issuer| issuer == self.name)
     }
 
     /// Checks signature, audience and time: all that can be checked without the account.
@@ -252,7 +247,7 @@ fn user_name(namespace: &str, name: &str) -> String {
 /// How far clocks may be apart; upstream's library has the same.
 pub(crate) const LEEWAY_MS: u64 = 60_000;
 /// What a user's `extra` says of the token.
-const CREDENTIAL_KEY: &str = "authentication.kubernetes.io/credential-id";
+pub(super) const CREDENTIAL_KEY: &str = "authentication.kubernetes.io/credential-id";
 /// What a user's `extra` says of the logical cluster (kcp).
 const CLUSTER_KEY: &str = "authentication.kcp.io/cluster-name";
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 
+use crate::auth::external;
 use crate::auth::user::User;
 use crate::config_file::{self, FileError};
 
@@ -81,7 +82,7 @@ fn row(line: &str) -> Result<Option<(String, User)>, &'static str> {
         return Err("has more than four columns (several groups stand in one pair of straight quotes)");
     }
     let groups = rest.iter().flat_map(|groups| groups.split(',')).map(|group| group.trim().to_owned());
-    Ok(Some((token.clone(), User::authenticated(name, uid, groups))))
+    Ok(Some((token.clone(), external::user(name, uid, groups))))
 }
 
 /// A heading must never become a user whose token is the word "token".

@@ -112,6 +112,12 @@ impl Endpoint {
         })
     }
 
+    /// Another URL, which may have a query, verified against the same certificates.
+    pub(crate) fn at(&self, url: &str) -> Result<Self, EndpointError> {
+        let base = url.split_once('?').map_or(url, |(base, _query)| base);
+        Ok(Self { url: url.to_owned(), trust: self.trust.clone(), ..Self::new(base, None)? })
+    }
+
     /// The URL without parameters.
     #[must_use]
     pub fn url(&self) -> &str {

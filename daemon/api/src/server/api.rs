@@ -212,7 +212,10 @@ impl Api {
             return Err(Failure::TargetTooLong);
         }
         let (holder, proof) =
-            self.services.authenticator.user(&parts.headers, certificate, self.services.clock.wall_ms())?;
+            self.services.authenticator.user(&parts.headers, certificate, self.services.clock.wall_ms()).await?;
+        if proof == Proof::Anonymous && !self.services.authenticator.admits_anonymous(path) {
+            return Err(Failure::Unauthorized);
+        }
         let mut request = Request::parse(&parts.method, path, query)?;
         info.counted = Counted::of(&request);
         let user = self.user(holder, &proof, &mut request).await?;
@@ -255,7 +258,7 @@ impl Api {
     }
 
     async fn attempt_carried(self: &Arc<Self>, carried: Carried, info: &mut RequestInfo) -> Result<Answer, Failure> {
-        let holder = self.services.authenticator.carried_user(&carried.proof, self.services.clock.wall_ms())?;
+        let holder = self.services.authenticator.carried_user(&carried.proof, self.services.clock.wall_ms()).await?;
         let method = http::Method::from_bytes(carried.method.as_bytes()).or(Err(Failure::MethodNotServed))?;
         let (path, query) = carried.target.split_once('?').unwrap_or((&carried.target, ""));
         let mut request = Request::parse(&method, path, query)?;

@@ -35,13 +35,10 @@ async fn holder(
     token: &str,
     wanted: Option<&[String]>,
 ) -> Result<Result<(User, Vec<String>), Refused>, Failure> {
-    let bearer = match call.services.authenticator.holder_of(token, wanted, call.now_ms()) {
-        Ok(Holder::Account(bearer)) if call.cluster == Some(bearer.cluster()) => bearer,
-        Ok(Holder::Account(_)) => return Ok(Err(Refused::Unknown)),
-        Ok(Holder::Known(user)) => {
-            let own = call.services.issuer().map(|issuer| issuer.audience().to_owned());
-            return Ok(Ok((User::clone(&user), own.into_iter().collect())));
-        }
+    let bearer = match call.services.authenticator.holder_of(token, wanted, call.now_ms()).await {
+        Ok((Holder::Account(bearer), _)) if call.cluster == Some(bearer.cluster()) => bearer,
+        Ok((Holder::Account(_), _)) => return Ok(Err(Refused::Unknown)),
+        Ok((Holder::Known(user), audiences)) => return Ok(Ok((User::clone(&user), audiences))),
         Err(why) => return Ok(Err(why)),
     };
     let confirmed = confirm(call.home, &bearer, call.now_ms()).await?;

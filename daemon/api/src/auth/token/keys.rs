@@ -8,7 +8,8 @@ use sha2::{Digest, Sha256};
 
 use super::Refused;
 use super::claims::Claims;
-use super::signer::{Compact, Signer};
+use super::signer::Signer;
+use crate::auth::jws::Compact;
 use crate::cache::Cache;
 use crate::config_file::FileError;
 

@@ -1,4 +1,4 @@
-//! The key that signs tokens, and the compact form of RFC 7515 that it signs: ES256 and nothing else.
+//! The key that signs tokens: ES256 and nothing else.
 
 use std::fmt;
 
@@ -8,9 +8,10 @@ use ring::rand::SystemRandom;
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair, UnparsedPublicKey,
 };
-use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+
+use crate::auth::jws::Compact;
 
 /// The key cannot be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -50,12 +51,10 @@ impl Signer {
 
     /// Whether this key has signed it. What the head says of the algorithm is compared, never followed.
     pub(super) fn has_signed(&self, token: &Compact<'_>) -> bool {
-        let Some(head) = decoded(token.head) else { return false };
-        let Ok(head) = serde_json::from_slice::<Head>(&head) else { return false };
-        if head.algorithm != ALGORITHM || head.critical.is_some() || head.key.is_some_and(|key| key != self.id) {
+        let Some((head, signature)) = token.signature() else { return false };
+        if head.algorithm != ALGORITHM || head.key.is_some_and(|key| key != self.id) {
             return false;
         }
-        let Some(signature) = decoded(token.signature) else { return false };
         let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, self.key.public_key().as_ref());
         key.verify(token.signed.as_bytes(), &signature).is_ok()
     }
@@ -83,51 +82,8 @@ impl fmt::Debug for Signer {
     }
 }
 
-/// A text of three parts; nothing about it is known to be true.
-pub(super) struct Compact<'t> {
-    head: &'t str,
-    payload: &'t str,
-    signature: &'t str,
-    /// What the signature is about: head and payload with the dot between them.
-    signed: &'t str,
-}
-
-impl<'t> Compact<'t> {
-    /// Divides a text; `None` for one that is no token in the compact form, or longer than any that is signed here.
-    pub(super) fn new(token: &'t str) -> Option<Self> {
-        if token.len() > TOKEN_BYTES_MAX {
-            return None;
-        }
-        let (signed, signature) = token.rsplit_once('.')?;
-        let (head, payload) = signed.split_once('.')?;
-        (!payload.contains('.')).then_some(Self { head, payload, signature, signed })
-    }
-
-    /// The payload's bytes.
-    pub(super) fn payload(&self) -> Option<Vec<u8>> {
-        decoded(self.payload)
-    }
-}
-
-#[derive(Deserialize)]
-struct Head {
-    #[serde(rename = "alg")]
-    algorithm: String,
-    #[serde(rename = "kid", default)]
-    key: Option<String>,
-    /// Extensions that a reader must know: there is none that this one knows.
-    #[serde(rename = "crit", default)]
-    critical: Option<Value>,
-}
-
-fn decoded(part: &str) -> Option<Vec<u8>> {
-    URL_SAFE_NO_PAD.decode(part).ok()
-}
-
 /// The one algorithm: ECDSA on P-256 with SHA-256.
 pub(super) const ALGORITHM: &str = "ES256";
-/// Longest token: it has to fit into a header, beside others.
-pub(crate) const TOKEN_BYTES_MAX: usize = 16 * 1024;
 /// What stands before the point in the SubjectPublicKeyInfo (RFC 5480) of a key on P-256.
 const PUBLIC_KEY_HEAD: [u8; 26] = [
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce,

@@ -1,0 +1,153 @@
+//! ID tokens of OpenID Connect, by Kubernetes' AuthenticationConfiguration.
+//!
+//! ```text
+//! token ──► its issuer ──► audience, time ──► signature (`key_set`) ──► rules and mappings (`mapping`) ──► User
+//! ```
+//!
+//! Source: k8s.io/apiserver v0.36, plugin/pkg/authenticator/token/oidc and pkg/apis/apiserver/validation.
+
+mod key;
+mod key_set;
+mod mapping;
+pub(crate) mod spec;
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::auth::external::Answers;
+use crate::auth::jws::Compact;
+use crate::auth::user::User;
+use crate::config_file::{self, FileError};
+use crate::egress::Caller;
+use key_set::KeySet;
+use mapping::Mapping;
+
+/// The operator's AuthenticationConfiguration, compiled.
+pub struct AuthenticationConfiguration {
+    pub(super) jwt: JwtAuthenticator,
+    anonymous: Option<spec::Anonymous>,
+}
+
+impl AuthenticationConfiguration {
+    /// Reads the file. `own_issuer` signs tokens of service accounts, so no entry may have its URL.
+    ///
+    /// # Errors
+    /// Names the field that is wrong.
+    pub fn parse(text: &str, own_issuer: &str, caller: &Caller) -> Result<Self, FileError> {
+        let spec::File { jwt, anonymous } = config_file::document(text, "AuthenticationConfiguration", &VERSIONS)?;
+        if anonymous.as_ref().is_some_and(|anonymous| !anonymous.enabled && !anonymous.conditions.is_empty()) {
+            return Err(FileError("anonymous.conditions: remove them, or write `enabled: true`".to_owned()));
+        }
+        Ok(Self { jwt: JwtAuthenticator::new(jwt, own_issuer, caller).map_err(FileError)?, anonymous })
+    }
+
+    pub(super) fn admits_anonymous(&self, path: &str) -> bool {
+        self.anonymous.as_ref().is_none_or(|spec::Anonymous { enabled, conditions }| {
+            *enabled && (conditions.is_empty() || conditions.iter().any(|condition| condition.path == path))
+        })
+    }
+}
+
+/// Verifies the tokens of a list of issuers, wherever that list comes from. Calls an issuer when it first needs its keys.
+pub(crate) struct JwtAuthenticator {
+    issuers: Vec<JwtIssuer>,
+    verified: Answers<Arc<User>>,
+}
+
+struct JwtIssuer {
+    spec: spec::Issuer,
+    keys: Arc<KeySet>,
+    mapping: Mapping,
+}
+
+impl JwtAuthenticator {
+    pub(crate) fn new(entries: Vec<spec::Jwt>, own_issuer: &str, caller: &Caller) -> Result<Self, String> {
+        if entries.len() > ISSUERS_MAX {
+            return Err(format!("jwt: write at most {ISSUERS_MAX} issuers"));
+        }
+        let mut issuers: Vec<JwtIssuer> = Vec::new();
+        for (index, entry) in entries.into_iter().enumerate() {
+            if entry.issuer.url == own_issuer || issuers.iter().any(|other| other.spec.url == entry.issuer.url) {
+                return Err(format!(
+                    "jwt[{index}].issuer.url: another entry or service_account_issuer has it: name each issuer once"
+                ));
+            }
+            issuers.push(JwtIssuer::new(entry, caller).map_err(|why| format!("jwt[{index}].{why}"))?);
+        }
+        Ok(Self { issuers, verified: Answers::new() })
+    }
+
+    /// Keeps the keys of unchanged issuers, so that a reload does not lock out the users of an issuer that is down.
+    pub(crate) fn inherit_keys(&mut self, previous: &Self) {
+        for issuer in &mut self.issuers {
+            if let Some(same) = previous.issuers.iter().find(|other| other.spec == issuer.spec) {
+                issuer.keys = Arc::clone(&same.keys);
+            }
+        }
+    }
+
+    /// The token's user, or why it is refused. `None` when it names none of these issuers.
+    pub(crate) async fn user(&self, token: &str, now_ms: u64) -> Option<Result<Arc<User>, String>> {
+        if let Some(user) = self.verified.get(token, now_ms) {
+            return Some(Ok(user));
+        }
+        let compact = Compact::new(token)?;
+        let claims: Value = serde_json::from_slice(&compact.payload()?).ok()?;
+        let issuer = self.issuers.iter().find(|issuer| claims["iss"] == issuer.spec.url)?;
+        let verify = async {
+            let expires_ms = issuer.expiry(&claims, now_ms)?;
+            issuer.keys.verify(&compact, now_ms).await?;
+            let user = Arc::new(issuer.mapping.user(&claims)?);
+            self.verified.put(token, Arc::clone(&user), now_ms..expires_ms.min(now_ms.saturating_add(VERIFIED_MS)));
+            Ok(user)
+        };
+        Some(verify.await)
+    }
+}
+
+impl JwtIssuer {
+    fn new(entry: spec::Jwt, caller: &Caller) -> Result<Self, String> {
+        let audiences = &entry.issuer.audiences;
+        if audiences.is_empty() || audiences.iter().any(String::is_empty) {
+            return Err("issuer.audiences: write the client id that tokens have in `aud`".to_owned());
+        }
+        if !matches!((&*entry.issuer.audience_match_policy, audiences.len()), ("MatchAny", _) | ("", 1)) {
+            return Err("issuer.audienceMatchPolicy: write MatchAny".to_owned());
+        }
+        Ok(Self {
+            keys: Arc::new(KeySet::new(&entry.issuer, caller.clone())?),
+            mapping: Mapping::new(&entry)?,
+            spec: entry.issuer,
+        })
+    }
+
+    /// When a token expires, if it is valid now and for one of the audiences.
+    fn expiry(&self, claims: &Value, now_ms: u64) -> Result<u64, &'static str> {
+        let audiences = mapping::strings(&claims["aud"]).unwrap_or_default();
+        if !audiences.iter().any(|audience| self.spec.audiences.contains(audience)) {
+            return Err("the token is for another audience");
+        }
+        let ms = |seconds: &Value| {
+            u64::try_from(std::time::Duration::try_from_secs_f64(seconds.as_f64()?).ok()?.as_millis()).ok()
+        };
+        if !claims["nbf"].is_null()
+            && ms(&claims["nbf"]).is_none_or(|start| start > now_ms.saturating_add(EARLY_MS_MAX))
+        {
+            return Err("the token is not valid yet");
+        }
+        ms(&claims["exp"]).filter(|end| now_ms < *end).ok_or("the token has expired, or has no expiry")
+    }
+}
+
+const VERSIONS: [&str; 3] =
+    ["apiserver.config.k8s.io/v1", "apiserver.config.k8s.io/v1beta1", "apiserver.config.k8s.io/v1alpha1"];
+/// As upstream.
+const ISSUERS_MAX: usize = 64;
+/// How long a verified token is not verified again.
+const VERIFIED_MS: u64 = 10_000;
+/// How far an issuer's clock may be ahead.
+const EARLY_MS_MAX: u64 = 60_000;
+
+#[cfg(test)]
+mod oidc_test;

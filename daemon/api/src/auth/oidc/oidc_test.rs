@@ -1,0 +1,183 @@
+//! Tokens against an issuer in memory. `tests/e2e/identity.rs` has one as a process, with every algorithm.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use hanse_base::net::BoxFuture;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
+use serde_json::{Value, json};
+
+use super::AuthenticationConfiguration;
+use crate::egress::{Caller, Egress, EgressError, Fault, Post};
+
+const NOW_S: u64 = 1_790_000_000;
+const FILE: &str = r#"
+apiVersion: apiserver.config.k8s.io/v1
+kind: AuthenticationConfiguration
+anonymous: {enabled: true, conditions: [{path: /livez}]}
+jwt:
+- issuer: {url: "https://a.test", audiences: [hanse]}
+  claimValidationRules:
+  - {claim: hd, requiredValue: acme}
+  - {expression: "claims.?level.orValue(2) > 1", message: second factor}
+  claimMappings:
+    username: {claim: email, prefix: "a:"}
+    groups: {expression: "claims.roles.split(',')"}
+    uid: {claim: sub}
+    extra: [{key: acme.test/team, valueExpression: "claims.?team.orValue('')"}]
+  userValidationRules:
+  - {expression: "user.groups.all(g, !(g in ['system:masters', 'system:authenticated']))", message: reserved}
+- issuer: {url: "https://b.test", audiences: [hanse]}
+  claimMappings: {username: {expression: claims.sub}, groups: }
+"#;
+
+/// Answers at every host as `https://a.test`.
+struct Provider {
+    key: Mutex<EcdsaKeyPair>,
+    fetches: AtomicUsize,
+    down: AtomicBool,
+}
+
+fn key() -> EcdsaKeyPair {
+    let der = rcgen::KeyPair::generate().unwrap().serialize_der();
+    EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &SystemRandom::new()).unwrap()
+}
+
+impl Provider {
+    fn new() -> Arc<Self> {
+        Arc::new(Self { key: Mutex::new(key()), fetches: AtomicUsize::new(0), down: AtomicBool::new(false) })
+    }
+
+    fn parse(self: &Arc<Self>, file: &str) -> Result<AuthenticationConfiguration, String> {
+        let caller = Caller { egress: Arc::<Self>::clone(self), ..Caller::of_operator() };
+        AuthenticationConfiguration::parse(file, "https://own.test", &caller).map_err(|error| error.to_string())
+    }
+
+    fn token(&self, algorithm: &str, changes: &Value) -> String {
+        let mut claims = json!({"iss": "https://a.test", "aud": ["x", "hanse"], "exp": NOW_S + 3_600, "sub": "7",
+            "email": "ann@acme", "hd": "acme", "roles": "dev,system:kcp:initializer:root:x,system:kcp:terminator:y"});
+        claims.as_object_mut().unwrap().extend(changes.as_object().cloned().unwrap_or_default());
+        let signed = [json!({"alg": algorithm}), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let signature = self.key.lock().unwrap().sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
+        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
+    }
+}
+
+impl Egress for Provider {
+    fn post(&self, _: Post) -> BoxFuture<'_, Result<Bytes, EgressError>> {
+        panic!("nothing is sent to an issuer")
+    }
+
+    fn get(&self, call: Post) -> BoxFuture<'_, Result<Bytes, Fault>> {
+        let page = if call.endpoint.url().ends_with("/keys?p=1") {
+            self.fetches.fetch_add(1, Relaxed);
+            let point = self.key.lock().unwrap().public_key().as_ref().to_vec();
+            let [x, y] = [&point[1..33], &point[33..]].map(|part| URL_SAFE_NO_PAD.encode(part));
+            json!({"keys": [7, {"kty": "oct"}, {"kty": "RSA", "n": "", "e": "AA"}, {"kty": "EC", "crv": "P-256", "x": x, "y": y}]})
+        } else {
+            json!({"issuer": "https://a.test", "jwks_uri": "https://a.test/keys?p=1"})
+        };
+        Box::pin(
+            async move { if self.down.load(Relaxed) { Err(Fault::TimedOut) } else { Ok(page.to_string().into()) } },
+        )
+    }
+}
+
+/// Why the token is refused so many seconds from now; empty when it is not.
+async fn refusal(file: &AuthenticationConfiguration, token: &str, later_s: u64) -> String {
+    file.jwt.user(token, (NOW_S + later_s) * 1_000).await.unwrap().err().unwrap_or_default()
+}
+
+#[tokio::test(start_paused = true)]
+async fn claims_become_a_user_or_a_reason() {
+    let provider = Provider::new();
+    let file = provider.parse(FILE).unwrap();
+    let token = provider.token("ES256", &json!({"team": ["red", ""], "jti": "t", "exp": NOW_S + 5}));
+    let user = file.jwt.user(&token, NOW_S * 1_000).await.unwrap().unwrap();
+    let extra = json!({"acme.test/team": ["red"], "authentication.kubernetes.io/credential-id": ["JTI=t"]});
+    assert_eq!(
+        user.to_json(),
+        json!({"username": "a:ann@acme", "uid": "7", "groups": ["dev", "system:authenticated"], "extra": extra})
+    );
+    assert!(refusal(&file, &token, 5).await.contains("expired"), "the cache ends with the token");
+    for (changes, why) in [
+        (json!({"aud": "x"}), "another audience"),
+        (json!({"exp": null}), "no expiry"),
+        (json!({"exp": -1e300}), "expired"),
+        (json!({"nbf": NOW_S + 61}), "not valid yet"),
+        (json!({"hd": "other"}), "claim hd"),
+        (json!({"level": 1}), "second factor"),
+        (json!({"email_verified": "true"}), "not verified"),
+        (json!({"email": ""}), "is empty"),
+        (json!({"sub": 7}), "claimMappings.uid"),
+        (json!({"roles": 7}), "claimMappings.groups"),
+        (json!({"team": [7]}), "claimMappings.extra[0]"),
+        (json!({"roles": "system:masters"}), "reserved"),
+        (json!({"iss": "https://b.test"}), "cannot be fetched"),
+    ] {
+        let refused = refusal(&file, &provider.token("ES256", &changes), 0).await;
+        assert!(refused.contains(why), "{changes}: {refused}");
+    }
+    for algorithm in ["none", "HS256", "RS256", "ES384"] {
+        assert!(refusal(&file, &provider.token(algorithm, &Value::Null), 0).await.contains("no key"), "{algorithm}");
+    }
+    for at in 0..token.len() {
+        let mut changed = token.clone();
+        changed.replace_range(at..=at, if &token[at..=at] == "A" { "B" } else { "A" });
+        assert!(!matches!(file.jwt.user(&changed, NOW_S * 1_000).await, Some(Ok(_))), "byte {at} is changed");
+    }
+    assert!(file.admits_anonymous("/livez") && !file.admits_anonymous("/version"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_follow_the_issuer_and_outlast_its_absence() {
+    let provider = Provider::new();
+    let file = provider.parse(FILE).unwrap();
+    let old = provider.token("ES256", &Value::Null);
+    assert_eq!(refusal(&file, &old, 0).await, "");
+    let forged = Provider::new().token("ES256", &Value::Null);
+    let refusals = futures_util::future::join_all((0..20).map(|_| refusal(&file, &forged, 0))).await;
+    assert!(refusals.iter().all(|why| why.contains("no key")));
+    assert_eq!(provider.fetches.load(Relaxed), 2, "waiting requests share a fetch");
+
+    *provider.key.lock().unwrap() = key();
+    assert!(refusal(&file, &old, 301).await.contains("no key"), "a withdrawn key ends");
+    *provider.key.lock().unwrap() = key();
+    let new = provider.token("ES256", &Value::Null);
+    assert_eq!(refusal(&file, &new, 301).await, "", "a new key counts at once");
+
+    provider.down.store(true, Relaxed);
+    let mut reloaded = provider.parse(FILE).unwrap();
+    reloaded.jwt.inherit_keys(&file.jwt);
+    assert_eq!(refusal(&reloaded, &new, 1_000).await, "");
+}
+
+#[test]
+fn a_mistake_in_the_file_is_named_by_its_field() {
+    for (from, to, why) in [
+        ("kind: Auth", "kind: auth", "begin it with"),
+        ("audiences", "audience", "jwt[0].issuer.audience: unknown field"),
+        ("[hanse]", "hanse", "jwt[0].issuer.audiences: invalid type"),
+        ("[hanse]", "[]", "write the client id"),
+        ("[hanse]", "[a, b]", "write MatchAny"),
+        ("[hanse]", "[a], certificateAuthority: ca.crt", "the PEM text itself"),
+        ("https://a", "http://a", "jwt[0].issuer.url"),
+        ("b.test", "a.test", "jwt[1].issuer.url"),
+        ("b.test", "own.test", "jwt[1].issuer.url"),
+        (", prefix: \"a:\"", "", "username.prefix"),
+        ("claims.sub}", "claims.email}", "email_verified"),
+        ("requiredValue", "expression", "write either"),
+        ("user.groups", "user.grops", "userValidationRules[0]"),
+        ("acme.test/team", "authentication.kcp.io/scopes", "reserved"),
+        ("acme.test/team", "k8s.io/a", "reserved"),
+        ("acme.test/team", "team", "such as"),
+        ("enabled: true", "enabled: false", "anonymous.conditions"),
+    ] {
+        let error = Provider::new().parse(&FILE.replacen(from, to, 1)).err().unwrap_or_default();
+        assert!(error.contains(why), "{to}: {error}");
+    }
+}

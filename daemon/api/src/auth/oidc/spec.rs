@@ -1,0 +1,93 @@
+//! An AuthenticationConfiguration as it is written. An empty text is an absent field.
+
+use serde::Deserialize;
+
+/// The whole file.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct File {
+    pub(super) jwt: Vec<Jwt>,
+    pub(super) anonymous: Option<Anonymous>,
+}
+
+/// Where requests without credentials are admitted.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Anonymous {
+    pub(super) enabled: bool,
+    pub(super) conditions: Vec<AnonymousCondition>,
+}
+
+/// One exact path.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct AnonymousCondition {
+    pub(super) path: String,
+}
+
+/// One issuer, and how its tokens become users.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Jwt {
+    pub(super) issuer: Issuer,
+    pub(super) claim_validation_rules: Vec<ClaimRule>,
+    pub(super) claim_mappings: ClaimMappings,
+    pub(super) user_validation_rules: Vec<UserRule>,
+}
+
+/// Who signs tokens, and for whom.
+#[derive(Default, Deserialize, PartialEq, Eq)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Issuer {
+    pub(super) url: String,
+    #[serde(rename = "discoveryURL")]
+    pub(super) discovery_url: String,
+    pub(super) certificate_authority: String,
+    pub(super) audiences: Vec<String>,
+    pub(super) audience_match_policy: String,
+}
+
+/// A claim with its required value, or an expression with its message.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct ClaimRule {
+    pub(super) claim: String,
+    pub(super) required_value: String,
+    pub(super) expression: String,
+    pub(super) message: String,
+}
+
+/// Where the parts of a user come from.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct ClaimMappings {
+    pub(super) username: Source,
+    pub(super) groups: Source,
+    pub(super) uid: Source,
+    pub(super) extra: Vec<Extra>,
+}
+
+/// A claim with a prefix, or an expression.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Source {
+    pub(super) claim: String,
+    pub(super) prefix: Option<String>,
+    pub(super) expression: String,
+}
+
+/// One key of a user's `extra`.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Extra {
+    pub(super) key: String,
+    pub(super) value_expression: String,
+}
+
+/// An expression that the mapped user must satisfy.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct UserRule {
+    pub(super) expression: String,
+    pub(super) message: String,
+}
