@@ -80,6 +80,8 @@ pub(crate) struct Api {
     pub(crate) tokens: PathBuf,
     /// Kubernetes' AuthenticationConfiguration: the OIDC issuers.
     pub(crate) authentication_config: Option<PathBuf>,
+    /// A kubeconfig that names the webhook for all other tokens.
+    pub(crate) token_webhook: Option<PathBuf>,
     /// What clients verify the server certificate with, PEM: published in every namespace as `kube-root-ca.crt`.
     pub(crate) ca: Option<PathBuf>,
     /// What signs tokens of service accounts, PEM; the same in all daemons of the federation. Without it there are no tokens.
@@ -342,6 +344,7 @@ struct FileApi {
     key: Place,
     client_ca: Place,
     tokens: Place,
+    token_webhook: Option<Place>,
     authentication_config: Option<Place>,
     #[serde(default)]
     ca: Option<Place>,
@@ -361,6 +364,7 @@ impl FileApi {
             client_ca: directory.join(self.client_ca),
             tokens: directory.join(self.tokens),
             authentication_config: self.authentication_config.map(|file| directory.join(file)),
+            token_webhook: self.token_webhook.map(|file| directory.join(file)),
             ca: self.ca.map(|ca| directory.join(ca)),
             service_account_key: self.service_account_key.map(|key| directory.join(key)),
             service_account_issuer: match &self.service_account_issuer {

@@ -207,3 +207,32 @@ fn oidc_users_get_in_everywhere_while_the_issuer_rotates_its_keys() -> Result<()
         Ok(())
     })
 }
+
+/// The webhook of `eu-1` is the TokenReview of `us-1`, which alone knows the token, and answers only to an administrator.
+#[test]
+fn a_token_webhook_is_called_with_the_credentials_of_its_kubeconfig() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let (directory, us) = (federation.path().to_owned(), federation.access("us-1")?);
+    let server = format!("https://{}/clusters/root:far/apis/authentication.k8s.io/v1/tokenreviews", us.address);
+    let configure = |user: Value| {
+        let cluster = json!({"server": server, "certificate-authority": "pki/api-ca.crt"});
+        let config = json!({"apiVersion": "v1", "kind": "Config", "clusters": [{"cluster": cluster}], "users": [{"user": user}]});
+        replace(&directory.join("webhook.yaml"), config.to_string())
+    };
+    configure(json!({"token": us.token}))?;
+    let tokens = fs::read_to_string(directory.join("pki/tokens.csv"))?;
+    replace(&directory.join("eu-1/own.csv"), &tokens)?;
+    replace(&directory.join("us-1/own.csv"), tokens + "hush,ann,1,system:kcp:admin\n")?;
+    reconfigure(&mut federation, "../pki/tokens.csv", "own.csv\"\ntoken_webhook = \"../webhook.yaml")?;
+    runtime()?.block_on(async {
+        let admin = [federation.client("us-1")?];
+        all_get("us forwards to root", &admin, 200).await?;
+        admin[0].post(crate::WORKSPACES, &crate::workspace("far", Some("us"))).await?.ok()?;
+        let ann = clients(&federation, "hush")?;
+        all_get("with a token", &ann, 200).await?;
+        configure(json!({}))?;
+        all_get("without credentials", &ann, 401).await?;
+        configure(json!({"client-certificate": "pki/shard-admin.crt", "client-key": "pki/shard-admin.key"}))?;
+        all_get("with a certificate", &ann, 200).await
+    })
+}

@@ -9,4 +9,5 @@ mod jws;
 pub mod oidc;
 pub mod token;
 pub mod token_file;
+pub mod token_webhook;
 pub mod user;

@@ -1,5 +1,7 @@
 //! Reads the files that an operator writes, as editors and spreadsheets save them.
 
+pub mod kubeconfig;
+
 use serde::de::DeserializeOwned;
 
 use crate::http::yaml;

@@ -115,6 +115,10 @@ impl Caller {
         self.egress.get(self.call(endpoint, Bytes::new())).await
     }
 
+    pub(crate) async fn post(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Result<Bytes, EgressError> {
+        self.egress.post(self.call(endpoint, body)).await
+    }
+
     fn call(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Post {
         let (endpoint, cluster) = (Arc::clone(endpoint), self.cluster.clone());
         Post { endpoint, cluster, body, patience: CALLER_PATIENCE, tells_patience: false }
@@ -323,7 +327,11 @@ impl fmt::Debug for HttpsEgress {
 }
 
 fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fault> {
-    let request = http::Request::builder()
+    let mut request = http::Request::builder();
+    if let Some(authorization) = &call.endpoint.authorization {
+        request = request.header(http::header::AUTHORIZATION, authorization);
+    }
+    let request = request
         .method(method)
         .uri(call.url())
         .header(HOST, call.endpoint.authority())

@@ -9,7 +9,8 @@ use arc_swap::ArcSwap;
 use hanse_api::auth::authenticate::Authenticator;
 use hanse_api::auth::oidc::AuthenticationConfiguration;
 use hanse_api::auth::token_file::TokenTable;
-use hanse_api::config_file::FileError;
+use hanse_api::auth::token_webhook::TokenWebhook;
+use hanse_api::config_file::{FileError, kubeconfig};
 use hanse_api::egress::Caller;
 use hanse_api::server::api::Api;
 use sha2::{Digest, Sha256};
@@ -57,6 +58,11 @@ impl Credentials {
             let (own, caller) = (config.api.service_account_issuer.clone(), Caller::of_operator());
             let parse = move |text: &str| AuthenticationConfiguration::parse(text, &own, &caller);
             follow(path, Box::new(move |to, text| parse(text).map(|parsed| to.set_configuration(parsed))));
+        }
+        if let Some(path) = &config.api.token_webhook {
+            let (file, caller) = (path.clone(), Caller::of_operator());
+            let parse = move |text: &str| Ok(TokenWebhook::new(kubeconfig::endpoint(text, &file)?, caller.clone()));
+            follow(path, Box::new(move |to, text| parse(text).map(|webhook| to.set_webhook(webhook))));
         }
         for file in &mut files {
             file.load(authenticator, &read_file(&file.path)?)?;

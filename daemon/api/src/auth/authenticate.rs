@@ -1,4 +1,4 @@
-//! Who is asking: bearer tokens from the token file, service accounts, OIDC, client certificates, or nobody (`system:anonymous`).
+//! Who is asking: bearer tokens from the token file, service accounts, OIDC, a webhook, client certificates, or nobody (`system:anonymous`).
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use crate::auth::certificate::{self, ClientCertificate, Verified};
 use crate::auth::oidc::AuthenticationConfiguration;
 use crate::auth::token::{Bearer, Issuer, Refused};
 use crate::auth::token_file::TokenTable;
+use crate::auth::token_webhook::TokenWebhook;
 use crate::auth::user::User;
 use crate::federation::{Proof, Secret};
 use crate::http::status::Failure;
@@ -32,6 +33,7 @@ pub struct Authenticator {
     /// Signs and checks tokens of service accounts.
     issuer: Option<Arc<Issuer>>,
     configuration: ArcSwapOption<AuthenticationConfiguration>,
+    webhook: ArcSwapOption<TokenWebhook>,
     anonymous: Arc<User>,
 }
 
@@ -44,6 +46,7 @@ impl Authenticator {
             clients,
             issuer: None,
             configuration: ArcSwapOption::empty(),
+            webhook: ArcSwapOption::empty(),
             anonymous: Arc::new(User::anonymous()),
         }
     }
@@ -65,6 +68,11 @@ impl Authenticator {
             configuration.jwt.inherit_keys(&previous.jwt);
         }
         self.configuration.store(Some(Arc::new(configuration)));
+    }
+
+    /// Replaces the webhook that is asked about all other tokens.
+    pub fn set_webhook(&self, webhook: TokenWebhook) {
+        self.webhook.store(Some(Arc::new(webhook)));
     }
 
     /// What signs tokens of service accounts, where the daemon has a key.
@@ -148,7 +156,9 @@ impl Authenticator {
             let user = user.map_err(Refused::Oidc)?;
             return if for_api { Ok((Holder::Known(user), own)) } else { Err(Refused::Unknown) };
         }
-        Err(Refused::Unknown)
+        let webhook = self.webhook.load_full().ok_or(Refused::Unknown)?;
+        let (user, audiences) = Box::pin(webhook.user(token, wanted, &own, now_ms)).await?;
+        Ok((Holder::Known(user), audiences))
     }
 
     /// Whether a request without credentials may go on to authorization.

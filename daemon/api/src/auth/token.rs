@@ -66,6 +66,8 @@ pub(crate) enum Refused {
     Unknown,
     #[error("oidc: {0}")]
     Oidc(String),
+    #[error("the token webhook gave no usable answer")]
+    Webhook,
     #[error("invalid signature")]
     Signature,
     #[error("token audiences {0:?} is invalid for the target audiences {1:?}")]

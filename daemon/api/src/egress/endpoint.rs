@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use http::HeaderValue;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use serde_json::Value;
@@ -21,6 +22,8 @@ pub struct Endpoint {
     port: u16,
     server_name: ServerName<'static>,
     trust: Trust,
+    /// Sent with every call.
+    pub(super) authorization: Option<HeaderValue>,
 }
 
 /// What a certificate is verified against.
@@ -109,7 +112,26 @@ impl Endpoint {
             port: authority.port_u16().unwrap_or(443),
             server_name,
             trust,
+            authorization: None,
         })
+    }
+
+    /// Sends this bearer token with every call.
+    pub(crate) fn with_token(self, token: &str) -> Result<Self, String> {
+        let mut header = HeaderValue::from_str(&format!("Bearer {token}")).or(Err("the token must be one line"))?;
+        header.set_sensitive(true);
+        Ok(Self { authorization: Some(header), ..self })
+    }
+
+    /// Shows this client certificate, PEM. May read the system's roots from disk.
+    pub(crate) fn with_certificate(self, chain: &[u8], key: &[u8]) -> Result<Self, String> {
+        let (config, bundle) = match &self.trust {
+            Trust::System => (trust::system()?, [0; 32]),
+            Trust::Bundle(config, digest) => (Arc::clone(config), *digest),
+        };
+        // Connections are pooled by this digest, so it covers the identity, too.
+        let digest = Sha256::new().chain_update(bundle).chain_update(chain).finalize().into();
+        Ok(Self { trust: Trust::Bundle(trust::identified(&config, chain, key)?, digest), ..self })
     }
 
     /// Another URL, which may have a query, verified against the same certificates.

@@ -7,9 +7,10 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Against the certificates of a bundle.
@@ -46,6 +47,18 @@ pub(crate) fn system() -> Result<Arc<ClientConfig>, String> {
         return Err("tls: this system has no root certificates, and the configuration has no caBundle".to_owned());
     }
     config(roots, Vec::new())
+}
+
+/// The same verification, by a client that shows a certificate.
+pub(crate) fn identified(config: &ClientConfig, chain: &[u8], key: &[u8]) -> Result<Arc<ClientConfig>, String> {
+    let chain =
+        CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>().or(Err("client-certificate must be PEM"))?;
+    let key = PrivateKeyDer::from_pem_slice(key).or(Err("client-key must be a private key in PEM"))?;
+    let identity = CertifiedKey::from_der(chain, key, config.crypto_provider());
+    let identity = identity.map_err(|error| format!("client-certificate and client-key do not fit: {error}"))?;
+    let mut config = config.clone();
+    config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
+    Ok(Arc::new(config))
 }
 
 fn config(roots: RootCertStore, pinned: Vec<CertificateDer<'static>>) -> Result<Arc<ClientConfig>, String> {

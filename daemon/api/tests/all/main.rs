@@ -25,6 +25,7 @@ mod regions;
 mod serve;
 mod shards;
 mod tenants;
+mod token_webhook;
 mod tokens;
 mod watches;
 mod webhooks;

@@ -1,0 +1,120 @@
+//! Asks the operator's webhook whose a token is, with a TokenReview of `authentication.k8s.io/v1`.
+//!
+//! Source: k8s.io/apiserver v0.36, plugin/pkg/authenticator/token/webhook.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+
+use crate::auth::external::{self, Answers, WAITING_MAX};
+use crate::auth::token::Refused;
+use crate::auth::user::User;
+use crate::egress::endpoint::Endpoint;
+use crate::egress::{Caller, Fault};
+
+/// The webhook, with its recent answers.
+pub struct TokenWebhook {
+    endpoint: Arc<Endpoint>,
+    caller: Caller,
+    accepted: Answers<Accepted>,
+    /// Apart from `accepted`, so that guessed tokens do not evict users.
+    refused: Answers<()>,
+    waiting: Semaphore,
+    /// Whether the last call failed. Only the first failure in a row is logged: anybody can cause calls.
+    failing: AtomicBool,
+}
+
+/// A user, and the audiences that the webhook has confirmed.
+type Accepted = (Arc<User>, Vec<String>);
+
+impl TokenWebhook {
+    /// A webhook that has not been called yet.
+    #[must_use]
+    pub fn new(endpoint: Endpoint, caller: Caller) -> Self {
+        Self {
+            endpoint: Arc::new(endpoint),
+            caller,
+            accepted: Answers::new(),
+            refused: Answers::new(),
+            waiting: Semaphore::new(WAITING_MAX),
+            failing: AtomicBool::new(false),
+        }
+    }
+
+    /// The token's user, and the wanted audiences that it is for. An answer without audiences means `own`, those of the API.
+    pub(super) async fn user(
+        &self,
+        token: &str,
+        wanted: &[String],
+        own: &[String],
+        now_ms: u64,
+    ) -> Result<Accepted, Refused> {
+        let spec = json!({"token": token, "audiences": wanted});
+        let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec}).to_string();
+        let (user, confirmed) = self.answer(&review, now_ms).await?;
+        let confirmed = if confirmed.is_empty() { own } else { &confirmed };
+        let shared: Vec<String> = wanted.iter().filter(|audience| confirmed.contains(audience)).cloned().collect();
+        if shared.is_empty() && !wanted.is_empty() { Err(Refused::Unknown) } else { Ok((user, shared)) }
+    }
+
+    async fn answer(&self, review: &str, now_ms: u64) -> Result<Accepted, Refused> {
+        if let Some(accepted) = self.accepted.get(review, now_ms) {
+            return Ok(accepted);
+        }
+        if self.refused.get(review, now_ms).is_some() {
+            return Err(Refused::Unknown);
+        }
+        let answer = self.call(review).await;
+        let was_failing = self.failing.swap(answer.is_err(), Ordering::Relaxed);
+        match &answer {
+            Ok(Some(accepted)) => {
+                self.accepted.put(review, accepted.clone(), now_ms..now_ms.saturating_add(ACCEPTED_MS))
+            }
+            Ok(None) => self.refused.put(review, (), now_ms..now_ms.saturating_add(REFUSED_MS)),
+            Err(why) if !was_failing => tracing::warn!(why, "the token webhook fails: its users get 401"),
+            Err(_) => {}
+        }
+        answer.or(Err(Refused::Webhook))?.ok_or(Refused::Unknown)
+    }
+
+    async fn call(&self, review: &str) -> Result<Option<Accepted>, String> {
+        let _place = self.waiting.try_acquire().or(Err("too many requests wait for it"))?;
+        let post = || self.caller.post(&self.endpoint, review.to_owned().into());
+        let body = match post().await {
+            // A review changes nothing, and another replica of the webhook may answer.
+            Err(error) if matches!(error.fault, Fault::Broken(_) | Fault::Status(500..)) => post().await,
+            other => other,
+        };
+        // The parser's message could quote the token.
+        Ok(read(&body.map_err(|error| error.to_string())?).or(Err("its answer is no TokenReview"))?)
+    }
+}
+
+fn read(body: &[u8]) -> serde_json::Result<Option<Accepted>> {
+    #[derive(Deserialize)]
+    struct UserInfo {
+        username: String,
+        uid: Option<String>,
+        groups: Option<Vec<String>>,
+        extra: Option<BTreeMap<String, Vec<String>>>,
+    }
+    let status = &serde_json::from_slice::<Value>(body)?["status"];
+    if status["authenticated"] != true || status["user"]["username"] == "" {
+        return Ok(None);
+    }
+    let info = UserInfo::deserialize(&status["user"])?;
+    let mut user = external::user(&info.username, &info.uid.unwrap_or_default(), info.groups.into_iter().flatten());
+    user.extra = info.extra.unwrap_or_default();
+    // A warrant lends groups, so it could bring back those that only the server may give.
+    user.extra.remove("authorization.kcp.io/warrant");
+    Ok(Some((Arc::new(user), Option::deserialize(&status["audiences"])?.unwrap_or_default())))
+}
+
+/// How long an accepted token counts without another call.
+const ACCEPTED_MS: u64 = 120_000;
+/// How long a refused token is refused without another call.
+const REFUSED_MS: u64 = 10_000;
