@@ -28,6 +28,7 @@ pub(crate) const GROUPS_MAX: usize = 1_024;
 /// When an invariant is broken: then the daemon has to stop, because its replica is not to be trusted any more.
 pub(crate) fn apply(state: &mut State, txn: Txn) -> Outcome {
     let before = state.revision();
+    state.history.advance(txn.time_ms);
     match checked(state, txn) {
         Ok(()) => {
             let last = state.revision();

@@ -1,4 +1,7 @@
-//! The recent past: every event of the group, consecutive in revision, as far back as the window reaches.
+//! The recent past: every event of the group, consecutive in revision, as far back as the window reaches. Young events that
+//! leave the window are retained for their logical cluster and resource.
+
+mod retained;
 
 use std::sync::Arc;
 
@@ -6,9 +9,10 @@ use bytes::Bytes;
 use hanse_base::id::Revision;
 use imbl::Vector;
 
-use crate::key::Key;
+use crate::key::{Key, Scope};
 use crate::object::{Draft, Object};
 use crate::piece::Pool;
+use retained::Retained;
 
 /// What happened to an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,11 +99,13 @@ pub struct HistoryLimits {
     pub history_events_max: usize,
     /// Their bytes, each counted once.
     pub history_bytes_max: usize,
+    /// Bytes of the young events that are retained after they have left the window.
+    pub retained_bytes_max: usize,
 }
 
 impl Default for HistoryLimits {
     fn default() -> Self {
-        Self { history_events_max: 65_536, history_bytes_max: 64 << 20 }
+        Self { history_events_max: 65_536, history_bytes_max: 64 << 20, retained_bytes_max: 64 << 20 }
     }
 }
 
@@ -110,13 +116,14 @@ pub struct History {
     oldest: Revision,
     events: Vector<Arc<Event>>,
     bytes: usize,
+    retained: Retained,
 }
 
 impl History {
     /// An empty window that begins at the revision.
     #[must_use]
     pub fn new(oldest: Revision, limits: HistoryLimits) -> Self {
-        Self { limits, oldest, events: Vector::new(), bytes: 0 }
+        Self { limits, oldest, events: Vector::new(), bytes: 0, retained: Retained::new(oldest) }
     }
 
     /// Adds the next event.
@@ -131,10 +138,16 @@ impl History {
             let Some(event) = self.events.pop_front() else { break };
             self.bytes -= event.bytes();
             self.oldest = event.revision;
+            self.retained.push(event, self.limits.retained_bytes_max);
         }
     }
 
-    /// The oldest revision that can be asked for.
+    /// Notes the time of the next transaction.
+    pub(crate) fn advance(&mut self, time_ms: u64) {
+        self.retained.advance(time_ms, self.newest());
+    }
+
+    /// The oldest revision that can be asked for in every scope.
     #[must_use]
     pub fn oldest(&self) -> Revision {
         self.oldest
@@ -146,10 +159,10 @@ impl History {
         Revision(self.oldest.0 + self.events.len() as u64)
     }
 
-    /// Bytes of the events, each counted once.
+    /// Bytes of the events, retained ones included, each counted once.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.retained.bytes()
     }
 
     /// The limits.
@@ -169,11 +182,27 @@ impl History {
         Ok(self.events.focus().narrow(start..).into_iter())
     }
 
+    /// Events after a revision, in order: all of the scope, among others. Within one logical cluster it reaches further back than
+    /// [`History::after`].
+    pub(crate) fn covering(
+        &self,
+        scope: &Scope,
+        revision: Revision,
+    ) -> Result<impl Iterator<Item = &Arc<Event>> + use<'_>, Compacted> {
+        let cluster = scope.cluster.as_ref().filter(|_| revision < self.oldest);
+        let retained = cluster.map(|cluster| self.retained.after(cluster.as_str(), &scope.resource, revision));
+        let retained = retained.transpose().map_err(|oldest| Compacted { oldest: oldest.min(self.oldest) })?;
+        let window = self.after(if retained.is_some() { self.oldest } else { revision })?;
+        Ok(retained.into_iter().flatten().chain(window))
+    }
+
     /// The window's invariants.
     ///
     /// # Panics
     /// When one is broken.
     pub fn check(&self) {
+        self.retained.check();
+        assert!(self.retained.bytes() <= self.limits.retained_bytes_max);
         let mut revision = self.oldest;
         for event in &self.events {
             revision = revision.next();
@@ -209,7 +238,7 @@ mod tests {
 
     #[test]
     fn the_window_keeps_the_last_events_and_says_what_is_compacted() {
-        let limits = HistoryLimits { history_events_max: 100, history_bytes_max: usize::MAX };
+        let limits = HistoryLimits { history_events_max: 100, history_bytes_max: usize::MAX, retained_bytes_max: 0 };
         let mut history = History::new(Revision(1), limits);
         assert_eq!(revisions(&history, 1), Ok(vec![]));
         assert_eq!(revisions(&history, 0), Err(Compacted { oldest: Revision(1) }));
@@ -227,7 +256,7 @@ mod tests {
     #[test]
     fn the_window_is_bounded_in_bytes_too() {
         let one = event(2).bytes();
-        let limits = HistoryLimits { history_events_max: 100, history_bytes_max: one * 3 };
+        let limits = HistoryLimits { history_events_max: 100, history_bytes_max: one * 3, retained_bytes_max: 0 };
         let mut history = History::new(Revision(1), limits);
         for revision in 2..=9 {
             history.push(event(revision));

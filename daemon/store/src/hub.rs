@@ -311,11 +311,15 @@ impl Subscription {
     fn scan(&mut self) -> Result<Option<Batch>, Compacted> {
         let view = self.hub.view();
         let mut events = Vec::new();
-        for event in view.events_after(self.position)?.take(SCAN_EVENTS_MAX) {
+        let mut unread = view.history.covering(&self.scope, self.position)?;
+        for event in unread.by_ref().take(SCAN_EVENTS_MAX) {
             self.position = event.revision;
             if self.scope.contains(&event.key) {
                 events.push(Arc::clone(event));
             }
+        }
+        if unread.next().is_none() {
+            self.position = self.position.max(view.revision());
         }
         Ok(Some(Batch { events, up_to: self.position }))
     }

@@ -21,7 +21,8 @@ impl State {
     /// # Errors
     /// The revision is older than the window.
     pub fn get_at(&self, key: &Key, revision: Revision) -> Result<Option<Arc<Object>>, Compacted> {
-        let changed = self.events_after(revision)?.find(|event| event.key == *key);
+        let scope = Scope { resource: key.resource().to_owned(), cluster: Some(key.cluster()), namespace: None };
+        let changed = self.history.covering(&scope, revision)?.find(|event| event.key == *key);
         Ok(changed.map_or_else(|| self.get(key).cloned(), |event| event.previous.clone()))
     }
 
@@ -41,7 +42,7 @@ impl State {
     ) -> Result<Vec<(Key, Arc<Object>)>, Compacted> {
         // The first event of a key since the revision knows what was there before.
         let mut before = BTreeMap::new();
-        for event in self.events_after(revision)? {
+        for event in self.history.covering(scope, revision)? {
             if scope.contains(&event.key)
                 && after.is_none_or(|after| event.key > *after)
                 && let Entry::Vacant(entry) = before.entry(&event.key)

@@ -108,7 +108,8 @@ async fn pages_with_a_selector_hold_what_it_selects() {
 
 #[tokio::test]
 async fn a_token_that_is_too_old_comes_back_as_one_that_goes_on() {
-    let region = region_with(HistoryLimits { history_events_max: 4, history_bytes_max: usize::MAX });
+    let region =
+        region_with(HistoryLimits { history_events_max: 4, history_bytes_max: usize::MAX, retained_bytes_max: 0 });
     for number in 0..6 {
         region.map(&format!("m{number}"), &json!({})).await;
     }

@@ -118,7 +118,8 @@ async fn without_initial_events_a_watch_begins_now() {
 
 #[tokio::test]
 async fn a_revision_that_is_gone_ends_the_watch_with_410() {
-    let region = region_with(HistoryLimits { history_events_max: 3, history_bytes_max: usize::MAX });
+    let region =
+        region_with(HistoryLimits { history_events_max: 3, history_bytes_max: usize::MAX, retained_bytes_max: 0 });
     for number in 0..8 {
         region.map(&format!("m{number}"), &json!({})).await;
     }
@@ -138,7 +139,8 @@ async fn a_revision_that_is_gone_ends_the_watch_with_410() {
 
 #[tokio::test]
 async fn a_reader_that_does_not_read_is_cut_off_and_brakes_nobody() {
-    let region = region_with(HistoryLimits { history_events_max: 100, history_bytes_max: usize::MAX });
+    let region =
+        region_with(HistoryLimits { history_events_max: 100, history_bytes_max: usize::MAX, retained_bytes_max: 0 });
     let revision = region.home_revision();
     let mut watch = region.watch(&format!("{MAPS}?watch=true&resourceVersion={revision}")).await;
     region.map("a", &json!({})).await;

@@ -25,10 +25,11 @@ proptest! {
     fn a_list_in_the_past_is_what_a_list_was_then(
         acts in proptest::collection::vec(act(), 1..60),
         window in 1..80_usize,
+        retained_bytes_max in 0..20_000_usize,
         limit in 1..5_usize,
         chosen in any::<proptest::sample::Index>(),
     ) {
-        let limits = HistoryLimits { history_events_max: window, ..HistoryLimits::default() };
+        let limits = HistoryLimits { history_events_max: window, retained_bytes_max, ..HistoryLimits::default() };
         let mut machine = machine_with("eu", limits);
         let scopes = [
             scope("configmaps", None, None),
@@ -41,30 +42,31 @@ proptest! {
         let scope = &scopes[chosen.index(scopes.len())];
         let mut was = BTreeMap::from([(machine.state().revision(), listed(machine.state(), scope))]);
         for (number, act) in acts.iter().enumerate() {
-            let command = command(act, &machine, 1_000_000 + number as u64);
+            let command = command(act, &machine, 1_000_000 + 4_000 * number as u64);
             machine.apply_batch(&[command]);
             was.insert(machine.state().revision(), listed(machine.state(), scope));
         }
         let state = machine.state();
+        state.check();
         for (revision, then) in &was {
             let mut pages = Vec::new();
-            loop {
+            let known = loop {
                 let after = pages.last().map(|(key, _): &(Key, _)| key.clone());
                 match state.list_at(scope, *revision, after.as_ref(), limit) {
                     Ok(page) => {
                         let last = page.len() < limit;
                         pages.extend(page);
                         if last {
-                            break;
+                            break true;
                         }
                     }
                     Err(compacted) => {
-                        assert!(*revision < state.oldest() && compacted.oldest == state.oldest());
-                        break;
+                        assert!(*revision < compacted.oldest && compacted.oldest <= state.oldest());
+                        break false;
                     }
                 }
-            }
-            if *revision >= state.oldest() {
+            };
+            if known {
                 assert_eq!(pages, *then);
                 for (key, object) in then {
                     assert_eq!(state.get_at(key, *revision).unwrap().as_ref(), Some(object));

@@ -142,6 +142,41 @@ proptest! {
 }
 
 #[test]
+fn a_quiet_resource_keeps_its_past_for_75_seconds_beside_busy_ones() {
+    // With the second, every event is larger than the group's window.
+    for history_bytes_max in [10_000, 1] {
+        let mut machine = machine_with(
+            "eu",
+            HistoryLimits { history_events_max: 100, history_bytes_max, retained_bytes_max: 20_000 },
+        );
+        let (hub, start) = (Arc::clone(machine.hub()), machine.state().revision());
+        let mut write = |second: u64, resource: &str, cluster: &str| {
+            let key = hanse_store::key::Key::new(resource, &hanse_base::id::ClusterId::new(cluster).unwrap(), "n", "a")
+                .unwrap();
+            let mut change = txn(vec![put(&key, &"x".repeat(1_000))]);
+            change.time_ms += second * 1_000;
+            done(&mut machine, change);
+            machine.state().check();
+        };
+        let watch = |resource, cluster| hub.subscribe(scope(resource, Some(cluster), None), start);
+        write(4, "configmaps", "root");
+        write(4, "configmaps", "root");
+        for second in 4..=79 {
+            write(second, "secrets", "root");
+            write(second, "configmaps", "system:busy");
+            write(second, &format!("kind{second}"), "system:busy");
+        }
+        assert!(hub.view().events_after(start).is_err());
+        assert_eq!(drain(&mut watch("configmaps", "root")).len(), 2);
+        assert_eq!(drain(&mut watch("leases", "root")).len(), 0);
+        assert_eq!(hub.view().list_at(&scope("configmaps", Some("root"), Some("n")), start, None, 9), Ok(Vec::new()));
+        assert!(watch("secrets", "root").take().is_err() && watch("configmaps", "system:busy").take().is_err());
+        write(90, "secrets", "root");
+        assert!(watch("configmaps", "root").take().is_err());
+    }
+}
+
+#[test]
 fn one_who_is_out_of_the_window_is_told_so() {
     let limits = HistoryLimits { history_events_max: 100, ..HistoryLimits::default() };
     let mut machine = machine_with("eu", limits);
