@@ -3,6 +3,7 @@
 //! Reading order: [`request`], [`query`], [`negotiate`], [`body`], [`status`], `answer`.
 
 pub mod body;
+pub mod lifecycle;
 pub mod negotiate;
 pub mod query;
 pub mod request;

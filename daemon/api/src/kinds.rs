@@ -7,10 +7,12 @@ pub(crate) mod stored_object;
 
 pub(crate) mod conversion;
 pub(crate) mod definitions;
+pub(crate) mod logical_cluster;
 pub(crate) mod scale;
 pub(crate) mod shard;
 pub(crate) mod table;
 pub(crate) mod view;
+pub(crate) mod workspace_type;
 
 pub(crate) mod catalogue;
 pub(crate) mod discovery;

@@ -4,6 +4,7 @@ pub(crate) mod authorization;
 mod documents;
 mod forwarding;
 pub(crate) mod inquiry;
+mod lifecycle;
 pub(crate) mod token_user;
 
 use std::sync::Arc;

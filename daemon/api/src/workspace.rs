@@ -58,7 +58,7 @@ impl Sender<'_> {
         let cluster = call.cluster.ok_or(Failure::MethodNotServed)?;
         Ok(Carried {
             method: method.to_owned(),
-            target: target(cluster, rest, &self.request.raw_query),
+            target: target(cluster, rest, self.request),
             headers: carried_headers(call.headers),
             body,
             proof: self.proof.clone(),

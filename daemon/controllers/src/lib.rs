@@ -41,6 +41,7 @@ mod collector;
 mod definition;
 mod essentials;
 mod misplaced;
+mod phase;
 mod place;
 mod quota;
 mod reference;

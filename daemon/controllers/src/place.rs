@@ -1,5 +1,6 @@
 //! Where a logical cluster says that it stands: its path, and the Workspace that leads to it. Both are written when it is made; here
-//! they follow when it, or a workspace above it, gets another name or another parent.
+//! they follow when it, or a workspace above it, gets another name or another parent. The same look lets its Workspace show its
+//! phase ([`crate::phase`]).
 
 use std::sync::Arc;
 
@@ -9,10 +10,12 @@ use hanse_store::history::{Event, EventKind};
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
+use hanse_store::txn::Precondition;
 use hanse_store::workspace::WORKSPACES;
 use serde_json::Value;
 
 use crate::object::{draft, parse};
+use crate::phase;
 use crate::task::{Item, Now, Step, Task};
 use crate::workspace::LOGICAL_CLUSTERS;
 
@@ -31,27 +34,39 @@ pub(crate) fn noticed(state: &State, event: &Event) -> Option<Item> {
     item(state, id)
 }
 
-/// The item of a logical cluster that does not know its place.
+/// The item of a logical cluster that does not agree with its Workspace.
 pub(crate) fn item(state: &State, id: ClusterId) -> Option<Item> {
-    corrected(state, &id).is_some().then_some(Item::Place(id))
+    let (_, _, value) = description(state, &id)?;
+    (phase::mirrored(state, &id, &value, 0).is_some() || corrected(state, &id, value).is_some())
+        .then_some(Item::Place(id))
 }
 
 /// The next step for a logical cluster.
 pub(crate) fn step(state: &State, id: &ClusterId, task: &Task, now: Now) -> Step {
-    let Some((key, object, value)) = corrected(state, id) else { return Step::Gone };
+    let Some((key, object, value)) = description(state, id) else { return Step::Gone };
     let mut batch = task.batch();
-    batch.replace(&key, object, draft(&value));
-    Step::Submit(batch.into_txn(now.wall_ms))
+    if let Some(operation) = phase::mirrored(state, id, &value, now.wall_ms) {
+        batch.require(Precondition::At(key.clone(), object.revision()));
+        batch.push(operation, 0);
+    }
+    if let Some(value) = corrected(state, id, value) {
+        batch.replace(&key, object, draft(&value));
+    }
+    if batch.is_empty() { Step::Gone } else { Step::Submit(batch.into_txn(now.wall_ms)) }
 }
 
-/// The LogicalCluster as it should be, and as it is; `None` when nothing is wrong with it. What it does not say is not added.
-fn corrected<'s>(state: &'s State, id: &ClusterId) -> Option<(Key, &'s Arc<Object>, Value)> {
+/// The LogicalCluster of a logical cluster that is not being deleted.
+fn description<'s>(state: &'s State, id: &ClusterId) -> Option<(Key, &'s Arc<Object>, Value)> {
     state.cluster(id).filter(|cluster| !cluster.deleting)?;
-    let (node, path) = (state.tree().get(id)?, state.tree().path(id)?);
-    let parent = node.parent.as_ref()?;
     let key = Key::new(LOGICAL_CLUSTERS, id, "", LOGICAL_CLUSTER_NAME).ok()?;
     let object = state.get(&key)?;
-    let mut value = parse(&object.bytes());
+    Some((key, object, parse(&object.bytes())))
+}
+
+/// The LogicalCluster as it should be; `None` when nothing is wrong with it. What it does not say is not added.
+fn corrected(state: &State, id: &ClusterId, mut value: Value) -> Option<Value> {
+    let (node, path) = (state.tree().get(id)?, state.tree().path(id)?);
+    let parent = node.parent.as_ref()?;
     let wanted = [(PATH, &*path), ("/spec/owner/cluster", parent.as_str()), ("/spec/owner/name", &*node.name)];
     let mut changed = false;
     for (place, text) in wanted {
@@ -60,7 +75,7 @@ fn corrected<'s>(state: &'s State, id: &ClusterId) -> Option<(Key, &'s Arc<Objec
             changed = true;
         }
     }
-    changed.then_some((key, object, value))
+    changed.then_some(value)
 }
 
 #[cfg(test)]

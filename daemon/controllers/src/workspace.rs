@@ -1,5 +1,5 @@
-//! Workspaces whose deletion has begun: their logical cluster is emptied, then they end. And workspaces below such ones,
-//! whose deletion begins.
+//! Workspaces whose deletion has begun: they wait for their terminators, their logical cluster is emptied, then they end. And
+//! workspaces below such ones, whose deletion begins.
 //!
 //! Each group does this for the logical clusters at home in it. A workspace with a child elsewhere waits until the
 //! child's home, which sees the same tree, has deleted it. Wording is kcp's (pkg/reconciler/core/logicalclusterdeletion).
@@ -18,8 +18,10 @@ use serde_json::{Map, Value};
 
 use crate::batch::Batch;
 use crate::namespace::{KUBERNETES, NAMESPACES, mark_terminating, spec_finalizers};
-use crate::object::{Condition, begin_deletion, draft, fields_of, parse, set_condition};
+use crate::object::{Condition, begin_deletion, draft, fields_of, finalizers, parse, set_condition};
+use crate::phase::{copy_lists, names, set_phase};
 use crate::remaining::Remaining;
+use crate::role::CLUSTER_ROLES;
 use crate::task::{Now, Step, Task};
 
 /// Group-resource of the object that a logical cluster describes itself with.
@@ -57,6 +59,13 @@ pub(crate) fn step(state: &State, id: &ClusterId, task: &mut Task, now: Now) -> 
         return Step::Gone;
     }
     let mut batch = task.batch();
+    let descriptions = parts(state, id, LOGICAL_CLUSTERS);
+    let terminators = descriptions.first().map(|part| names(&part.value["status"]["terminators"])).unwrap_or_default();
+    if !terminators.is_empty() {
+        let message = format!("Terminators still exist: [{terminators}]");
+        tell(state, id, &descriptions, &waiting("TerminatorExists", message), (&mut batch, now.wall_ms));
+        return if batch.is_empty() { Step::Rest } else { Step::Submit(batch.into_txn(now.wall_ms)) };
+    }
     if !task.sweep.ended() {
         let after = task.sweep.after();
         let content = state.cluster_content(id, after.as_ref());
@@ -66,7 +75,7 @@ pub(crate) fn step(state: &State, id: &ClusterId, task: &mut Task, now: Now) -> 
     if goes_on || !(batch.is_empty() || task.sweep.remaining().is_empty()) {
         return if batch.is_empty() { Step::Again } else { Step::Submit(batch.into_txn(now.wall_ms)) };
     }
-    let frame = Frame::of(state, id);
+    let frame = Frame::of(state, id, descriptions);
     let remaining = frame.remaining(state, task.sweep.remaining());
     if remaining.is_empty() {
         frame.end(&mut batch);
@@ -77,12 +86,15 @@ pub(crate) fn step(state: &State, id: &ClusterId, task: &mut Task, now: Now) -> 
 }
 
 /// What holds a logical cluster together, and goes last: users can look into it until the end.
-const FRAME: [&str; 3] = [NAMESPACES, WORKSPACES, LOGICAL_CLUSTERS];
+const FRAME: [&str; 5] = [NAMESPACES, WORKSPACES, LOGICAL_CLUSTERS, CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS];
+const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
 
 struct Frame<'a> {
     id: &'a ClusterId,
     namespaces: Vec<Part>,
     descriptions: Vec<Part>,
+    /// ClusterRoles and their bindings, with their finalizers.
+    access: Vec<(Key, Arc<Object>, Vec<String>)>,
     children: u64,
 }
 
@@ -93,23 +105,28 @@ struct Part {
     value: Value,
 }
 
+fn scope(id: &ClusterId, resource: &str) -> Scope {
+    Scope { resource: resource.to_owned(), cluster: Some(id.clone()), namespace: None }
+}
+
+fn parts(state: &State, id: &ClusterId, resource: &str) -> Vec<Part> {
+    let part = |(key, object): (&Key, &Arc<Object>)| Part {
+        key: key.clone(),
+        object: Arc::clone(object),
+        value: parse(&object.bytes()),
+    };
+    state.list(&scope(id, resource), None).map(part).collect()
+}
+
 impl<'a> Frame<'a> {
-    fn of(state: &State, id: &'a ClusterId) -> Self {
-        let scope =
-            |resource: &str| Scope { resource: resource.to_owned(), cluster: Some(id.clone()), namespace: None };
-        let parts = |resource: &str| -> Vec<Part> {
-            let scope = scope(resource);
-            let found = state.list(&scope, None).map(|(key, object)| Part {
-                key: key.clone(),
-                object: Arc::clone(object),
-                value: parse(&object.bytes()),
-            });
-            found.collect()
-        };
+    fn of(state: &State, id: &'a ClusterId, descriptions: Vec<Part>) -> Self {
+        let scopes = [CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS].map(|resource| scope(id, resource));
+        let access = scopes.iter().flat_map(|scope| state.list(scope, None));
+        let access = access.map(|(key, object)| (key.clone(), Arc::clone(object), finalizers(object))).collect();
         // A child that waits for its place in the tree has no object yet.
         let waiting = u64::from(state.tree().children(id).next().is_some());
-        let children = state.count(&scope(WORKSPACES)).max(waiting);
-        Self { id, namespaces: parts(NAMESPACES), descriptions: parts(LOGICAL_CLUSTERS), children }
+        let children = state.count(&scope(id, WORKSPACES)).max(waiting);
+        Self { id, namespaces: parts(state, id, NAMESPACES), descriptions, access, children }
     }
 
     /// What keeps the workspace: content that stays, children, and finalizers that are not this controller's own.
@@ -132,6 +149,9 @@ impl<'a> Frame<'a> {
                 remaining.add(LOGICAL_CLUSTERS, &foreign);
             }
         }
+        for (key, _, finalizers) in self.access.iter().filter(|(.., finalizers)| !finalizers.is_empty()) {
+            remaining.add(key.resource(), finalizers);
+        }
         if let Some(node) = state.tree().get(self.id) {
             remaining.add_finalizers(&foreign_finalizers(&parse(&node.row.content), LOGICAL_CLUSTER));
         }
@@ -140,11 +160,12 @@ impl<'a> Frame<'a> {
 
     /// Removes the frame and ends the workspace, as far as the batch reaches.
     fn end(&self, batch: &mut Batch) {
-        for part in self.namespaces.iter().chain(&self.descriptions) {
+        let parts = self.namespaces.iter().chain(&self.descriptions).map(|part| (&part.key, &part.object));
+        for (key, object) in self.access.iter().map(|(key, object, _)| (key, object)).chain(parts) {
             if batch.is_full() {
                 return;
             }
-            batch.delete(&part.key, &part.object);
+            batch.delete(key, object);
         }
         if !batch.is_full() {
             batch.push(Operation::FinishWorkspace { id: self.id.clone() }, 0);
@@ -162,22 +183,43 @@ impl<'a> Frame<'a> {
             mark_terminating(&mut value);
             batch.replace(&namespace.key, &namespace.object, draft(&value));
         }
-        let condition = condition(remaining);
-        for description in &self.descriptions {
-            let mut value = description.value.clone();
-            begin_deletion(&mut value, wall_ms);
-            mark_deleting(&mut value);
-            set_condition(&mut value, &condition, wall_ms);
-            if value != description.value {
-                batch.replace(&description.key, &description.object, draft(&value));
+        for (key, object, _) in
+            self.access.iter().filter(|(_, object, finalizers)| !finalizers.is_empty() && !object.deleting())
+        {
+            if batch.is_full() {
+                return;
             }
+            let mut value = parse(&object.bytes());
+            begin_deletion(&mut value, wall_ms);
+            batch.replace(key, object, draft(&value));
         }
-        let reported = update(state, self.id, wall_ms, |content| {
-            set_condition(content, &condition, wall_ms);
-        });
-        if let Some((operation, bytes)) = reported {
-            batch.push(operation, bytes);
+        tell(state, self.id, &self.descriptions, &condition(remaining), (batch, wall_ms));
+    }
+}
+
+/// Says on the LogicalCluster and on the Workspace what the deletion waits for.
+fn tell(
+    state: &State,
+    id: &ClusterId,
+    descriptions: &[Part],
+    condition: &Condition,
+    (batch, wall_ms): (&mut Batch, u64),
+) {
+    for description in descriptions {
+        let mut value = description.value.clone();
+        begin_deletion(&mut value, wall_ms);
+        mark_deleting(&mut value);
+        set_condition(&mut value, condition, wall_ms);
+        if value != description.value {
+            batch.replace(&description.key, &description.object, draft(&value));
         }
+    }
+    let reported = update(state, id, wall_ms, |content| {
+        descriptions.iter().for_each(|description| copy_lists(content, &description.value));
+        set_condition(content, condition, wall_ms);
+    });
+    if let Some((operation, bytes)) = reported {
+        batch.push(operation, bytes);
     }
 }
 
@@ -192,11 +234,15 @@ fn condition(remaining: &Remaining) -> Condition {
         .map(|list| format!("Some content in the logical cluster has finalizers remaining: {list}"));
     let reason = if resources.is_some() { "SomeResourcesRemain" } else { "SomeFinalizersRemain" };
     let message = resources.into_iter().chain(finalizers).collect::<Vec<_>>().join("; ");
+    waiting(reason, message)
+}
+
+fn waiting(reason: &'static str, message: String) -> Condition {
     Condition { kind: "WorkspaceContentDeleted", status: "False", severity: Some("Info"), reason, message }
 }
 
 fn mark_deleting(value: &mut Value) {
-    fields_of(value, "status").insert("phase".to_owned(), "Deleting".into());
+    set_phase(value, if value["status"]["terminators"][0].is_null() { "Deleting" } else { "Terminating" });
 }
 
 /// The operation that changes what a workspace's row says, and its size; `None` when that is the same as before and the

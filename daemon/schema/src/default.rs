@@ -144,6 +144,18 @@ pub(crate) fn workspace(object: &mut Value) {
     reorder(map, &crate::types::kcp::WORKSPACE);
 }
 
+/// Children are `universal` unless their parent's type says otherwise.
+pub(crate) fn workspace_type(object: &mut Value) {
+    use crate::types::workspace_type::{WORKSPACE_TYPE, WORKSPACE_TYPE_SPEC};
+    let Some(map) = object.as_object_mut() else { return };
+    if let Some(spec) = child(map, "spec") {
+        spec.entry("defaultChildWorkspaceType")
+            .or_insert_with(|| serde_json::json!({"name": "universal", "path": "root"}));
+        reorder(spec, &WORKSPACE_TYPE_SPEC);
+    }
+    reorder(map, &WORKSPACE_TYPE);
+}
+
 /// A logical cluster always has `spec` and `status`, and says whether users may delete it.
 pub(crate) fn logical_cluster(object: &mut Value) {
     let Some(map) = object.as_object_mut() else { return };

@@ -49,6 +49,7 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         kcp::logical_cluster(),
         kcp::shard(),
         kcp::workspace(),
+        kcp::workspace_type(),
     ];
     kinds.into_iter().map(Arc::new).collect()
 });

@@ -13,3 +13,4 @@ pub mod kcp;
 pub mod meta;
 pub mod rbac;
 pub mod shard;
+pub mod workspace_type;

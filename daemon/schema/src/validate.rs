@@ -22,6 +22,7 @@ mod selector;
 pub(crate) mod url;
 pub(crate) mod webhook;
 pub mod workspace;
+pub(crate) mod workspace_type;
 
 use std::collections::BTreeSet;
 

@@ -38,14 +38,9 @@ pub(crate) struct Bootstrap {
 impl Bootstrap {
     /// Looks after the group while this daemon leads, until `stop` changes.
     pub(crate) async fn run(self, leads: watch::Receiver<bool>, stop: watch::Receiver<bool>) {
-        let objects = SystemObjects {
-            home: Arc::clone(&self.home),
-            clock: Arc::clone(&self.clock),
-            random: Arc::clone(&self.random),
-        };
         let term = || async {
             self.establish().await;
-            objects.run().await;
+            SystemObjects::new(Arc::clone(&self.home), Arc::clone(&self.clock), Arc::clone(&self.random)).run().await;
         };
         while_leading(leads, stop, term).await;
     }

@@ -6,12 +6,13 @@ use hanse_schema::cause::quote;
 use hanse_schema::metadata;
 
 use crate::access::defaults::{CLUSTER_ADMINS, GLOBAL_GROUPS};
-use crate::access::identity::Identity;
+use crate::access::identity::{Identity, lifecycle_of};
 use crate::access::policy::Policy;
 use crate::access::role::Binding;
 use crate::access::rule::{Action, RBAC, Rule, TENANCY};
 use crate::auth::user::{KCP_ADMIN, User};
 use crate::http::status::Failure;
+use crate::kinds::logical_cluster::awaits;
 use crate::publication::excerpt::REQUIRED_GROUPS;
 
 /// kcp's reason for every refusal: a better one would tell strangers about the workspace.
@@ -60,7 +61,7 @@ impl<'a> Rights<'a> {
 
     /// The layers before the roles: required groups, and access to the content.
     pub(crate) fn may_enter(&self) -> bool {
-        if self.user.is_administrator() {
+        if self.user.is_administrator() || self.is_controller() {
             return true;
         }
         if self.policy.cluster.as_str().starts_with("system:") {
@@ -72,6 +73,12 @@ impl<'a> Rights<'a> {
             || self.has_required_groups() && self.grant(&Action::on_path("access", "/"))
     }
 
+    /// Whether a virtual workspace has authorized the request, as one of an initializer or a terminator that is still awaited.
+    fn is_controller(&self) -> bool {
+        let description = self.policy.description();
+        lifecycle_of(self.user).is_some_and(|(stage, name)| self.who.is_in_scope && awaits(description, stage, name))
+    }
+
     fn has_required_groups(&self) -> bool {
         let Some(required) = metadata::annotation(self.policy.description(), REQUIRED_GROUPS) else { return true };
         self.who.is_account
@@ -81,7 +88,8 @@ impl<'a> Rights<'a> {
 
     /// The roles alone, which kcp calls a deep review: one may `use` a type of a workspace that one may not enter.
     pub(crate) fn grant(&self, action: &Action<'_>) -> bool {
-        self.user.is_administrator() || self.is_below_maximum(action) && self.granted_by(action).is_some()
+        self.user.is_administrator()
+            || self.is_below_maximum(action) && (self.granted_by(action).is_some() || self.is_controller())
     }
 
     /// The maximal permission policy of the export tenancy.kcp.io: no role of a tenant's lets him write a status there.

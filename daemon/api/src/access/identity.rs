@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use crate::auth::user::{AUTHENTICATED, SCOPES, User};
+use crate::http::lifecycle::{STAGES, Stage};
 
 /// Key of `extra`: further users, as JSON, whose rights the user has.
 pub(crate) const WARRANT: &str = "authorization.kcp.io/warrant";
@@ -92,6 +93,14 @@ pub(crate) fn confine(user: &mut User, cluster: &str) {
     for key in [SCOPES].into_iter().chain(of_warrants) {
         user.extra.entry(key.to_owned()).or_default().push(format!("cluster:{cluster}"));
     }
+}
+
+/// The initializer or terminator that a virtual workspace has made the user. No client may bring such a group along.
+pub(crate) fn lifecycle_of(user: &User) -> Option<(&'static Stage, &str)> {
+    user.groups.iter().find_map(|group| {
+        let (actor, name) = group.strip_prefix("system:kcp:")?.split_once(':')?;
+        Some((STAGES.iter().find(|stage| stage.actor == actor)?, name))
+    })
 }
 
 /// Each value must name the logical cluster among its alternatives.

@@ -18,8 +18,9 @@ use crate::auth::user::User;
 use crate::cache::Cache;
 use crate::federation::Federation;
 use crate::http::status::Failure;
+use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::publication::copy;
-use crate::publication::excerpt::{LOGICAL_CLUSTERS, PUBLISHED, excerpt, published, scope};
+use crate::publication::excerpt::{PUBLISHED, excerpt, published, scope};
 use crate::publication::message::{Question, ask};
 
 /// Logical clusters whose policies are kept parsed. Above it those that were not used lately are parsed again when they are.

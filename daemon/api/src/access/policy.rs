@@ -11,7 +11,9 @@ use crate::access::defaults;
 use crate::access::identity::Identity;
 use crate::access::role::{AGGREGATED, Binding, Role, RoleKind};
 use crate::access::rule::Rule;
-use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS};
+use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
+use crate::kinds::workspace_type::{BUILT_IN, WORKSPACE_TYPES};
+use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
 
 /// Where Roles are stored.
 pub(crate) const ROLES: &str = "roles.rbac.authorization.k8s.io";
@@ -99,6 +101,13 @@ impl Policy {
     /// A published object that is neither role nor binding.
     pub(crate) fn object(&self, resource: &str, name: &str) -> Option<&Arc<Value>> {
         self.others.get(resource)?.get(name)
+    }
+
+    /// A WorkspaceType of this logical cluster.
+    pub(crate) fn workspace_type(&self, name: &str) -> Option<&Arc<Value>> {
+        let built_in =
+            || BUILT_IN.iter().find(|object| self.cluster.as_str() == ROOT && object["metadata"]["name"] == name);
+        self.object(WORKSPACE_TYPES, name).or_else(built_in)
     }
 
     /// The LogicalCluster; null for one that is ready and requires no groups.

@@ -30,6 +30,11 @@ impl<'a> Action<'a> {
         Self { verb, group, resource, name, ..Self::default() }
     }
 
+    /// Binding an APIExport.
+    pub(crate) fn bind(export: &'a str) -> Self {
+        Self::new("bind", "apis.kcp.io", "apiexports", export)
+    }
+
     /// On a path that is no resource.
     pub(crate) fn on_path(verb: &'a str, path: &'a str) -> Self {
         Self { verb, path: Some(path), ..Self::default() }

@@ -1,13 +1,21 @@
 //! What may be written of kcp's own kinds, and what the server adds to them.
 
-use hanse_schema::cause::Cause;
+use std::collections::BTreeSet;
+
+use hanse_schema::cause::{Cause, quote};
 use hanse_schema::kind::Part;
 use hanse_schema::metadata;
+use hanse_store::state::ROOT;
 use serde_json::Value;
 
+use crate::access::identity::lifecycle_of;
+use crate::access::rule::{TENANCY, items, text};
 use crate::context::Context;
+use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;
+use crate::kinds::logical_cluster::{self, pending};
 use crate::kinds::shard::{self, CORDON};
+use crate::kinds::workspace_type;
 
 /// Checks a write. `old` is null for a creation.
 ///
@@ -16,6 +24,8 @@ use crate::kinds::shard::{self, CORDON};
 pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
     match (&*context.kind.group, &*context.kind.plural) {
         ("core.kcp.io", "shards") => of_shard(context, object, old),
+        ("core.kcp.io", "logicalclusters") if !old.is_null() => of_logical_cluster(context, object, old),
+        (TENANCY, "workspacetypes") => of_type(context, object),
         _ => Ok(()),
     }
 }
@@ -25,6 +35,13 @@ pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {
     match (&*context.kind.group, &*context.kind.plural) {
         ("core.kcp.io", "shards") if metadata::name(object) == context.home.group().as_str() => {
             shard::set_status(object, shard::used(&context.home.view()), &context.now_text());
+        }
+        ("core.kcp.io", "logicalclusters") => logical_cluster::settle(object),
+        (TENANCY, "workspacetypes") => {
+            if let Some(cluster) = context.cluster {
+                let state = context.home.view();
+                workspace_type::settle(object, &state, cluster, &workspace_type::region_urls(&state));
+            }
         }
         _ => {}
     }
@@ -67,4 +84,46 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Fa
         }
     }
     Ok(())
+}
+
+/// Of the status, clients write conditions, and remove initializers and terminators: a controller its own only.
+fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+    if ["/spec", "/status/phase", "/status/URL"].iter().any(|field| object.pointer(field) != old.pointer(field)) {
+        return Err(forbidden(context, object, "spec and status of a LogicalCluster are written by the system"));
+    }
+    for stage in &STAGES {
+        let [new, old] = [object, old].map(|object| pending(object, stage).collect::<BTreeSet<_>>());
+        if let Some(own @ (own_stage, name)) = lifecycle_of(context.user)
+            && new.symmetric_difference(&old).any(|changed| (stage, *changed) != own)
+        {
+            let why = format!("only removing the {} {} is supported", quote(name), own_stage.actor);
+            return Err(invalid(
+                context,
+                object,
+                Cause::invalid_value(format!("status.{}", stage.list), object["status"].get(stage.list), why),
+            ));
+        }
+        if !new.is_subset(&old) || new.len() < pending(object, stage).count() {
+            return Err(forbidden(context, object, format!("status.{} must not grow", stage.list)));
+        }
+    }
+    Ok(())
+}
+
+fn of_type(context: &Context<'_>, object: &Value) -> Result<(), Failure> {
+    if metadata::name(object) == ROOT && context.cluster.is_none_or(|cluster| cluster.as_str() != ROOT) {
+        return Err(forbidden(context, object, "root workspace type can only be created in root cluster"));
+    }
+    let spec = &object["spec"];
+    let limits = ["limitAllowedChildren", "limitAllowedParents"].into_iter().flat_map(|limit| {
+        items(&spec[limit]["types"])
+            .iter()
+            .enumerate()
+            .map(move |(index, reference)| (format!("{limit}.types[{index}]"), reference))
+    });
+    let mut references = limits.chain([("defaultChildWorkspaceType".to_owned(), &spec["defaultChildWorkspaceType"])]);
+    match references.find(|(_, reference)| text(&reference["path"]).is_empty()) {
+        Some((field, _)) => Err(forbidden(context, object, format!(".spec.{field}.path must be set"))),
+        None => Ok(()),
+    }
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::access::decision::Rights;
 use crate::access::escalation;
-use crate::access::rule::{Action, RBAC, text};
+use crate::access::rule::{Action, RBAC, TENANCY, items, text};
 use crate::admission::attributes::Operation;
 use crate::admission::write_rules::is_signing_request;
 use crate::context::Context;
@@ -20,6 +20,9 @@ use crate::http::status::Failure;
 /// 403 with the one that is missing.
 pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Result<(), Failure> {
     let Operation { object, old, .. } = operation;
+    if context.kind.plural == "workspacetypes" && context.kind.group == TENANCY && !context.user.is_administrator() {
+        Box::pin(for_exports(context, object, old)).await?;
+    }
     // PUT and apply create what is not there.
     let creates = old.is_null() && context.path.verb != Verb::Create;
     let (grants, signs) = (context.kind.group == RBAC, is_signing_request(context.kind));
@@ -57,4 +60,21 @@ fn for_signer(rights: &Rights<'_>, context: &Context<'_>, object: &Value, old: &
     }
     let why = format!("user not permitted to {verb} requests with signerName {}", quote(signer));
     Err(Failure::forbidden(context.subject(metadata::name(old)), why))
+}
+
+/// Who adds a default binding to a type must be able to bind its export himself.
+async fn for_exports(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+    let [new, old] = [object, old].map(|object| items(&object["spec"]["defaultAPIBindings"]));
+    for added in new.iter().filter(|reference| !old.contains(reference)) {
+        let (path, export) = (text(&added["path"]), text(&added["export"]));
+        let refused = || {
+            let why =
+                format!("unable to create or update WorkspaceType: no permission to bind to export {path}:{export}");
+            Failure::forbidden(context.subject(metadata::name(object)), why)
+        };
+        let cluster = if path.is_empty() { context.cluster.cloned() } else { context.home.view().resolve(path) };
+        let may = |rights: &Rights<'_>| if rights.grant(&Action::bind(export)) { Ok(()) } else { Err(refused()) };
+        context.services.policies.decide(&cluster.ok_or_else(refused)?, context.user, may).await?;
+    }
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! What may be written, beyond what an object's kind says: the life of namespaces and logical clusters, metadata that kcp
 //! reserves, and kinds that the system writes itself.
 
-use hanse_schema::kind::{Kind, Part};
+use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
 use hanse_store::txn::{Exceeded, Precondition, Refusal};
@@ -157,16 +157,10 @@ pub(crate) fn may_create(context: &Context<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether the user may make this change: what kcp reserves stays as it was, nobody defines kinds in the groups of kcp's own, and a
-/// LogicalCluster's spec and status are written by the system.
+/// Whether the user may make this change: what kcp reserves stays as it was, nobody defines kinds in the groups of kcp's own, and those
+/// kinds have rules of their own.
 pub(crate) fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), Failure> {
     let subject = || context.subject(metadata::name(object));
-    if is_logical_cluster(context.kind)
-        && let Some(old) = old
-        && (context.part != Part::Object || object.get("spec") != old.get("spec"))
-    {
-        return Err(Failure::forbidden(subject(), "spec and status of a LogicalCluster are written by the system"));
-    }
     kcp_rules::check(context, object, old.unwrap_or(&Value::Null))?;
     let group = object.pointer("/spec/group").and_then(Value::as_str).unwrap_or_default();
     if is_definition(context.kind) && old.is_none() && group.ends_with(RESERVED_GROUPS) {

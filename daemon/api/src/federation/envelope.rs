@@ -7,6 +7,7 @@ use http::{HeaderMap, StatusCode};
 use crate::federation::CarriedAnswer;
 use crate::http::body::Answer;
 use crate::http::headers::{AUDIT_ID, DEEP_REVIEW, IMPERSONATE, ROW_VERSION};
+use crate::http::request::Request;
 
 /// The headers that go with a carried request.
 const CARRIED_HEADERS: [HeaderName; 6] = [
@@ -19,9 +20,9 @@ const CARRIED_HEADERS: [HeaderName; 6] = [
 ];
 
 /// Path and query of a carried request.
-pub(crate) fn target(cluster: &ClusterId, rest: &str, raw_query: &str) -> String {
-    let mark = if raw_query.is_empty() { "" } else { "?" };
-    format!("/clusters/{cluster}{rest}{mark}{raw_query}")
+pub(crate) fn target(cluster: &ClusterId, rest: &str, request: &Request) -> String {
+    let mark = if request.raw_query.is_empty() { "" } else { "?" };
+    format!("{}/clusters/{cluster}{rest}{mark}{}", request.service(), request.raw_query)
 }
 
 /// The headers that go along.

@@ -38,6 +38,15 @@ impl Query {
         Ok(Self(pairs))
     }
 
+    /// Narrows the label selector. The requirement comes first, so that nothing of the client's text can swallow it.
+    pub(crate) fn require_label(&mut self, requirement: &str) {
+        let selector = match self.text("labelSelector").trim() {
+            "" => requirement.to_owned(),
+            own => format!("{requirement},{own}"),
+        };
+        self.0.insert(0, ("labelSelector".to_owned(), selector));
+    }
+
     /// The first value of a parameter.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! /clusters/<path | id | *>/<kubernetes path>      below a logical cluster
+//! /services/{initializing,terminating}workspaces/<cluster>:<type>/clusters/...
 //! /services/admin[/clusters/<any>]/<kubernetes path>   the regions, as Shards
 //! /<kubernetes path>                               at the host: discovery, OpenAPI, version, health
 //! ```
@@ -10,6 +11,7 @@ use std::borrow::Cow;
 
 use hanse_base::id::{ClusterId, is_segment};
 
+use crate::http::lifecycle::{Lifecycle, STAGES};
 use crate::http::query::{Plus, Query, percent_decode};
 use crate::http::status::Failure;
 
@@ -210,6 +212,8 @@ pub enum RequestKind {
 /// A request whose path and query are understood.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
+    /// Below which virtual workspace.
+    pub lifecycle: Option<Lifecycle>,
     /// Below which logical cluster.
     pub target: Target,
     /// What.
@@ -235,6 +239,7 @@ impl Request {
     pub fn parse(method: &http::Method, path: &str, query: &str) -> Result<Self, Failure> {
         let raw_query = query.to_owned();
         let query = Query::parse(query)?;
+        let (lifecycle, path) = split_lifecycle(path)?;
         let (target, rest) = match path.strip_prefix("/services/admin") {
             Some(rest) => (Target::Cluster(ClusterText::new(ADMIN_CLUSTER)?), split_target(rest)?.1),
             None => split_target(path)?,
@@ -243,7 +248,15 @@ impl Request {
         let segments = segments_of(rest)?;
         let segments: Vec<&str> = segments.iter().map(AsRef::as_ref).collect();
         let kind = kind_of(method, &target, &segments, &query)?;
-        Ok(Self { target, kind, query, rest: rest.to_owned(), raw_query })
+        Ok(Self { lifecycle, target, kind, query, rest: rest.to_owned(), raw_query })
+    }
+
+    /// What stands before `/clusters/` in its path.
+    pub(crate) fn service(&self) -> String {
+        self.lifecycle
+            .as_ref()
+            .map(|lifecycle| [lifecycle.stage.prefix, &lifecycle.of_type].concat())
+            .unwrap_or_default()
     }
 
     /// Whether the request is answered by a stream that has no end of its own.
@@ -251,6 +264,15 @@ impl Request {
     pub fn is_watch(&self) -> bool {
         matches!(&self.kind, RequestKind::Resource(path) if path.verb == Verb::Watch)
     }
+}
+
+/// Takes the virtual workspace of an initializer or a terminator off the path.
+fn split_lifecycle(path: &str) -> Result<(Option<Lifecycle>, &str), Failure> {
+    let Some((stage, rest)) = STAGES.iter().find_map(|stage| Some((stage, path.strip_prefix(stage.prefix)?))) else {
+        return Ok((None, path));
+    };
+    let (of_type, rest) = rest.split_at(rest.find("/clusters/").ok_or(Failure::NoSuchPath)?);
+    Ok((Some(Lifecycle { stage, of_type: ClusterText::new(&decode_segment(of_type)?)?.0 }), rest))
 }
 
 /// Takes `/clusters/<text>` off the path.

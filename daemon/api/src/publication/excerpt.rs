@@ -6,14 +6,16 @@ use hanse_store::key::Scope;
 use hanse_store::object::Object;
 use serde_json::{Value, json};
 
+use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::kinds::shard::{REPRESENTATION, SHARDS};
+use crate::kinds::workspace_type::WORKSPACE_TYPES;
 
 pub(crate) const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
 pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
-pub(crate) const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
 
 /// The published resources, in the order of their keys. None has namespaces.
-pub(crate) const PUBLISHED: [&str; 4] = [CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS];
+pub(crate) const PUBLISHED: [&str; 5] =
+    [CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, WORKSPACE_TYPES];
 
 /// Annotation of a LogicalCluster: alternatives, divided by `;`, of groups, divided by `,`.
 pub(crate) const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";

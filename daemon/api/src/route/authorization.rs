@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hanse_base::id::ClusterId;
 
 use crate::access::decision::{DENIED, NO_ENTRY, Rights};
+use crate::access::identity::lifecycle_of;
 use crate::access::impersonation;
 use crate::access::rule::Action;
 use crate::auth::user::User;
@@ -15,6 +16,7 @@ use crate::http::request::{ClusterText, Request, RequestKind, Target, Verb};
 use crate::http::status::{Failure, Subject};
 use crate::kinds::shard::is_shards;
 use crate::route::inquiry::Inquiry;
+use crate::route::lifecycle::Controller;
 use crate::workspace;
 
 /// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
@@ -50,6 +52,9 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
     {
         return Ok(Permit(Place::Host));
     }
+    if [Some(&*inquiry.user), wanted.as_ref()].into_iter().flatten().any(|user| lifecycle_of(user).is_some()) {
+        return Err(refused(inquiry, "only virtual workspaces give the groups of initializers and terminators"));
+    }
     // The owner of the row has authorized the write. It asks the parent's admission, which stores nothing.
     let is_question =
         inquiry.carried && matches!(&inquiry.request.kind, RequestKind::Resource(path) if workspace::is_question(path));
@@ -62,12 +67,23 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
     let Target::Cluster(text) = &inquiry.request.target else {
         return Box::pin(outside_clusters(services, inquiry, wanted)).await.map(Permit);
     };
+    // By path it would tell the author of any type which workspaces exist.
+    if inquiry.request.lifecycle.is_some() && text.id().is_none() {
+        return Err(Failure::BadRequest(
+            "a virtual workspace takes the id of a logical cluster, not a path".to_owned(),
+        ));
+    }
     let located = find(services, text, inquiry).await?;
     if located.group != *services.federation.local().group() && is_for_home(&inquiry.request) {
         hide_from_strangers(services, inquiry, &located)?;
         return Ok(Permit(Place::Elsewhere(located)));
     }
-    impersonate(services, inquiry, &located.cluster, wanted).await?;
+    if let Some(lifecycle) = &inquiry.request.lifecycle {
+        let controller = Box::pin(Controller::of(services, lifecycle, &inquiry.user, wanted.as_ref())).await?;
+        Box::pin(controller.in_one(services, inquiry, (&located.cluster, is_question))).await?;
+    } else if wanted.is_some() {
+        Box::pin(impersonate(services, inquiry, &located.cluster, wanted)).await?;
+    }
     if !inquiry.user.is_administrator() && !is_question {
         let action = Action::of(&inquiry.request);
         services.policies.decide(&located.cluster, &inquiry.user, |rights| rights.expect(&action)).await?;
@@ -106,6 +122,10 @@ async fn outside_clusters(
     inquiry: &mut Inquiry<'_>,
     wanted: Option<User>,
 ) -> Result<Place, Failure> {
+    if let Some(lifecycle) = &inquiry.request.lifecycle {
+        let controller = Controller::of(services, lifecycle, &inquiry.user, wanted.as_ref()).await?;
+        return controller.in_all(inquiry).map(|()| Place::Wildcard);
+    }
     impersonate(services, inquiry, &root(), wanted).await?;
     if let (Target::Wildcard, RequestKind::Resource(path)) = (&inquiry.request.target, &inquiry.request.kind) {
         if !matches!(path.verb, Verb::List | Verb::Watch) {
@@ -125,7 +145,10 @@ async fn outside_clusters(
 
 /// A 503 would tell a stranger that the workspace exists, and where.
 fn hide_from_strangers(services: &Services, inquiry: &Inquiry<'_>, located: &Located) -> Result<(), Failure> {
-    if inquiry.user.is_administrator() || services.policies.reaches(&located.group) {
+    if inquiry.user.is_administrator()
+        || inquiry.request.lifecycle.is_some()
+        || services.policies.reaches(&located.group)
+    {
         return Ok(());
     }
     let view = services.federation.local().view();

@@ -33,6 +33,7 @@ pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry<'_>, plac
         return Ok(answer);
     }
     let catalogue = match place {
+        Place::Wildcard => Catalogue::of_only("logicalclusters"),
         Place::Here(located) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
         Place::Here(located) => services.definitions.catalogue(&*home.read().await?, Some(&located.cluster)),
         _ => services.definitions.catalogue(&home.view(), None),
@@ -65,7 +66,10 @@ fn discovered(
 async fn described(catalogue: Arc<Catalogue>, path: OpenApiPath, inquiry: &Inquiry<'_>) -> Result<Answer, Failure> {
     let header = |name: HeaderName| header(&inquiry.headers, name).map(<[u8]>::to_vec);
     let (accept, known) = (header(ACCEPT), header(IF_NONE_MATCH));
-    let (prefix, hash) = (prefix(&inquiry.request.target), inquiry.request.query.get("hash").map(str::to_owned));
+    let (prefix, hash) = (
+        inquiry.request.service() + &prefix(&inquiry.request.target),
+        inquiry.request.query.get("hash").map(str::to_owned),
+    );
     let work = move || {
         let document = match &path {
             OpenApiPath::V3(group, version) if group.is_empty() => format!("api/{version}"),

@@ -48,7 +48,7 @@ async fn carried_request(inquiry: Inquiry<'_>, cluster: &ClusterId) -> Result<Ca
     let Inquiry { method, request, headers, body, proof, .. } = inquiry;
     Ok(Carried {
         method: method.as_str().to_owned(),
-        target: target(cluster, &request.rest, &request.raw_query),
+        target: target(cluster, &request.rest, &request),
         headers: carried_headers(&headers),
         body: body.read().await?,
         proof,

@@ -29,6 +29,7 @@ use crate::http::query::{ListOptions, WriteOptions};
 use crate::http::request::Verb;
 use crate::http::status::{Failure, Subject};
 use crate::http::yaml::{Read, to_json};
+use crate::kinds::logical_cluster;
 use crate::kinds::stored_object;
 use crate::kinds::stored_object::parsed;
 use crate::limits::REVISION_PATIENCE;
@@ -459,10 +460,7 @@ async fn delete_here(
 
 fn set_deleting(call: &Call<'_>, object: &mut Value) {
     mark(call, object);
-    stored_object::set_label(object, content::PHASE_LABEL, "Deleting");
-    if let Some(status) = object.get_mut("status").and_then(Value::as_object_mut) {
-        status.insert("phase".to_owned(), Value::from("Deleting"));
-    }
+    logical_cluster::set_phase(object);
 }
 
 /// The LogicalCluster says so, too, in the same transaction.
@@ -472,7 +470,7 @@ fn mark_cluster(
     id: &ClusterId,
     operations: &mut Vec<txn::Operation>,
 ) -> Result<Vec<Precondition>, Failure> {
-    let key = content::logical_cluster_key(id);
+    let key = logical_cluster::key(id);
     let Some((key, stored)) = key.and_then(|key| state.get(&key).map(|stored| (key.clone(), stored))) else {
         return Ok(vec![]);
     };

@@ -9,25 +9,25 @@ use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
+use hanse_store::state::ROOT;
 use hanse_store::workspace::is_implied;
 use serde_json::{Map, Value, json};
 
-use super::types;
+use super::types::{Inherited, TYPE_CLUSTER};
 use crate::access::identity::global_name;
-use crate::access::rule::RBAC;
+use crate::access::rule::{RBAC, text};
 use crate::auth::user::User;
+use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;
+use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, PATH_ANNOTATION, PHASE_LABEL, set_phase};
 use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
-use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, LOGICAL_CLUSTERS};
+use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 use crate::verbs::namespace_defaults::{Beginning, first_object};
 
 /// Finalizer of every Workspace: it goes when its logical cluster is empty.
 pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";
-/// Label that mirrors the phase.
-pub(crate) const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
 /// Annotation that names who made a workspace.
 pub(crate) const OWNER_ANNOTATION: &str = "experimental.tenancy.kcp.io/owner";
-pub(crate) const PATH_ANNOTATION: &str = "kcp.io/path";
 /// Annotation of a workspace that was restored: logical cluster and name of the one that was backed up.
 const RESTORED_ANNOTATION: &str = "hanse.dev/restored-from";
 const TYPE_ANNOTATION: &str = "internal.tenancy.kcp.io/type";
@@ -39,28 +39,43 @@ const NAME_CONFLICT: &str = "NameConflict";
 /// Namespaces that every logical cluster begins with.
 const NAMESPACES: [&str; 2] = ["default", "kube-system"];
 
-/// Readies a new Workspace below a parent: what the system sets on it.
-pub(crate) fn ready(object: &mut Value, (parent, id): (&ClusterId, &ClusterId), user: &User) {
+/// Readies a new Workspace: what the system sets on it.
+pub(super) fn ready(object: &mut Value, id: &ClusterId, user: &User) {
     let owner = json!({ "username": user.name }).to_string();
     stored_object::set_annotation(object, OWNER_ANNOTATION, &owner);
     stored_object::set_annotation(object, CLUSTER_HINT_ANNOTATION, id.as_str());
-    stored_object::set_label(object, PHASE_LABEL, "Ready");
     keep_finalizer(object);
-    default_type(object, parent);
-    if let Some(map) = object.as_object_mut() {
-        map.insert("status".to_owned(), json!({"phase": "Ready"}));
+    set_phase(object);
+}
+
+/// Gives a new Workspace what admission is to see of its type and its parent.
+pub(super) fn inherit(object: &mut Value, inherited: &Inherited, user: &User) {
+    let own = &inherited.own;
+    if text(&object["spec"]["type"]["path"]).is_empty() {
+        object["spec"]["type"] = json!({"name": own.name(), "path": own.path});
+    }
+    for (key, value) in own.object["spec"]["additionalWorkspaceLabels"].as_object().into_iter().flatten() {
+        if metadata::label(object, key).is_none() {
+            stored_object::set_label(object, key, text(value));
+        }
+    }
+    let has_own = user.is_master() && metadata::annotation(object, REQUIRED_GROUPS).is_some();
+    if let Some(groups) = inherited.required_groups.as_ref().filter(|_| !has_own) {
+        stored_object::set_annotation(object, REQUIRED_GROUPS, groups);
     }
 }
 
-/// Gives a new Workspace its type, where the client has named none, and the path of the type.
-pub(crate) fn default_type(object: &mut Value, parent: &ClusterId) {
-    let Some(map) = object.as_object_mut() else { return };
-    let spec = map.entry("spec").or_insert_with(|| json!({}));
-    if spec.get("type").is_none_or(Value::is_null) {
-        spec["type"] = json!({"name": types::default_below(parent), "path": "root"});
-    } else if spec.pointer("/type/path").and_then(Value::as_str).is_none_or(str::is_empty) {
-        // Types of one's own come with another issue; those that are built in are root's.
-        spec["type"]["path"] = json!("root");
+/// Gives a new Workspace the system's part of its type: where that is, and the controllers to wait for.
+pub(super) fn await_controllers(object: &mut Value, inherited: &Inherited) {
+    if inherited.own.cluster.as_str() != ROOT {
+        stored_object::set_annotation(object, TYPE_CLUSTER, inherited.own.cluster.as_str());
+    }
+    object["status"] = json!({});
+    for stage in &STAGES {
+        let names = inherited.controllers(stage);
+        if !names.is_empty() {
+            object["status"][stage.list] = names.into();
+        }
     }
 }
 
@@ -127,12 +142,10 @@ pub(crate) struct NewCluster<'a> {
     pub(crate) url: &'a str,
     /// The certificates with which clients verify the API there, PEM; may be empty.
     pub(crate) root_ca: &'a str,
-    /// Name of the type, with the path that it stands at.
-    pub(crate) type_name: &'a str,
     /// Who makes it.
     pub(crate) user: Option<&'a User>,
-    /// The Workspace that it stands behind: parent, name and uid.
-    pub(crate) owner: Option<(&'a ClusterId, &'a str, &'a str)>,
+    /// The Workspace that it stands behind, with its parent; none for `root`.
+    pub(crate) owner: Option<(&'a ClusterId, &'a Value)>,
     /// The time, as objects show it.
     pub(crate) now: &'a str,
 }
@@ -184,23 +197,29 @@ fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, F
     let mut annotations = json!({
         CLUSTER_ANNOTATION: new.id.as_str(),
         PATH_ANNOTATION: new.path,
-        TYPE_ANNOTATION: new.type_name,
+        TYPE_ANNOTATION: "root:root",
     });
     let mut spec = json!({"directlyDeletable": false});
-    if let Some((parent, name, uid)) = new.owner {
+    let mut status = json!({"URL": format!("{}/clusters/{}", new.url, new.id)});
+    if let Some((parent, workspace)) = new.owner {
         spec["owner"] = json!({
             "apiVersion": "tenancy.kcp.io/v1alpha1", "resource": "workspaces",
-            "name": name, "cluster": parent.as_str(), "uid": uid,
+            "name": metadata::name(workspace), "cluster": parent.as_str(), "uid": metadata::uid(workspace),
         });
+        let of_type = &workspace["spec"]["type"];
+        annotations[TYPE_ANNOTATION] = format!("{}:{}", text(&of_type["path"]), text(&of_type["name"])).into();
+        if let Some(groups) = metadata::annotation(workspace, REQUIRED_GROUPS) {
+            annotations[REQUIRED_GROUPS] = groups.into();
+        }
+        for (stage, names) in STAGES.iter().filter_map(|stage| Some((stage, workspace["status"].get(stage.list)?))) {
+            (spec[stage.list], status[stage.list]) = (names.clone(), names.clone());
+        }
     }
     if let Some(user) = new.user {
         annotations[OWNER_ANNOTATION] = json!({ "username": user.name }).to_string().into();
-        spec["createdBy"] = json!({"username": user.name, "groups": user.groups});
-        if !user.uid.is_empty() {
-            spec["createdBy"]["uid"] = user.uid.as_str().into();
-        }
+        spec["createdBy"] = user.to_json();
     }
-    let object = json!({
+    let mut object = json!({
         "apiVersion": "core.kcp.io/v1alpha1",
         "kind": "LogicalCluster",
         "metadata": {
@@ -208,21 +227,14 @@ fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, F
             "uid": stored_object::uuid(random),
             "generation": 1,
             "creationTimestamp": new.now,
-            "labels": {PHASE_LABEL: "Ready"},
-            "annotations": annotations,
         },
-        "spec": spec,
-        "status": {"phase": "Ready", "URL": format!("{}/clusters/{}", new.url, new.id)},
     });
+    (object["metadata"]["annotations"], object["spec"], object["status"]) = (annotations, spec, status);
+    logical_cluster::settle(&mut object);
     // Into the canonical form, so that a later write of the same is known as a change of nothing.
     let kind = by_kind("core.kcp.io", "v1alpha1", "LogicalCluster");
     let kind = kind.ok_or_else(|| Failure::Internal("LogicalCluster is not served".to_owned()))?;
     Ok(redecode(kind, &object, FieldValidation::Ignore)?.value)
-}
-
-/// The key of a logical cluster's LogicalCluster object.
-pub(crate) fn logical_cluster_key(id: &ClusterId) -> Option<Key> {
-    Key::new(LOGICAL_CLUSTERS, id, "", metadata::LOGICAL_CLUSTER_NAME).ok()
 }
 
 /// What the logical cluster `root` begins with: for the daemon that founds a federation (`Operation::FoundRoot`).
@@ -236,8 +248,7 @@ pub(crate) fn logical_cluster_key(id: &ClusterId) -> Option<Key> {
 pub fn root_objects(url: &str, root_ca: &str, now_ms: u64, random: &dyn Random) -> Vec<(Key, Draft)> {
     let id = ClusterId::new("root").expect("root is the id of a logical cluster");
     let now = Moment::from_unix_ms(now_ms).format(Precision::Seconds);
-    let new =
-        NewCluster { id: &id, path: "root", url, root_ca, type_name: "root:root", user: None, owner: None, now: &now };
+    let new = NewCluster { id: &id, path: "root", url, root_ca, user: None, owner: None, now: &now };
     first_objects(&new, random).expect("root's first objects are within all limits")
 }
 
@@ -282,11 +293,10 @@ mod tests {
             "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace",
             "metadata": {"name": "w", "resourceVersion": "5", "labels": {"region": "eu", "l": "1"},
                 "annotations": {"kcp.io/cluster": "root", "core.kcp.io/shard": "eu", "a": "1"}},
-            "spec": {"URL": "https://x", "cluster": "abc"},
+            "spec": {"type": {"name": "universal", "path": "root"}, "URL": "https://x", "cluster": "abc"},
         });
         let user = User { name: "u".into(), uid: String::new(), ..User::default() };
-        let (parent, id) = (ClusterId::new("parent").unwrap(), ClusterId::new("abc").unwrap());
-        ready(&mut object, (&parent, &id), &user);
+        ready(&mut object, &ClusterId::new("abc").unwrap(), &user);
         let since = "2026-01-01T00:00:00Z";
         object["metadata"]["creationTimestamp"] = json!(since);
         object["status"]["conditions"] = json!([

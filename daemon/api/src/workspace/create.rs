@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::content::{self, NewCluster};
 use super::parent_admission::is_strict;
 use super::row_write::{RowWrite, may_set_system_fields};
+use super::types::Inherited;
 use super::{Sender, merge, placement, types};
 use crate::admission::write_rules;
 use crate::federation::envelope::{carried_answer, with_warnings};
@@ -142,18 +143,24 @@ async fn here(
     let parent = call.cluster.ok_or(Failure::MethodNotServed)?;
     let prefix = metadata::generate_name(&wanted.object).to_owned();
     let generated = metadata::name(&wanted.object).is_empty() && !prefix.is_empty();
-    content::default_type(&mut wanted.object, parent);
+    let mut inherited = Box::pin(types::resolve(call, parent, &wanted.object)).await;
+    inherited.iter().for_each(|inherited| content::inherit(&mut wanted.object, inherited, call.user));
+    let resolved = wanted.object["spec"]["type"].clone();
     let mut row = RowWrite::begin((call, sender, options), None, wanted).await?;
+    if row.write.object()["spec"]["type"] != resolved {
+        inherited = Box::pin(types::resolve(call, parent, row.write.object())).await;
+    }
+    inherited.iter().for_each(|inherited| content::inherit(row.write.object_mut(), inherited, call.user));
     for _ in 0..ATTEMPTS_MAX {
         if generated {
             row.write.renew(Some(&generated_name(call, &prefix)));
         }
-        content::default_type(row.write.object_mut(), parent);
+        // What is malformed is said before what is forbidden.
         row.write.validate()?;
-        types::may_use(call, row.write.object(), metadata::name(row.write.object()), parent).await?;
+        let inherited = inherited.as_ref().map_err(Failure::clone)?;
         row.approve().await?;
         let object = if generated { row.write.object().clone() } else { row.write.object_mut().take() };
-        let object = completed(call, object, (parent, id))?;
+        let object = completed(call, object, id, inherited)?;
         match make(call, &object, (parent, id), options.dry_run).await {
             Err(Failure::AlreadyExists(_)) if generated => {}
             Err(failure) => return Err(failure),
@@ -170,8 +177,9 @@ async fn here(
 
 /// A new Workspace with the system's part of it; in canonical form, so that a later write of the same is known as a change of
 /// nothing.
-fn completed(call: &Call<'_>, mut object: Value, place: (&ClusterId, &ClusterId)) -> Result<Value, Failure> {
-    content::ready(&mut object, place, call.user);
+fn completed(call: &Call<'_>, mut object: Value, id: &ClusterId, inherited: &Inherited) -> Result<Value, Failure> {
+    content::await_controllers(&mut object, inherited);
+    content::ready(&mut object, id, call.user);
     Ok(redecode(call.kind, &object, FieldValidation::Ignore)?.value)
 }
 
@@ -187,15 +195,13 @@ async fn make(
     // To ask the parent's home would hold the name there: a dry run goes by what this region knows of it.
     let reserved = dry_run || reserve(call, &view, (parent, id), name).await?;
     let path = view.tree().path(parent).unwrap_or_else(|| parent.to_string());
-    let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let new = NewCluster {
         id,
         path: &format!("{path}:{name}"),
         url: &call.services.url,
         root_ca: &call.services.root_ca,
-        type_name: &format!("{}:{}", text("/spec/type/path"), text("/spec/type/name")),
         user: Some(call.user),
-        owner: Some((parent, name, metadata::uid(object))),
+        owner: Some((parent, object)),
         now: &call.now_text(),
     };
     let objects = content::first_objects(&new, &*call.services.random)?;

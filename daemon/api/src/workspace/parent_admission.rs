@@ -114,7 +114,7 @@ impl<'a> ParentAdmission<'a> {
         let rest = format!("/apis/{}/{}/workspaces/-/{SEGMENT}", self.call.kind.group, self.call.kind.version);
         let carried = Carried {
             method: "POST".to_owned(),
-            target: crate::federation::envelope::target(self.parent, &rest, &self.sender.request.raw_query),
+            target: crate::federation::envelope::target(self.parent, &rest, self.sender.request),
             headers: impersonation(self.call.headers)
                 .chain([("content-type".to_owned(), "application/json".to_owned())])
                 .collect(),

@@ -3,6 +3,8 @@
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
+use hanse_schema::metadata;
+use hanse_store::state::ROOT;
 use hanse_store::txn::Operation;
 use http::StatusCode;
 use serde::Deserialize;
@@ -11,7 +13,7 @@ use serde_json::{Value, json};
 use super::change::{Outbound, Submitted, elsewhere, expect_row, rehearse, submit};
 use super::create::reserve;
 use super::row_write::RowWrite;
-use super::{Sender, arrival, content, row};
+use super::{Sender, arrival, content, row, types};
 use crate::access::decision::NO_ENTRY;
 use crate::access::rule::{Action, TENANCY};
 use crate::admission::write_rules;
@@ -116,6 +118,12 @@ async fn admitted(
     old: Value,
     place: (&ClusterId, &str),
 ) -> Result<(Value, Vec<String>), Failure> {
+    // Administrators reorganize the tree as they like. For others a move is no way around the limits of types.
+    if !call.user.is_administrator() && call.cluster != Some(place.0) {
+        let mut by_id = old.clone();
+        by_id["spec"]["type"]["path"] = metadata::annotation(&old, types::TYPE_CLUSTER).unwrap_or(ROOT).into();
+        types::resolve(call, place.0, &by_id).await?;
+    }
     let wanted = Wanted { object: old.clone(), managed: true, warnings: Vec::new() };
     let (mut object, mut warnings) =
         RowWrite::begin((call, sender, options), Some(old), wanted).await?.finish().await?;

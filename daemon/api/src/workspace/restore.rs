@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::content;
+use crate::kinds::logical_cluster;
 use crate::kinds::stored_object;
 
 /// Where a workspace is restored to.
@@ -122,7 +123,7 @@ impl Plan {
         }
         self.renew(&mut object);
         stored_object::annotate_cluster(&mut object, id);
-        if *key == content::logical_cluster_key(&key.cluster()).ok_or_else(wrong)? {
+        if *key == logical_cluster::key(&key.cluster()).ok_or_else(wrong)? {
             self.renew_cluster(&mut object, id, path);
         }
         let place = Key::new(key.resource(), id, key.namespace(), key.name()).ok().ok_or_else(wrong)?;
@@ -172,8 +173,7 @@ impl Plan {
 
     /// The object that a logical cluster knows itself by.
     fn renew_cluster(&self, object: &mut Value, id: &ClusterId, path: &str) {
-        stored_object::set_annotation(object, content::PATH_ANNOTATION, path);
-        stored_object::set_label(object, content::PHASE_LABEL, "Ready");
+        stored_object::set_annotation(object, logical_cluster::PATH_ANNOTATION, path);
         if let Some(metadata) = metadata::of_mut(object) {
             for field in ["deletionTimestamp", "deletionGracePeriodSeconds"] {
                 metadata.shift_remove(field);
@@ -184,7 +184,7 @@ impl Plan {
             object["spec"]["owner"]["name"] = self.target.name.as_str().into();
         }
         if object["status"].is_object() {
-            object["status"]["phase"] = "Ready".into();
+            logical_cluster::settle(object);
             object["status"]["URL"] = format!("{}/clusters/{id}", self.target.url).into();
         }
     }

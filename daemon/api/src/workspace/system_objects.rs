@@ -1,11 +1,13 @@
-//! Keeps the objects that the system writes for all: one Shard for each region. The leader of a group runs it.
+//! Keeps the objects that the system writes for all: one Shard for each region, the built-in types of `root`, and the addresses in
+//! the status of every type. The leader of a group runs it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
 use hanse_base::clock::Clock;
-use hanse_base::id::GroupId;
+use hanse_base::id::{GroupId, Revision};
 use hanse_base::random::Random;
 use hanse_schema::decode::{FieldValidation, redecode};
 use hanse_schema::kind::by_plural;
@@ -18,30 +20,40 @@ use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use serde_json::{Value, json};
 
+use crate::federation::locate::root;
+use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
 use crate::kinds::stored_object::{self, annotate_cluster, set_annotation};
+use crate::kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
 use crate::publication::copy;
-use crate::publication::excerpt::{LOGICAL_CLUSTERS, scope};
+use crate::publication::excerpt::scope;
 
 /// Between two steps, so that a burst of creations takes few writes of their count.
 const PAUSE: Duration = Duration::from_millis(250);
+/// A transaction ends with the object that takes it above this.
+const TXN_BYTES: usize = 1 << 20;
 
 /// The writer of a group's system objects.
 pub struct SystemObjects {
-    /// The group.
-    pub home: Arc<dyn Home>,
-    /// For times of objects.
-    pub clock: Arc<dyn Clock>,
-    /// For uids of objects.
-    pub random: Arc<dyn Random>,
+    home: Arc<dyn Home>,
+    clock: Arc<dyn Clock>,
+    random: Arc<dyn Random>,
+    /// The types up to this revision show these addresses of regions.
+    settled: (Revision, BTreeSet<String>),
 }
 
 impl SystemObjects {
+    /// A writer that has looked at nothing yet.
+    #[must_use]
+    pub fn new(home: Arc<dyn Home>, clock: Arc<dyn Clock>, random: Arc<dyn Random>) -> Self {
+        Self { home, clock, random, settled: Default::default() }
+    }
+
     /// Runs until it is dropped. It has no timer while nothing changes.
-    pub async fn run(&self) {
+    pub async fn run(mut self) {
         loop {
             let (hub, seen) = (self.home.hub(), self.home.view().revision());
-            let resources = [LOGICAL_CLUSTERS, SHARDS, &copy::stored_as(SHARDS)];
+            let resources = [LOGICAL_CLUSTERS, WORKSPACE_TYPES, SHARDS, &copy::stored_as(SHARDS)];
             let mut subscriptions = resources.map(|resource| hub.subscribe(scope(resource, None), seen));
             let is_done = self.step().await == Ok(true);
             tokio::time::sleep(PAUSE).await;
@@ -51,11 +63,11 @@ impl SystemObjects {
         }
     }
 
-    /// Writes what is not as it should be. False where another write came between.
+    /// Writes what is not as it should be. False where something is left to do.
     ///
     /// # Errors
     /// The group does not answer.
-    pub async fn step(&self) -> Result<bool, HomeError> {
+    pub async fn step(&mut self) -> Result<bool, HomeError> {
         let state = self.home.read().await?;
         let mut txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations: Vec::new() };
         let now = Moment::from_unix_ms(txn.time_ms).format(Precision::Seconds);
@@ -67,16 +79,35 @@ impl SystemObjects {
         let wanted = shards
             .into_iter()
             .filter_map(|shard| Some((Key::new(SHARDS, &shard::cluster(), "", metadata::name(&shard)).ok()?, shard)));
-        for (key, object) in wanted {
+        let urls = workspace_type::region_urls(&state);
+        let since = if urls == self.settled.1 { self.settled.0 } else { Revision::default() };
+        let (of_types, mut bytes) = (scope(WORKSPACE_TYPES, None), 0);
+        let stored = state.list(&of_types, None).filter(|(_, object)| object.revision() > since);
+        let stored =
+            stored.filter_map(|(key, object)| Some((key.clone(), stored_object::parsed(&object.bytes()).ok()?)));
+        let types = missing_types(&state, &now).chain(stored).map(|(key, mut object)| {
+            workspace_type::settle(&mut object, &state, &key.cluster(), &urls);
+            (key, object)
+        });
+        for (key, object) in wanted.chain(types) {
+            if bytes > TXN_BYTES {
+                break;
+            }
             let Some(draft) = self.draft(&key, object, &now) else { continue };
             txn.preconditions.push(match state.get(&key) {
                 Some(stored) if stored.draft() == draft => continue,
                 Some(stored) => Precondition::At(key.clone(), stored.revision()),
                 None => Precondition::Absent(key.clone()),
             });
+            bytes += draft.bytes.len();
             txn.operations.push(Operation::Put(key, draft));
         }
-        Ok(txn.operations.is_empty() || matches!(self.home.submit(txn).await?, Outcome::Done { .. }))
+        let is_written = txn.operations.is_empty() || matches!(self.home.submit(txn).await?, Outcome::Done { .. });
+        let is_done = is_written && bytes <= TXN_BYTES;
+        if is_done {
+            self.settled = (state.revision(), urls);
+        }
+        Ok(is_done)
     }
 
     /// The object in canonical form; `None` where another region has sent what clients could not decode.
@@ -127,4 +158,16 @@ fn shards(state: &State, now: &str) -> Vec<Value> {
     let founder = region.founder.as_str();
     let alias = named(founder).filter(|_| named(ROOT).is_none()).map(|original| copy_of(original, ROOT, founder));
     all.into_iter().chain(alias).collect()
+}
+
+/// The built-in types that `root` does not hold, where it is at home here.
+fn missing_types(state: &State, now: &str) -> impl Iterator<Item = (Key, Value)> {
+    BUILT_IN.iter().filter(|_| state.cluster(&root()).is_some()).filter_map(move |object| {
+        let key = Key::new(WORKSPACE_TYPES, &root(), "", metadata::name(object))
+            .ok()
+            .filter(|key| state.get(key).is_none())?;
+        let mut object = Value::clone(object);
+        object["metadata"]["creationTimestamp"] = now.into();
+        Some((key, object))
+    })
 }

@@ -1,88 +1,266 @@
-//! The types of workspaces that are built in, all at `root`, and below which parents each may stand. Types of one's own
-//! come with another issue. Every type but `universal` is also a `universal` one.
+//! What a new workspace gets from its type and from its parent, and whether its creator may have that type there (kcp contract §5).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
-use hanse_store::state::State;
-use serde_json::Value;
+use hanse_schema::metadata;
+use hanse_store::state::{ROOT, State};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
+use crate::access::decision::Rights;
+use crate::access::policies::Freshness;
+use crate::access::policy::Policy;
+use crate::access::rule::{Action, TENANCY, items, text};
+use crate::federation::locate::root;
+use crate::http::lifecycle::{INITIALIZING, Stage};
 use crate::http::status::Failure;
+use crate::kinds::workspace_type::SYSTEM_EXPORTS;
+use crate::publication::excerpt::REQUIRED_GROUPS;
 use crate::verbs::call::Call;
 
-/// The logical cluster that all types stand at, and the name of its own type.
-const ROOT: &str = "root";
-const UNIVERSAL: &str = "universal";
-const ORGANIZATION: &str = "organization";
+/// Annotation of a Workspace whose type is not in `root`: the id of the type's logical cluster. Its path may become another's.
+pub(super) const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
+/// Types that one type extends, directly or not. Above it: 403.
+const EXTENDED_MAX: usize = 64;
 
-/// Which parents a type allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Parents {
-    Any,
-    /// No workspace is made with this type.
-    None,
-    /// Those with one of these types.
-    Of(&'static [&'static str]),
+/// A WorkspaceType, and where it is.
+#[derive(Debug, Clone)]
+pub(super) struct Type {
+    pub(super) cluster: ClusterId,
+    pub(super) path: String,
+    pub(super) object: Arc<Value>,
 }
 
-/// The parents that a type allows; `None` when there is no such type.
-fn parents_of(type_name: &str) -> Option<Parents> {
-    match type_name {
-        UNIVERSAL => Some(Parents::Any),
-        ROOT | "home" => Some(Parents::None),
-        ORGANIZATION => Some(Parents::Of(&[ROOT])),
-        "team" => Some(Parents::Of(&[ORGANIZATION, "team"])),
-        _ => None,
+impl Type {
+    pub(super) fn name(&self) -> &str {
+        metadata::name(&self.object)
+    }
+
+    fn qualified(&self) -> String {
+        format!("{}:{}", self.path, self.name())
+    }
+
+    fn is(&self, other: &Self) -> bool {
+        self.cluster == other.cluster && self.name() == other.name()
     }
 }
 
-/// The type of a workspace that is made below a parent without one: kcp's `root` asks for organizations.
-pub(super) fn default_below(parent: &ClusterId) -> &'static str {
-    if parent.as_str() == ROOT { ORGANIZATION } else { UNIVERSAL }
+/// What a new workspace inherits.
+#[derive(Debug)]
+pub(super) struct Inherited {
+    pub(super) own: Type,
+    /// Its type, and all that this extends.
+    all: Vec<Type>,
+    pub(super) required_groups: Option<String>,
 }
 
-/// Whether the new workspace's type is known, and allows the parent.
+impl Inherited {
+    /// Its initializers or terminators. The commit that makes a workspace does the work of `root:universal`.
+    pub(super) fn controllers(&self, stage: &Stage) -> Vec<String> {
+        let asking = self.all.iter().filter(|one| one.object["spec"][stage.actor] == true);
+        let names = asking.map(|one| format!("{}:{}", one.cluster, one.name()));
+        names.filter(|name| *stage != INITIALIZING || name != "root:universal").collect()
+    }
+}
+
+/// Finds and checks the type of a Workspace that is to stand below the parent. For `root`, whose types nearly every workspace has,
+/// only a refusal asks the home.
 ///
 /// # Errors
-/// 403, which does not tell a type that there is not from one that may not be used.
-pub(super) async fn may_use(call: &Call<'_>, object: &Value, name: &str, parent: &ClusterId) -> Result<(), Failure> {
-    let wanted = type_of(object);
-    let forbidden = |why: String| Err(Failure::forbidden(call.subject(name), why));
-    let parents = wanted.strip_prefix("root:").and_then(parents_of);
-    let allowed = match parents {
-        Some(Parents::Any) => return Ok(()),
-        Some(Parents::None) => return forbidden(format!("workspace type {wanted} cannot have any parent workspace")),
-        Some(Parents::Of(allowed)) => allowed,
-        None => {
-            return forbidden(format!(
-                "unable to use workspace type {wanted}: missing verb='use' permission on workspacetype"
-            ));
+/// 403, which does not tell a type that there is not from one that may not be used; 503.
+pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value) -> Result<Inherited, Failure> {
+    let (name, wanted) = (metadata::name(object), &object["spec"]["type"]);
+    match Resolver::new(call, name, call.home.view(), Freshness::Local).checked(parent, wanted).await {
+        Err(Failure::Forbidden(..)) => {
+            Resolver::new(call, name, call.home.read().await?, Freshness::Newest).checked(parent, wanted).await
         }
-    };
-    let own = match type_in(&call.home.view(), parent) {
-        Some(own) => own,
-        // This replica may not have heard of the parent yet.
-        None => type_in(&*call.home.read().await?, parent).unwrap_or_default(),
-    };
-    if allowed.iter().any(|allowed| own.strip_prefix("root:") == Some(allowed)) {
-        return Ok(());
+        resolved => resolved,
     }
-    let allowed: Vec<String> = allowed.iter().map(|allowed| format!("root:{allowed}")).collect();
-    forbidden(format!(
-        "workspace type {wanted} only allows [{}] parent workspaces, but the parent's type is {own:?}",
-        allowed.join(" ")
-    ))
 }
 
-/// Path and name of a Workspace's type.
-fn type_of(object: &Value) -> String {
-    let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-    format!("{}:{}", text("/spec/type/path"), text("/spec/type/name"))
+/// The logical cluster and the name of a workspace's type.
+pub(crate) fn type_of(state: &State, id: &ClusterId) -> Option<(ClusterId, String)> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Row {
+        metadata: Metadata,
+        spec: Value,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Metadata {
+        annotations: BTreeMap<String, String>,
+    }
+    if id.as_str() == ROOT {
+        return Some((root(), ROOT.to_owned()));
+    }
+    let row: Row = serde_json::from_slice(&state.tree().get(id)?.row.content).ok()?;
+    let cluster = row.metadata.annotations.get(TYPE_CLUSTER).map_or(ROOT, String::as_str);
+    Some((ClusterId::new(cluster).ok()?, row.spec["type"]["name"].as_str()?.to_owned()))
 }
 
-/// The type of the workspace that stands before a logical cluster; `root` has one of its own.
-fn type_in(state: &State, cluster: &ClusterId) -> Option<String> {
-    if cluster.as_str() == ROOT {
-        return Some(format!("{ROOT}:{ROOT}"));
+struct Resolver<'a> {
+    call: &'a Call<'a>,
+    /// The workspace's.
+    name: &'a str,
+    state: Arc<State>,
+    of_root: Freshness,
+    policies: BTreeMap<ClusterId, Arc<Policy>>,
+}
+
+impl<'a> Resolver<'a> {
+    fn new(call: &'a Call<'a>, name: &'a str, state: Arc<State>, of_root: Freshness) -> Self {
+        Self { call, name, state, of_root, policies: BTreeMap::new() }
     }
-    let object = state.get(state.workspace_key(cluster)?)?;
-    serde_json::from_slice(&object.bytes()).ok().map(|object: Value| type_of(&object))
+
+    async fn checked(mut self, parent: &ClusterId, wanted: &Value) -> Result<Inherited, Failure> {
+        let (cluster, name) = type_of(&self.state, parent).unwrap_or_else(|| (root(), "universal".to_owned()));
+        let of_parent = self.at(&cluster, &name).await?;
+        let of_parent = of_parent.ok_or_else(|| {
+            self.forbidden(format!("parent type cannot be resolved: {cluster}:{name} does not exist"))
+        })?;
+        let wanted = if wanted.is_null() { &of_parent.object["spec"]["defaultChildWorkspaceType"] } else { wanted };
+        let own = self.find(parent, wanted).await?;
+        self.may_use(&own).await?;
+        let (all, parents) = (self.extended(&own).await?, self.extended(&of_parent).await?);
+        for one in &all {
+            self.may_use(one).await?;
+            self.may_bind(one).await?;
+        }
+        self.within_limits((&own, &all), ("limitAllowedParents", "parent"), (&of_parent, &parents))?;
+        self.within_limits((&of_parent, &parents), ("limitAllowedChildren", "child"), (&own, &all))?;
+        let required_groups =
+            metadata::annotation(self.policy(parent).await?.description(), REQUIRED_GROUPS).map(str::to_owned);
+        Ok(Inherited { own, all, required_groups })
+    }
+
+    async fn policy(&mut self, cluster: &ClusterId) -> Result<Arc<Policy>, Failure> {
+        if let Some(policy) = self.policies.get(cluster) {
+            return Ok(Arc::clone(policy));
+        }
+        let freshness = if cluster.as_str() == ROOT { self.of_root } else { Freshness::Newest };
+        let policy = Box::pin(self.call.services.policies.of(cluster, self.call.user, freshness)).await?;
+        self.policies.insert(cluster.clone(), Arc::clone(&policy));
+        Ok(policy)
+    }
+
+    async fn at(&mut self, cluster: &ClusterId, name: &str) -> Result<Option<Type>, Failure> {
+        let object = self.policy(cluster).await?.workspace_type(name).cloned();
+        let path = || self.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
+        Ok(object.map(|object| Type { cluster: cluster.clone(), path: path(), object }))
+    }
+
+    /// A reference without a path means the nearest type of that name, from a logical cluster upwards.
+    async fn find(&mut self, from: &ClusterId, reference: &Value) -> Result<Type, Failure> {
+        let (path, name) = (text(&reference["path"]), text(&reference["name"]));
+        let mut next = if path.is_empty() { Some(from.clone()) } else { self.state.resolve(path) };
+        while let Some(cluster) = next {
+            if let Some(found) = self.at(&cluster, name).await? {
+                return Ok(found);
+            }
+            let above = self.state.tree().get(&cluster).and_then(|node| node.parent.clone());
+            next = (path.is_empty() && cluster.as_str() != ROOT).then(|| above.unwrap_or_else(root));
+        }
+        Err(self.unusable(&format!("{}:{name}", if path.is_empty() { ROOT } else { path })))
+    }
+
+    /// The type and all that it extends, each once, bases first.
+    async fn extended(&mut self, start: &Type) -> Result<Vec<Type>, Failure> {
+        let (mut done, mut open): (Vec<Type>, _) = (Vec::new(), vec![(start.clone(), 0)]);
+        while let Some((current, index)) = open.pop() {
+            let Some(reference) = current.object["spec"]["extend"]["with"].get(index) else {
+                done.push(current);
+                continue;
+            };
+            let base = self.find(&current.cluster, reference).await?;
+            open.push((current, index + 1));
+            if open.iter().any(|(one, _)| one.is(&base)) {
+                return Err(
+                    self.forbidden(format!("circular dependency detected in workspace type {}", base.qualified()))
+                );
+            }
+            if done.len() + open.len() > EXTENDED_MAX {
+                return Err(self.forbidden(format!(
+                    "workspace type {} extends more than {EXTENDED_MAX} types",
+                    start.qualified()
+                )));
+            }
+            if !done.iter().any(|one| one.is(&base)) {
+                open.push((base, 0));
+            }
+        }
+        Ok(done)
+    }
+
+    async fn may(&mut self, cluster: &ClusterId, action: &Action<'_>) -> Result<bool, Failure> {
+        Ok(self.call.user.is_administrator() || Rights::of(self.call.user, &*self.policy(cluster).await?).grant(action))
+    }
+
+    async fn may_use(&mut self, one: &Type) -> Result<(), Failure> {
+        let may = self.may(&one.cluster, &Action::new("use", TENANCY, "workspacetypes", one.name())).await?;
+        if may { Ok(()) } else { Err(self.unusable(&one.qualified())) }
+    }
+
+    async fn may_bind(&mut self, one: &Type) -> Result<(), Failure> {
+        for reference in items(&one.object["spec"]["defaultAPIBindings"]) {
+            let (path, export) = (text(&reference["path"]), text(&reference["export"]));
+            let cluster = if path.is_empty() { Some(one.cluster.clone()) } else { self.state.resolve(path) };
+            let why = match cluster {
+                Some(cluster) if self.may(&cluster, &Action::bind(export)).await? => {
+                    if cluster.as_str() == ROOT && SYSTEM_EXPORTS.contains(&export) {
+                        continue;
+                    }
+                    format!("its type binds the export {export}, and this version of Hanse has no APIExports")
+                }
+                _ => "no permission to bind one or more of the default API bindings".to_owned(),
+            };
+            return Err(self.forbidden(format!("unable to create workspace {}: {why}", json!(self.name))));
+        }
+        Ok(())
+    }
+
+    /// Each limit of one side must name a type that the other side counts as.
+    fn within_limits(
+        &self,
+        (own, all): (&Type, &[Type]),
+        (field, role): (&str, &str),
+        (other, others): (&Type, &[Type]),
+    ) -> Result<(), Failure> {
+        for limit in all.iter().map(|one| &one.object["spec"][field]) {
+            if limit["none"] == true {
+                return Err(
+                    self.forbidden(format!("workspace type {} cannot have any {role} workspace", own.qualified()))
+                );
+            }
+            let allowed = items(&limit["types"]);
+            let is_met = |reference: &Value| {
+                let cluster = self.state.resolve(text(&reference["path"]));
+                others.iter().any(|one| cluster.as_ref() == Some(&one.cluster) && reference["name"] == one.name())
+            };
+            if !allowed.is_empty() && !allowed.iter().any(is_met) {
+                let allowed: Vec<_> =
+                    allowed.iter().map(|one| format!("{}:{}", text(&one["path"]), text(&one["name"]))).collect();
+                return Err(self.forbidden(format!(
+                    "workspace type {} only allows [{}] {role} workspaces, but {role} type {} only implements [{}]",
+                    own.qualified(),
+                    allowed.join(" "),
+                    other.qualified(),
+                    others.iter().map(Type::qualified).collect::<Vec<_>>().join(" ")
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn unusable(&self, qualified: &str) -> Failure {
+        self.forbidden(format!(
+            "unable to use workspace type {qualified}: missing verb='use' permission on workspacetype"
+        ))
+    }
+
+    fn forbidden(&self, why: String) -> Failure {
+        Failure::forbidden(self.call.subject(self.name), why)
+    }
 }

@@ -27,6 +27,7 @@ mod shards;
 mod tenants;
 mod token_webhook;
 mod tokens;
+mod types;
 mod watches;
 mod webhooks;
 mod workspaces;

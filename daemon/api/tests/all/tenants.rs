@@ -48,11 +48,7 @@ pub(crate) async fn publish(regions: &[Region]) {
 pub(crate) async fn settle(regions: &[Region]) {
     for _ in 0..3 {
         for region in regions {
-            let objects = SystemObjects {
-                home: region.home.clone(),
-                clock: region.clock.clone(),
-                random: Arc::new(SystemRandom),
-            };
+            let mut objects = SystemObjects::new(region.home.clone(), region.clock.clone(), Arc::new(SystemRandom));
             assert_eq!(objects.step().await, Ok(true));
         }
         publish(regions).await;

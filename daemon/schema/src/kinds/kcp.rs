@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{NO_RULES, column, core_kind, date, name, names, object_name, object_namespace};
 use crate::field::TypeDescriptor;
 use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable, Verb};
-use crate::types::{kcp, shard};
+use crate::types::{kcp, shard, workspace_type};
 use crate::{default, validate};
 
 pub(super) fn logical_cluster() -> Kind {
@@ -84,6 +84,23 @@ pub(super) fn workspace() -> Kind {
             ..NO_RULES
         },
         ..kcp_kind("Workspace", &kcp::WORKSPACE)
+    }
+}
+
+pub(super) fn workspace_type() -> Kind {
+    Kind {
+        group: "tenancy.kcp.io".into(),
+        plural: "workspacetypes".into(),
+        singular: "workspacetype".into(),
+        name_rule: NameRule::DnsLabel,
+        columns: vec![name(), date()],
+        storage: ("tenancy.kcp.io".into(), "workspacetypes".into()),
+        rules: &Rules {
+            default: default::workspace_type,
+            validate: validate::workspace_type::workspace_type,
+            ..NO_RULES
+        },
+        ..kcp_kind("WorkspaceType", &workspace_type::WORKSPACE_TYPE)
     }
 }
 

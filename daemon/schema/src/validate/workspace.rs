@@ -10,18 +10,8 @@ use crate::selector::label::Selector;
 
 /// The type's name and path, and the selector.
 pub(crate) fn workspace(object: &Value, causes: &mut Vec<Cause>) {
-    if at(object, &["spec", "type"]).is_some() {
-        let (name, path) = (text(object, &["spec", "type", "name"]), text(object, &["spec", "type", "path"]));
-        if at(object, &["spec", "type", "name"]).is_none() {
-            causes.push(Cause::required("spec.type.name", ""));
-        } else if !is_type_name(name) {
-            let detail = "spec.type.name in body should match '^[a-z]([a-z0-9-]{0,61}[a-z0-9])?'";
-            causes.push(Cause::invalid("spec.type.name", name, detail));
-        }
-        if !path.is_empty() && !path.split(':').all(is_dns_label) {
-            let detail = "spec.type.path in body should match '^[a-z0-9]([-a-z0-9]*[a-z0-9])?(:[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'";
-            causes.push(Cause::invalid("spec.type.path", path, detail));
-        }
+    if let Some(reference) = at(object, &["spec", "type"]) {
+        type_reference(reference, "spec.type", causes);
     }
     if let Some(selector) = at(object, &["spec", "location", "selector"])
         && let Err(wrong) = Selector::from_object(selector, "spec.location.selector")
@@ -34,6 +24,23 @@ pub(crate) fn workspace(object: &Value, causes: &mut Vec<Cause>) {
                 causes.push(Cause::required(format!("spec.mount.ref.{field}"), ""));
             }
         }
+    }
+}
+
+/// The name and the path of a type.
+pub(super) fn type_reference(reference: &Value, field: &str, causes: &mut Vec<Cause>) {
+    let (name, path) = (text(reference, &["name"]), text(reference, &["path"]));
+    if at(reference, &["name"]).is_none() {
+        causes.push(Cause::required(format!("{field}.name"), ""));
+    } else if !is_type_name(name) {
+        let detail = format!("{field}.name in body should match '^[a-z]([a-z0-9-]{{0,61}}[a-z0-9])?'");
+        causes.push(Cause::invalid(format!("{field}.name"), name, detail));
+    }
+    if !path.is_empty() && !path.split(':').all(is_dns_label) {
+        let detail = format!(
+            "{field}.path in body should match '^[a-z0-9]([-a-z0-9]*[a-z0-9])?(:[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'"
+        );
+        causes.push(Cause::invalid(format!("{field}.path"), path, detail));
     }
 }
 

@@ -1,0 +1,69 @@
+//! The phase of a LogicalCluster, and the labels that show it (kcp contract §3 and §5).
+
+use hanse_base::id::ClusterId;
+use hanse_schema::metadata;
+use hanse_store::key::Key;
+use serde_json::Value;
+use sha2::{Digest, Sha224};
+
+use crate::http::lifecycle::{INITIALIZING, STAGES, Stage, TERMINATING};
+use crate::kinds::stored_object::set_label;
+
+/// Where LogicalClusters are stored.
+pub(crate) const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
+/// Label that mirrors the phase, of Workspaces too.
+pub(crate) const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
+/// Annotation with the path of the object's workspace.
+pub(crate) const PATH_ANNOTATION: &str = "kcp.io/path";
+const LABEL_BYTES_MAX: usize = 63;
+
+/// The key of a logical cluster's LogicalCluster object.
+pub(crate) fn key(id: &ClusterId) -> Option<Key> {
+    Key::new(LOGICAL_CLUSTERS, id, "", metadata::LOGICAL_CLUSTER_NAME).ok()
+}
+
+/// The initializers or terminators of a LogicalCluster or a Workspace that are not done.
+pub(crate) fn pending<'a>(object: &'a Value, stage: &Stage) -> impl Iterator<Item = &'a str> + use<'a> {
+    object["status"][stage.list].as_array().into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// Whether a LogicalCluster waits for this initializer or terminator now.
+pub(crate) fn awaits(object: &Value, stage: &Stage, name: &str) -> bool {
+    object["status"]["phase"] == stage.phase && pending(object, stage).any(|pending| pending == name)
+}
+
+/// Sets the phase that follows from the rest of a LogicalCluster or a Workspace.
+pub(crate) fn set_phase(object: &mut Value) {
+    let waits = |stage| pending(object, stage).next().is_some();
+    let phase = match metadata::is_deleting(object) {
+        true if waits(&TERMINATING) => TERMINATING.phase,
+        true => "Deleting",
+        false if waits(&INITIALIZING) => INITIALIZING.phase,
+        false => "Ready",
+    };
+    object["status"]["phase"] = phase.into();
+    set_label(object, PHASE_LABEL, phase);
+}
+
+/// Sets the phase of a LogicalCluster, and one label for each controller that it waits for.
+pub(crate) fn settle(object: &mut Value) {
+    set_phase(object);
+    for stage in &STAGES {
+        if let Some(labels) = object["metadata"]["labels"].as_object_mut() {
+            labels.retain(|key, _| {
+                !key.strip_prefix(stage.actor).is_some_and(|rest| rest.starts_with(".internal.kcp.io/"))
+            });
+        }
+        for (key, value) in pending(object, stage).map(|name| label(stage, name)).collect::<Vec<_>>() {
+            set_label(object, &key, &value);
+        }
+    }
+}
+
+/// Key and value of the label that stands for an initializer or a terminator.
+pub(crate) fn label(stage: &Stage, name: &str) -> (String, String) {
+    let hash: String = Sha224::digest(name).iter().map(|byte| format!("{byte:02x}")).collect();
+    let mut key = format!("{}.internal.kcp.io/{hash}", stage.actor);
+    key.truncate(LABEL_BYTES_MAX);
+    (key, hash)
+}

@@ -1,0 +1,156 @@
+//! The virtual workspaces of initializers and terminators (kcp contract §8): who may use one, what it shows, and as whom its
+//! requests run.
+
+use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
+use hanse_schema::cause::quote;
+use serde_json::Value;
+
+use crate::access::decision::{DENIED, Rights};
+use crate::access::defaults::GLOBAL_GROUPS;
+use crate::access::identity::{ACCOUNT_PREFIX, confine, global_name};
+use crate::access::impersonation;
+use crate::access::policies::Freshness;
+use crate::access::rule::{Action, Rule, TENANCY, text};
+use crate::auth::user::User;
+use crate::context::services::Services;
+use crate::federation::locate::locate;
+use crate::http::lifecycle::{Lifecycle, Stage};
+use crate::http::request::{ClusterText, RequestKind};
+use crate::http::status::{Failure, Subject};
+use crate::kinds::logical_cluster::{PHASE_LABEL, awaits, label};
+use crate::route::inquiry::Inquiry;
+
+/// The initializer or terminator that a user may act as.
+pub(super) struct Controller {
+    stage: &'static Stage,
+    /// `<id of the type's logical cluster>:<type>`.
+    name: String,
+    /// What the type permits it inside workspaces.
+    rules: Vec<Rule>,
+    user: User,
+}
+
+impl Controller {
+    /// Checks `initialize` or `terminate` on the type, for the sender or for the user whom he impersonates beside it.
+    pub(super) async fn of(
+        services: &Services,
+        lifecycle: &Lifecycle,
+        sender: &User,
+        wanted: Option<&User>,
+    ) -> Result<Self, Failure> {
+        let stage = lifecycle.stage;
+        let (place, name) = lifecycle.of_type.rsplit_once(':').ok_or(Failure::NoSuchPath)?;
+        let action = Action::new(stage.verb, TENANCY, "workspacetypes", name);
+        let refused = || action.refused(&wanted.unwrap_or(sender).name, DENIED);
+        let cluster =
+            locate(&**services.federation.local(), &ClusterText::new(place)?).await?.ok_or_else(refused)?.cluster;
+        let decide = |rights: &Rights<'_>| {
+            let user = wanted.map_or_else(|| Ok(sender.clone()), |wanted| impersonation::assume(rights, wanted))?;
+            if !Rights::of(&user, rights.policy).grant(&action) {
+                return Err(refused());
+            }
+            let object = rights
+                .policy
+                .workspace_type(name)
+                .ok_or_else(|| Failure::NotFound(Subject::new(TENANCY, action.resource, name)))?;
+            let rules = Rule::list(&object["spec"][format!("{}Permissions", stage.actor)]);
+            Ok(Self { stage, name: format!("{cluster}:{name}"), rules, user })
+        };
+        services.policies.decide(&cluster, sender, decide).await
+    }
+
+    /// Authorizes a request for all logical clusters of this region: it sees the LogicalClusters that wait for the controller.
+    pub(super) fn in_all(&self, inquiry: &mut Inquiry<'_>) -> Result<(), Failure> {
+        let action = Action::of(&inquiry.request);
+        match action.verb {
+            _ if is_document(inquiry) => Ok(()),
+            _ if !is_description(&action) => Err(Failure::NoSuchPath),
+            "list" | "watch" => {
+                self.narrow(inquiry);
+                Ok(())
+            }
+            verb => Err(Failure::MethodNotAllowed(
+                Subject::new(action.group, action.resource, action.name),
+                verb.to_owned(),
+            )),
+        }
+    }
+
+    /// Makes a request for one logical cluster that of the controller, or of the workspace's creator where the type names no
+    /// permissions. Its roles decide afterwards. `is_checked`: another region has compared it with the permissions.
+    pub(super) async fn in_one(
+        self,
+        services: &Services,
+        inquiry: &mut Inquiry<'_>,
+        (cluster, is_checked): (&ClusterId, bool),
+    ) -> Result<(), Failure> {
+        let policy = services.policies.of(cluster, &self.user, Freshness::Newest).await?;
+        let (description, action) = (policy.description(), Action::of(&inquiry.request));
+        if !awaits(description, self.stage, &self.name) {
+            return Err(match is_description(&action) {
+                true => Failure::NotFound(Subject::new(action.group, action.resource, action.name)),
+                false => action.refused(
+                    &self.user.name,
+                    &format!(
+                        "{DENIED}: the workspace does not wait for the {} {}",
+                        self.stage.actor,
+                        quote(&self.name)
+                    ),
+                ),
+            });
+        }
+        let is_own_matter = is_description(&action)
+            && (action.subresource == "status" || matches!(action.verb, "get" | "list" | "watch"));
+        let is_permitted = |rule: &Rule| is_checked || rule.grants(&action);
+        let mut user = if is_own_matter || is_document(inquiry) || self.rules.iter().any(is_permitted) {
+            let mut user = plain(&self.user, cluster.as_str());
+            user.groups.push(format!("system:kcp:{}:{}", self.stage.actor, self.name));
+            user
+        } else if self.rules.is_empty() {
+            creator(description)
+        } else {
+            return Err(action.refused(
+                &self.user.name,
+                &format!("{DENIED}: it is not among the {}Permissions of the type", self.stage.actor),
+            ));
+        };
+        if is_description(&action) {
+            self.narrow(inquiry);
+        }
+        confine(&mut user, cluster.as_str());
+        inquiry.user = Arc::new(user);
+        Ok(())
+    }
+
+    fn narrow(&self, inquiry: &mut Inquiry<'_>) {
+        let (key, value) = label(self.stage, &self.name);
+        inquiry.request.query.require_label(&format!("{key}={value},{PHASE_LABEL}={}", self.stage.phase));
+    }
+}
+
+fn is_description(action: &Action<'_>) -> bool {
+    (action.group, action.resource) == ("core.kcp.io", "logicalclusters")
+}
+
+fn is_document(inquiry: &Inquiry<'_>) -> bool {
+    matches!(inquiry.request.kind, RequestKind::Discovery(_) | RequestKind::OpenApi(_))
+}
+
+fn creator(description: &Value) -> User {
+    plain(
+        &User::from_json(&description["spec"]["createdBy"], "username"),
+        text(&description["spec"]["owner"]["cluster"]),
+    )
+}
+
+/// A user of another logical cluster under the name that this one knows him by, without groups that reach beyond it.
+fn plain(user: &User, origin: &str) -> User {
+    let is_kept = |group: &&String| {
+        !GLOBAL_GROUPS.contains(&group.as_str())
+            && !group.starts_with("system:kcp:")
+            && !user.name.starts_with(ACCOUNT_PREFIX)
+    };
+    User::authenticated(&global_name(user, origin), &user.uid, user.groups.iter().filter(is_kept).cloned())
+}

@@ -1,0 +1,46 @@
+//! Rules of WorkspaceType (kcp contract §4).
+
+use serde_json::Value;
+
+use super::workspace::type_reference;
+use super::{at, items, text};
+use crate::cause::Cause;
+use crate::metadata;
+
+/// Items of each list of a type that names other objects: each costs a look-up when a workspace is made.
+const REFERENCES_MAX: usize = 256;
+
+/// The name, and what the spec refers to.
+pub(crate) fn workspace_type(object: &Value, causes: &mut Vec<Cause>) {
+    let (name, spec) = (metadata::name(object), &object["spec"]);
+    if matches!(name, "any" | "system") || name.starts_with(|first: char| first.is_ascii_digit()) {
+        causes.push(Cause::invalid("metadata.name", name, "must begin with a letter, and must not be any or system"));
+    }
+    type_reference(&spec["defaultChildWorkspaceType"], "spec.defaultChildWorkspaceType", causes);
+    for path in [["extend", "with"], ["limitAllowedChildren", "types"], ["limitAllowedParents", "types"]] {
+        each(spec, &path, causes, type_reference);
+    }
+    for limit in ["limitAllowedChildren", "limitAllowedParents"] {
+        if at(spec, &[limit]).is_some() && (spec[limit]["none"] == true) != items(spec, &[limit, "types"]).is_empty() {
+            causes.push(Cause::required(format!("spec.{limit}"), "either none: true, or at least one item in types"));
+        }
+    }
+    for (list, required) in [("defaultAPIBindings", "export"), ("authenticationConfigurations", "name")] {
+        each(spec, &[list], causes, |item, field, causes| {
+            causes
+                .extend(text(item, &[required]).is_empty().then(|| Cause::required(format!("{field}.{required}"), "")));
+        });
+    }
+    let (lifecycle, known) = (text(spec, &["defaultAPIBindingLifecycle"]), ["InitializeOnly", "Maintain"]);
+    if !lifecycle.is_empty() && !known.contains(&lifecycle) {
+        causes.push(Cause::not_supported("spec.defaultAPIBindingLifecycle", lifecycle, &known));
+    }
+}
+
+fn each(spec: &Value, path: &[&str], causes: &mut Vec<Cause>, check: impl Fn(&Value, &str, &mut Vec<Cause>)) {
+    let (list, field) = (items(spec, path), format!("spec.{}", path.join(".")));
+    if list.len() > REFERENCES_MAX {
+        return causes.push(Cause::too_many(field, list.len(), REFERENCES_MAX));
+    }
+    list.iter().enumerate().for_each(|(index, item)| check(item, &format!("{field}[{index}]"), causes));
+}
