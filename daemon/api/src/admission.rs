@@ -26,6 +26,7 @@ pub(crate) mod review;
 mod version;
 mod warnings;
 mod webhook;
+mod workspace_limits;
 pub(crate) mod write_rules;
 
 use hanse_base::id::ClusterId;
@@ -133,6 +134,7 @@ impl Admission {
         let state = context.home.view();
         let Some(cluster) = context.cluster else { return Ok((Vec::new(), Vec::new())) };
         permission::check(context, operation).await?;
+        workspace_limits::check(context, cluster, operation, &state)?;
         let causes = policy::check::causes(context.kind, context.part, &operation.object, &operation.old);
         if !causes.is_empty() {
             let name = metadata::name(&operation.object);

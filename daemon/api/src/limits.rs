@@ -7,11 +7,15 @@ use std::time::Duration;
 pub struct WorkspaceLimits {
     /// For how long the copy of another region's access rules decides while that region is out of reach. After it: 503.
     pub copy_age_max: Duration,
+    /// Objects of one logical cluster, events apart; 0 for any number. At the limit creations get 403.
+    pub objects_max: u64,
+    /// The bytes of their JSON; 0 for any number. At the limit writes that add to them get 403.
+    pub bytes_max: u64,
 }
 
 impl Default for WorkspaceLimits {
     fn default() -> Self {
-        Self { copy_age_max: Duration::from_secs(24 * 3600) }
+        Self { copy_age_max: Duration::from_secs(24 * 3600), objects_max: 1_000_000, bytes_max: 2 << 30 }
     }
 }
 

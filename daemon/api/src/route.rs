@@ -3,6 +3,7 @@
 pub(crate) mod authorization;
 mod documents;
 mod forwarding;
+mod inactive;
 pub(crate) mod inquiry;
 mod lifecycle;
 pub(crate) mod token_user;
@@ -41,6 +42,9 @@ pub(crate) async fn route(
     inquiry: Inquiry<'_>,
     permit: Permit,
 ) -> Result<Answer, Failure> {
+    if let Place::Here(located) = permit.place() {
+        inactive::check(&**services.federation.local(), &located.cluster, &inquiry)?;
+    }
     let RequestKind::Resource(path) = &inquiry.request.kind else {
         return Box::pin(documents::answer(services, &inquiry, permit.place())).await;
     };
@@ -118,7 +122,12 @@ async fn answer_here(
     if shard::is_shards(path) && !path.verb.reads() {
         return Box::pin(workspace::shard_write::write(&call, &sender, body)).await;
     }
+    let changes =
+        (path.verb == Verb::Watch && kind.group != "core.kcp.io").then(|| inactive::subscribe(&**home, cluster));
     let mut answer = verbs::answer(&call, body).await?;
+    if let Some(changes) = changes {
+        answer = answer.map(|body| body.until(inactive::went_offline(changes)));
+    }
     if let Some(deprecation) = &kind.deprecation {
         answer::warn(&mut answer, std::slice::from_ref(&deprecation.to_string()));
     }

@@ -12,21 +12,24 @@ use toml::Spanned;
 #[serde(deny_unknown_fields)]
 pub(super) struct FileWorkspaces {
     copy_age_s_max: Option<Spanned<u64>>,
+    objects_max: Option<u64>,
+    size_mb_max: Option<u32>,
 }
 
 impl FileWorkspaces {
     /// The limits, or what is wrong and where.
     pub(super) fn check(self) -> Result<WorkspaceLimits, (Option<Range<usize>>, String)> {
-        let at_least = |key: &str, number: Option<Spanned<u64>>, least: u64| match number {
-            Some(number) if *number.as_ref() < least => {
-                Err((Some(number.span()), format!("{key}: write {least} or more")))
-            }
-            number => Ok(number.map(Spanned::into_inner)),
-        };
+        if let Some(age) = self.copy_age_s_max.as_ref().filter(|age| *age.as_ref() < COPY_AGE_S_MIN) {
+            return Err((Some(age.span()), format!("copy_age_s_max: write {COPY_AGE_S_MIN} seconds or more")));
+        }
         let default = WorkspaceLimits::default();
         Ok(WorkspaceLimits {
-            copy_age_max: at_least("copy_age_s_max", self.copy_age_s_max, 4)?
-                .map_or(default.copy_age_max, Duration::from_secs),
+            copy_age_max: self.copy_age_s_max.map_or(default.copy_age_max, |age| Duration::from_secs(age.into_inner())),
+            objects_max: self.objects_max.unwrap_or(default.objects_max),
+            bytes_max: self.size_mb_max.map_or(default.bytes_max, |size| u64::from(size) << 20),
         })
     }
 }
+
+/// A copy is confirmed by a commit four times within its limit.
+const COPY_AGE_S_MIN: u64 = 4;

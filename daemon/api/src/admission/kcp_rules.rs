@@ -10,10 +10,11 @@ use serde_json::Value;
 
 use crate::access::identity::lifecycle_of;
 use crate::access::rule::{TENANCY, items, text};
+use crate::admission::workspace_limits;
 use crate::context::Context;
 use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;
-use crate::kinds::logical_cluster::{self, pending};
+use crate::kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX, pending, wants_inactive};
 use crate::kinds::shard::{self, CORDON};
 use crate::kinds::workspace_type;
 
@@ -90,6 +91,24 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Fa
 fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
     if ["/spec", "/status/phase", "/status/URL"].iter().any(|field| object.pointer(field) != old.pointer(field)) {
         return Err(forbidden(context, object, "spec and status of a LogicalCluster are written by the system"));
+    }
+    if wants_inactive(object) && !wants_inactive(old) && old["status"]["phase"] != "Ready" {
+        let why = format!(
+            "LogicalCluster can only be marked inactive in phase \"Ready\", but is in phase {}",
+            old["status"]["phase"]
+        );
+        return Err(forbidden(context, object, why));
+    }
+    for key in [OBJECTS_MAX, BYTES_MAX] {
+        if let Some(limit) = metadata::annotation(object, key).filter(|limit| workspace_limits::number(limit).is_none())
+        {
+            let cause = Cause::invalid(
+                format!("metadata.annotations[{key}]"),
+                limit,
+                "must be a quantity such as 5000 or 64Mi",
+            );
+            return Err(invalid(context, object, cause));
+        }
     }
     for stage in &STAGES {
         let [new, old] = [object, old].map(|object| pending(object, stage).collect::<BTreeSet<_>>());

@@ -12,6 +12,7 @@ use crate::auth::user::User;
 use crate::context::Context;
 use crate::http::status::{Cause, Failure, Subject};
 use crate::kinds::definitions::{DEFINITIONS, definition_of, is_definition};
+use crate::kinds::logical_cluster::{BYTES_MAX, INACTIVE, OBJECTS_MAX};
 use crate::kinds::shard::CORDON;
 use crate::kinds::stored_object::CLUSTER_ANNOTATION;
 
@@ -210,13 +211,14 @@ pub(crate) fn is_kcp_key(key: &str) -> bool {
 fn is_reserved(user: &User, key: &str) -> bool {
     let Some((domain, _)) = key.split_once('/') else { return false };
     // kcp's operator marks what it manages.
-    let is_open = OPEN_DOMAINS.contains(&domain)
-        || (domain == "operator.kcp.io" || OF_ADMINISTRATORS.contains(&key)) && user.is_administrator();
-    is_kcp_key(key) && !is_open && !OPEN_KEYS.contains(&key) && !IDLE_ANNOTATIONS.contains(&key)
+    if domain == "operator.kcp.io" || OF_ADMINISTRATORS.contains(&key) {
+        return !user.is_administrator();
+    }
+    is_kcp_key(key) && !OPEN_DOMAINS.contains(&domain) && !OPEN_KEYS.contains(&key) && !IDLE_ANNOTATIONS.contains(&key)
 }
 
 /// Keys that administrators may set, and no tenant.
-const OF_ADMINISTRATORS: [&str; 1] = [CORDON];
+const OF_ADMINISTRATORS: [&str; 5] = [CORDON, INACTIVE[0], INACTIVE[1], OBJECTS_MAX, BYTES_MAX];
 /// Keys of kcp's that users may set.
 const OPEN_KEYS: [&str; 6] = [
     // Set by this server on every write, whatever the client sends.
@@ -230,14 +232,8 @@ const OPEN_KEYS: [&str; 6] = [
 /// Domains of kcp's in which users may set any key: labels of claimed objects, what providers tell their users, and what another
 /// version of an object cannot hold.
 const OPEN_DOMAINS: [&str; 3] = ["claimed.internal.apis.kcp.io", "extra.apis.kcp.io", "apis.v1alpha2.kcp.io"];
-/// Annotations that take a logical cluster offline, limit all that it holds, or keep new workspaces from a shard. They may be taken
-/// away where they stand.
-const IDLE_ANNOTATIONS: [&str; 4] = [
-    "core.kcp.io/inactive",
-    "internal.kcp.io/inactive",
-    "core.kcp.io/max-total-objects",
-    "experimental.quota.kcp.io/cluster-scoped",
-];
+/// Annotations of kcp's that do nothing here. They may be taken away where they stand.
+const IDLE_ANNOTATIONS: [&str; 1] = ["experimental.quota.kcp.io/cluster-scoped"];
 
 /// Whether the kind is v1 Namespace.
 pub(crate) fn is_namespace(kind: &Kind) -> bool {
@@ -296,12 +292,13 @@ mod tests {
 
     #[test]
     fn nobody_sets_an_annotation_that_would_do_nothing() {
-        let with = |value: &str| json!({"metadata": {"annotations": {"core.kcp.io/inactive": value}}});
+        let with =
+            |value: &str| json!({"metadata": {"annotations": {"experimental.quota.kcp.io/cluster-scoped": value}}});
         for group in ["system:masters", "system:kcp:admin", "team"] {
             let why = may(group, &with("true"), None).unwrap_err();
             assert_eq!(
                 why,
-                r#"this version of Hanse does not have what the annotation "core.kcp.io/inactive" asks for"#
+                r#"this version of Hanse does not have what the annotation "experimental.quota.kcp.io/cluster-scoped" asks for"#
             );
             assert!(may(group, &with("true"), Some(&with("false"))).is_err());
             assert!(may(group, &with("true"), Some(&with("true"))).is_ok(), "where it stands it stays");

@@ -30,6 +30,7 @@ pub(crate) struct Services {
     pub(crate) random: Arc<dyn Random>,
     pub(crate) definitions: Definitions,
     pub(crate) policies: Policies,
+    pub(crate) workspaces: crate::limits::WorkspaceLimits,
     pub(crate) metrics: Metrics,
     /// Turns true once, when the server stops or has nothing to serve any more: watches end, new requests are refused.
     pub(crate) closing: watch::Sender<bool>,

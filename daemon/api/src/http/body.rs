@@ -55,6 +55,14 @@ impl Body {
         Self(Inner::Stream(Box::pin(stream)))
     }
 
+    /// The same stream, which ends cleanly with `end` at the latest.
+    pub(crate) fn until(self, end: impl Future<Output = ()> + Send + 'static) -> Self {
+        match self.0 {
+            Inner::Stream(stream) => Self::stream(futures_util::StreamExt::take_until(stream, end)),
+            _ => self,
+        }
+    }
+
     /// Any other body, for example one that arrives from another daemon.
     #[must_use]
     pub fn boxed<B>(body: B) -> Self

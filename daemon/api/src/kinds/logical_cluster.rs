@@ -3,6 +3,7 @@
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
+use hanse_store::object::Object;
 use serde_json::Value;
 use sha2::{Digest, Sha224};
 
@@ -15,6 +16,11 @@ pub(crate) const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
 pub(crate) const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
 /// Annotation with the path of the object's workspace.
 pub(crate) const PATH_ANNOTATION: &str = "kcp.io/path";
+/// With `true`, these annotations take a ready logical cluster offline. The second is kcp's older name.
+pub(crate) const INACTIVE: [&str; 2] = ["core.kcp.io/inactive", "internal.kcp.io/inactive"];
+/// Annotations that replace the region's limits for one logical cluster. 0 lifts a limit.
+pub(crate) const OBJECTS_MAX: &str = "core.kcp.io/max-total-objects";
+pub(crate) const BYTES_MAX: &str = "hanse.dev/max-total-bytes";
 const LABEL_BYTES_MAX: usize = 63;
 
 /// The key of a logical cluster's LogicalCluster object.
@@ -39,6 +45,7 @@ pub(crate) fn set_phase(object: &mut Value) {
         true if waits(&TERMINATING) => TERMINATING.phase,
         true => "Deleting",
         false if waits(&INITIALIZING) => INITIALIZING.phase,
+        false if object["kind"] == "LogicalCluster" && wants_inactive(object) => "Inactive",
         false => "Ready",
     };
     object["status"]["phase"] = phase.into();
@@ -66,4 +73,14 @@ pub(crate) fn label(stage: &Stage, name: &str) -> (String, String) {
     let mut key = format!("{}.internal.kcp.io/{hash}", stage.actor);
     key.truncate(LABEL_BYTES_MAX);
     (key, hash)
+}
+
+/// Whether a LogicalCluster is annotated to be offline.
+pub(crate) fn wants_inactive(object: &Value) -> bool {
+    INACTIVE.iter().any(|key| metadata::annotation(object, key) == Some("true"))
+}
+
+/// Whether a stored LogicalCluster or Workspace is offline. Parses nothing.
+pub(crate) fn is_inactive(object: &Object) -> bool {
+    object.labels().iter().any(|(key, phase)| &**phase == "Inactive" && &**key == PHASE_LABEL)
 }

@@ -97,6 +97,7 @@ impl Api {
         let ready = [Check::ping(), shutdown].into_iter().chain(config.checks).collect();
         let services = Services {
             policies: Policies::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
+            workspaces: config.workspaces,
             url: config.url,
             root_ca: config.root_ca,
             egress: config.egress,

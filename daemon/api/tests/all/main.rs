@@ -30,5 +30,6 @@ mod tokens;
 mod types;
 mod watches;
 mod webhooks;
+mod workspace_limits;
 mod workspaces;
 mod writes;

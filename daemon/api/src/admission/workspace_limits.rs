@@ -1,0 +1,65 @@
+//! How much one logical cluster may hold. The local replica counts, so writes that are under way together can exceed a limit by
+//! their own size.
+
+use hanse_base::id::ClusterId;
+use hanse_schema::kind::Part;
+use hanse_schema::metadata;
+use hanse_schema::quantity::Quantity;
+use hanse_store::state::State;
+use serde_json::Value;
+
+use crate::admission::attributes::Operation;
+use crate::context::Context;
+use crate::http::status::Failure;
+use crate::kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX};
+use crate::publication::excerpt::scope;
+
+/// Refuses what adds to a logical cluster that is full.
+///
+/// # Errors
+/// 403 with the limit, and who can raise it.
+pub(crate) fn check(
+    context: &Context<'_>,
+    cluster: &ClusterId,
+    operation: &Operation,
+    state: &State,
+) -> Result<(), Failure> {
+    let Operation { object, old, .. } = operation;
+    // The LogicalCluster holds the limits.
+    let is_exempt = object.is_null() || context.part == Part::Token || context.kind.group == "core.kcp.io";
+    let Some(stored) = logical_cluster::key(cluster).filter(|_| !is_exempt).and_then(|key| state.get(&key)) else {
+        return Ok(());
+    };
+    let bytes = stored.bytes();
+    let has_own = std::str::from_utf8(&bytes).is_ok_and(|text| text.contains("/max-total-"));
+    let description: Value = if has_own { serde_json::from_slice(&bytes).unwrap_or_default() } else { Value::Null };
+    let limit = |key, default| {
+        Some(metadata::annotation(&description, key).and_then(number).unwrap_or(default)).filter(|limit| *limit > 0)
+    };
+    let full = |what: &str, limit: u64, key: &str| {
+        let why = format!(
+            "the workspace has reached its total {what} limit ({limit}): delete something, or have an administrator set the annotation {key} \
+             of its LogicalCluster"
+        );
+        Err(Failure::forbidden(context.subject(metadata::name(object)), why))
+    };
+    let (usage, defaults) = (state.usage(cluster), &context.services.workspaces);
+    // As in kcp, events are neither counted nor refused.
+    if let Some(limit) =
+        limit(OBJECTS_MAX, defaults.objects_max).filter(|limit| old.is_null() && usage.objects >= *limit)
+        && context.storage() != "events"
+        && usage.objects - state.count(&scope("events", Some(cluster))) >= limit
+    {
+        return full("object count", limit, OBJECTS_MAX);
+    }
+    let size = |object: &Value| object.to_string().len() - object["metadata"]["managedFields"].to_string().len();
+    match limit(BYTES_MAX, defaults.bytes_max) {
+        Some(limit) if usage.bytes >= limit && size(object) > size(old) => full("bytes", limit, BYTES_MAX),
+        _ => Ok(()),
+    }
+}
+
+/// A limit as an annotation has it. A negative one is none, as in kcp.
+pub(crate) fn number(text: &str) -> Option<u64> {
+    u64::try_from(Quantity::parse(text).ok()?.whole_units().max(0)).ok()
+}
