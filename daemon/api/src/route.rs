@@ -119,6 +119,9 @@ async fn answer_here(
     if workspace::is_workspace(kind) && !path.verb.reads() {
         return Box::pin(workspace::write(&call, sender, body)).await;
     }
+    if workspace::home::is_asked_for(&call) {
+        return Box::pin(workspace::home::get(&call, &sender)).await;
+    }
     if shard::is_shards(path) && !path.verb.reads() {
         return Box::pin(workspace::shard_write::write(&call, &sender, body)).await;
     }

@@ -16,6 +16,7 @@ pub mod system_objects;
 pub(crate) mod arrival;
 mod change;
 mod create;
+pub(crate) mod home;
 mod merge;
 mod parent_admission;
 mod placement;

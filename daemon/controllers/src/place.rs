@@ -67,6 +67,9 @@ fn description<'s>(state: &'s State, id: &ClusterId) -> Option<(Key, &'s Arc<Obj
 fn corrected(state: &State, id: &ClusterId, mut value: Value) -> Option<Value> {
     let (node, path) = (state.tree().get(id)?, state.tree().path(id)?);
     let parent = node.parent.as_ref()?;
+    let is_home = value["metadata"]["annotations"]["internal.tenancy.kcp.io/type"] == "root:home";
+    let path =
+        value["spec"]["createdBy"]["username"].as_str().filter(|_| is_home).map_or(path, |user| format!("user:{user}"));
     let wanted = [(PATH, &*path), ("/spec/owner/cluster", parent.as_str()), ("/spec/owner/name", &*node.name)];
     let mut changed = false;
     for (place, text) in wanted {

@@ -3,6 +3,7 @@
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::home::Home;
 use hanse_store::state::{ROOT, State};
+use sha2::{Digest, Sha224};
 
 use crate::http::request::ClusterText;
 use crate::http::status::Failure;
@@ -29,7 +30,13 @@ pub(crate) async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option
 fn look(state: &State, text: &ClusterText) -> Option<Located> {
     let cluster = match text.id() {
         Some(id) => id,
-        None => state.resolve(text.as_str())?,
+        None => match text.as_str().strip_prefix("user:") {
+            Some(rest) => {
+                let (user, below) = rest.split_at(rest.find(':').unwrap_or(rest.len()));
+                state.resolve(&format!("{}{below}", unburied(state, &home_name(user))))?
+            }
+            None => state.resolve(text.as_str())?,
+        },
     };
     let group = state.home_of(&cluster)?.clone();
     Some(Located { cluster, group })
@@ -38,4 +45,33 @@ fn look(state: &State, text: &ClusterText) -> Option<Located> {
 /// The logical cluster at the top of the tree.
 pub(crate) fn root() -> ClusterId {
     ClusterId::new(ROOT).expect("root is the id of a logical cluster")
+}
+
+/// The id of a user's home workspace: eight bytes of the name's SHA-224 in base 36, with a `0` for each zero byte in front (kcp
+/// contract §1).
+pub(crate) fn home_name(user: &str) -> String {
+    let number = Sha224::digest(user).iter().take(8).fold(0_u64, |number, byte| number << 8 | u64::from(*byte));
+    let rests = std::iter::successors(Some(number), |rest| Some(rest / 36)).take_while(|rest| *rest > 0);
+    let digits: Vec<char> = rests.filter_map(|rest| char::from_digit(u32::try_from(rest % 36).ok()?, 36)).collect();
+    std::iter::repeat_n('0', number.leading_zeros() as usize / 8).chain(digits.into_iter().rev()).collect()
+}
+
+/// The first of `name`, `name-2`, `name-3` … that no deleted workspace has had: an id is never used twice.
+pub(crate) fn unburied(state: &State, name: &str) -> ClusterId {
+    let names = [name.to_owned()].into_iter().chain((2_u64..).map(|round| format!("{name}-{round}")));
+    let mut ids = names.map_while(|name| ClusterId::new(&name).ok());
+    ids.find(|id| state.tree().get(id).is_none_or(|node| !node.row.deleted))
+        .expect("the name is a short segment, and the tree is finite")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn home_names_are_kcps() {
+        let users = ["alice", "bob", "user-with-dash", "user:with:colons", "user172"];
+        assert_eq!(
+            users.map(super::home_name),
+            ["v1u4alow0iv9", "2okdry95y5lkv", "1e25681jymk1l", "2bqfj6xlthg3t", "0f9mt7goyif7"]
+        );
+    }
 }

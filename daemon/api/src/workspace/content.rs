@@ -218,6 +218,9 @@ fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, F
     if let Some(user) = new.user {
         annotations[OWNER_ANNOTATION] = json!({ "username": user.name }).to_string().into();
         spec["createdBy"] = user.to_json();
+        if annotations[TYPE_ANNOTATION] == "root:home" {
+            annotations[PATH_ANNOTATION] = format!("user:{}", user.name).into();
+        }
     }
     let mut object = json!({
         "apiVersion": "core.kcp.io/v1alpha1",

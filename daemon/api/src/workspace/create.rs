@@ -177,14 +177,19 @@ async fn here(
 
 /// A new Workspace with the system's part of it; in canonical form, so that a later write of the same is known as a change of
 /// nothing.
-fn completed(call: &Call<'_>, mut object: Value, id: &ClusterId, inherited: &Inherited) -> Result<Value, Failure> {
+pub(super) fn completed(
+    call: &Call<'_>,
+    mut object: Value,
+    id: &ClusterId,
+    inherited: &Inherited,
+) -> Result<Value, Failure> {
     content::await_controllers(&mut object, inherited);
     content::ready(&mut object, id, call.user);
     Ok(redecode(call.kind, &object, FieldValidation::Ignore)?.value)
 }
 
 /// One transaction: the row, its reservation, the logical cluster with its first objects.
-async fn make(
+pub(super) async fn make(
     call: &Call<'_>,
     object: &Value,
     (parent, id): (&ClusterId, &ClusterId),

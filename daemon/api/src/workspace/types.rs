@@ -80,6 +80,13 @@ pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value)
     }
 }
 
+/// A type of `root`, for a workspace that the system makes.
+pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inherited, Failure> {
+    let mut resolver = Resolver::new(call, "~", call.home.view(), Freshness::Local);
+    let own = resolver.find(&root(), &json!({"name": name})).await?;
+    Ok(Inherited { all: resolver.extended(&own).await?, own, required_groups: None })
+}
+
 /// The logical cluster and the name of a workspace's type.
 pub(crate) fn type_of(state: &State, id: &ClusterId) -> Option<(ClusterId, String)> {
     #[derive(Default, Deserialize)]

@@ -193,3 +193,30 @@ async fn controllers_see_and_enter_the_workspaces_that_wait_for_them_and_no_othe
     let done = eu.by("ed", &format!("PATCH {as_end}{CLUSTER}/status"), &json!({"status": {"terminators": null}})).await;
     assert_eq!(done.expect(200)["status"]["phase"], "Deleting");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_user_gets_one_home_that_nobody_else_enters() {
+    let all = tenants().await;
+    let (eu, us, home) = (&all[0], &all[1], format!("{WORKSPACES}/~"));
+    let (first, second) = tokio::join!(us.get_by("alice", &home), eu.get_by("alice", &home));
+    assert_eq!(first.expect(200)["metadata"]["uid"], second.expect(200)["metadata"]["uid"]);
+    synchronize(&all);
+    assert_eq!(
+        us.get_by("alice", &home).await.expect(200)["spec"]["URL"],
+        "https://us.example:6443/clusters/v1u4alow0iv9"
+    );
+    let own = us.get_by("alice", &format!("/clusters/user:alice{CLUSTER}")).await.expect(200);
+    assert_eq!(own["metadata"]["annotations"]["kcp.io/path"], "user:alice");
+    us.by("alice", &format!("POST /clusters/user:alice{WORKSPACES}"), &named("a")).await.expect(201);
+    us.get_by("alice", &format!("/clusters/user:alice:a{MAPS}")).await.expect(200);
+    assert_eq!(eu.get_by("bob", &home).await.expect(200)["spec"]["cluster"], "2okdry95y5lkv");
+    eu.get_by("bob", &format!("/clusters/user:alice{MAPS}")).await.expect(403);
+    eu.get_by("alice", &format!("/clusters/root:homes{WORKSPACES}")).await.expect(403);
+    eu.get_by(&eu.account_token(ACME).await, &home).await.expect(403);
+
+    eu.delete(&format!("/clusters/root:homes{WORKSPACES}/2okdry95y5lkv")).await.expect(200);
+    eu.get_by("bob", &home).await.expect(429);
+    crate::workspaces::finish(&eu.home, &hanse_base::id::ClusterId::new("2okdry95y5lkv").unwrap());
+    assert_eq!(eu.get_by("bob", &home).await.expect(200)["spec"]["cluster"], "2okdry95y5lkv-2");
+    eu.get_by("bob", &format!("/clusters/user:bob{MAPS}")).await.expect(200);
+}

@@ -427,7 +427,7 @@ async fn a_watch_of_workspaces_sees_those_of_other_regions() {
 }
 
 /// What the controller does with a workspace that is marked and empty.
-fn finish(home: &MemoryHome, id: &ClusterId) {
+pub(crate) fn finish(home: &MemoryHome, id: &ClusterId) {
     let state = home.view();
     let everything = state.cluster_content(id, None).cloned().map(Operation::Delete);
     let end = Operation::FinishWorkspace { id: id.clone() };

@@ -1,0 +1,107 @@
+//! Home workspaces: `GET` of the Workspace `~` in `root` makes the sender's, and tells where it is (kcp contract §5).
+//!
+//! Its id follows from the user's name, so only one group may make it: the home of `root`. The homes stand below `root:homes`, where
+//! administrators list, back up and delete them like other workspaces.
+
+use bytes::Bytes;
+use hanse_base::id::ClusterId;
+use hanse_schema::metadata;
+use hanse_store::state::{ROOT, State};
+use http::StatusCode;
+use serde_json::{Value, json};
+
+use super::create::{completed, make, projected};
+use super::{Sender, content, merge, placement, types};
+use crate::access::decision::NO_ENTRY;
+use crate::access::identity::Identity;
+use crate::access::rule::{Action, TENANCY};
+use crate::auth::user::User;
+use crate::context::Context;
+use crate::federation::envelope::carried_answer;
+use crate::federation::locate::{home_name, root, unburied};
+use crate::http::body::Answer;
+use crate::http::request::Verb;
+use crate::http::status::Failure;
+use crate::kinds::shard;
+use crate::kinds::stored_object::{self, parsed};
+use crate::verbs::call::Call;
+use crate::verbs::create::generated_name;
+use crate::verbs::form::Form;
+
+/// Id and name of the workspace that the homes stand below.
+const HOMES: &str = "homes";
+
+/// Whether the request asks for the sender's home.
+pub(crate) fn is_asked_for(call: &Call<'_>) -> bool {
+    call.path.name.as_deref() == Some("~")
+        && call.path.verb == Verb::Get
+        && super::is_workspace(call.kind)
+        && call.cluster.is_some_and(|cluster| cluster.as_str() == ROOT)
+}
+
+/// The sender's home, as a Workspace.
+pub(crate) async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Answer, Failure> {
+    let (form, create) = (Form::of(call)?, Action::new("create", TENANCY, "workspaces", "~"));
+    // Every tenant can make such users, of any name.
+    let who = Identity::of(call.user, ROOT);
+    if who.is_account || !who.is_in_scope {
+        return Err(create.refused(&call.user.name, NO_ENTRY));
+    }
+    let mut state = call.home.read().await?;
+    let id = unburied(&state, &home_name(&call.user.name));
+    if state.home_of(&id).is_none() {
+        match state.home_of(&root()).filter(|group| *group != call.home.group() && !sender.carried) {
+            Some(founder) => {
+                let request = sender.carried(call, "GET", &sender.request.rest, Bytes::new())?;
+                let answer = call.services.federation.carry(founder, request).await?;
+                if answer.status != StatusCode::OK.as_u16() || !merge::parent_known(call.home, &id).await {
+                    return Ok(carried_answer(answer));
+                }
+            }
+            None if state.cluster(&root()).is_none() => {
+                return Err(Failure::Unavailable("root is not at home here".to_owned()));
+            }
+            None => {
+                call.services.policies.decide(&root(), call.user, |rights| rights.expect(&create)).await?;
+                create_home(call, &state, &id).await?;
+            }
+        }
+        state = call.home.read().await?;
+    }
+    let not_ready = || Failure::TooManyRequests("the home workspace is not ready, please try again".to_owned());
+    let mut object = parsed(&projected(&state, &id).ok_or_else(not_ready)?)?;
+    if object["status"]["phase"] != "Ready" {
+        return Err(not_ready());
+    }
+    object["metadata"]["name"] = metadata::LOGICAL_CLUSTER_NAME.into();
+    object["spec"]["URL"] = format!("{}/clusters/{id}", call.services.url).into();
+    stored_object::annotate_cluster(&mut object, &id);
+    form.object(StatusCode::OK, &object.to_string().into())
+}
+
+async fn create_home(call: &Call<'_>, state: &State, id: &ClusterId) -> Result<(), Failure> {
+    let region = call.home.group().as_str();
+    placement::expect_room(shard::room(state, region), region, "~")?;
+    let (homes, root) = (unburied(state, HOMES), root());
+    if state.home_of(&homes).is_none() {
+        let is_taken = state.name_holder(&root, HOMES, call.now_ms()).is_some();
+        let name = if is_taken { generated_name(call, "homes-") } else { HOMES.to_owned() };
+        let user = &User { name: "system:hanse:homes".to_owned(), ..User::default() };
+        let as_system = Call { context: Context { user, ..call.at(&root, call.path) }, admission: call.admission };
+        create(&as_system, (&root, &homes), &name, "universal").await?;
+    }
+    create(call, (&homes, id), id.as_str(), "home").await
+}
+
+/// Makes a workspace of a built-in type, unless another request has just done so.
+async fn create(call: &Call<'_>, place: (&ClusterId, &ClusterId), name: &str, of_type: &str) -> Result<(), Failure> {
+    let inherited = types::built_in(call, of_type).await?;
+    let metadata = json!({"name": name, "uid": stored_object::uuid(&*call.services.random), "generation": 1, "creationTimestamp": call.now_text()});
+    let mut object: Value =
+        json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": metadata});
+    content::inherit(&mut object, &inherited, call.user);
+    match Box::pin(make(call, &completed(call, object, place.1, &inherited)?, place, false)).await {
+        Ok(_) | Err(Failure::AlreadyExists(_)) => Ok(()),
+        Err(failure) => Err(failure),
+    }
+}
