@@ -46,6 +46,7 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         admission::validating_webhooks(),
         definition::custom_resource_definition(),
         lease::lease(),
+        kcp::api_binding(),
         kcp::logical_cluster(),
         kcp::shard(),
         kcp::workspace(),

@@ -1,6 +1,7 @@
 //! The tables of types, one file per package of upstream.
 
 pub mod admission;
+pub mod api_binding;
 pub mod authentication;
 pub mod authorization;
 pub mod autoscaling;

@@ -14,6 +14,7 @@ mod egress;
 mod gates;
 mod homes;
 mod junk;
+mod kcp_plugins;
 mod lists;
 mod namespaces;
 mod objects;

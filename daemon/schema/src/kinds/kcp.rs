@@ -5,8 +5,24 @@ use serde_json::Value;
 use super::{NO_RULES, column, core_kind, date, name, names, object_name, object_namespace};
 use crate::field::TypeDescriptor;
 use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable, Verb};
-use crate::types::{kcp, shard, workspace_type};
+use crate::types::{api_binding, kcp, shard, workspace_type};
 use crate::{default, validate};
+
+/// kcp's clients list the bindings of each workspace that they make or enter. Nothing can be bound: the list is empty.
+pub(super) fn api_binding() -> Kind {
+    Kind {
+        group: "apis.kcp.io".into(),
+        version: "v1alpha2".into(),
+        plural: "apibindings".into(),
+        singular: "apibinding".into(),
+        verbs: &[Verb::Get, Verb::List, Verb::Watch],
+        subresources: Vec::new(),
+        keeps: &[],
+        columns: vec![name(), date()],
+        storage: ("apis.kcp.io".into(), "apibindings".into()),
+        ..kcp_kind("APIBinding", &api_binding::API_BINDING)
+    }
+}
 
 pub(super) fn logical_cluster() -> Kind {
     Kind {

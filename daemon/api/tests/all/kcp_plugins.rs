@@ -1,0 +1,48 @@
+//! The requests of kcp's kubectl plugins (kcp contract §9), sent by a tenant, with the parts of the answers that the plugins read.
+
+use serde_json::{Value, json};
+
+use crate::fixture::synchronize;
+use crate::tenants::{ACME, CLUSTER, GLOBEX, SHOP, WORKSPACES, named, tenants};
+
+const DISCOVERY: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json";
+
+#[tokio::test(start_paused = true)]
+async fn the_plugins_get_the_answers_that_they_count_on_in_every_region() {
+    for (index, name) in ["eu", "us"].into_iter().enumerate() {
+        let all = tenants().await;
+        let url = |path: &str| json!(format!("https://{name}.example:6443{path}"));
+        let placed = json!({"metadata": {"name": "b"}, "spec": {"type": {"name": "team", "path": "root"}, "location": {"selector": {"matchLabels": {"name": "root"}}}}});
+        let get = |path: String, status, field, value| (format!("GET {path}"), Value::Null, status, field, value);
+        let create = |body, status, field, value| (format!("POST {ACME}{WORKSPACES}"), body, status, field, value);
+        let table = [
+            // ws use
+            get(format!("{SHOP}/api"), 200, "/items/0/versions/0/version", json!("v1")),
+            get(format!("{SHOP}/apis"), 200, "/kind", json!("APIGroupDiscoveryList")),
+            get(format!("{SHOP}/apis/apis.kcp.io"), 200, "/preferredVersion/version", json!("v1alpha2")),
+            get(format!("{ACME}{WORKSPACES}/shop"), 200, "/spec/type/name", json!("universal")),
+            get(format!("{SHOP}/apis/apis.kcp.io/v1alpha2/apibindings"), 200, "/items", json!([])),
+            // "not found", and "access denied"
+            get(format!("{ACME}:none/api"), 403, "/reason", json!("Forbidden")),
+            get(format!("{ACME}{WORKSPACES}/none"), 404, "/reason", json!("NotFound")),
+            get(format!("{GLOBEX}/api"), 403, "/reason", json!("Forbidden")),
+            // ws ~
+            get(format!("{WORKSPACES}/~"), 200, "/metadata/name", json!("cluster")),
+            get(format!("{WORKSPACES}/~"), 200, "/spec/URL", url("/clusters/v1u4alow0iv9")),
+            // create workspace
+            create(named("a"), 201, "/spec/type", json!({"name": "universal", "path": "root"})),
+            create(named("a"), 409, "/reason", json!("AlreadyExists")),
+            create(placed, 201, "/metadata/annotations/core.kcp.io~1shard", json!("eu")),
+            get(format!("{ACME}{WORKSPACES}/b"), 200, "/status/phase", json!("Ready")),
+            // ws tree --wide
+            get(format!("{ACME}{WORKSPACES}"), 200, "/items/2/spec/URL", url(SHOP)),
+            get(format!("{SHOP}{WORKSPACES}"), 200, "/items", json!([])),
+            get(format!("{SHOP}{CLUSTER}"), 200, "/metadata/annotations/kcp.io~1path", json!("root:acme:shop")),
+        ];
+        for (line, body, status, field, value) in table {
+            let answer = all[index].by_with("alice", &line, &[("accept", DISCOVERY)], &body).await.expect(status);
+            assert_eq!(answer.pointer(field), Some(&value), "{name}: {line}");
+            synchronize(&all);
+        }
+    }
+}
