@@ -1,5 +1,6 @@
 //! Where a request is answered: at the home of its logical cluster, here or in another region.
 
+mod access_pages;
 pub(crate) mod authorization;
 mod documents;
 mod forwarding;
@@ -46,7 +47,16 @@ pub(crate) async fn route(
         inactive::check(&**services.federation.local(), &located.cluster, &inquiry)?;
     }
     let RequestKind::Resource(path) = &inquiry.request.kind else {
-        return Box::pin(documents::answer(services, &inquiry, permit.place())).await;
+        return match (&inquiry.request.kind, permit.place()) {
+            (RequestKind::MyWorkspaces, _) => Box::pin(access_pages::my_workspaces(services, &inquiry.user)).await,
+            (RequestKind::WhoCan, Place::Here(located)) => {
+                Box::pin(access_pages::who_can(services, &inquiry, &located.cluster)).await
+            }
+            (RequestKind::WhoCan, Place::Elsewhere(located)) => {
+                Box::pin(forwarding::forward(services, inquiry, located)).await
+            }
+            (_, place) => Box::pin(documents::answer(services, &inquiry, place)).await,
+        };
     };
     let of_shards;
     let cluster = match permit.place() {

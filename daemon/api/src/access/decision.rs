@@ -113,7 +113,7 @@ impl<'a> Rights<'a> {
     }
 
     /// Whether the user may list bindings like this one.
-    pub(crate) fn visible(&self, namespace: &str) -> impl Fn(&Binding) -> bool + use<> {
+    fn visible(&self, namespace: &str) -> impl Fn(&Binding) -> bool + use<> {
         let of_cluster = self.grant(&Action::new("list", RBAC, "clusterrolebindings", ""));
         let of_namespace = self.grant(&Action { namespace, ..Action::new("list", RBAC, "rolebindings", "") });
         move |binding| if binding.namespace.is_empty() { of_cluster } else { of_namespace }
@@ -126,7 +126,12 @@ impl<'a> Rights<'a> {
         let can = |binding: &&Binding| {
             visible(binding) && [action, &bind].iter().all(|action| grants(self.policy, binding, action))
         };
-        let subjects = self.policy.bindings(action.namespace).filter(can).flat_map(Binding::subjects);
+        let subjects = self
+            .policy
+            .bindings()
+            .filter(|binding| binding.holds_in(action.namespace))
+            .filter(can)
+            .flat_map(Binding::subjects);
         let mut seen = BTreeSet::new();
         let people = subjects.filter(|subject| !GLOBAL_GROUPS.contains(&subject.1) && seen.insert(*subject));
         people.take(GRANTORS_MAX).map(|(kind, name)| format!("{kind} {}", quote(name))).collect()

@@ -116,16 +116,12 @@ impl Policy {
             .map_or(&Value::Null, |object| object)
     }
 
-    /// All bindings that hold in a namespace, the default ones last.
-    pub(crate) fn bindings<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a Binding> {
-        self.bindings
-            .iter()
-            .map(|binding| &**binding)
-            .chain(&*defaults::EVERYWHERE)
-            .filter(|binding| binding.holds_in(namespace))
+    /// All bindings, the default ones last.
+    pub(crate) fn bindings(&self) -> impl Iterator<Item = &Binding> {
+        self.bindings.iter().map(|binding| &**binding).chain(&*defaults::EVERYWHERE)
     }
 
-    /// Those of them that name the user. Costs a look-up for each of his groups, however many bindings others have.
+    /// Those that name the user and hold in a namespace. Costs a look-up for each of his groups, however many bindings others have.
     pub(crate) fn bindings_of<'a>(
         &'a self,
         who: &'a Identity<'a>,

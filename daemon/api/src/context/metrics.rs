@@ -54,7 +54,7 @@ impl Counted {
             RequestKind::Resource(path) => Self { verb: verb_of(path.verb), class: class_of(path) },
             RequestKind::Discovery(_) | RequestKind::OpenApi(_) => Self { verb: 0, class: 8 },
             RequestKind::Health(..) => Self { verb: 0, class: 9 },
-            RequestKind::OpenId(_) | RequestKind::Version | RequestKind::Metrics => Self { verb: 0, class: 10 },
+            _ => Self { verb: 0, class: 10 },
         }
     }
 

@@ -203,6 +203,10 @@ pub enum RequestKind {
     OpenId(OpenIdPath),
     /// Whether the daemon is well; one check by name, or all.
     Health(Probe, Option<String>),
+    /// `/access/workspaces`: where the sender may enter.
+    MyWorkspaces,
+    /// `/access/who-can`: whom the bindings of a logical cluster grant something.
+    WhoCan,
     /// The version of the API.
     Version,
     /// `/metrics`: what the daemon counts.
@@ -336,6 +340,8 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         }
         [".well-known", "openid-configuration"] => RequestKind::OpenId(OpenIdPath::Configuration),
         ["openid", "v1", "jwks"] => RequestKind::OpenId(OpenIdPath::Keys),
+        ["access", "workspaces"] => RequestKind::MyWorkspaces,
+        ["access", "who-can"] => RequestKind::WhoCan,
         ["version"] => RequestKind::Version,
         ["healthz", check @ ..] => health(Probe::Healthz, check)?,
         ["livez", check @ ..] => health(Probe::Livez, check)?,

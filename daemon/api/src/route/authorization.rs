@@ -64,6 +64,10 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
         }
         inquiry.user = Arc::new(User::restorer());
     }
+    // It asks the roles of every workspace, and needs none of `root`.
+    if inquiry.request.kind == RequestKind::MyWorkspaces && wanted.is_none() {
+        return Ok(Permit(Place::Host));
+    }
     let Target::Cluster(text) = &inquiry.request.target else {
         return Box::pin(outside_clusters(services, inquiry, wanted)).await.map(Permit);
     };
@@ -95,7 +99,7 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
 pub(super) fn is_for_home(request: &Request) -> bool {
     match &request.kind {
         RequestKind::Resource(path) => !workspace::is_projected(path) && !is_shards(path),
-        RequestKind::Discovery(_) | RequestKind::OpenApi(_) => true,
+        RequestKind::Discovery(_) | RequestKind::OpenApi(_) | RequestKind::WhoCan => true,
         _ => false,
     }
 }

@@ -5,7 +5,7 @@ use hanse_api::federation::{Carried, Proof, Purpose, Secret};
 use serde_json::{Value, json};
 
 use crate::fixture::{MAPS, Region, synchronize};
-use crate::tenants::{ACCESS, ACME, GLOBEX, RBAC, SHOP, WORKSPACES, binding, named, role, tenants};
+use crate::tenants::{ACCESS, ACME, GLOBEX, RBAC, SHOP, WORKSPACES, binding, named, publish, role, tenants};
 
 const REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
 const WHO_AM_I: &str = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
@@ -346,4 +346,37 @@ async fn approving_takes_the_signers_permission() {
     approver["rules"][0]["resourceNames"] = json!(["example.com/*"]);
     eu.grant_role(ACME, "ed", &approver).await;
     eu.by("ed", &line, &approval).await.expect(200);
+}
+
+#[tokio::test]
+async fn one_request_tells_where_i_may_enter_and_another_who_can() {
+    let all = tenants().await;
+    let column = |page: &Value, field: &str| {
+        page["items"].as_array().unwrap().iter().map(|item| item[field].clone()).collect::<Value>()
+    };
+    assert_eq!(all[0].get_by("alice", "//access/workspaces").await.expect(200)["incomplete"], json!(["us"]));
+    all[0].grant(ACME, "nina", ACCESS).await;
+    all[0].post(&format!("{ACME}{RBAC}/namespaces/default/rolebindings"), &binding("nina", "admin")).await.expect(201);
+    publish(&all).await;
+    for region in &all {
+        for (user, paths) in
+            [("alice", json!(["root", "root:acme", "root:acme:shop"])), ("bob", json!(["root", "root:globex"]))]
+        {
+            assert_eq!(column(&region.get_by(user, "//access/workspaces").await.expect(200), "path"), paths);
+        }
+        region.get_by("", "//access/workspaces").await.expect(403);
+        let question = format!("{ACME}/access/who-can?verb=create&resource=secrets");
+        let everybody = [
+            "alice",
+            "kcp-admin",
+            "nina",
+            "system:masters",
+            "system:kcp:admin",
+            "system:kcp:tenancy:workspace-bootstrapper",
+        ];
+        assert_eq!(column(&region.get_by("alice", &question).await.expect(200), "name"), json!(everybody));
+        region.get_by("nina", &question).await.expect(403);
+        let own = region.get_by("nina", &format!("{question}&namespace=default")).await.expect(200);
+        assert_eq!((column(&own, "name"), &own["complete"]), (json!(["nina"]), &json!(false)));
+    }
 }

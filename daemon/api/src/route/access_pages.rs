@@ -1,0 +1,75 @@
+//! Two questions that Kubernetes has no request for: which workspaces may I enter, and who can do this here.
+
+use std::collections::BTreeSet;
+
+use hanse_base::id::ClusterId;
+use serde_json::json;
+
+use crate::access::decision::{Rights, grants};
+use crate::access::policies::Freshness;
+use crate::access::rule::{Action, RBAC};
+use crate::auth::user::User;
+use crate::context::services::Services;
+use crate::federation::locate::root;
+use crate::http::answer::json_page;
+use crate::http::body::Answer;
+use crate::http::status::Failure;
+use crate::route::inquiry::Inquiry;
+
+/// Workspaces that are looked at before other requests run.
+const SLICE: usize = 64;
+
+/// All workspaces that the user may enter, by this region's state and copies. `incomplete` names regions whose copy is too old.
+pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<Answer, Failure> {
+    let state = services.federation.local().read().await?;
+    let others = services.federation.regions().into_iter().filter(|region| !region.local && !user.is_administrator());
+    let incomplete: BTreeSet<_> = others
+        .map(|region| region.group)
+        .filter(|group| services.policies.expect_young(&state, group).is_err())
+        .collect();
+    let ids: Vec<ClusterId> = state.tree().iter().map(|(id, _)| id.clone()).chain([root()]).collect();
+    let mut found = BTreeSet::new();
+    for slice in ids.chunks(SLICE) {
+        for id in slice {
+            let Some(group) = state.home_of(id).filter(|group| !incomplete.contains(*group)) else { continue };
+            if user.is_administrator() || Rights::of(user, &services.policies.held(&state, id)).may_enter() {
+                found.insert((state.tree().path(id).unwrap_or_else(|| id.to_string()), id, group));
+            }
+        }
+        tokio::task::yield_now().await;
+    }
+    let items: Vec<_> =
+        found.iter().map(|(path, id, group)| json!({"path": path, "cluster": id, "region": group})).collect();
+    Ok(json_page(json!({"items": items, "incomplete": incomplete}).to_string().into()))
+}
+
+/// The subjects whose bindings grant what the query names, as far as the sender may list those bindings.
+pub(super) async fn who_can(
+    services: &Services,
+    inquiry: &Inquiry<'_>,
+    cluster: &ClusterId,
+) -> Result<Answer, Failure> {
+    let query = &inquiry.request.query;
+    let [verb, group, resource, subresource, namespace, name] =
+        ["verb", "group", "resource", "subresource", "namespace", "name"].map(|field| query.text(field));
+    let action = Action { verb, group, resource, subresource, namespace, name, path: query.get("path") };
+    if verb.is_empty() || resource.is_empty() == action.path.is_none() {
+        return Err(Failure::BadRequest("give the parameter verb, and either resource or path".to_owned()));
+    }
+    let policy = services.policies.of(cluster, &inquiry.user, Freshness::Newest).await?;
+    let rights = Rights::of(&inquiry.user, &policy);
+    rights.expect(&Action { namespace, ..Action::new("list", RBAC, "rolebindings", "") })?;
+    let complete = rights.grant(&Action::new("list", RBAC, "clusterrolebindings", ""));
+    // Without a namespace: in any.
+    let is_asked = |own: &str| {
+        if own.is_empty() { complete } else { action.path.is_none() && (namespace.is_empty() || own == namespace) }
+    };
+    let mut items = Vec::new();
+    for binding in policy.bindings().filter(|binding| is_asked(&binding.namespace) && grants(&policy, binding, &action))
+    {
+        items.extend(binding.subjects().map(|(kind, name)| {
+            json!({"kind": kind, "name": name, "namespace": binding.namespace, "role": binding.role, "binding": binding.name})
+        }));
+    }
+    Ok(json_page(json!({"items": items, "complete": complete}).to_string().into()))
+}
