@@ -45,6 +45,17 @@ pub(crate) enum ClientError {
         /// What the system says.
         source: io::Error,
     },
+    /// kubectl does not run.
+    #[error("kubectl cannot be run: {0}: this command needs it on the PATH")]
+    NoKubectl(io::Error),
+    /// The Kubernetes API refuses the request.
+    #[error("{message}")]
+    Status {
+        /// `NotFound`, for instance.
+        reason: String,
+        /// The server's words.
+        message: String,
+    },
     /// The daemon refuses the request.
     #[error("{0}")]
     Refused(String),

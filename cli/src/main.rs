@@ -2,6 +2,7 @@
 //!
 //! It speaks the admin protocol over a daemon's Unix socket: one line of JSON to the daemon, one line back. What it
 //! shows of other daemons, the asked daemon has collected. It knows nothing of the daemon's insides.
+//! The commands for users ([`ws`], [`grant`], [`who_can`]) speak the Kubernetes API instead, through [`kubectl`].
 //!
 //! Reading order: [`client`], [`status`], [`tree`], [`members`], [`token`], [`region`], [`backup`], [`restore`], [`table`].
 
@@ -9,6 +10,8 @@
 mod answers_test;
 mod backup;
 mod client;
+mod grant;
+mod kubectl;
 mod members;
 mod region;
 mod restore;
@@ -16,6 +19,9 @@ mod status;
 mod table;
 mod token;
 mod tree;
+mod who_can;
+mod workspace_path;
+mod ws;
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -34,7 +40,7 @@ use crate::restore::RestoreCommand;
 use crate::status::Status;
 use crate::tree::Tree;
 
-/// Looks at a Hanse federation (regions, daemons, leaders, the workspace tree), and backs it up.
+/// Looks at a Hanse federation (regions, daemons, leaders, the workspace tree), backs it up, and lets people into workspaces.
 #[derive(Debug, Parser)]
 #[command(name = "hanse", version, after_help = EXAMPLES, arg_required_else_help = true)]
 struct Arguments {
@@ -142,6 +148,20 @@ enum Command {
         #[command(subcommand)]
         command: RestoreCommand,
     },
+    /// Enter, show and create workspaces, as the user of your kubeconfig
+    Ws(ws::Ws),
+    /// Give a user or a group a role in a workspace, and access to it
+    #[command(
+        after_help = "Examples:\n  hanse grant alice edit root:acme:shop\n  hanse grant group:support view -n orders"
+    )]
+    Grant(grant::Grant),
+    /// Take back what `hanse grant` has given
+    Revoke(grant::Grant),
+    /// Show whom the bindings of a workspace grant a verb. They need access to it, too: `hanse who-can access /`
+    #[command(
+        after_help = "Examples:\n  hanse who-can create secrets -w root:acme\n  hanse who-can use workspacetypes/team"
+    )]
+    WhoCan(who_can::WhoCan),
     /// Show the version of this program and of the asked daemon
     Version,
     /// Write completions for a shell to the standard output
@@ -210,11 +230,15 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Debug => show(&pretty(&client.ask(&json!({"request": "debug"}))?))?,
         Command::Backup { command } => show(&command.run(&client, as_json)?)?,
         Command::Restore { command } => show(&command.run(&client, as_json)?)?,
+        Command::Ws(ws) => show(&ws.run(as_json)?)?,
+        Command::Grant(grant) => show(&grant.grant(as_json)?)?,
+        Command::Revoke(grant) => show(&grant.revoke(as_json)?)?,
+        Command::WhoCan(question) => show(&question.run(as_json)?)?,
         Command::Version => show(&version(&client, as_json))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(*shell, &mut Arguments::command(), "hanse", &mut script);
-            show(&String::from_utf8_lossy(&script))?;
+            show(&(String::from_utf8_lossy(&script) + ws::completion(*shell)))?;
         }
     }
     Ok(End::Done)

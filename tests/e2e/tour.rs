@@ -155,6 +155,11 @@ fn the_tour_of_the_readme_works_line_by_line() -> Result<()> {
 }
 
 #[test]
+fn the_tour_of_tenants_works_line_by_line() -> Result<()> {
+    walk_three_regions("docs/use/tenants.md")
+}
+
+#[test]
 fn the_page_about_backups_works_line_by_line() -> Result<()> {
     walk_three_regions("docs/operate/backup.md")
 }

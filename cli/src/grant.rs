@@ -1,0 +1,134 @@
+//! `hanse grant` and `hanse revoke`: a role together with access to the workspace, as ordinary bindings.
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use crate::client::ClientError;
+use crate::kubectl::{Kubectl, escaped, unless};
+use crate::workspace_path::resolve;
+
+const RBAC: &str = "rbac.authorization.k8s.io";
+const ACCESS: &str = "system:kcp:workspace:access";
+
+#[derive(Debug, Args)]
+pub(crate) struct Grant {
+    /// A user, group:NAME, or serviceaccount:NAMESPACE:NAME
+    subject: String,
+    /// A ClusterRole: view, edit, admin, cluster-admin, or one of the workspace's own
+    role: String,
+    /// The workspace
+    #[arg(default_value = ".")]
+    workspace: String,
+    /// In this namespace only
+    #[arg(short, long)]
+    namespace: Option<String>,
+    #[command(flatten)]
+    kubectl: Kubectl,
+}
+
+/// One binding, and the collection that holds it.
+struct Binding {
+    collection: String,
+    object: Value,
+}
+
+impl Binding {
+    fn path(&self) -> String {
+        format!("{}/{}", self.collection, escaped(self.object["metadata"]["name"].as_str().unwrap_or_default()))
+    }
+}
+
+impl Grant {
+    /// Makes the bindings. It can be repeated.
+    pub(crate) fn grant(&self, as_json: bool) -> Result<String, ClientError> {
+        let (path, bindings) = self.bindings()?;
+        self.expect_role(&path)?;
+        for binding in &bindings {
+            if unless("AlreadyExists", self.kubectl.post(&binding.collection, &binding.object))?.is_none() {
+                let stored = self.kubectl.get(&binding.path())?;
+                if ["subjects", "roleRef"].iter().any(|field| stored[field] != binding.object[field]) {
+                    let name = &stored["metadata"]["name"];
+                    return Err(ClientError::Refused(format!(
+                        "the binding {name} exists, and grants something else: delete it with kubectl"
+                    )));
+                }
+            }
+        }
+        Ok(self.told("has", &path, as_json))
+    }
+
+    /// Deletes the bindings that [`Grant::grant`] has made.
+    pub(crate) fn revoke(&self, as_json: bool) -> Result<String, ClientError> {
+        let (path, bindings) = self.bindings()?;
+        let mut deleted = false;
+        for binding in &bindings {
+            deleted |= unless("NotFound", self.kubectl.delete(&binding.path()))?.is_some();
+        }
+        if !deleted {
+            let why = format!(
+                "`hanse grant` has not given {} the role {} in {path}: `hanse who-can` shows the bindings",
+                self.subject, self.role
+            );
+            return Err(ClientError::Refused(why));
+        }
+        Ok(self.told("no longer has", &path, as_json))
+    }
+
+    /// The workspace's path; the binding of the role, and one for access. Each grant has its own, so that it ends alone.
+    fn bindings(&self) -> Result<(String, [Binding; 2]), ClientError> {
+        let subject = match self.subject.split_once(':') {
+            Some(("group", name)) => json!({"kind": "Group", "apiGroup": RBAC, "name": name}),
+            Some(("serviceaccount", account)) => {
+                let wrong =
+                    || ClientError::Refused("write a service account as serviceaccount:NAMESPACE:NAME".to_owned());
+                let (namespace, name) = account.split_once(':').ok_or_else(wrong)?;
+                json!({"kind": "ServiceAccount", "name": name, "namespace": namespace})
+            }
+            _ => json!({"kind": "User", "apiGroup": RBAC, "name": self.subject}),
+        };
+        let path = resolve(&self.kubectl, &self.workspace)?;
+        // A name holds neither `/` nor `%`.
+        let name = escaped(&format!("{}:{}", self.role, self.subject)).replace('%', "=");
+        let binding = |collection: &str, name: String, role: &str| Binding {
+            collection: format!("/clusters/{path}/apis/{RBAC}/v1/{collection}"),
+            object: json!({"metadata": {"name": name}, "subjects": [subject], "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}}),
+        };
+        let (collection, place) = match self.namespace.as_deref().map(escaped) {
+            Some(namespace) => (format!("namespaces/{namespace}/rolebindings"), format!("-{namespace}")),
+            None => ("clusterrolebindings".to_owned(), String::new()),
+        };
+        let bindings = [
+            binding(&collection, format!("grant:{name}"), &self.role),
+            binding("clusterrolebindings", format!("access{place}:{name}"), ACCESS),
+        ];
+        Ok((path, bindings))
+    }
+
+    /// Kubernetes takes a binding to a role that does not exist, and a typing error would grant nothing in silence.
+    fn expect_role(&self, path: &str) -> Result<(), ClientError> {
+        if ["view", "edit", "admin", "cluster-admin"].contains(&&*self.role) || self.role.starts_with("system:") {
+            return Ok(());
+        }
+        let stored = self.kubectl.get(&format!("/clusters/{path}/apis/{RBAC}/v1/clusterroles/{}", escaped(&self.role)));
+        let missing = || {
+            ClientError::Refused(format!(
+                "{path} has no ClusterRole {}: take view, edit, admin or cluster-admin, or create it",
+                self.role
+            ))
+        };
+        unless("NotFound", unless("Forbidden", stored))?.map(drop).ok_or_else(missing)
+    }
+
+    fn told(&self, verb: &str, path: &str, as_json: bool) -> String {
+        let Self { subject, role, namespace, .. } = self;
+        if as_json {
+            return format!(
+                "{:#}\n",
+                json!({"subject": subject, "role": role, "workspace": path, "namespace": namespace})
+            );
+        }
+        let namespace =
+            namespace.as_ref().map(|namespace| format!("the namespace {namespace} of ")).unwrap_or_default();
+        format!("{subject} {verb} the role {role} in {namespace}{path}\n")
+    }
+}

@@ -1,0 +1,83 @@
+//! `hanse who-can`: whom the bindings of a workspace grant a verb.
+
+use clap::Args;
+
+use crate::client::ClientError;
+use crate::kubectl::{Kubectl, escaped};
+use crate::table;
+use crate::workspace_path::resolve;
+
+#[derive(Debug, Args)]
+pub(crate) struct WhoCan {
+    /// get, list, create, use, access …
+    verb: String,
+    #[arg(help = "RESOURCE[.GROUP][/NAME] as kubectl takes it, or a path such as /metrics")]
+    resource: String,
+    /// A part of the resource, such as status
+    #[arg(long)]
+    subresource: Option<String>,
+    /// The workspace
+    #[arg(short, long, default_value = ".")]
+    workspace: String,
+    /// In this namespace [default: in any]
+    #[arg(short, long)]
+    namespace: Option<String>,
+    #[command(flatten)]
+    kubectl: Kubectl,
+}
+
+impl WhoCan {
+    pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
+        let path = resolve(&self.kubectl, &self.workspace)?;
+        let mut query = vec![("verb", self.verb.clone()), ("namespace", self.namespace.clone().unwrap_or_default())];
+        let mut is_namespaced = false;
+        if self.resource.starts_with('/') {
+            query.push(("path", self.resource.clone()));
+        } else {
+            let (typed, name) = self.resource.split_once('/').unwrap_or((&self.resource, ""));
+            let (resource, group);
+            (resource, group, is_namespaced) = self.discovered(&path, typed)?;
+            let part = self.subresource.clone().unwrap_or_default();
+            query.extend([("resource", resource), ("group", group), ("name", name.to_owned()), ("subresource", part)]);
+        }
+        let query: Vec<String> = query.iter().map(|(key, value)| format!("{key}={}", escaped(value))).collect();
+        let mut answer = self.kubectl.get(&format!("/clusters/{path}/access/who-can?{}", query.join("&")))?;
+        if let Some(items) = answer.get_mut("items").and_then(|items| items.as_array_mut()) {
+            items.retain(|item| is_namespaced || item["namespace"] == "");
+        }
+        if as_json {
+            return Ok(format!("{answer:#}\n"));
+        }
+        let items = answer["items"].as_array().into_iter().flatten();
+        let cell = |value: &serde_json::Value| value.as_str().filter(|text| !text.is_empty()).unwrap_or("*").to_owned();
+        let rows: Vec<_> = items
+            .map(|item| ["kind", "name", "namespace", "binding"].map(|field| cell(&item[field])).to_vec())
+            .collect();
+        let note =
+            if answer["complete"] == true { "" } else { "ClusterRoleBindings are missing: you may not list them\n" };
+        Ok(table::render(&["KIND", "NAME", "NAMESPACE", "BINDING"], &rows) + note)
+    }
+
+    /// Plural and group of a resource that is named by plural, short name or kind, and whether RoleBindings can grant it.
+    fn discovered(&self, path: &str, typed: &str) -> Result<(String, String, bool), ClientError> {
+        let (word, wanted) = typed.split_once('.').map_or((typed, None), |(word, group)| (word, Some(group)));
+        let server = format!("--server={}/clusters/{path}", self.kubectl.context()?.server().0);
+        for line in self.kubectl.run(&["api-resources", "--no-headers", &server], "")?.lines() {
+            let words: Vec<&str> = line.split([' ', ',']).filter(|word| !word.is_empty()).collect();
+            let [plural, short @ .., version, namespaced, kind] = &words[..] else { continue };
+            let group = version.split_once('/').map_or("", |(group, _)| group);
+            if (word == *plural || short.contains(&word) || word.eq_ignore_ascii_case(kind))
+                && wanted.is_none_or(|wanted| wanted == group)
+            {
+                return Ok(((*plural).to_owned(), group.to_owned(), *namespaced == "true" || *plural == "namespaces"));
+            }
+        }
+        // Rules name more than is served: `users`, `signers.certificates.k8s.io`.
+        match wanted.or(["users", "groups"].contains(&word).then_some("")).or((word == "*").then_some("*")) {
+            Some(group) => Ok((word.to_owned(), group.to_owned(), true)),
+            None => Err(ClientError::Refused(format!(
+                "{path} has no resource {typed:?}: see `kubectl api-resources`, or write RESOURCE.GROUP"
+            ))),
+        }
+    }
+}

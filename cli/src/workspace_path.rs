@@ -1,0 +1,76 @@
+//! From what a user types for a workspace to its path, as kcp's plugin reads it.
+
+use crate::client::ClientError;
+use crate::kubectl::Kubectl;
+
+pub(crate) const WORKSPACES: &str = "/apis/tenancy.kcp.io/v1alpha1/workspaces";
+
+/// The path of a workspace. `~` makes the home workspace if there is none.
+pub(crate) fn resolve(kubectl: &Kubectl, typed: &str) -> Result<String, ClientError> {
+    // A shell turns ~ into the home directory.
+    let directory = std::env::var("HOME").ok().filter(|home| home.starts_with('/'));
+    let joined = match typed.strip_prefix('~').or_else(|| typed.strip_prefix(directory.as_deref()?)) {
+        Some(below) => {
+            let home = kubectl.get(&format!("/clusters/root{WORKSPACES}/~"))?;
+            join(home["spec"]["cluster"].as_str(), &format!(".{below}"))
+        }
+        None => join(kubectl.context()?.server().1, typed),
+    };
+    joined.map_err(ClientError::Refused)
+}
+
+/// `:a:b`, `root:a` and `user:a` are absolute; others begin at the current workspace. `.` and `..` are as in a file system.
+pub(crate) fn join(current: Option<&str>, typed: &str) -> Result<String, String> {
+    let (start, rest) = match typed.strip_prefix(':') {
+        Some("") => ("root", "."),
+        Some(rest) => ("", rest),
+        None if typed == "root" || typed.starts_with("root:") || typed.starts_with("user:") => ("", typed),
+        None => (current.ok_or("the context is in no workspace: give a whole path, such as :root")?, typed),
+    };
+    let mut path: Vec<&str> = start.split_terminator(':').collect();
+    for segment in rest.split(':') {
+        match segment {
+            "." if !path.is_empty() => {}
+            ".." if path.len() > 1 => drop(path.pop()),
+            ".." => return Err(format!("{} has no parent to go to: give a whole path, such as :root", path.concat())),
+            _ if !segment.is_empty()
+                && segment.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) =>
+            {
+                path.push(segment)
+            }
+            _ => {
+                return Err(format!(
+                    "{typed:?} is no path of a workspace: write lower case letters, digits and '-', joined by ':'"
+                ));
+            }
+        }
+    }
+    Ok(path.join(":"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::join;
+
+    #[test]
+    fn paths_are_relative_unless_they_begin_at_the_top() {
+        let table = [
+            (".", Some("root:a")),
+            ("b:c", Some("root:a:b:c")),
+            ("..:b", Some("root:b")),
+            (":", Some("root")),
+            (":x1:b", Some("x1:b")),
+            ("root:b", Some("root:b")),
+            ("rooted", Some("root:a:rooted")),
+            ("..:..", None),
+            (":.", None),
+            ("", None),
+            ("b/../c", None),
+            ("b?x", None),
+        ];
+        for (typed, path) in table {
+            assert_eq!(join(Some("root:a"), typed).ok().as_deref(), path, "{typed}");
+        }
+        assert!(join(None, "b").is_err() && join(None, ":root").is_ok());
+    }
+}

@@ -1,0 +1,218 @@
+//! `hanse ws`: moves kubectl between workspaces. It keeps the two contexts that kcp's plugin keeps, so both can be used in turn.
+
+use std::collections::BTreeSet;
+
+use clap::{Args, Subcommand};
+use clap_complete::Shell;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::client::{ClientError, read};
+use crate::kubectl::{Context, Kubectl};
+use crate::table;
+use crate::workspace_path::{WORKSPACES, join, resolve};
+
+const CURRENT: &str = "workspace.kcp.io/current";
+const PREVIOUS: &str = "workspace.kcp.io/previous";
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  hanse ws :root:acme      by its whole path
+  hanse ws shop            a child
+  hanse ws ..              the parent
+  hanse ws -               the one before
+  hanse ws '~'             your home workspace
+  hanse ws :admin          the regions, for administrators
+  hanse ws create shop --region us --enter")]
+pub(crate) struct Ws {
+    /// The workspace to enter; without one, the current one is shown
+    path: Option<String>,
+    #[command(subcommand)]
+    verb: Option<Verb>,
+    #[command(flatten)]
+    kubectl: Kubectl,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Enter a workspace, also one that is called like a command
+    Use {
+        /// The workspace
+        path: String,
+    },
+    /// Show the workspaces that you may enter
+    Tree {
+        /// Only this one, and those below it
+        path: Option<String>,
+    },
+    /// Create a workspace below the current one
+    Create {
+        /// Its name
+        name: String,
+        /// Its type: NAME, or PATH:NAME
+        #[arg(long = "type", value_name = "TYPE")]
+        of_type: Option<String>,
+        /// Where it lives [default: the region of the context]
+        #[arg(long)]
+        region: Option<String>,
+        /// Enter it
+        #[arg(long)]
+        enter: bool,
+    },
+    /// The paths that a word can become, for shells
+    #[command(hide = true)]
+    Complete { word: Option<String> },
+}
+
+/// The answer of `/access/workspaces`.
+#[derive(Deserialize, Serialize)]
+struct Mine {
+    items: Vec<Entry>,
+    incomplete: Vec<String>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Entry {
+    path: String,
+    cluster: String,
+    region: String,
+}
+
+impl Ws {
+    pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
+        let kubectl = &self.kubectl;
+        match &self.verb {
+            None => enter(kubectl, self.path.as_deref().unwrap_or("."), as_json),
+            Some(Verb::Use { path }) => enter(kubectl, path, as_json),
+            Some(Verb::Tree { path }) => tree(kubectl, path.as_deref(), as_json),
+            Some(Verb::Complete { word }) => complete(kubectl, word.as_deref().unwrap_or_default()),
+            Some(Verb::Create { name, of_type, region, enter: enters }) => {
+                let (parent, mut workspace) = (resolve(kubectl, ".")?, json!({"metadata": {"name": name}}));
+                if let Some(of_type) = of_type {
+                    let (path, name) = of_type.trim_start_matches(':').rsplit_once(':').unwrap_or(("", of_type));
+                    workspace["spec"]["type"] = json!({"path": path, "name": name});
+                }
+                if let Some(region) = region {
+                    workspace["spec"]["location"]["selector"]["matchLabels"]["region"] = json!(region);
+                }
+                let made = kubectl.post(&format!("/clusters/{parent}{WORKSPACES}"), &workspace)?;
+                let entered =
+                    if *enters { enter(kubectl, &format!(":{parent}:{name}"), false)? } else { String::new() };
+                let [phase, region] = [&made["status"]["phase"], &made["metadata"]["labels"]["region"]]
+                    .map(|text| text.as_str().unwrap_or("?"));
+                Ok(if as_json {
+                    format!("{made:#}\n")
+                } else {
+                    format!("{parent}:{name} is {phase} in region {region}\n{entered}")
+                })
+            }
+        }
+    }
+}
+
+fn enter(kubectl: &Kubectl, typed: &str, as_json: bool) -> Result<String, ClientError> {
+    let from = kubectl.context()?;
+    let to = match typed {
+        "." => return Ok(shown(&from, as_json)),
+        "-" => kubectl
+            .with_context(PREVIOUS)
+            .context()
+            .or(Err(ClientError::Refused("no workspace was entered before".to_owned())))?,
+        _ => {
+            let place = if typed == ":admin" {
+                "/services/admin".to_owned()
+            } else {
+                format!("/clusters/{}", resolve(kubectl, typed)?)
+            };
+            kubectl.get(&format!("{place}/apis")).map_err(|error| match error {
+                ClientError::Status { reason, .. } if reason == "Forbidden" => ClientError::Refused(format!(
+                    "{} does not exist, or you may not enter it: `hanse ws tree` shows where you may",
+                    place.trim_start_matches("/clusters/")
+                )),
+                error => error,
+            })?;
+            let mut to = from.clone();
+            to.cluster["server"] = format!("{}{place}", from.server().0).into();
+            to
+        }
+    };
+    kubectl.set_context(PREVIOUS, &from)?;
+    kubectl.set_context(CURRENT, &to)?;
+    kubectl.run(&["config", "use-context", CURRENT], "")?;
+    Ok(shown(&to, as_json))
+}
+
+fn shown(context: &Context, as_json: bool) -> String {
+    let server = context.cluster["server"].as_str().unwrap_or_default();
+    match context.server().1 {
+        path if as_json => format!("{:#}\n", json!({"path": path, "server": server})),
+        Some(path) => format!("the current workspace is {path}\n"),
+        None => format!("the current server is {server}\n"),
+    }
+}
+
+impl Mine {
+    fn of(kubectl: &Kubectl) -> Result<Self, ClientError> {
+        read(&kubectl.get("/access/workspaces")?)
+    }
+
+    /// A path that begins with an id, from the top.
+    fn canonical(&self, path: &str) -> String {
+        let (first, rest) = path.split_at(path.find(':').unwrap_or(path.len()));
+        format!("{}{rest}", self.items.iter().find(|entry| entry.cluster == first).map_or(first, |entry| &entry.path))
+    }
+}
+
+fn tree(kubectl: &Kubectl, top: Option<&str>, as_json: bool) -> Result<String, ClientError> {
+    let top = resolve(kubectl, top.unwrap_or(":"))?;
+    let mut mine = Mine::of(kubectl)?;
+    let top = mine.canonical(&top);
+    mine.items.retain(|entry| entry.path == top || below(&entry.path, &top).is_some());
+    mine.items.sort_by(|a, b| a.path.split(':').cmp(b.path.split(':')));
+    if as_json {
+        return Ok(format!("{:#}\n", json!(mine)));
+    }
+    let (mut above, mut rows) = (Vec::<&str>::new(), Vec::new());
+    for Entry { path, cluster, region } in &mine.items {
+        above.retain(|parent| below(path, parent).is_some());
+        let name = above.last().and_then(|parent| below(path, parent)).unwrap_or(path);
+        rows.push(vec![format!("{}{name}", "  ".repeat(above.len())), region.clone(), cluster.clone()]);
+        above.push(path);
+    }
+    let missing = mine
+        .incomplete
+        .iter()
+        .map(|region| format!("the workspaces of region {region} are missing: it is out of reach\n"));
+    Ok([table::render(&["WORKSPACE", "REGION", "CLUSTER"], &rows)].into_iter().chain(missing).collect())
+}
+
+/// The rest of a path below a parent.
+fn below<'a>(path: &'a str, parent: &str) -> Option<&'a str> {
+    path.strip_prefix(parent)?.strip_prefix(':')
+}
+
+/// The word with its last segment completed, once for each way.
+fn complete(kubectl: &Kubectl, word: &str) -> Result<String, ClientError> {
+    let (done, begun) = word.split_at(word.rfind(':').map_or(0, |colon| colon + 1));
+    if done == ":" {
+        return Ok(if "root".starts_with(begun) { ":root\n".to_owned() } else { String::new() });
+    }
+    let mine = Mine::of(kubectl)?;
+    let parent =
+        mine.canonical(&join(kubectl.context()?.server().1, &format!("{done}.")).map_err(ClientError::Refused)?);
+    let names: BTreeSet<&str> =
+        mine.items.iter().filter_map(|entry| below(&entry.path, &parent)?.split(':').next()).collect();
+    Ok(names.iter().filter(|name| name.starts_with(begun)).map(|name| format!("{done}{name}\n")).collect())
+}
+
+/// What a shell's completions need beyond the static ones, to complete the names of workspaces.
+pub(crate) fn completion(shell: Shell) -> &'static str {
+    match shell {
+        Shell::Bash => include_str!("completion/ws.bash"),
+        Shell::Zsh => include_str!("completion/ws.zsh"),
+        Shell::Fish => {
+            "complete -c hanse -n '__fish_seen_subcommand_from ws' -f -a '(hanse ws complete -- (commandline -ct) 2>/dev/null)'\n"
+        }
+        _ => "",
+    }
+}
