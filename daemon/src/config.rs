@@ -3,6 +3,7 @@
 //! Unknown fields are refused, and every error names the file, the line and what to write instead.
 
 mod place;
+mod timing;
 mod workspaces;
 
 use std::collections::BTreeSet;
@@ -21,6 +22,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use crate::config::place::Place;
+use crate::config::timing::{FileTiming, Timing, check_timing};
 use crate::config::workspaces::FileWorkspaces;
 
 /// The configuration of one daemon, checked. Paths are absolute when it was read from a file.
@@ -129,25 +131,6 @@ pub(crate) struct Member {
     pub(crate) peers: SocketAddr,
     /// Its own API address.
     pub(crate) api: String,
-}
-
-/// Raft's timing in milliseconds. The defaults suit the zones of one region, a few milliseconds apart. A follower waits
-/// for the leader's lease, which is the longest time, and then for a time between the shortest and the longest: writes
-/// stand still for half a second when a leader dies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Timing {
-    /// Between two heartbeats of a leader.
-    pub(crate) heartbeat_ms: u64,
-    /// The shortest silence after which a follower stands for election.
-    pub(crate) election_ms_min: u64,
-    /// The longest.
-    pub(crate) election_ms_max: u64,
-}
-
-impl Default for Timing {
-    fn default() -> Self {
-        Self { heartbeat_ms: 50, election_ms_min: 150, election_ms_max: 300 }
-    }
 }
 
 /// How the log is written.
@@ -424,14 +407,6 @@ struct FileMember {
     api: String,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct FileTiming {
-    heartbeat_ms: Option<u64>,
-    election_ms_min: Option<u64>,
-    election_ms_max: Option<u64>,
-}
-
 fn default_data() -> Place {
     Place("data".into())
 }
@@ -531,27 +506,6 @@ fn check_issuer(issuer: &Spanned<String>) -> Result<String, Wrong> {
         return Err((Some(issuer.span()), why));
     }
     Ok(text.to_owned())
-}
-
-fn check_timing(timing: Spanned<FileTiming>) -> Result<Timing, Wrong> {
-    let span = timing.span();
-    let given = timing.into_inner();
-    let default = Timing::default();
-    let heartbeat_ms = given.heartbeat_ms.unwrap_or(default.heartbeat_ms);
-    let election_ms_min = given.election_ms_min.unwrap_or_else(|| heartbeat_ms.saturating_mul(3));
-    let election_ms_max = given.election_ms_max.unwrap_or_else(|| election_ms_min.saturating_mul(2));
-    let fits = (10..=10_000).contains(&heartbeat_ms)
-        && election_ms_min >= 2 * heartbeat_ms
-        && election_ms_min < election_ms_max
-        && election_ms_max <= 120_000;
-    if !fits {
-        let why = format!(
-            "raft timing heartbeat_ms = {heartbeat_ms}, election_ms_min = {election_ms_min}, election_ms_max = {election_ms_max}: \
-             write 10 <= heartbeat_ms <= 10000, 2 * heartbeat_ms <= election_ms_min < election_ms_max <= 120000"
-        );
-        return Err((Some(span), why));
-    }
-    Ok(Timing { heartbeat_ms, election_ms_min, election_ms_max })
 }
 
 fn check_members(entries: Vec<Spanned<FileMember>>) -> Result<Vec<Member>, Wrong> {
