@@ -70,6 +70,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         "daemon/api/src",
         &[
             "server",
+            "audit",
             "route",
             "workspace",
             "verbs",

@@ -2,6 +2,7 @@
 //!
 //! Unknown fields are refused, and every error names the file, the line and what to write instead.
 
+pub(crate) mod audit;
 mod place;
 mod timing;
 mod workspaces;
@@ -59,6 +60,8 @@ pub(crate) struct Config {
     pub(crate) egress: AddressRules,
     /// What holds for each workspace.
     pub(crate) workspaces: WorkspaceLimits,
+    /// The audit log, where there is one.
+    pub(crate) audit: Option<audit::Audit>,
     /// Raft's timing.
     pub(crate) raft: Timing,
     /// Bytes of the data's file system that stay free: see [`crate::process::disk_space`].
@@ -274,6 +277,7 @@ struct File {
     member: Vec<Spanned<FileMember>>,
     #[serde(default)]
     egress: FileEgress,
+    audit: Option<Spanned<audit::FileAudit>>,
     #[serde(default)]
     workspaces: FileWorkspaces,
     #[serde(default)]
@@ -471,6 +475,7 @@ impl File {
             peers: self.peers.check(directory)?,
             members,
             egress,
+            audit: self.audit.map(|given| audit::check(given, directory)).transpose()?,
             raft,
             workspaces: self.workspaces.check()?,
             disk_reserve_bytes: u64::from(self.disk.reserve_mb) << 20,
@@ -658,6 +663,7 @@ api = "https://127.0.0.1:6453"
                 "write both or none",
             ),
             ("founder = \"eu\"\n", "", "d/hansed.toml:1: ", "missing field `founder`"),
+            ("[[member]]", "[audit]\npolicy = \"p\"\n[[member]]", "d/hansed.toml:19: ", "write file, webhook or both"),
             ("[[member]]", "[raft]\nheartbeat_ms = 1\n[[member]]", "d/hansed.toml:19: ", "10 <= heartbeat_ms"),
         ];
         for (from, to, place, word) in cases {

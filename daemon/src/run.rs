@@ -3,12 +3,15 @@
 //! It starts from the ground up (lock, sockets, links, group, API) and stops the other way round: first what makes new
 //! work ends, then the group, while Raft is still heard, and the links last.
 
+mod audit_log;
+
 use std::io::{self, Read};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hanse_api::audit::Audit;
 use hanse_api::limits::SHUTDOWN_PATIENCE;
 use hanse_api::server::api::Api;
 use hanse_base::clock::{Clock, SystemClock};
@@ -192,6 +195,7 @@ struct Process {
     sockets: Sockets,
     serving: Serving,
     credentials: Credentials,
+    audit: Option<Arc<Audit>>,
     renewal: RenewalState,
     space: Space,
     reserve: Reserve,
@@ -213,6 +217,7 @@ impl Daemon {
         let authenticator = key_files::authenticator(&config, Arc::clone(&clients))?;
         let unloaded = CredentialsState::default();
         let credentials = Credentials::load(&config, &authenticator, Arc::clone(&unloaded))?;
+        let audit = config.audit.as_ref().map(audit_log::open).transpose()?;
         let (renewal, certificate) = (RenewalState::default(), ServingState::default());
         let (serving, tls) = Serving::start(Arc::clone(&config), clients, certificate.clone())?;
         let sockets = open_sockets(&config, tls).await?;
@@ -245,12 +250,18 @@ impl Daemon {
             credentials: unloaded,
             space: space.clone(),
         });
-        Ok(Self::spawn(&node, Process { mesh, incoming, sockets, serving, credentials, renewal, space, reserve }))
+        if let Some(audit) = &audit {
+            node.api.set_audit(Arc::clone(audit));
+        }
+        Ok(Self::spawn(
+            &node,
+            Process { mesh, incoming, sockets, serving, credentials, audit, renewal, space, reserve },
+        ))
     }
 
     /// Starts the node, and what a process does beside it.
     fn spawn(node: &Node, process: Process) -> Self {
-        let Process { mesh, incoming, sockets, serving, credentials, renewal, space, reserve } = process;
+        let Process { mesh, incoming, sockets, serving, credentials, audit, renewal, space, reserve } = process;
         let (stop_work, stop) = watch::channel(false);
         let (stop_peers, peers_stop) = watch::channel(false);
         let Node { config, random, group, api, overview, .. } = node;
@@ -267,6 +278,10 @@ impl Daemon {
             directories: node.forwarding.directories().clone(),
             api: Arc::clone(api),
         };
+        if let Some(audit) = audit {
+            // It stops after the API, so that it writes the events of the last requests.
+            peers.spawn(audit.run(peers_stop.clone()));
+        }
         peers.spawn(follow.run(peers_stop));
         work.spawn(Arc::clone(api).serve(sockets.api, sockets.tls, stop.clone()));
         work.spawn(serving.run(stop.clone()));

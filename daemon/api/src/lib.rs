@@ -11,6 +11,7 @@
 //!
 //! ```text
 //! server       the listener, connections, TLS, access log, health, metrics
+//! audit        the audit log: policy, events, queues
 //! route        where a request is answered: here, or in the region of its home
 //! workspace    what writes of Workspaces add: placement, names, rows of the tree, restored contents
 //! verbs        one file for each verb; all writes take one way
@@ -54,6 +55,7 @@ pub mod workspace;
 
 mod route;
 
+pub mod audit;
 pub mod server;
 
 #[cfg(feature = "fuzzing")]

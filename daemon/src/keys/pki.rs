@@ -304,7 +304,8 @@ pub(crate) fn read_file(path: &Path) -> Result<String, PkiError> {
     config_file::text(&bytes).map_err(|source| unusable(path, source))
 }
 
-fn unusable(path: &Path, source: FileError) -> PkiError {
+/// A mistake in a file that the operator has edited.
+pub(crate) fn unusable(path: &Path, source: FileError) -> PkiError {
     PkiError::Unusable { path: path.to_owned(), source }
 }
 

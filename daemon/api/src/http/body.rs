@@ -80,6 +80,14 @@ impl Body {
         }))
     }
 
+    /// Keeps a value until the stream is dropped. A body that is no stream drops it at once.
+    pub(crate) fn holding(self, value: impl Send + 'static) -> Self {
+        let Inner::Stream(stream) = self.0 else { return self };
+        Self::stream(futures_util::StreamExt::inspect(stream, move |_| {
+            let _held = &value;
+        }))
+    }
+
     /// The whole body, when it is all there and no stream.
     ///
     /// # Errors

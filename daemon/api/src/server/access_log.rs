@@ -11,8 +11,11 @@ use std::time::Duration;
 
 use http::{HeaderValue, Method};
 
+use crate::audit::record::Record;
 use crate::auth::user::User;
 use crate::context::metrics::{Counted, Origin};
+use crate::http::body::Answer;
+use crate::http::status::Failure;
 use crate::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
 
 /// What is known of a request while it is answered.
@@ -20,10 +23,20 @@ pub(crate) struct RequestInfo {
     pub(crate) counted: Counted,
     /// Who it is from, once that is known.
     pub(crate) user: Option<Arc<User>>,
+    /// Its audit event, where the policy selects it.
+    pub(crate) record: Option<Box<Record>>,
 }
 
 impl RequestInfo {
-    pub(crate) const NOTHING: Self = Self { counted: Counted::NONE, user: None };
+    pub(crate) const NOTHING: Self = Self { counted: Counted::NONE, user: None, record: None };
+
+    /// Completes the audit event.
+    pub(crate) fn audited(&mut self, answer: Result<Answer, Failure>) -> Result<Answer, Failure> {
+        match self.record.take() {
+            Some(record) => record.finish(answer),
+            None => answer,
+        }
+    }
 }
 
 /// A request that was answered.

@@ -17,6 +17,8 @@ use tracing::Instrument;
 
 use crate::access::policies::Policies;
 use crate::admission::Admission;
+use crate::audit::Audit;
+use crate::audit::record::{Arrival, Record, Source};
 use crate::auth::authenticate::{Authenticator, Holder};
 use crate::auth::certificate::ClientCertificate;
 use crate::auth::user::User;
@@ -67,6 +69,7 @@ pub struct Api {
     /// Turns true once, when the server stops: connections end, too.
     stopping: watch::Sender<bool>,
     line_limit: LineLimit,
+    audit: OnceLock<Arc<Audit>>,
     /// Beats while the listener's loop lives.
     pulse: Pulse,
     /// What the daemon around the server counts.
@@ -116,6 +119,7 @@ impl Api {
             admission: Admission::new(),
             stopping,
             line_limit: LineLimit::default(),
+            audit: OnceLock::new(),
             pulse: Pulse::default(),
             surroundings: OnceLock::new(),
             live: vec![Check::ping()],
@@ -183,7 +187,7 @@ impl Api {
         let pretty = answer::wants_pretty(&parts);
         let head_only = parts.method == http::Method::HEAD;
         let answer = self.attempt(parts, body, certificate, info).await;
-        let mut answer = answer.unwrap_or_else(|failure| {
+        let mut answer = info.audited(answer).unwrap_or_else(|failure| {
             answer::failure(&failure, accept.as_ref().map(http::HeaderValue::as_bytes), pretty)
         });
         answer::finish(&mut answer);
@@ -212,18 +216,22 @@ impl Api {
         if path.len() + query.len() > TARGET_BYTES_MAX {
             return Err(Failure::TargetTooLong);
         }
-        let (holder, proof) =
-            self.services.authenticator.user(&parts.headers, certificate, self.services.clock.wall_ms()).await?;
-        if proof == Proof::Anonymous && !self.services.authenticator.admits_anonymous(path) {
-            return Err(Failure::Unauthorized);
-        }
-        let mut request = Request::parse(&parts.method, path, query)?;
-        info.counted = Counted::of(&request);
-        let user = self.user(holder, &proof, &mut request).await?;
-        info.user = Some(Arc::clone(&user));
+        let (authenticator, wall_ms) = (&self.services.authenticator, self.services.clock.wall_ms());
+        let identify = async {
+            let (holder, proof) = authenticator.user(&parts.headers, certificate, wall_ms).await?;
+            if proof == Proof::Anonymous && !authenticator.admits_anonymous(path) {
+                return Err(Failure::Unauthorized);
+            }
+            Ok((self.identify(holder, &proof, Request::parse(&parts.method, path, query), info).await?, proof))
+        };
+        let identified = identify.await;
+        let target = parts.uri.path_and_query().map_or(path, |target| target.as_str());
+        let source = Source::Client(parts.extensions.get().copied());
+        self.begin_audit(&Arrival { method: &parts.method, target, headers: &parts.headers, source, wall_ms }, info)?;
+        let ((request, user), proof) = identified?;
         let (method, headers) = (parts.method, parts.headers);
         let purpose = Purpose::Plain;
-        self.guarded(Inquiry { method, request, headers, body, user, proof, purpose, carried: false }).await
+        self.guarded(Inquiry { method, request, headers, body, user, proof, purpose, carried: false }, info).await
     }
 
     /// Answers a request that another daemon has carried here, because this group is the home. It is authenticated and
@@ -245,7 +253,7 @@ impl Api {
             let mut info = RequestInfo::NOTHING;
             let answer = self.attempt_carried(carried, &mut info).await;
             let accept = accept.as_ref().map(String::as_bytes);
-            let answer = answer.unwrap_or_else(|failure| answer::failure(&failure, accept, false));
+            let answer = info.audited(answer).unwrap_or_else(|failure| answer::failure(&failure, accept, false));
             let (code, took) = (answer.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             let (method, path, info, origin) = (&method, path.as_str(), &info, Origin::Daemon);
             self.note(&Answered { origin, method, path, info, code, took });
@@ -259,28 +267,53 @@ impl Api {
     }
 
     async fn attempt_carried(self: &Arc<Self>, carried: Carried, info: &mut RequestInfo) -> Result<Answer, Failure> {
-        let holder = self.services.authenticator.carried_user(&carried.proof, self.services.clock.wall_ms()).await?;
         let method = http::Method::from_bytes(carried.method.as_bytes()).or(Err(Failure::MethodNotServed))?;
         let (path, query) = carried.target.split_once('?').unwrap_or((&carried.target, ""));
-        let mut request = Request::parse(&method, path, query)?;
-        info.counted = Counted::of(&request);
-        let user = self.user(holder, &carried.proof, &mut request).await?;
-        info.user = Some(Arc::clone(&user));
-        let headers = received_headers(&carried.headers);
+        let (headers, wall_ms) = (received_headers(&carried.headers), self.services.clock.wall_ms());
+        let identify = async {
+            let holder = self.services.authenticator.carried_user(&carried.proof, wall_ms).await?;
+            self.identify(holder, &carried.proof, Request::parse(&method, path, query), info).await
+        };
+        let identified = identify.await;
+        let (target, source) = (&carried.target, Source::Daemon);
+        self.begin_audit(&Arrival { method: &method, target, headers: &headers, source, wall_ms }, info)?;
+        let (request, user) = identified?;
         let (body, proof, purpose) = (&mut RequestBody::Whole(carried.body), carried.proof, carried.purpose);
-        self.guarded(Inquiry { method, request, headers, body, user, proof, purpose, carried: true }).await
+        self.guarded(Inquiry { method, request, headers, body, user, proof, purpose, carried: true }, info).await
     }
 
     /// Who the sender of the request is. A service account's token decides where a request at the host is meant for.
-    async fn user(&self, holder: Holder, proof: &Proof, request: &mut Request) -> Result<Arc<User>, Failure> {
-        match holder {
-            Holder::Known(user) => Ok(user),
-            Holder::Account(bearer) => token_user::user(&self.services, &bearer, request, proof).await,
+    async fn identify(
+        &self,
+        holder: Holder,
+        proof: &Proof,
+        request: Result<Request, Failure>,
+        info: &mut RequestInfo,
+    ) -> Result<(Request, Arc<User>), Failure> {
+        // The logs name the sender of a malformed request, too.
+        let mut request = request.inspect_err(|_| {
+            if let Holder::Known(user) = &holder {
+                info.user = Some(Arc::clone(user));
+            }
+        })?;
+        info.counted = Counted::of(&request);
+        let user = match holder {
+            Holder::Known(user) => user,
+            Holder::Account(bearer) => token_user::user(&self.services, &bearer, &mut request, proof).await?,
+        };
+        info.user = Some(Arc::clone(&user));
+        Ok((request, user))
+    }
+
+    fn begin_audit(&self, arrival: &Arrival<'_>, info: &mut RequestInfo) -> Result<(), Failure> {
+        if let Some(audit) = self.audit.get() {
+            info.record = Record::begin(audit, &self.services, arrival, info.user.as_deref())?;
         }
+        Ok(())
     }
 
     /// Counts a request and limits its time; a panic costs this request only.
-    async fn guarded(self: &Arc<Self>, inquiry: Inquiry<'_>) -> Result<Answer, Failure> {
+    async fn guarded(self: &Arc<Self>, inquiry: Inquiry<'_>, info: &mut RequestInfo) -> Result<Answer, Failure> {
         let health = matches!(inquiry.request.kind, RequestKind::Health(..));
         if *self.services.closing.borrow() && !health {
             let why = if *self.stopping.borrow() {
@@ -295,11 +328,13 @@ impl Api {
         let patience = wanted.map_or(REQUEST_PATIENCE, |wanted| wanted.min(REQUEST_PATIENCE));
         let reads = matches!(inquiry.method, http::Method::GET | http::Method::HEAD);
         let _slot = if watch { None } else { Some(Slot::request(&self.services)?) };
-        let work = AssertUnwindSafe(Box::pin(self.dispatch(inquiry))).catch_unwind();
-        match tokio::time::timeout(patience, work).await {
+        let work = AssertUnwindSafe(Box::pin(self.dispatch(inquiry, info))).catch_unwind();
+        let ended = tokio::time::timeout(patience, work).await;
+        match ended {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => {
                 self.services.metrics.panics.count();
+if let Some(record) = &mut info.record { record.panicked(); }
                 tracing::error!("a request panicked");
                 Err(Failure::Internal("the request could not be completed; this is a bug".to_owned()))
             }
@@ -312,8 +347,15 @@ impl Api {
     }
 
     /// Authorizes a request. Pages about the server itself stand here; the rest is routed.
-    async fn dispatch(&self, mut inquiry: Inquiry<'_>) -> Result<Answer, Failure> {
-        let permit = route::authorization::authorize(&self.services, &mut inquiry).await?;
+    async fn dispatch(&self, mut inquiry: Inquiry<'_>, info: &mut RequestInfo) -> Result<Answer, Failure> {
+        let permit = route::authorization::authorize(&self.services, &mut inquiry).await;
+        if let Some(record) = &mut info.record {
+            record.authorized(&self.services, &permit, &inquiry.user);
+        }
+        let permit = permit?;
+        if let Some(record) = &mut info.record {
+            record.read_request(inquiry.body).await?;
+        }
         if !pages::has(&inquiry.request.kind) {
             return route::route(&self.services, &self.admission, inquiry, permit).await;
         }
@@ -348,6 +390,15 @@ impl Api {
         self.surroundings.get_or_init(|| surroundings);
     }
 
+    /// Turns the audit log on. To be called before the server serves; only the first call counts.
+    pub fn set_audit(&self, audit: Arc<Audit>) {
+        self.audit.get_or_init(|| audit);
+    }
+
+    pub(crate) fn is_audited(&self) -> bool {
+        self.audit.get().is_some()
+    }
+
     /// What `/metrics` shows.
     #[must_use]
     pub fn metrics(&self) -> String {
@@ -357,6 +408,9 @@ impl Api {
             self.services.requests.load(Ordering::Relaxed),
             self.services.watches.load(Ordering::Relaxed),
         );
+        if let Some(audit) = self.audit.get() {
+            audit.write_metrics(&mut out);
+        }
         if let Some(surroundings) = self.surroundings.get() {
             surroundings(&mut out);
         }

@@ -149,8 +149,12 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream) {
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let chain: Vec<Vec<u8>> = chain.iter().map(|certificate| certificate.to_vec()).collect();
     let certificate = api.services().authenticator.certificate(chain, api.services().clock.wall_ms());
+    let address = stream.get_ref().0.peer_addr().ok().filter(|_| api.is_audited());
     let mut stopping = api.stopping();
-    let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
+    let service = service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
+        if let Some(address) = address {
+            request.extensions_mut().insert(address.ip().to_canonical());
+        }
         let (api, certificate) = (Arc::clone(&api), certificate.clone());
         async move { Ok::<_, Infallible>(api.answer(request.map(RequestBody::Incoming), certificate.as_ref()).await) }
     });

@@ -7,6 +7,7 @@ mod hook;
 
 mod access;
 mod access_table;
+mod audit;
 mod content;
 mod definitions;
 mod delete;

@@ -1,0 +1,271 @@
+//! The audit event of one request. It grows while the request is answered, and is logged at each stage.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hanse_base::clock::Clock;
+use hanse_base::id::ClusterId;
+use hanse_schema::time::{Moment, Precision};
+use hanse_store::state::State;
+use http::{HeaderMap, Method};
+use serde_json::{Value, json};
+
+use super::policy::{Attributes, Detail, Level, Stage, namespace_of};
+use super::{Audit, Overflow, body};
+use crate::auth::user::User;
+use crate::context::services::Services;
+use crate::http::body::{Answer, Body};
+use crate::http::headers::AUDIT_ID;
+use crate::http::request::{Request, RequestKind, ResourcePath, Target, Verb};
+use crate::http::request_body::RequestBody;
+use crate::http::status::Failure;
+use crate::route::authorization::{Permit, Place};
+
+/// A request as it has arrived.
+pub(crate) struct Arrival<'a> {
+    pub(crate) method: &'a Method,
+    /// Path and query.
+    pub(crate) target: &'a str,
+    pub(crate) headers: &'a HeaderMap,
+    pub(crate) source: Source,
+    pub(crate) wall_ms: u64,
+}
+
+/// Where a request comes from.
+#[derive(Clone, Copy)]
+pub(crate) enum Source {
+    Client(Option<IpAddr>),
+    Daemon,
+}
+
+/// Logs its last stage when it is dropped, so a client that disconnects does not escape the log.
+pub(crate) struct Record {
+    audit: Arc<Audit>,
+    clock: Arc<dyn Clock>,
+    detail: Detail,
+    resource: Option<ResourcePath>,
+    event: Value,
+    last_stage: Stage,
+}
+
+impl Record {
+    /// Logs the stage `RequestReceived`. `user` is `None` where authentication has failed. Returns `None` for a request that the
+    /// policy leaves out.
+    ///
+    /// # Errors
+    /// 503: see [`Overflow::Refuse`].
+    pub(crate) fn begin(
+        audit: &Arc<Audit>,
+        services: &Services,
+        arrival: &Arrival<'_>,
+        user: Option<&User>,
+    ) -> Result<Option<Box<Self>>, Failure> {
+        let (path, query) = arrival.target.split_once('?').unwrap_or((arrival.target, ""));
+        let request = Request::parse(arrival.method, path, query).ok();
+        let kind = request.as_ref().map(|request| &request.kind);
+        let resource = if let Some(RequestKind::Resource(resource)) = kind { Some(resource) } else { None };
+        let (method, unknown) = (arrival.method.as_str().to_ascii_lowercase(), User::default());
+        let attributes = Attributes {
+            user: user.unwrap_or(&unknown),
+            verb: resource.map_or(&*method, |resource| resource.verb.as_str()),
+            path: request.as_ref().map_or(path, |request| &request.rest),
+            resource,
+        };
+        let Some(mut detail) = audit.policy.detail(&attributes) else { return Ok(None) };
+        if audit.overflow == Overflow::Refuse && audit.queues.iter().any(|queue| queue.is_half_full()) {
+            return match kind {
+                // The operator needs these to see what is wrong, and a restart would lose the queue.
+                Some(RequestKind::Health(..) | RequestKind::Metrics) => Ok(None),
+                _ => Err(Failure::Unavailable("the audit log cannot be written, please try again".to_owned())),
+            };
+        }
+        if resource.is_some_and(body::is_secret) {
+            detail.level = Level::Metadata;
+        }
+        let mut record = Box::new(Self {
+            audit: Arc::clone(audit),
+            clock: Arc::clone(&services.clock),
+            event: first_event(arrival, &attributes, detail.level),
+            detail,
+            resource: resource.cloned(),
+            last_stage: Stage::ResponseComplete,
+        });
+        let state = services.federation.local().view();
+        if let Some(Request { target: Target::Cluster(text), .. }) = &request
+            && let Some(cluster) = text.id().or_else(|| state.resolve(text.as_str()))
+        {
+            record.locate(&state, &cluster);
+        }
+        record.log(Stage::RequestReceived);
+        record.event["responseStatus"] = Failure::Timeout("the client left before the answer".to_owned()).to_json();
+        Ok(Some(record))
+    }
+
+    /// Notes what authorization has decided, and as whom the request goes on.
+    pub(crate) fn authorized(&mut self, services: &Services, permit: &Result<Permit, Failure>, user: &User) {
+        let place = permit.as_ref().map(Permit::place);
+        if let Ok(Place::Here(located) | Place::Elsewhere(located)) = place {
+            self.locate(&services.federation.local().view(), &located.cluster);
+        }
+        match place {
+            Ok(Place::Elsewhere(located)) => {
+                self.annotate("hanse.dev/forwarded-to", located.group.as_str());
+                // The home logs the bodies. Here nobody has authorized the sender.
+                self.detail.level = Level::Metadata;
+            }
+            Ok(_) => self.annotate("authorization.k8s.io/decision", "allow"),
+            Err(failure) if failure.code() == 403 => {
+                self.annotate("authorization.k8s.io/decision", "forbid");
+                self.annotate("authorization.k8s.io/reason", cut(&failure.message()));
+            }
+            Err(_) => {}
+        }
+        let user = user.to_json();
+        if user != self.event["user"] {
+            self.event["impersonatedUser"] = user;
+        }
+    }
+
+    /// Reads the body of an authorized write, where the level asks for it, and puts it back.
+    pub(crate) async fn read_request(&mut self, request: &mut RequestBody) -> Result<(), Failure> {
+        if self.detail.level >= Level::Request && self.resource.as_ref().is_some_and(|path| !path.verb.reads()) {
+            let bytes = request.read().await?;
+            if self.fits(bytes.len() as u64)
+                && let Some(object) = self.object(&bytes)
+            {
+                self.event["requestObject"] = object;
+            }
+            *request = RequestBody::Whole(bytes);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn panicked(&mut self) {
+        self.last_stage = Stage::Panic;
+    }
+
+    /// Notes the answer. The record of a watch lives until its stream ends.
+    pub(crate) fn finish(mut self: Box<Self>, answer: Result<Answer, Failure>) -> Result<Answer, Failure> {
+        let answer = answer.inspect_err(|failure| {
+            let mut status =
+                json!({"metadata": {}, "status": "Failure", "reason": failure.reason(), "code": failure.code()});
+            if !self.resource.as_ref().is_some_and(body::is_secret) {
+                status["message"] = cut(&failure.message()).into();
+            }
+            self.event["responseStatus"] = status;
+        })?;
+        self.event["responseStatus"] = json!({"metadata": {}, "code": answer.status().as_u16()});
+        Ok(match self.resource.as_ref().map(|path| path.verb) {
+            Some(Verb::Watch) => {
+                self.log(Stage::ResponseStarted);
+                answer.map(|stream| stream.holding(self))
+            }
+            Some(verb) if verb == Verb::Create || self.detail.level == Level::RequestResponse => {
+                answer.map(|body| self.read_answer(body))
+            }
+            _ => answer,
+        })
+    }
+
+    /// The name of a new object is in the answer only.
+    fn read_answer(&mut self, answer: Body) -> Body {
+        let Some(length) = http_body::Body::size_hint(&answer).exact() else { return answer };
+        let is_shown = self.detail.level == Level::RequestResponse && self.fits(length);
+        let is_new = self.resource.as_ref().is_some_and(|path| path.verb == Verb::Create && path.name.is_none());
+        if !is_shown && !is_new {
+            return answer;
+        }
+        let bytes = match answer.into_bytes() {
+            Ok(bytes) => bytes,
+            Err(stream) => return stream,
+        };
+        if is_new && let Some(name) = self.resource.as_ref().and_then(|path| body::name(path, &bytes)) {
+            self.event["objectRef"]["name"] = name;
+        }
+        if is_shown && let Some(object) = self.object(&bytes) {
+            self.event["responseObject"] = object;
+        }
+        Body::whole(bytes)
+    }
+
+    fn fits(&mut self, bytes: u64) -> bool {
+        if bytes > BODY_BYTES_MAX {
+            self.annotate("audit.k8s.io/truncated", "true");
+        }
+        bytes <= BODY_BYTES_MAX
+    }
+
+    fn object(&mut self, bytes: &[u8]) -> Option<Value> {
+        let mut object = body::shown(self.resource.as_ref()?, bytes)?;
+        if self.detail.omit_managed_fields {
+            body::remove_managed_fields(&mut object);
+        }
+        // Aliases of YAML can make it larger than it was sent.
+        self.fits(object.to_string().len() as u64).then_some(object)
+    }
+
+    fn locate(&mut self, state: &State, cluster: &ClusterId) {
+        self.annotate("kcp.io/cluster", cluster.as_str());
+        self.annotate("tenancy.kcp.io/workspace", cluster.as_str());
+        self.annotate("kcp.io/path", state.tree().path(cluster).as_deref().unwrap_or(cluster.as_str()));
+    }
+
+    fn annotate(&mut self, key: &str, value: &str) {
+        self.event["annotations"][key] = value.into();
+    }
+
+    fn log(&mut self, stage: Stage) {
+        if !self.detail.omit_stages.contains(&stage) {
+            self.event["stage"] = json!(stage);
+            self.event["stageTimestamp"] = timestamp(self.clock.wall_ms()).into();
+            // Without spare capacity: the queues count lengths.
+            let line = Bytes::from(format!("{}\n", self.event).into_bytes().into_boxed_slice());
+            self.audit.queues.iter().for_each(|queue| queue.push(line.clone()));
+        }
+    }
+}
+
+impl Drop for Record {
+    fn drop(&mut self) {
+        self.log(self.last_stage);
+    }
+}
+
+fn first_event(arrival: &Arrival<'_>, request: &Attributes<'_>, level: Level) -> Value {
+    let header = |name| arrival.headers.get(name).and_then(|value| value.to_str().ok()).map_or("", cut);
+    let mut event = json!({
+        "kind": "Event", "apiVersion": "audit.k8s.io/v1", "level": level, "auditID": header(AUDIT_ID), "stage": Stage::RequestReceived,
+        "requestURI": arrival.target, "verb": request.verb, "user": request.user.to_json(),
+        "userAgent": header(http::header::USER_AGENT), "requestReceivedTimestamp": timestamp(arrival.wall_ms),
+    });
+    match arrival.source {
+        Source::Client(address) => event["sourceIPs"] = json!(address.as_slice()),
+        Source::Daemon => event["annotations"]["hanse.dev/forwarded"] = "true".into(),
+    }
+    if let Some(path) = request.resource {
+        let fields = [
+            ("resource", Some(&*path.resource)),
+            ("namespace", namespace_of(path)),
+            ("name", path.name.as_deref()),
+            ("apiGroup", Some(&*path.group).filter(|group| !group.is_empty())),
+            ("apiVersion", Some(&*path.version)),
+            ("subresource", path.subresource.as_deref()),
+        ];
+        event["objectRef"] = fields.into_iter().filter_map(|(field, text)| Some((field, text?))).collect();
+    }
+    event
+}
+
+fn timestamp(wall_ms: u64) -> String {
+    Moment::from_unix_ms(wall_ms).format(Precision::Micros)
+}
+
+fn cut(text: &str) -> &str {
+    text.char_indices().nth(TEXT_CHARACTERS_MAX).map_or(text, |(end, _)| &text[..end])
+}
+
+/// A larger body is left out, and the event is marked as truncated.
+const BODY_BYTES_MAX: u64 = 256 << 10;
+/// A longer message or user agent is cut.
+const TEXT_CHARACTERS_MAX: usize = 1_024;
