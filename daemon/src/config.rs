@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use hanse_api::egress::address::{AddressRules, Network};
 use hanse_api::limits::WorkspaceLimits;
+use hanse_api::server::fairness::Shares;
 use hanse_base::id::{DaemonId, GroupId, RegionName, is_segment};
 use serde::Deserialize;
 use toml::Spanned;
@@ -62,6 +63,8 @@ pub(crate) struct Config {
     pub(crate) workspaces: WorkspaceLimits,
     /// The audit log, where there is one.
     pub(crate) audit: Option<audit::Audit>,
+    /// What one workspace and one user may take.
+    pub(crate) fairness: Shares,
     /// Raft's timing.
     pub(crate) raft: Timing,
     /// Bytes of the data's file system that stay free: see [`crate::process::disk_space`].
@@ -277,6 +280,8 @@ struct File {
     member: Vec<Spanned<FileMember>>,
     #[serde(default)]
     egress: FileEgress,
+    #[serde(default)]
+    fairness: Shares,
     audit: Option<Spanned<audit::FileAudit>>,
     #[serde(default)]
     workspaces: FileWorkspaces,
@@ -475,6 +480,7 @@ impl File {
             peers: self.peers.check(directory)?,
             members,
             egress,
+            fairness: self.fairness,
             audit: self.audit.map(|given| audit::check(given, directory)).transpose()?,
             raft,
             workspaces: self.workspaces.check()?,

@@ -139,6 +139,7 @@ impl Node {
             root_ca: root_ca.as_deref().unwrap_or_default().to_owned(),
             egress,
             authenticator,
+            fairness: config.fairness,
             checks: checks(&group, &home, &overview),
         };
         let api = Api::new(api_config, Arc::clone(&federation), Arc::clone(&clock), Arc::clone(&random));

@@ -8,6 +8,7 @@
 
 mod definitions;
 mod failover;
+mod noisy;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -103,6 +104,9 @@ impl Bench {
         }
         if wants("watch") {
             self.watch().await?;
+        }
+        if wants("noisy") {
+            self.noisy_tenant().await?;
         }
         if wants("workspaces") {
             self.workspaces().await?;

@@ -17,7 +17,7 @@ use crate::{CONFIGMAPS, runtime};
 /// `root` is at home in the first; the second forwards.
 const DAEMONS: [&str; 2] = ["eu-1", "us-1"];
 
-async fn until(what: &str, holds: impl AsyncFn() -> Result<bool>) -> Result<()> {
+pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> Result<bool>) -> Result<()> {
     let end = Instant::now() + Duration::from_secs(60);
     while !holds().await? {
         ensure!(Instant::now() < end, "{what}: not within 60 s");

@@ -8,6 +8,7 @@ mod clients;
 mod crash;
 mod crds;
 mod door;
+mod fairness;
 mod formats;
 mod hostile;
 mod identity;

@@ -9,3 +9,4 @@ pub mod client;
 pub mod federation;
 pub mod link;
 pub mod machine;
+pub mod tenant;

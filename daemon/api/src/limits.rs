@@ -23,6 +23,8 @@ impl Default for WorkspaceLimits {
 pub const CONNECTIONS_MAX: usize = 16_384;
 /// Requests at work at once, watches apart. Above it: 429 with Retry-After.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 4_096;
+/// Further places, for health probes and administrators.
+pub const REQUESTS_RESERVED: usize = 512;
 /// Watches open at once. Above it: 429 with Retry-After.
 pub const WATCHES_MAX: usize = 65_536;
 /// Streams of one HTTP/2 connection, as kube-apiserver's. Above it the client waits.

@@ -4,6 +4,7 @@
 
 mod access_log;
 pub mod api;
+pub mod fairness;
 pub mod health;
 pub mod listener;
 mod pages;

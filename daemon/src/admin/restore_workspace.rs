@@ -476,6 +476,7 @@ mod tests {
             root_ca: String::new(),
             egress: Arc::new(HttpsEgress::new(AddressRules::default())),
             authenticator: Authenticator::new(TokenTable::default(), None),
+            fairness: Default::default(),
             checks: Vec::new(),
         };
         let api = Api::new(config, Arc::clone(&federation), Arc::clone(&clock), Arc::new(SystemRandom));

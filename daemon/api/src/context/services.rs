@@ -65,8 +65,8 @@ pub(crate) struct Slot {
 }
 
 impl Slot {
-    pub(crate) fn request(services: &Arc<Services>) -> Result<Self, Failure> {
-        Self::take(services, false, REQUESTS_IN_FLIGHT_MAX)
+    pub(crate) fn request(services: &Arc<Services>, reserve: usize) -> Result<Self, Failure> {
+        Self::take(services, false, REQUESTS_IN_FLIGHT_MAX + reserve)
     }
 
     pub(crate) fn watch(services: &Arc<Services>) -> Result<Self, Failure> {

@@ -35,12 +35,14 @@ use crate::http::request::{Request, RequestKind};
 use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
-use crate::limits::{REQUEST_PATIENCE, TARGET_BYTES_MAX, WorkspaceLimits};
+use crate::limits::{REQUEST_PATIENCE, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
 use crate::publication;
 use crate::route;
+use crate::route::authorization::Permit;
 use crate::route::inquiry::Inquiry;
 use crate::route::token_user;
 use crate::server::access_log::{self, Answered, LineLimit, RequestInfo};
+use crate::server::fairness::{Class, Fairness, Shares};
 use crate::server::health::Check;
 use crate::server::pages;
 use crate::workspace::arrival;
@@ -58,6 +60,8 @@ pub struct ApiConfig {
     pub egress: Arc<dyn Egress>,
     /// Who clients are.
     pub authenticator: Authenticator,
+    /// What one workspace and one user may take.
+    pub fairness: Shares,
     /// Health checks of the daemon, beside the server's own.
     pub checks: Vec<Check>,
 }
@@ -69,6 +73,7 @@ pub struct Api {
     /// Turns true once, when the server stops: connections end, too.
     stopping: watch::Sender<bool>,
     line_limit: LineLimit,
+    fairness: Fairness,
     audit: OnceLock<Arc<Audit>>,
     /// Beats while the listener's loop lives.
     pulse: Pulse,
@@ -120,6 +125,7 @@ impl Api {
             stopping,
             line_limit: LineLimit::default(),
             audit: OnceLock::new(),
+            fairness: Fairness::new(config.fairness),
             pulse: Pulse::default(),
             surroundings: OnceLock::new(),
             live: vec![Check::ping()],
@@ -327,7 +333,8 @@ impl Api {
         let wanted = if watch { None } else { inquiry.request.query.timeout()? };
         let patience = wanted.map_or(REQUEST_PATIENCE, |wanted| wanted.min(REQUEST_PATIENCE));
         let reads = matches!(inquiry.method, http::Method::GET | http::Method::HEAD);
-        let _slot = if watch { None } else { Some(Slot::request(&self.services)?) };
+        let reserve = if Class::is_exempt(&inquiry) { REQUESTS_RESERVED } else { 0 };
+        let _slot = if watch { None } else { Some(Slot::request(&self.services, reserve)?) };
         let work = AssertUnwindSafe(Box::pin(self.dispatch(inquiry, info))).catch_unwind();
         let ended = tokio::time::timeout(patience, work).await;
         match ended {
@@ -346,13 +353,24 @@ if let Some(record) = &mut info.record { record.panicked(); }
         }
     }
 
-    /// Authorizes a request. Pages about the server itself stand here; the rest is routed.
+    /// Authorizes a request, and lets it wait for its turn.
     async fn dispatch(&self, mut inquiry: Inquiry<'_>, info: &mut RequestInfo) -> Result<Answer, Failure> {
+        let sender = (!Class::is_exempt(&inquiry)).then(|| Arc::clone(&inquiry.user));
         let permit = route::authorization::authorize(&self.services, &mut inquiry).await;
         if let Some(record) = &mut info.record {
             record.authorized(&self.services, &permit, &inquiry.user);
         }
         let permit = permit?;
+        let class = sender.as_ref().map(|sender| Class::of(&inquiry, sender, permit.place()));
+        let work = std::pin::pin!(self.perform(inquiry, permit, info));
+        match class {
+            Some(class) => self.fairness.run(&class, work).await,
+            None => work.await,
+        }
+    }
+
+    /// Pages about the server itself stand here; the rest is routed.
+    async fn perform(&self, inquiry: Inquiry<'_>, permit: Permit, info: &mut RequestInfo) -> Result<Answer, Failure> {
         if let Some(record) = &mut info.record {
             record.read_request(inquiry.body).await?;
         }
@@ -411,6 +429,7 @@ if let Some(record) = &mut info.record { record.panicked(); }
         if let Some(audit) = self.audit.get() {
             audit.write_metrics(&mut out);
         }
+        self.fairness.write_metrics(&mut out);
         if let Some(surroundings) = self.surroundings.get() {
             surroundings(&mut out);
         }

@@ -292,6 +292,7 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
         root_ca: String::new(),
         egress,
         authenticator,
+        fairness: Default::default(),
         checks: Vec::new(),
     };
     let clock = Arc::new(TestClock(AtomicU64::new(NOW_MS)));

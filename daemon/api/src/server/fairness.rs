@@ -1,0 +1,192 @@
+//! Keeps one workspace, or one user in it, from taking the daemon from the others.
+//!
+//! ```text
+//! request ──► a seat of its user ──► a seat of its workspace ──► the workspace's pace ──► a seat of its level
+//! ```
+//! One request of each user waits at the workspace, and one of each workspace at the level. All queues are first in, first out,
+//! so users and workspaces take turns however many requests each has sent.
+//!
+//! Seats bound requests that wait for a disk, a webhook or another region. Most reads never wait, so no number of seats would slow
+//! a flood of them: the pace does, by the processor time that they take.
+
+mod class;
+mod flow;
+
+use std::num::NonZeroU16;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use hanse_metrics::counter::Counter;
+use hanse_metrics::exposition::Exposition;
+use hanse_metrics::histogram::Histogram;
+use hanse_metrics::metric::Metric;
+use serde::Deserialize;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
+
+use crate::http::body::Answer;
+use crate::http::status::Failure;
+pub(crate) use class::Class;
+use flow::{Flow, Flows};
+
+/// What one workspace, and one user in it, may take of one daemon: `[fairness]` of the configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Shares {
+    workspace_requests_max: NonZeroU16,
+    user_requests_max: NonZeroU16,
+    workspace_watches_max: NonZeroU16,
+    user_watches_max: NonZeroU16,
+    /// Of one core, while other workspaces are active.
+    workspace_cpu_percent: NonZeroU16,
+}
+
+impl Default for Shares {
+    fn default() -> Self {
+        let number = |number| NonZeroU16::new(number).expect("no default is zero");
+        Self {
+            workspace_requests_max: number(128),
+            user_requests_max: number(64),
+            workspace_watches_max: number(8_192),
+            user_watches_max: number(4_096),
+            workspace_cpu_percent: number(25),
+        }
+    }
+}
+
+/// The queues of one daemon.
+pub(crate) struct Fairness {
+    shares: Shares,
+    flows: Flows,
+    /// Seats, by `class::Level`.
+    levels: [Semaphore; 4],
+    /// Places for requests that wait behind another one of their workspace.
+    queue: Semaphore,
+    waits: Histogram,
+    refused: [Counter; 3],
+}
+
+/// Why a request gets 429.
+#[derive(Clone, Copy)]
+enum Refusal {
+    QueueFull,
+    TimedOut,
+    Watches,
+}
+
+impl Fairness {
+    pub(crate) fn new(shares: Shares) -> Self {
+        Self {
+            shares,
+            flows: Flows::default(),
+            levels: class::SEATS.map(Semaphore::new),
+            queue: Semaphore::new(QUEUED_MAX),
+            waits: Histogram::of_durations(),
+            refused: Default::default(),
+        }
+    }
+
+    /// Does the work when it is the request's turn. A watch holds its seats until its stream begins.
+    ///
+    /// # Errors
+    /// 429, before the work has begun; or the work's own.
+    pub(crate) async fn run(
+        &self,
+        class: &Class<'_>,
+        mut work: impl Future<Output = Result<Answer, Failure>> + Unpin,
+    ) -> Result<Answer, Failure> {
+        let (user, workspace, is_contended) = self.flows.of(class, &self.shares);
+        let watch = |flow: &Flow| {
+            Arc::clone(&flow.watches).try_acquire_owned().ok().ok_or_else(|| self.refuse(Refusal::Watches))
+        };
+        let watches = if class.is_watch { Some((watch(&user)?, watch(&workspace)?)) } else { None };
+        let charge = |cost: Duration| {
+            if is_contended {
+                workspace.charge(cost * 100 / u32::from(self.shares.workspace_cpu_percent.get()));
+            }
+        };
+        let seats = async {
+            let _user_turn = user.turn.lock().await;
+            let of_user = user.seats.acquire().await.ok();
+            let _workspace_turn = workspace.turn.lock().await;
+            let of_workspace = workspace.seats.acquire().await.ok();
+            workspace.paced().await;
+            charge(REQUEST_COST);
+            [of_user, of_workspace, self.levels[class.level as usize].acquire().await.ok()]
+        };
+        let _seats = self.queued(&user, &workspace, seats).await.map_err(|why| self.refuse(why))?;
+        // Each poll is charged at once, so that a client that disconnects has paid.
+        let metered = std::future::poll_fn(|context| {
+            let began = Instant::now();
+            let polled = work.poll_unpin(context);
+            charge(began.elapsed());
+            polled
+        });
+        let answer = metered.await?;
+        charge(Duration::from_nanos(http_body::Body::size_hint(answer.body()).lower().saturating_mul(BYTE_COST_NS)));
+        Ok(match watches {
+            Some(watches) => answer.map(|stream| stream.holding((watches, Arc::clone(&user), Arc::clone(&workspace)))),
+            None => answer,
+        })
+    }
+
+    pub(crate) fn write_metrics(&self, out: &mut Exposition) {
+        out.histogram(&WAITS, &[], &self.waits.observed());
+        for (why, counter) in ["queue-full", "timed-out", "watches"].iter().zip(&self.refused) {
+            out.sample(&REFUSED, &[why], counter.value());
+        }
+    }
+
+    /// Bounds how many requests wait for their seats, and how long.
+    async fn queued<T>(&self, user: &Flow, workspace: &Flow, seats: impl Future<Output = T>) -> Result<T, Refusal> {
+        fn place(queue: &Semaphore) -> Result<SemaphorePermit<'_>, Refusal> {
+            queue.try_acquire().or(Err(Refusal::QueueFull))
+        }
+        let mut seats = std::pin::pin!(seats);
+        if let Some(seats) = seats.as_mut().now_or_never() {
+            return Ok(seats);
+        }
+        // A workspace's first request may wait even where others have filled the daemon's queue.
+        let is_behind = workspace.queue.available_permits() < flow::WORKSPACE_QUEUED_MAX;
+        let _places =
+            (place(&user.queue)?, place(&workspace.queue)?, is_behind.then(|| place(&self.queue)).transpose()?);
+        let began = Instant::now();
+        let seats = tokio::time::timeout(QUEUE_PATIENCE, seats).await;
+        self.waits.observe_duration(began.elapsed());
+        seats.or(Err(Refusal::TimedOut))
+    }
+
+    fn refuse(&self, why: Refusal) -> Failure {
+        self.refused[why as usize].count();
+        let Shares { user_watches_max, workspace_watches_max, .. } = self.shares;
+        Failure::TooManyRequests(match why {
+            Refusal::Watches => format!(
+                "too many watches: a user may have {user_watches_max} and a workspace {workspace_watches_max}, please close some"
+            ),
+            _ => "too many requests of this user or this workspace, please try again later".to_owned(),
+        })
+    }
+}
+
+/// Above it: 429. With the seats of all levels it is less than `REQUESTS_IN_FLIGHT_MAX`.
+const QUEUED_MAX: usize = 1_536;
+/// After it: 429.
+const QUEUE_PATIENCE: Duration = Duration::from_secs(15);
+/// Charged for the work that is not measured: TLS, HTTP, authentication, replication.
+const REQUEST_COST: Duration = Duration::from_micros(100);
+/// Charged for sending a byte of an answer.
+const BYTE_COST_NS: u64 = 1;
+
+const WAITS: Metric =
+    Metric::histogram("hanse_api_queue_wait_seconds", &[], "The wait of requests that could not begin at once");
+const REFUSED: Metric = Metric::counter(
+    "hanse_api_queue_refusals_total",
+    &["why"],
+    "Requests that got 429 for a limit of their user or workspace",
+);
+/// The metrics of fairness, for the reference page.
+pub const METRICS: [&Metric; 2] = [&WAITS, &REFUSED];
+
+#[cfg(test)]
+mod fairness_test;

@@ -1,0 +1,109 @@
+//! The queue of one workspace, or of one user in it, and the table of those that are in use.
+
+use std::collections::HashMap;
+use std::hash::BuildHasher;
+use std::num::NonZeroU16;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::Shares;
+use super::class::{Class, Level};
+
+pub(super) struct Flow {
+    /// Places for requests that wait.
+    pub(super) queue: Semaphore,
+    /// Held by the first of them.
+    pub(super) turn: tokio::sync::Mutex<()>,
+    pub(super) seats: Semaphore,
+    pub(super) watches: Arc<Semaphore>,
+    /// When its share of the processor will have paid for what it has used: a leaky bucket.
+    paid_at: Mutex<Instant>,
+}
+
+impl Flow {
+    fn new(queued: usize, seats: NonZeroU16, watches: NonZeroU16) -> Arc<Self> {
+        Arc::new(Self {
+            queue: Semaphore::new(queued),
+            turn: tokio::sync::Mutex::default(),
+            seats: Semaphore::new(seats.get().into()),
+            watches: Arc::new(Semaphore::new(watches.get().into())),
+            paid_at: Mutex::new(Instant::now()),
+        })
+    }
+
+    pub(super) fn charge(&self, time: Duration) {
+        let (now, mut paid_at) = (Instant::now(), locked(&self.paid_at));
+        *paid_at = (now.max(*paid_at) + time).min(now + DEBT_MAX);
+    }
+
+    /// Waits until the flow is within its share.
+    pub(super) async fn paced(&self) {
+        let wait = locked(&self.paid_at).saturating_duration_since(Instant::now() + BURST);
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Flows(Mutex<Table>);
+
+#[derive(Default)]
+struct Table {
+    /// By a keyed hash of what names them, so that a look-up allocates nothing.
+    flows: HashMap<u64, Arc<Flow>>,
+    /// At this size the idle flows are removed.
+    sweep_at: usize,
+    /// The logical cluster of the last request, and the time of that request.
+    last: Option<(u64, Instant)>,
+    /// The time of the last request for any other logical cluster.
+    other: Option<Instant>,
+}
+
+impl Flows {
+    /// The flows of the user and of the workspace, and whether another workspace is active.
+    pub(super) fn of(&self, class: &Class<'_>, shares: &Shares) -> (Arc<Flow>, Arc<Flow>, bool) {
+        let (now, mut table) = (Instant::now(), locked(&self.0));
+        if table.flows.len() >= table.sweep_at {
+            table.flows.retain(|_, flow| Arc::strong_count(flow) > 1 || *locked(&flow.paid_at) > now);
+            table.sweep_at = 2 * table.flows.len() + IDLE_FLOWS;
+        }
+        let (hasher, is_forwarded) = (table.flows.hasher(), class.level == Level::Forwarded);
+        let cluster = hasher.hash_one(&class.cluster);
+        let workspace = hasher.hash_one((cluster, class.level, class.is_lease, is_forwarded.then(|| class.identity())));
+        let user = hasher.hash_one((workspace, class.identity()));
+        let mut flow = |key, queued, seats, watches| {
+            Arc::clone(table.flows.entry(key).or_insert_with(|| Flow::new(queued, seats, watches)))
+        };
+        let user = flow(user, USER_QUEUED_MAX, shares.user_requests_max, shares.user_watches_max);
+        let workspace =
+            flow(workspace, WORKSPACE_QUEUED_MAX, shares.workspace_requests_max, shares.workspace_watches_max);
+        if class.cluster.is_some()
+            && let Some((last, at)) = table.last.replace((cluster, now))
+            && last != cluster
+        {
+            table.other = Some(at);
+        }
+        (user, workspace, table.other.is_some_and(|at| now.saturating_duration_since(at) < ACTIVE))
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Waiting requests of one user in one workspace. Above it: 429.
+pub(super) const USER_QUEUED_MAX: usize = 256;
+/// Waiting requests of one workspace. Above it: 429.
+pub(super) const WORKSPACE_QUEUED_MAX: usize = 512;
+/// A workspace may use its share of this much time at once.
+const BURST: Duration = Duration::from_secs(1);
+/// Time is measured by the clock, so a stall of the machine is charged, too. It must not lock a workspace out.
+const DEBT_MAX: Duration = Duration::from_secs(5);
+/// How long after a request its workspace counts as active.
+const ACTIVE: Duration = Duration::from_secs(1);
+/// Idle flows that the table may hold, beside one for each that is in use.
+const IDLE_FLOWS: usize = 1_024;
