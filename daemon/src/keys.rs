@@ -10,3 +10,4 @@ pub(crate) mod key_files;
 pub(crate) mod pki;
 pub(crate) mod renewal;
 pub(crate) mod serving;
+pub(crate) mod signer;

@@ -31,6 +31,7 @@ use crate::config::Config;
 use crate::keys::credentials::CredentialsState;
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
+use crate::keys::signer;
 use crate::members::format::FormatRaiser;
 use crate::members::reconciler::Reconciler;
 use crate::peers::directory::Directories;
@@ -189,8 +190,12 @@ impl Node {
             random: Arc::clone(&self.random),
         };
         work.spawn(bootstrap.run(led.clone(), stops.work.clone()));
-        let settings =
-            Settings { root_ca: self.root_ca.clone(), service_accounts: true, tally: Arc::clone(&self.tally) };
+        let settings = Settings {
+            root_ca: self.root_ca.clone(),
+            service_accounts: true,
+            signer: signer::of(self.api.authenticator()),
+            tally: Arc::clone(&self.tally),
+        };
         let leadership = Arc::new(Leadership(led.clone()));
         let mut stop = stops.work.clone();
         let shutdown = async move { drop(stop.wait_for(|stop| *stop).await) };

@@ -1,5 +1,7 @@
 //! Who a client is, in every region, while the operator changes the files of credentials.
 
+mod agent;
+
 use std::cell::Cell;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, ServerName};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
@@ -90,6 +90,19 @@ impl Client {
             .with_no_client_auth();
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Self { access, tls: TlsConnector::from(Arc::new(config)), connection: Mutex::new(None) })
+    }
+
+    /// A client that shows a certificate. Certificate and key are PEM.
+    ///
+    /// # Errors
+    /// They cannot be read, or do not fit.
+    pub fn with_certificate(access: Access, certificate: &[u8], key: &[u8]) -> Result<Self> {
+        let client = Self::new(access)?;
+        let mut config = rustls::ClientConfig::clone(client.tls.config());
+        let key = PrivateKeyDer::from_pem_slice(key)?;
+        let identity = rustls::sign::CertifiedKey::from_der(certificates(certificate)?, key, config.crypto_provider())?;
+        config.client_auth_cert_resolver = Arc::new(rustls::sign::SingleCertAndKey::from(identity));
+        Ok(Self { tls: TlsConnector::from(Arc::new(config)), ..client })
     }
 
     async fn dial(&self) -> Result<http2::SendRequest<Full<Bytes>>> {

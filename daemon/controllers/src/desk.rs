@@ -15,6 +15,7 @@ use hanse_store::txn::{Operation, Outcome, Txn};
 use hanse_store::workspace::WORKSPACES;
 
 use crate::batch::BATCH_OPERATIONS_MAX;
+use crate::certificate;
 use crate::collector::{self, Gone};
 use crate::expiry::Expiry;
 use crate::namespace::{self, NAMESPACES};
@@ -146,6 +147,7 @@ impl Desk {
                 Item::Essentials(key) => essentials::step(state, key, &self.noticing.settings, (task, now)),
                 Item::Place(id) => place::step(state, id, task, now),
                 Item::Roles(cluster) => role::step(state, cluster, task, now),
+                Item::Certificate(key) => certificate::step(state, key, &self.noticing.settings, (task, now)),
                 Item::Signing => self.signing.step(state, task, now),
                 Item::Staged => staged::step(state, now),
                 Item::Abandoned { cluster, namespace, uid } => {

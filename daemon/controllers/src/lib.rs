@@ -37,6 +37,7 @@ mod workspace;
 mod notice;
 mod survey;
 
+mod certificate;
 mod collector;
 mod definition;
 mod essentials;

@@ -11,6 +11,7 @@ use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
 use crate::reference::Definitions;
 use crate::role::{self, CLUSTER_ROLES};
 use crate::settings::Settings;
+use crate::signing::SIGNING_REQUESTS;
 use crate::task::Item;
 use crate::{essentials, place, quota, rival};
 
@@ -45,6 +46,9 @@ impl Noticing {
         items.extend(place::noticed(state, event));
         if event.key.resource() == CLUSTER_ROLES {
             items.push(role::item(&event.key));
+        }
+        if event.key.resource() == SIGNING_REQUESTS && event.kind != EventKind::Deleted {
+            items.push(Item::Certificate(event.key.clone()));
         }
         items
     }

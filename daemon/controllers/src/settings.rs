@@ -1,6 +1,9 @@
 //! What the daemon tells the controllers.
 
+use std::ops::Range;
 use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
 
 use crate::tally::Tally;
 
@@ -12,6 +15,17 @@ pub struct Settings {
     pub root_ca: Option<Arc<str>>,
     /// Whether every namespace is to have its service account `default`.
     pub service_accounts: bool,
+    /// `None`: approved signing requests wait for a signer outside the daemon.
+    pub signer: Option<Arc<dyn Signer>>,
     /// Where the controllers write down what they have done and have to do.
     pub tally: Arc<Tally>,
+}
+
+/// Issues client certificates.
+pub trait Signer: std::fmt::Debug + Send + Sync {
+    /// A certificate for a signing request, both PEM, that counts in this logical cluster and in these seconds since 1970.
+    ///
+    /// # Errors
+    /// What the requester must change.
+    fn sign(&self, cluster: &ClusterId, request: &[u8], valid_s: Range<u64>) -> Result<String, String>;
 }

@@ -16,7 +16,7 @@ use x509_parser::pem::parse_x509_pem;
 use crate::object::parse;
 use crate::task::{Now, Step, Task};
 
-const SIGNING_REQUESTS: &str = "certificatesigningrequests.certificates.k8s.io";
+pub(crate) const SIGNING_REQUESTS: &str = "certificatesigningrequests.certificates.k8s.io";
 /// Between two looks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(3_600);
 /// How long an answered request is kept after its answer.

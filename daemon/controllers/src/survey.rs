@@ -16,6 +16,7 @@ use crate::place;
 use crate::quota::{self, RESOURCE_QUOTAS};
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
 use crate::role::{self, CLUSTER_ROLES};
+use crate::signing::SIGNING_REQUESTS;
 use crate::task::{Item, Now, Step};
 use crate::workspace::LOGICAL_CLUSTERS;
 
@@ -42,6 +43,8 @@ enum Part {
     Definitions,
     /// Quotas.
     Quotas,
+    /// Signing requests.
+    Certificates,
     /// Namespaces.
     Namespaces,
     /// Logical clusters.
@@ -81,6 +84,9 @@ impl Survey {
                     found.push(role::item(key));
                 }
             }),
+            Part::Certificates => {
+                self.listed(state, SIGNING_REQUESTS, |key| found.push(Item::Certificate(key.clone())))
+            }
             Part::End => return Step::Gone,
         };
         if ended {
@@ -89,7 +95,8 @@ impl Survey {
                 Part::Waiting => Part::Owned,
                 Part::Owned => Part::Definitions,
                 Part::Definitions => Part::Quotas,
-                Part::Quotas => Part::Namespaces,
+                Part::Quotas => Part::Certificates,
+                Part::Certificates => Part::Namespaces,
                 Part::Namespaces => Part::Clusters,
                 Part::Clusters => Part::Roles,
                 Part::Roles | Part::End => Part::End,

@@ -61,6 +61,8 @@ pub enum Item {
     Place(ClusterId),
     /// Cluster roles that are made of others.
     Roles(ClusterId),
+    /// A signing request that may be due for its certificate.
+    Certificate(Key),
     /// Old certificate signing requests.
     Signing,
     /// Objects of workspaces that nobody goes on restoring.

@@ -7,7 +7,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
 
-use crate::auth::certificate::{self, ClientCertificate, Verified};
+use crate::auth::certificate::{self, ClientCertificate, Verified, scoped};
 use crate::auth::oidc::AuthenticationConfiguration;
 use crate::auth::token::{Bearer, Issuer, Refused};
 use crate::auth::token_file::TokenTable;
@@ -123,7 +123,7 @@ impl Authenticator {
     /// it may have become valid, or hold certificates that are not needed.
     fn certificate_user(&self, certificate: &ClientCertificate, now_ms: u64) -> Option<Arc<User>> {
         match &certificate.verified {
-            Some(verified) if verified.valid_s.contains(&(now_ms / 1_000)) => Some(Arc::clone(&verified.user)),
+            Some(verified) if self.still_holds(verified, now_ms) => Some(Arc::clone(&verified.user)),
             _ => self.verify(&certificate.chain, now_ms).map(|verified| verified.user),
         }
     }
@@ -192,7 +192,13 @@ impl Authenticator {
     }
 
     fn verify(&self, chain: &[Vec<u8>], now_ms: u64) -> Option<Verified> {
-        certificate::verify(self.clients.as_deref()?, chain, now_ms)
+        let scoped = self.issuer.as_ref().and_then(|issuer| scoped::verify(issuer, chain, now_ms));
+        scoped.or_else(|| certificate::verify(self.clients.as_deref()?, chain, now_ms))
+    }
+
+    fn still_holds(&self, verified: &Verified, now_ms: u64) -> bool {
+        let has_key = |id: &String| self.issuer.iter().any(|issuer| issuer.keys.load().all().any(|key| key.id == *id));
+        verified.valid_s.contains(&(now_ms / 1_000)) && verified.key_id.as_ref().is_none_or(has_key)
     }
 }
 

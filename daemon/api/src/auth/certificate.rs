@@ -1,6 +1,8 @@
 //! Client certificates. The TLS handshake proves only that the client holds the certificate's key. The chain is verified afterwards,
 //! so a client with an unknown or expired certificate gets 401, on which it renews, and may use other credentials.
 
+pub mod scoped;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +12,7 @@ use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, UnixTime};
-use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
+use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate, X509Name};
 
 use crate::auth::external;
 use crate::auth::user::User;
@@ -29,6 +31,8 @@ pub(super) struct Verified {
     pub(super) user: Arc<User>,
     /// When all certificates of the chain are valid, in seconds since 1970.
     pub(super) valid_s: Range<u64>,
+    /// The key that has signed a [`scoped`] certificate: the certificate ends when the key is removed.
+    pub(super) key_id: Option<String>,
 }
 
 /// Verifies a chain, and reads the user (common name) and the groups (organizations) of its leaf.
@@ -39,9 +43,13 @@ pub(super) fn verify(authorities: &dyn ClientCertVerifier, chain: &[Vec<u8>], no
     let verified = authorities.verify_client_cert(leaf, intermediates, now);
     verified.inspect_err(|why| tracing::debug!(%why, "a client certificate does not verify")).ok()?;
     let (_, leaf) = X509Certificate::from_der(leaf).ok()?;
-    let name = leaf.subject().iter_common_name().next()?.as_str().ok()?;
-    let groups = leaf.subject().iter_organization().filter_map(|group| group.as_str().ok()).map(str::to_owned);
-    Some(Verified { user: Arc::new(external::user(name, "", groups)), valid_s: validity(chain) })
+    Some(Verified { user: Arc::new(user_of(leaf.subject())?), valid_s: validity(chain), key_id: None })
+}
+
+fn user_of(subject: &X509Name<'_>) -> Option<User> {
+    let name = subject.iter_common_name().next()?.as_str().ok().filter(|name| !name.is_empty())?;
+    let groups = subject.iter_organization().filter_map(|group| group.as_str().ok()).map(str::to_owned);
+    Some(external::user(name, "", groups))
 }
 
 /// When all of these certificates are valid; never, where one cannot be read.
@@ -57,7 +65,18 @@ fn validity(chain: &[Vec<u8>]) -> Range<u64> {
 
 /// The listener's verifier: asks for a certificate, accepts any chain, and checks that the client holds the key.
 #[derive(Debug)]
-pub(crate) struct KeyPossession(pub(crate) Arc<dyn ClientCertVerifier>);
+pub(crate) struct KeyPossession {
+    authorities: Arc<dyn ClientCertVerifier>,
+    /// Some clients show a certificate only if the server names its issuer.
+    issuers: Vec<DistinguishedName>,
+}
+
+impl KeyPossession {
+    pub(crate) fn new(authorities: Arc<dyn ClientCertVerifier>) -> Self {
+        let issuers = [authorities.root_hint_subjects(), &[scoped::issuer_name().into()]].concat();
+        Self { authorities, issuers }
+    }
+}
 
 impl ClientCertVerifier for KeyPossession {
     fn client_auth_mandatory(&self) -> bool {
@@ -65,7 +84,7 @@ impl ClientCertVerifier for KeyPossession {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.0.root_hint_subjects()
+        &self.issuers
     }
 
     fn verify_client_cert(
@@ -83,7 +102,9 @@ impl ClientCertVerifier for KeyPossession {
         leaf: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, leaf, signature).or_else(|error| excuse_unreadable(leaf, error))
+        self.authorities
+            .verify_tls12_signature(message, leaf, signature)
+            .or_else(|error| excuse_unreadable(leaf, error))
     }
 
     fn verify_tls13_signature(
@@ -92,15 +113,17 @@ impl ClientCertVerifier for KeyPossession {
         leaf: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, leaf, signature).or_else(|error| excuse_unreadable(leaf, error))
+        self.authorities
+            .verify_tls13_signature(message, leaf, signature)
+            .or_else(|error| excuse_unreadable(leaf, error))
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
+        self.authorities.supported_verify_schemes()
     }
 }
 
-/// A leaf that rustls cannot parse (X.509 version 1, for example) never passes [`verify`], so its key needs no proof.
+/// A leaf that rustls cannot parse (X.509 version 1, for example) never verifies, so its key needs no proof.
 fn excuse_unreadable(leaf: &CertificateDer<'_>, error: Error) -> Result<HandshakeSignatureValid, Error> {
     if ParsedCertificate::try_from(leaf).is_ok() { Err(error) } else { Ok(HandshakeSignatureValid::assertion()) }
 }

@@ -41,7 +41,7 @@ use signer::Signer;
 pub struct Issuer {
     /// `iss` of all tokens, and the audience of the API itself.
     name: String,
-    keys: ArcSwap<Keys>,
+    pub(super) keys: ArcSwap<Keys>,
 }
 
 /// What a new token is to say.

@@ -64,7 +64,7 @@ pub fn tls_config(
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let builder = match clients {
-        Some(clients) => builder.with_client_cert_verifier(Arc::new(KeyPossession(clients))),
+        Some(clients) => builder.with_client_cert_verifier(Arc::new(KeyPossession::new(clients))),
         None => builder.with_no_client_auth(),
     };
     let mut config = builder.with_single_cert(chain, key)?;

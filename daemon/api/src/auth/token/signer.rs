@@ -6,7 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::rand::SystemRandom;
 use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair, UnparsedPublicKey,
+    ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_ASN1_SIGNING, ECDSA_P256_SHA256_FIXED, ECDSA_P256_SHA256_FIXED_SIGNING,
+    EcdsaKeyPair, KeyPair, UnparsedPublicKey,
 };
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -21,7 +22,9 @@ pub struct KeyRefused;
 /// A key pair with its id.
 pub(crate) struct Signer {
     key: EcdsaKeyPair,
-    pub(super) id: String,
+    /// The same key, writing signatures in the form of X.509.
+    certificate_key: EcdsaKeyPair,
+    pub(crate) id: String,
 }
 
 impl Signer {
@@ -37,7 +40,18 @@ impl Signer {
         hash.update(PUBLIC_KEY_HEAD);
         hash.update(key.public_key().as_ref());
         let id = URL_SAFE_NO_PAD.encode(hash.finalize());
-        Ok(Self { key, id })
+        let certificate_key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, pkcs8, &SystemRandom::new())
+            .or(Err(KeyRefused))?;
+        Ok(Self { key, certificate_key, id })
+    }
+
+    /// Signs the body of a certificate. That is DER and a token is base64, so no signature can serve as both.
+    pub(crate) fn sign_certificate(&self, body: &[u8]) -> Option<ring::signature::Signature> {
+        self.certificate_key.sign(&SystemRandom::new(), body).ok()
+    }
+
+    pub(crate) fn has_signed_certificate(&self, body: &[u8], signature: &[u8]) -> bool {
+        UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, self.key.public_key()).verify(body, signature).is_ok()
     }
 
     /// The payload with head and signature, in the compact form. `None` when the system has no randomness, which a signature

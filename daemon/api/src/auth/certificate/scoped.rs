@@ -1,0 +1,178 @@
+//! Client certificates that count in one logical cluster: what an approved CertificateSigningRequest gets (RFC 5280, section 4.1).
+//!
+//! The key of service accounts signs them. Every region has that key, and it is no authority of `client_ca`, so a daemon that does
+//! not know these certificates refuses them.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use hanse_base::id::ClusterId;
+use rustls::server::ParsedCertificate;
+use sha2::{Digest, Sha256};
+use time::OffsetDateTime;
+use x509_parser::pem::parse_x509_pem;
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509CertificationRequest};
+use yasna::models::{GeneralizedTime, ObjectIdentifier, UTCTime};
+use yasna::{Tag, construct_der};
+
+use super::{Verified, user_of, validity};
+use crate::auth::token::Issuer;
+use crate::auth::user::{MASTERS, SCOPES};
+
+/// A certificate, PEM, with the subject and the key of a signing request, PEM. Nothing else of the request is copied.
+///
+/// # Errors
+/// What the requester must change.
+pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Range<u64>) -> Result<String, String> {
+    let (_, pem) = parse_x509_pem(request).or(Err("the request must be PEM"))?;
+    let (_, request) = X509CertificationRequest::from_der(&pem.contents).or(Err("the request must be PKCS#10"))?;
+    let proof = request.verify_signature();
+    proof.or(Err("the request must be signed by its own key: RSA of 2048 bits or more, P-256, P-384 or Ed25519"))?;
+    let info = &request.certification_request_info;
+    let user = user_of(&info.subject).ok_or("the subject must have a common name, which is the user's name")?;
+    let is_reserved = |name: &&str| *name == MASTERS || RESERVED.iter().any(|prefix| name.starts_with(prefix));
+    let groups = info.subject.iter_organization().filter_map(|group| group.as_str().ok());
+    if let Some(name) = groups.chain([&*user.name]).find(is_reserved) {
+        return Err(format!("{name:?} is reserved for the platform: remove it from the subject"));
+    }
+    let serial = Sha256::new().chain_update(&pem.contents).chain_update(format!("{cluster} {valid_s:?}")).finalize();
+    let algorithm = sequence(&[&oid(&ECDSA_WITH_SHA256)]);
+    let body = sequence(&[
+        &explicit(0, &yasna::encode_der(&VERSION_3)),
+        &construct_der(|der| der.write_bigint_bytes(&serial[..16], true)),
+        &algorithm,
+        &issuer_name(),
+        &sequence(&[&time(valid_s.start)?, &time(valid_s.end)?]),
+        info.subject.as_raw(),
+        info.subject_pki.raw,
+        &explicit(3, &extensions(cluster)),
+    ]);
+    let signature =
+        issuer.keys.load().signing.sign_certificate(&body).ok_or("the server has no randomness: ask again")?;
+    let signature = construct_der(|der| der.write_bitvec_bytes(signature.as_ref(), signature.as_ref().len() * 8));
+    let lines: Vec<String> =
+        sequence(&[&body, &algorithm, &signature]).chunks(48).map(|line| STANDARD.encode(line)).collect();
+    Ok(format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n")))
+}
+
+/// The user of a certificate of [`issue`], scoped to its logical cluster.
+pub(in crate::auth) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64) -> Option<Verified> {
+    let der = chain.first()?;
+    // The handshake proves the key only of a certificate that rustls can parse.
+    ParsedCertificate::try_from(&der.as_slice().into()).ok()?;
+    let (_, leaf) = X509Certificate::from_der(der).ok()?;
+    let [GeneralName::URI(uri)] = leaf.subject_alternative_name().ok()??.value.general_names[..] else { return None };
+    let cluster = uri.strip_prefix(CLUSTER_URI)?;
+    let valid_s = Some(validity(std::slice::from_ref(der))).filter(|valid_s| valid_s.contains(&(now_ms / 1_000)))?;
+    let keys = issuer.keys.load();
+    let key =
+        keys.all().find(|key| key.has_signed_certificate(leaf.tbs_certificate.as_ref(), &leaf.signature_value.data))?;
+    let mut user = user_of(leaf.subject())?;
+    user.extra.insert(SCOPES.to_owned(), vec![format!("cluster:{cluster}")]);
+    Some(Verified { user: Arc::new(user), valid_s, key_id: Some(key.id.clone()) })
+}
+
+pub(super) fn issuer_name() -> Vec<u8> {
+    let name = sequence(&[&oid(&COMMON_NAME), &construct_der(|der| der.write_utf8_string("hanse workspaces"))]);
+    sequence(&[&construct_der(|der| der.write_set_of(|set| set.next().write_der(&name)))])
+}
+
+fn extensions(cluster: &ClusterId) -> Vec<u8> {
+    let extension =
+        |id: &[u64], item: &[u8]| sequence(&[&oid(id), &construct_der(|der| der.write_bytes(&sequence(&[item])))]);
+    let uri = format!("{CLUSTER_URI}{cluster}");
+    let uri = construct_der(|der| der.write_tagged_implicit(Tag::context(6), |der| der.write_bytes(uri.as_bytes())));
+    sequence(&[&extension(&EXTENDED_KEY_USAGE, &oid(&CLIENT_AUTH)), &extension(&SUBJECT_ALTERNATIVE_NAME, &uri)])
+}
+
+fn time(seconds: u64) -> Result<Vec<u8>, &'static str> {
+    let time = i64::try_from(seconds).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok());
+    let time = time.ok_or("the server's clock is wrong")?;
+    Ok(match UTCTime::from_datetime_opt(time) {
+        Some(before_2050) => yasna::encode_der(&before_2050),
+        None => yasna::encode_der(&GeneralizedTime::from_datetime(time)),
+    })
+}
+
+fn sequence(parts: &[&[u8]]) -> Vec<u8> {
+    construct_der(|der| der.write_sequence(|items| parts.iter().for_each(|part| items.next().write_der(part))))
+}
+
+fn explicit(tag: u64, inner: &[u8]) -> Vec<u8> {
+    construct_der(|der| der.write_tagged(Tag::context(tag), |der| der.write_der(inner)))
+}
+
+fn oid(id: &[u64]) -> Vec<u8> {
+    yasna::encode_der(&ObjectIdentifier::from_slice(id))
+}
+
+/// Prefixes of users and groups that kcp gives a meaning across logical clusters.
+const RESERVED: [&str; 2] = ["system:kcp:", "system:cluster:"];
+const CLUSTER_URI: &str = "urn:hanse:cluster:";
+const VERSION_3: u32 = 2;
+const ECDSA_WITH_SHA256: [u64; 7] = [1, 2, 840, 10_045, 4, 3, 2];
+const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
+const SUBJECT_ALTERNATIVE_NAME: [u64; 4] = [2, 5, 29, 17];
+const EXTENDED_KEY_USAGE: [u64; 4] = [2, 5, 29, 37];
+const CLIENT_AUTH: [u64; 9] = [1, 3, 6, 1, 5, 5, 7, 3, 2];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn issuer() -> Issuer {
+        Issuer::new("https://hanse.test", &rcgen::KeyPair::generate().unwrap().serialize_der()).unwrap()
+    }
+
+    /// It has two organizations, and asks for another logical cluster.
+    fn request(group: &str) -> Vec<u8> {
+        let mut params = rcgen::CertificateParams::default();
+        params.distinguished_name.push(rcgen::DnType::OrganizationName, "agents");
+        params.distinguished_name.push(rcgen::DnType::CustomDnType(vec![2, 5, 4, 10]), group);
+        params.subject_alt_names.push(rcgen::SanType::URI("urn:hanse:cluster:root".try_into().unwrap()));
+        params.serialize_request(&rcgen::KeyPair::generate().unwrap()).unwrap().der().to_vec()
+    }
+
+    fn issued(issuer: &Issuer, request: &[u8]) -> Result<Vec<u8>, String> {
+        let pem = format!(
+            "-----BEGIN CERTIFICATE REQUEST-----\n{}\n-----END CERTIFICATE REQUEST-----\n",
+            STANDARD.encode(request)
+        );
+        let pem = issue(issuer, &ClusterId::new("abc").unwrap(), pem.as_bytes(), 10..3_000_000_000)?;
+        Ok(parse_x509_pem(pem.as_bytes()).unwrap().1.contents)
+    }
+
+    #[test]
+    fn a_certificate_counts_in_its_cluster_its_time_and_its_federation() {
+        let own = issuer();
+        let chain = [issued(&own, &request("east")).unwrap()];
+        let user = verify(&own, &chain, 10_000).unwrap().user;
+        assert_eq!(user.groups, ["agents", "east", "system:authenticated"]);
+        assert_eq!(user.extra[SCOPES], ["cluster:abc"]);
+        assert!(verify(&own, &chain, 9_999).is_none() && verify(&own, &chain, 3_000_000_001_000).is_none());
+        assert!(verify(&issuer(), &chain, 10_000).is_none());
+        assert!(verify(&own, &[[&chain[0][..], &[0]].concat()], 10_000).is_none(), "its key would not be proved");
+        for at in 0..chain[0].len() {
+            let mut changed = chain.clone();
+            changed[0][at] ^= 1;
+            assert!(verify(&own, &changed, 10_000).is_none(), "byte {at}");
+        }
+    }
+
+    #[test]
+    fn reserved_groups_and_changed_requests_are_refused() {
+        let own = issuer();
+        for group in ["system:masters", "system:kcp:admin", "system:kcp:initializer:a", "system:cluster:root"] {
+            assert!(issued(&own, &request(group)).unwrap_err().contains("reserved"), "{group}");
+        }
+        let request = request("east");
+        // The subject and the key lie in these bytes.
+        for at in 10..150 {
+            let mut changed = request.clone();
+            changed[at] ^= 1;
+            assert!(issued(&own, &changed).is_err(), "byte {at}");
+        }
+    }
+}

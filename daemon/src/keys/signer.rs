@@ -1,0 +1,24 @@
+//! Gives the controllers the key that signs the client certificates of workspaces.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use hanse_api::auth::authenticate::Authenticator;
+use hanse_api::auth::certificate::scoped;
+use hanse_api::auth::token::Issuer;
+use hanse_base::id::ClusterId;
+use hanse_controllers::settings::Signer;
+
+/// `None` where the daemon has no key of service accounts.
+pub(crate) fn of(authenticator: &Authenticator) -> Option<Arc<dyn Signer>> {
+    Some(Arc::new(ScopedSigner(Arc::clone(authenticator.issuer()?))))
+}
+
+#[derive(Debug)]
+struct ScopedSigner(Arc<Issuer>);
+
+impl Signer for ScopedSigner {
+    fn sign(&self, cluster: &ClusterId, request: &[u8], valid_s: Range<u64>) -> Result<String, String> {
+        scoped::issue(&self.0, cluster, request, valid_s)
+    }
+}
