@@ -102,6 +102,7 @@ fn the_backups_of_every_released_format_are_restored() -> Result<()> {
             ensure!(secrets["items"][0]["data"] == was[0]["data"] && was[0]["data"].is_object(), "{secrets}");
             let backup = federation.path().join("org.backup").display().to_string();
             let restored = ["restore", "workspace", "--from", &backup, "--to", "root:again", "-o", "json"];
+            crate::eventually("us reaches eu", &federation.client("us-1")?, crate::CONFIGMAPS, |_| true).await?;
             federation.hanse("us-1", &restored)?;
             let boats =
                 federation.client("us-1")?.get("/clusters/root:again/apis/harbour.example.com/v1/boats").await?.ok()?;
