@@ -92,6 +92,10 @@ fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Res
     if ["/spec", "/status/phase", "/status/URL"].iter().any(|field| object.pointer(field) != old.pointer(field)) {
         return Err(forbidden(context, object, "spec and status of a LogicalCluster are written by the system"));
     }
+    // The garbage collector would delete it, and with it the workspace's limits and terminators.
+    if metadata::owner_references(object).iter().any(|owner| !metadata::owner_references(old).contains(owner)) {
+        return Err(forbidden(context, object, "a LogicalCluster has no ownerReferences: it goes with its Workspace"));
+    }
     if wants_inactive(object) && !wants_inactive(old) && old["status"]["phase"] != "Ready" {
         let why = format!(
             "LogicalCluster can only be marked inactive in phase \"Ready\", but is in phase {}",

@@ -22,6 +22,8 @@ async fn a_full_workspace_takes_nothing_more_until_room_is_made() {
         us.by("alice", &format!("PATCH {SHOP}{CLUSTER}"), &set("0")).await.expect(403);
         us.merge(&format!("{SHOP}{CLUSTER}"), &set("many")).await.expect(422);
     }
+    let owned = json!({"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "Namespace", "name": "gone", "uid": "1"}]}});
+    us.by("alice", &format!("PATCH {SHOP}{CLUSTER}"), &owned).await.expect(403);
     us.annotate(SHOP, objects, Some("0")).await;
     us.annotate(SHOP, bytes, Some("64Ki")).await;
     for (size, status, creation) in [(70_000, 200, 403), (70_001, 403, 403), (69_000, 200, 403), (10, 200, 201)] {
