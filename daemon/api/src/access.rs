@@ -3,7 +3,7 @@
 //! ```text
 //! user ──► identities in one logical cluster ──► required groups ──► `access` on `/` ──► rules of the bound roles
 //! ```
-//! All but [`policies`] is pure. Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
+//! All but [`policies`] and [`workspace_issuers`] is pure. Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
 //!
 //! Reading order: [`rule`], [`role`], [`defaults`], [`identity`], [`policy`], [`decision`], [`escalation`], [`impersonation`],
 //! [`policies`].
@@ -22,3 +22,4 @@ pub(crate) mod escalation;
 pub(crate) mod impersonation;
 
 pub(crate) mod policies;
+pub(crate) mod workspace_issuers;

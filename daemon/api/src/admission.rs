@@ -141,6 +141,9 @@ impl Admission {
             return Err(Failure::invalid(&context.kind.group, &context.kind.kind, name, causes));
         }
         let mut warnings = Warnings::default();
+        if let Some(why) = kcp_rules::warning(context, &operation.object) {
+            warnings.warn(why);
+        }
         if !is_exempt(context.kind) && any(&state, cluster, &VALIDATING) {
             Box::pin(self.ask_to_allow(context, operation, &state, &mut warnings)).await?;
         }

@@ -49,6 +49,7 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         kcp::api_binding(),
         kcp::logical_cluster(),
         kcp::shard(),
+        kcp::workspace_authentication(),
         kcp::workspace(),
         kcp::workspace_type(),
     ];

@@ -14,4 +14,5 @@ pub mod kcp;
 pub mod meta;
 pub mod rbac;
 pub mod shard;
+pub mod workspace_authentication;
 pub mod workspace_type;

@@ -48,6 +48,15 @@ pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {
     }
 }
 
+/// Why an object that may be stored will not work.
+pub(crate) fn warning(context: &Context<'_>, object: &Value) -> Option<String> {
+    let is_login = context.kind.plural == "workspaceauthenticationconfigurations"
+        && context.kind.group == TENANCY
+        && !object.is_null();
+    let why = context.services.workspace_issuers.compile(context.cluster.filter(|_| is_login)?, object).err()?;
+    Some(format!("nobody can log in by this configuration: spec.{why}"))
+}
+
 fn forbidden(context: &Context<'_>, object: &Value, why: impl Into<String>) -> Failure {
     Failure::forbidden(context.subject(metadata::name(object)), why)
 }

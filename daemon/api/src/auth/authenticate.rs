@@ -23,6 +23,8 @@ pub enum Holder {
     Known(Arc<User>),
     /// A service account, whose token is signed well: whether the account exists is known at its home only.
     Account(Box<Bearer>),
+    /// A token that the daemon's own sources refuse. An issuer of the workspace that it is shown in may know it.
+    Stranger(Secret),
 }
 
 /// Turns credentials into users.
@@ -107,7 +109,7 @@ impl Authenticator {
         match text.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
                 let token = token.trim();
-                Ok((self.holder(token, now_ms).await?, Proof::Token(Secret::new(token))))
+                Ok((self.holder(token, now_ms).await, Proof::Token(Secret::new(token))))
             }
             // Other schemes are nobody's here; upstream passes over them.
             _ => nobody(),
@@ -166,10 +168,10 @@ impl Authenticator {
         self.configuration.load().as_ref().is_none_or(|configuration| configuration.admits_anonymous(path))
     }
 
-    async fn holder(&self, token: &str, now_ms: u64) -> Result<Holder, Failure> {
-        self.holder_of(token, None, now_ms).await.map(|(holder, _)| holder).map_err(|why| {
+    async fn holder(&self, token: &str, now_ms: u64) -> Holder {
+        self.holder_of(token, None, now_ms).await.map(|(holder, _)| holder).unwrap_or_else(|why| {
             tracing::debug!(%why, "a token is refused");
-            Failure::Unauthorized
+            Holder::Stranger(Secret::new(token))
         })
     }
 
@@ -184,7 +186,7 @@ impl Authenticator {
     pub async fn carried_user(&self, proof: &Proof, now_ms: u64) -> Result<Holder, Failure> {
         match proof {
             Proof::Anonymous => Ok(self.nobody()),
-            Proof::Token(token) => self.holder(token.expose(), now_ms).await,
+            Proof::Token(token) => Ok(self.holder(token.expose(), now_ms).await),
             Proof::Certificate(chain) => {
                 self.verify(chain, now_ms).map(|verified| Holder::Known(verified.user)).ok_or(Failure::Unauthorized)
             }
@@ -221,9 +223,10 @@ mod tests {
     const FILE: &str =
         "# comment\n\nabc,kcp-admin,u1,\"system:kcp:admin, team\"\ndef,\"joe \"\"x\"\"\",,\nghi,solo,u3\n";
 
-    fn known(holder: Holder) -> User {
+    fn known(holder: Holder) -> Result<User, Failure> {
         match holder {
-            Holder::Known(user) => User::clone(&user),
+            Holder::Known(user) => Ok(User::clone(&user)),
+            Holder::Stranger(_) => Err(Failure::Unauthorized),
             Holder::Account(bearer) => panic!("{bearer:?}"),
         }
     }
@@ -236,7 +239,11 @@ mod tests {
     fn tokens_are_known_and_others_are_refused() {
         let authenticator = Authenticator::new(TokenTable::parse(FILE).unwrap(), None);
         let user = |headers: &HeaderMap| {
-            authenticator.user(headers, None, 0).now_or_never().unwrap().map(|(holder, proof)| (known(holder), proof))
+            authenticator
+                .user(headers, None, 0)
+                .now_or_never()
+                .unwrap()
+                .and_then(|(holder, proof)| Ok((known(holder)?, proof)))
         };
         let (admin, proof) = user(&bearer("Bearer abc")).unwrap();
         assert_eq!((admin.name.as_str(), admin.uid.as_str()), ("kcp-admin", "u1"));
@@ -255,7 +262,7 @@ mod tests {
     fn a_carried_proof_is_checked_again() {
         let authenticator = Authenticator::new(TokenTable::parse(FILE).unwrap(), None);
         let carried =
-            |proof| authenticator.carried_user(&proof, 0).now_or_never().unwrap().map(|holder| known(holder).name);
+            |proof| authenticator.carried_user(&proof, 0).now_or_never().unwrap().and_then(known).map(|user| user.name);
         assert_eq!(carried(Proof::Token(Secret::new("abc"))), Ok("kcp-admin".to_owned()));
         assert_eq!(carried(Proof::Token(Secret::new("x"))), Err(Failure::Unauthorized));
         assert_eq!(carried(Proof::Anonymous), Ok("system:anonymous".to_owned()));

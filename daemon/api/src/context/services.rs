@@ -4,12 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hanse_base::clock::Clock;
+use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
 use tokio::sync::watch;
 
 use crate::access::policies::Policies;
+use crate::access::workspace_issuers::WorkspaceIssuers;
 use crate::auth::authenticate::Authenticator;
 use crate::auth::token::Issuer;
+use crate::auth::user::User;
 use crate::context::metrics::Metrics;
 use crate::egress::Egress;
 use crate::federation::Federation;
@@ -30,6 +33,7 @@ pub(crate) struct Services {
     pub(crate) random: Arc<dyn Random>,
     pub(crate) definitions: Definitions,
     pub(crate) policies: Policies,
+    pub(crate) workspace_issuers: WorkspaceIssuers,
     pub(crate) workspaces: crate::limits::WorkspaceLimits,
     pub(crate) metrics: Metrics,
     /// Turns true once, when the server stops or has nothing to serve any more: watches end, new requests are refused.
@@ -39,6 +43,12 @@ pub(crate) struct Services {
 }
 
 impl Services {
+    /// The user of a token, by the issuers that the type of a workspace names.
+    pub(crate) async fn workspace_user(&self, cluster: &ClusterId, token: &str) -> Option<User> {
+        let place = (&self.policies, self.federation.local().view());
+        self.workspace_issuers.user(place, cluster, token, self.clock.wall_ms()).await
+    }
+
     /// What signs tokens of service accounts, where the daemon has a key for it.
     pub(crate) fn issuer(&self) -> Option<&Arc<Issuer>> {
         self.authenticator.issuer()

@@ -27,7 +27,8 @@ pub(crate) async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option
     Ok(look(&*home.read().await?, text))
 }
 
-fn look(state: &State, text: &ClusterText) -> Option<Located> {
+/// As [`locate`], by one state.
+pub(crate) fn look(state: &State, text: &ClusterText) -> Option<Located> {
     let cluster = match text.id() {
         Some(id) => id,
         None => match text.as_str().strip_prefix("user:") {

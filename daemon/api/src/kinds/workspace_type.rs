@@ -1,13 +1,15 @@
 //! WorkspaceTypes: those that `root` begins with, and what the server writes on each.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
 use hanse_store::state::{ROOT, State};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::federation::locate::root;
 use crate::http::lifecycle::STAGES;
 use crate::kinds::logical_cluster::PATH_ANNOTATION;
 use crate::kinds::shard;
@@ -15,6 +17,10 @@ use crate::kinds::stored_object::{parsed, set_annotation};
 
 /// Where WorkspaceTypes are stored.
 pub(crate) const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";
+/// Annotation of a Workspace whose type is not in `root`: the id of the type's logical cluster. Its path may become another's.
+pub(crate) const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
+/// Where WorkspaceAuthenticationConfigurations are stored.
+pub(crate) const AUTHENTICATIONS: &str = "workspaceauthenticationconfigurations.tenancy.kcp.io";
 /// The exports of `root` that every workspace has without a binding.
 pub(crate) const SYSTEM_EXPORTS: [&str; 2] = ["tenancy.kcp.io", "topology.kcp.io"];
 
@@ -59,4 +65,25 @@ pub(crate) fn settle(object: &mut Value, state: &State, cluster: &ClusterId, url
         .map(|kind| json!({"type": kind, "status": "True", "lastTransitionTime": since}));
     object["status"] =
         json!({"conditions": conditions, "virtualWorkspaces": urls.iter().flat_map(of_region).collect::<Value>()});
+}
+
+/// The logical cluster and the name of a workspace's type.
+pub(crate) fn type_of(state: &State, id: &ClusterId) -> Option<(ClusterId, String)> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Row {
+        metadata: Metadata,
+        spec: Value,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Metadata {
+        annotations: BTreeMap<String, String>,
+    }
+    if id.as_str() == ROOT {
+        return Some((root(), ROOT.to_owned()));
+    }
+    let row: Row = serde_json::from_slice(&state.tree().get(id)?.row.content).ok()?;
+    let cluster = row.metadata.annotations.get(TYPE_CLUSTER).map_or(ROOT, String::as_str);
+    Some((ClusterId::new(cluster).ok()?, row.spec["type"]["name"].as_str()?.to_owned()))
 }

@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::kinds::shard::{REPRESENTATION, SHARDS};
-use crate::kinds::workspace_type::WORKSPACE_TYPES;
+use crate::kinds::workspace_type::{AUTHENTICATIONS, WORKSPACE_TYPES};
 
 pub(crate) const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
 pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 
 /// The published resources, in the order of their keys. None has namespaces.
-pub(crate) const PUBLISHED: [&str; 5] =
-    [CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, WORKSPACE_TYPES];
+pub(crate) const PUBLISHED: [&str; 6] =
+    [CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, AUTHENTICATIONS, WORKSPACE_TYPES];
 
 /// Annotation of a LogicalCluster: alternatives, divided by `;`, of groups, divided by `,`.
 pub(crate) const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";

@@ -9,8 +9,8 @@ use crate::auth::token::account::confirm;
 use crate::auth::token::{Bearer, Refused};
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::locate::{Located, locate};
-use crate::federation::{Carried, Proof, Purpose};
+use crate::federation::locate::{Located, locate, look};
+use crate::federation::{Carried, Proof, Purpose, Secret};
 use crate::http::request::{ClusterText, Request, RequestKind, Target};
 use crate::http::status::Failure;
 use crate::route::authorization::is_for_home;
@@ -41,6 +41,16 @@ pub(crate) async fn user(
         Box::pin(vouched(services, &origin, proof)).await?;
     }
     Ok(Arc::new(bearer.user()))
+}
+
+/// The user of a token that only the workspace of the request can know.
+///
+/// # Errors
+/// 401.
+pub(crate) async fn of_workspace(services: &Services, token: &Secret, request: &Request) -> Result<Arc<User>, Failure> {
+    let Target::Cluster(text) = &request.target else { return Err(Failure::Unauthorized) };
+    let located = look(&services.federation.local().view(), text).ok_or(Failure::Unauthorized)?;
+    services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(Failure::Unauthorized)
 }
 
 /// Logs why, which the client is not told.

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tracing::Instrument;
 
 use crate::access::policies::Policies;
+use crate::access::workspace_issuers::WorkspaceIssuers;
 use crate::admission::Admission;
 use crate::audit::Audit;
 use crate::audit::record::{Arrival, Record, Source};
@@ -106,6 +107,7 @@ impl Api {
         let services = Services {
             policies: Policies::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
             workspaces: config.workspaces,
+            workspace_issuers: WorkspaceIssuers::new(Arc::clone(&config.egress)),
             url: config.url,
             root_ca: config.root_ca,
             egress: config.egress,
@@ -296,6 +298,9 @@ impl Api {
         request: Result<Request, Failure>,
         info: &mut RequestInfo,
     ) -> Result<(Request, Arc<User>), Failure> {
+        if matches!(holder, Holder::Stranger(_)) && request.is_err() {
+            return Err(Failure::Unauthorized);
+        }
         // The logs name the sender of a malformed request, too.
         let mut request = request.inspect_err(|_| {
             if let Holder::Known(user) = &holder {
@@ -305,6 +310,7 @@ impl Api {
         info.counted = Counted::of(&request);
         let user = match holder {
             Holder::Known(user) => user,
+            Holder::Stranger(token) => Box::pin(token_user::of_workspace(&self.services, &token, &request)).await?,
             Holder::Account(bearer) => token_user::user(&self.services, &bearer, &mut request, proof).await?,
         };
         info.user = Some(Arc::clone(&user));

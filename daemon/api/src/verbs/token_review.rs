@@ -37,9 +37,14 @@ async fn holder(
 ) -> Result<Result<(User, Vec<String>), Refused>, Failure> {
     let bearer = match call.services.authenticator.holder_of(token, wanted, call.now_ms()).await {
         Ok((Holder::Account(bearer), _)) if call.cluster == Some(bearer.cluster()) => bearer,
-        Ok((Holder::Account(_), _)) => return Ok(Err(Refused::Unknown)),
+        Ok((Holder::Account(_) | Holder::Stranger(_), _)) => return Ok(Err(Refused::Unknown)),
         Ok((Holder::Known(user), audiences)) => return Ok(Ok((User::clone(&user), audiences))),
-        Err(why) => return Ok(Err(why)),
+        Err(why) => {
+            let own: Vec<String> = call.services.issuer().iter().map(|issuer| issuer.audience().to_owned()).collect();
+            let for_api = wanted.is_none_or(|wanted| wanted.iter().any(|audience| own.contains(audience)));
+            let Some(cluster) = call.cluster.filter(|_| for_api) else { return Ok(Err(why)) };
+            return Ok(call.services.workspace_user(cluster, token).await.map(|user| (user, own)).ok_or(why));
+        }
     };
     let confirmed = confirm(call.home, &bearer, call.now_ms()).await?;
     Ok(confirmed.map(|()| (bearer.user(), bearer.audiences.clone())))

@@ -13,7 +13,7 @@ use hanse_store::state::ROOT;
 use hanse_store::workspace::is_implied;
 use serde_json::{Map, Value, json};
 
-use super::types::{Inherited, TYPE_CLUSTER};
+use super::types::Inherited;
 use crate::access::identity::global_name;
 use crate::access::rule::{RBAC, text};
 use crate::auth::user::User;
@@ -21,6 +21,7 @@ use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;
 use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, PATH_ANNOTATION, PHASE_LABEL, set_phase};
 use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
+use crate::kinds::workspace_type::TYPE_CLUSTER;
 use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 use crate::verbs::namespace_defaults::{Beginning, first_object};
 

@@ -25,6 +25,7 @@ use crate::http::query::WriteOptions;
 use crate::http::request::ClusterText;
 use crate::http::status::{Failure, Subject};
 use crate::kinds::stored_object::parsed;
+use crate::kinds::workspace_type::TYPE_CLUSTER;
 use crate::limits::ATTEMPTS_MAX;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
@@ -121,7 +122,7 @@ async fn admitted(
     // Administrators reorganize the tree as they like. For others a move is no way around the limits of types.
     if !call.user.is_administrator() && call.cluster != Some(place.0) {
         let mut by_id = old.clone();
-        by_id["spec"]["type"]["path"] = metadata::annotation(&old, types::TYPE_CLUSTER).unwrap_or(ROOT).into();
+        by_id["spec"]["type"]["path"] = metadata::annotation(&old, TYPE_CLUSTER).unwrap_or(ROOT).into();
         types::resolve(call, place.0, &by_id).await?;
     }
     let wanted = Wanted { object: old.clone(), managed: true, warnings: Vec::new() };

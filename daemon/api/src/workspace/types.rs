@@ -6,7 +6,6 @@ use std::sync::Arc;
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
 use hanse_store::state::{ROOT, State};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::access::decision::Rights;
@@ -16,12 +15,10 @@ use crate::access::rule::{Action, TENANCY, items, text};
 use crate::federation::locate::root;
 use crate::http::lifecycle::{INITIALIZING, Stage};
 use crate::http::status::Failure;
-use crate::kinds::workspace_type::SYSTEM_EXPORTS;
+use crate::kinds::workspace_type::{SYSTEM_EXPORTS, type_of};
 use crate::publication::excerpt::REQUIRED_GROUPS;
 use crate::verbs::call::Call;
 
-/// Annotation of a Workspace whose type is not in `root`: the id of the type's logical cluster. Its path may become another's.
-pub(super) const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
 /// Types that one type extends, directly or not. Above it: 403.
 const EXTENDED_MAX: usize = 64;
 
@@ -85,27 +82,6 @@ pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inherited, F
     let mut resolver = Resolver::new(call, "~", call.home.view(), Freshness::Local);
     let own = resolver.find(&root(), &json!({"name": name})).await?;
     Ok(Inherited { all: resolver.extended(&own).await?, own, required_groups: None })
-}
-
-/// The logical cluster and the name of a workspace's type.
-pub(crate) fn type_of(state: &State, id: &ClusterId) -> Option<(ClusterId, String)> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Row {
-        metadata: Metadata,
-        spec: Value,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Metadata {
-        annotations: BTreeMap<String, String>,
-    }
-    if id.as_str() == ROOT {
-        return Some((root(), ROOT.to_owned()));
-    }
-    let row: Row = serde_json::from_slice(&state.tree().get(id)?.row.content).ok()?;
-    let cluster = row.metadata.annotations.get(TYPE_CLUSTER).map_or(ROOT, String::as_str);
-    Some((ClusterId::new(cluster).ok()?, row.spec["type"]["name"].as_str()?.to_owned()))
 }
 
 struct Resolver<'a> {

@@ -120,7 +120,7 @@ async fn serve(
 ) -> http::Response<Full<Bytes>> {
     let target = request.uri().to_string();
     let body = request.into_body().collect().await.unwrap().to_bytes();
-    let body: Value = serde_json::from_slice(&body).unwrap();
+    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     seen.lock().unwrap().push((target, body.clone()));
     let (status, headers, bytes) = answer(body).await;
     let mut response = http::Response::builder().status(status);

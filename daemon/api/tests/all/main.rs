@@ -32,6 +32,7 @@ mod tokens;
 mod types;
 mod watches;
 mod webhooks;
+mod workspace_issuers;
 mod workspace_limits;
 mod workspaces;
 mod writes;

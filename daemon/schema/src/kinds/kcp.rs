@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{NO_RULES, column, core_kind, date, name, names, object_name, object_namespace};
 use crate::field::TypeDescriptor;
 use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable, Verb};
-use crate::types::{api_binding, kcp, shard, workspace_type};
+use crate::types::{api_binding, kcp, shard, workspace_authentication, workspace_type};
 use crate::{default, validate};
 
 /// kcp's clients list the bindings of each workspace that they make or enter. Nothing can be bound: the list is empty.
@@ -100,6 +100,23 @@ pub(super) fn workspace() -> Kind {
             ..NO_RULES
         },
         ..kcp_kind("Workspace", &kcp::WORKSPACE)
+    }
+}
+
+pub(super) fn workspace_authentication() -> Kind {
+    Kind {
+        group: "tenancy.kcp.io".into(),
+        plural: "workspaceauthenticationconfigurations".into(),
+        singular: "workspaceauthenticationconfiguration".into(),
+        subresources: Vec::new(),
+        keeps: &[],
+        columns: vec![name(), date()],
+        storage: ("tenancy.kcp.io".into(), "workspaceauthenticationconfigurations".into()),
+        rules: &Rules { validate: validate::workspace_type::authentication, ..NO_RULES },
+        ..kcp_kind(
+            "WorkspaceAuthenticationConfiguration",
+            &workspace_authentication::WORKSPACE_AUTHENTICATION_CONFIGURATION,
+        )
     }
 }
 

@@ -1,4 +1,4 @@
-//! Rules of WorkspaceType (kcp contract §4).
+//! Rules of WorkspaceType and WorkspaceAuthenticationConfiguration (kcp contract §4).
 
 use serde_json::Value;
 
@@ -35,6 +35,32 @@ pub(crate) fn workspace_type(object: &Value, causes: &mut Vec<Cause>) {
     if !lifecycle.is_empty() && !known.contains(&lifecycle) {
         causes.push(Cause::not_supported("spec.defaultAPIBindingLifecycle", lifecycle, &known));
     }
+}
+
+/// The shape of the issuers. As in kcp, one that has it can be stored even where it lets nobody in.
+pub(crate) fn authentication(object: &Value, causes: &mut Vec<Cause>) {
+    causes.extend(at(object, &["spec", "jwt"]).is_none().then(|| Cause::required("spec.jwt", "")));
+    let claim_or_expression = |source: &Value, field: String| {
+        let is_wrong = text(source, &["claim"]).is_empty() == text(source, &["expression"]).is_empty();
+        is_wrong.then(|| Cause::required(field, "either claim or expression"))
+    };
+    each(&object["spec"], &["jwt"], causes, |jwt, field, causes| {
+        causes.extend(
+            text(jwt, &["issuer", "url"]).is_empty().then(|| Cause::required(format!("{field}.issuer.url"), "")),
+        );
+        for part in ["username", "groups", "uid"] {
+            let source = &jwt["claimMappings"][part];
+            if part == "username" || source.as_object().is_some_and(|fields| !fields.is_empty()) {
+                causes.extend(claim_or_expression(source, format!("{field}.claimMappings.{part}")));
+            }
+        }
+        let rules = items(jwt, &["claimValidationRules"]).iter().enumerate();
+        causes.extend(
+            rules.filter_map(|(index, rule)| {
+                claim_or_expression(rule, format!("{field}.claimValidationRules[{index}]"))
+            }),
+        );
+    });
 }
 
 fn each(spec: &Value, path: &[&str], causes: &mut Vec<Cause>, check: impl Fn(&Value, &str, &mut Vec<Cause>)) {

@@ -1,0 +1,91 @@
+//! OIDC issuers that the type of a workspace names. A tenant runs them, so their users count in that one workspace, and have no
+//! `system:` name or group (kcp's pkg/authentication).
+
+use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
+use hanse_store::state::State;
+use serde_json::Value;
+
+use crate::access::identity::{ORIGIN, confine};
+use crate::access::policies::Policies;
+use crate::access::rule::{items, text};
+use crate::auth::oidc::JwtAuthenticator;
+use crate::auth::user::{AUTHENTICATED, User};
+use crate::cache::Cache;
+use crate::egress::{Caller, Egress};
+use crate::kinds::workspace_type::{AUTHENTICATIONS, type_of};
+
+/// Configurations that are kept compiled, with their issuers' keys. Above it those that were not used lately are compiled again.
+const CONFIGURATIONS_CACHED: usize = 1_024;
+
+/// A configuration, and what it compiles to.
+type Compiled = (Arc<Value>, Option<Arc<JwtAuthenticator>>);
+
+/// The issuers of all workspaces. One for each daemon.
+pub(crate) struct WorkspaceIssuers {
+    egress: Arc<dyn Egress>,
+    compiled: Cache<(ClusterId, String), Compiled>,
+}
+
+impl WorkspaceIssuers {
+    /// Calls issuers within the limits of tenants.
+    pub(crate) fn new(egress: Arc<dyn Egress>) -> Self {
+        Self { egress, compiled: Cache::new(CONFIGURATIONS_CACHED) }
+    }
+
+    /// The user of a token in a workspace. It asks no other region: nobody has authenticated the request yet.
+    pub(crate) async fn user(
+        &self,
+        (policies, state): (&Policies, Arc<State>),
+        cluster: &ClusterId,
+        token: &str,
+        now_ms: u64,
+    ) -> Option<User> {
+        let (place, name) = type_of(&state, cluster)?;
+        let group = state.home_of(&place)?;
+        if group != state.group() {
+            policies.expect_young(&state, group).ok()?;
+        }
+        let policy = policies.held(&state, &place);
+        drop(state);
+        for reference in items(&policy.workspace_type(&name)?["spec"]["authenticationConfigurations"]) {
+            let name = text(&reference["name"]);
+            let Some(issuers) = policy.object(AUTHENTICATIONS, name).and_then(|object| self.of(&place, name, object))
+            else {
+                continue;
+            };
+            match issuers.user(token, now_ms).await {
+                Some(Ok(user)) if !user.name.starts_with("system:") => {
+                    let mut user = User::clone(&user);
+                    user.groups.retain(|group| group == AUTHENTICATED || !group.starts_with("system:"));
+                    user.extra.insert(ORIGIN.to_owned(), vec![cluster.to_string()]);
+                    confine(&mut user, cluster.as_str());
+                    return Some(user);
+                }
+                Some(Err(why)) => tracing::debug!(why, "a workspace's issuer has not signed the token for it"),
+                _ => {}
+            }
+        }
+        None
+    }
+
+    /// The authenticator of a WorkspaceAuthenticationConfiguration.
+    ///
+    /// # Errors
+    /// The field that is wrong.
+    pub(crate) fn compile(&self, cluster: &ClusterId, object: &Value) -> Result<JwtAuthenticator, String> {
+        let entries = serde_json::from_value(object["spec"]["jwt"].clone()).map_err(|error| format!("jwt: {error}"))?;
+        JwtAuthenticator::new(entries, "", &Caller { egress: Arc::clone(&self.egress), cluster: cluster.clone() })
+    }
+
+    fn of(&self, cluster: &ClusterId, name: &str, object: &Arc<Value>) -> Option<Arc<JwtAuthenticator>> {
+        let key = (cluster.clone(), name.to_owned());
+        if let Some((_, compiled)) = self.compiled.get(&key).filter(|(known, _)| known == object) {
+            return compiled;
+        }
+        let compiled = self.compile(cluster, object).ok().map(Arc::new);
+        self.compiled.put(key, (Arc::clone(object), compiled.clone()));
+        compiled
+    }
+}

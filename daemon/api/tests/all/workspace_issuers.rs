@@ -1,0 +1,82 @@
+//! A tenant's own OIDC issuer.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
+use serde_json::{Value, json};
+
+use crate::fixture::{MAPS, NOW_MS, synchronize};
+use crate::hook::{Certificate, Hook};
+use crate::tenants::{ACME, SHOP, WORKSPACES, named, publish, tenants};
+use crate::types::{define, typed};
+
+/// A server whose every page is both its configuration and its keys, and what signs its tokens.
+async fn issuer() -> (Hook, impl Fn(&str, &str) -> String) {
+    let der = rcgen::KeyPair::generate().unwrap().serialize_der();
+    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &SystemRandom::new()).unwrap();
+    let page = Arc::new(OnceLock::<String>::new());
+    let served = Arc::clone(&page);
+    let hook = Hook::start(
+        Certificate::Server,
+        true,
+        Arc::new(move |_| Box::pin(std::future::ready((200, vec![], served.wait().clone().into())))),
+    )
+    .await;
+    let (url, [x, y]) =
+        (hook.url.clone(), [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&key.public_key().as_ref()[part])));
+    page.set(
+        json!({"issuer": url, "jwks_uri": url, "keys": [{"kty": "EC", "crv": "P-256", "x": x, "y": y}]}).to_string(),
+    )
+    .unwrap();
+    (hook, move |user: &str, group: &str| {
+        let claims =
+            json!({"iss": url, "aud": "shop", "exp": NOW_MS / 1_000 + 200_000, "sub": user, "groups": [group]});
+        let signed = [json!({"alg": "ES256"}), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(key.sign(&SystemRandom::new(), signed.as_bytes()).unwrap()))
+    })
+}
+
+#[tokio::test]
+async fn its_users_count_in_the_workspaces_of_its_type_and_nowhere_else() {
+    let (all, (hook, sign)) = (tenants().await, issuer().await);
+    let (eu, us, own) = (&all[0], &all[1], format!("{SHOP}:open"));
+    let path = format!("{ACME}/apis/tenancy.kcp.io/v1alpha1/workspaceauthenticationconfigurations");
+    let configuration = |audiences: Value| {
+        let authority = String::from_utf8(STANDARD.decode(&hook.bundle).unwrap()).unwrap();
+        let issuer = json!({"url": hook.url, "audiences": audiences, "certificateAuthority": authority});
+        let mappings =
+            json!({"username": {"claim": "sub", "prefix": ""}, "groups": {"expression": "claims.groups"}, "uid": {}});
+        json!({"metadata": {"name": "login"}, "spec": {"jwt": [{"issuer": issuer, "claimMappings": mappings}]}})
+    };
+    assert!(eu.post(&path, &named("login")).await.failure(422).ends_with("spec.jwt: Required value"));
+    assert!(eu.post(&path, &configuration(json!([]))).await.header("warning").contains("spec.jwt[0].issuer.audiences"));
+    define(eu, "open", json!({"authenticationConfigurations": [{"name": "missing"}, {"name": "login"}]})).await;
+    us.post(&format!("{SHOP}{WORKSPACES}"), &typed("open")).await.expect(201);
+    us.grant(&own, "@buyers", "cluster-admin").await;
+    synchronize(&all);
+    let (token, maps) = (sign("alice", "buyers"), format!("{own}{MAPS}"));
+    eu.get_by(&token, &maps).await.expect(401);
+    assert_eq!(eu.merge(&format!("{path}/login"), &configuration(json!(["shop"]))).await.header("warning"), "");
+    publish(&all).await;
+    for region in &all {
+        region.get_by(&token, &maps).await.expect(200);
+        region.get_by(&token, &format!("{SHOP}{MAPS}")).await.expect(401);
+        region.get_by(&sign("x", "system:masters"), &maps).await.expect(403);
+        region.get_by(&sign("system:serviceaccount:default:default", "buyers"), &maps).await.expect(401);
+    }
+    let review =
+        us.post(&format!("{own}/apis/authentication.k8s.io/v1/tokenreviews"), &json!({"spec": {"token": token}})).await;
+    assert_eq!(review.expect(201)["status"]["user"]["username"], "alice");
+    // She is not the alice of the platform.
+    us.by(&token, &format!("POST {own}{WORKSPACES}"), &named("child")).await.expect(201);
+    us.by(&token, &format!("POST {own}{WORKSPACES}/child/move"), &json!({"parent": "root:acme"})).await.expect(403);
+
+    eu.link.cut.store(true, Relaxed);
+    us.get_by(&token, &maps).await.expect(200);
+    us.clock.0.fetch_add(86_401_000, Relaxed);
+    us.get_by(&token, &maps).await.expect(401);
+}
