@@ -78,6 +78,8 @@ pub(crate) struct Api {
     pub(crate) listen: SocketAddr,
     /// The region's external address, the same for all of its daemons, without a trailing slash.
     pub(crate) url: String,
+    /// Each workspace has the host name `<id>.<domain>`.
+    pub(crate) domain: Option<String>,
     /// Server certificate chain, PEM.
     pub(crate) certificate: PathBuf,
     /// Its key, PEM.
@@ -332,6 +334,7 @@ impl FileEgress {
 struct FileApi {
     listen: SocketAddr,
     url: Spanned<String>,
+    domain: Option<Spanned<String>>,
     certificate: Place,
     key: Place,
     client_ca: Place,
@@ -351,6 +354,7 @@ impl FileApi {
         Ok(Api {
             listen: self.listen,
             url: check_url(&self.url)?,
+            domain: self.domain.map(|domain| workspaces::check_domain(domain, self.url.as_ref())).transpose()?,
             certificate: directory.join(self.certificate),
             key: directory.join(self.key),
             client_ca: directory.join(self.client_ca),

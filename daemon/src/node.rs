@@ -136,6 +136,7 @@ impl Node {
         ));
         let api_config = ApiConfig {
             url: config.api.url.clone(),
+            domain: config.api.domain.clone(),
             workspaces: config.workspaces,
             root_ca: root_ca.as_deref().unwrap_or_default().to_owned(),
             egress,

@@ -10,6 +10,7 @@ mod crds;
 mod door;
 mod fairness;
 mod formats;
+mod host_names;
 mod hostile;
 mod identity;
 mod install;

@@ -6,6 +6,7 @@ mod access_log;
 pub mod api;
 pub mod fairness;
 pub mod health;
+mod host_name;
 pub mod listener;
 mod pages;
 mod socket;

@@ -472,6 +472,7 @@ mod tests {
             (Arc::new(Alone(home)), Arc::new(SystemClock::default()));
         let config = ApiConfig {
             url: url.clone(),
+            domain: None,
             workspaces: hanse_api::limits::WorkspaceLimits::default(),
             root_ca: String::new(),
             egress: Arc::new(HttpsEgress::new(AddressRules::default())),

@@ -1,9 +1,10 @@
-//! `[workspaces]` of `hansed.toml`.
+//! `[workspaces]` of `hansed.toml`, and the domain of workspaces' host names.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use hanse_api::limits::WorkspaceLimits;
+use hanse_base::id::is_segment;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -29,6 +30,21 @@ impl FileWorkspaces {
             bytes_max: self.size_mb_max.map_or(default.bytes_max, |size| u64::from(size) << 20),
         })
     }
+}
+
+/// The domain of workspaces' host names. A wildcard certificate needs two labels below it, and the region's own name must not be
+/// taken for a workspace's.
+pub(super) fn check_domain(domain: Spanned<String>, url: &str) -> Result<String, (Option<Range<usize>>, String)> {
+    let (span, domain) = (domain.span(), domain.into_inner());
+    let host = url.trim_start_matches("https://").split([':', '/']).next().unwrap_or_default();
+    let why = if !domain.contains('.') || !domain.split('.').all(is_segment) {
+        "write a DNS name in lower case, such as ws.eu.example.net"
+    } else if host.split_once('.').is_some_and(|(_, above)| above == domain) {
+        "the host of url would name a workspace: take a domain that holds nothing else"
+    } else {
+        return Ok(domain);
+    };
+    Err((Some(span), format!("domain {domain:?}: {why}")))
 }
 
 /// A copy is confirmed by a commit four times within its limit.

@@ -45,8 +45,10 @@ pub(crate) fn take_own(config: &Config) -> Result<Option<String>, PkiError> {
 /// See [`PkiError`].
 pub(crate) fn renew(config: &Config) -> Result<bool, PkiError> {
     let kept = read_file(&config.api.certificate)?;
-    let is_good =
-        time_left(&kept) > SERVER_LIFE / 3 && !begins_later(&kept) && unnamed_address(config, &kept).is_none();
+    let is_good = time_left(&kept) > SERVER_LIFE / 3
+        && !begins_later(&kept)
+        && unnamed_address(config, &kept).is_none()
+        && names_workspaces(config, &kept);
     if is_good || !is_made_here(&kept) {
         return Ok(false);
     }
@@ -58,11 +60,22 @@ pub(crate) fn renew(config: &Config) -> Result<bool, PkiError> {
 /// it names the region by a name of its own: then clients come by that.
 pub(crate) fn unnamed_address(config: &Config, certificate_pem: &str) -> Option<IpAddr> {
     let own = address(config);
-    let ders = ders(certificate_pem);
-    let certificate = ders.first().and_then(|der| ParsedCertificate::try_from(der).ok());
-    let names = |name: &ServerName<'_>| certificate.as_ref().is_some_and(|it| verify_server_name(it, name).is_ok());
+    let names = |name: &ServerName<'_>| is_for(certificate_pem, name);
     let is_named = names(&ServerName::from(own)) || shared_name(config).is_some_and(|name| names(&name));
     (!is_named).then_some(own)
+}
+
+/// Whether the certificate holds for the host names of workspaces, where they have any.
+fn names_workspaces(config: &Config, certificate_pem: &str) -> bool {
+    let name = config.api.domain.as_ref().and_then(|domain| ServerName::try_from(format!("root.{domain}")).ok());
+    name.is_none_or(|name| is_for(certificate_pem, &name))
+}
+
+fn is_for(certificate_pem: &str, name: &ServerName<'_>) -> bool {
+    let ders = ders(certificate_pem);
+    ders.first()
+        .and_then(|der| ParsedCertificate::try_from(der).ok())
+        .is_some_and(|it| verify_server_name(&it, name).is_ok())
 }
 
 fn sign(config: &Config, authority: &RegionAuthority, key_pem: &str) -> Result<(), PkiError> {
@@ -73,6 +86,7 @@ fn sign(config: &Config, authority: &RegionAuthority, key_pem: &str) -> Result<(
         Some(ServerName::DnsName(shared)) => names.push(shared.as_ref().to_owned()),
         _ => {}
     }
+    names.extend(config.api.domain.iter().map(|domain| format!("*.{domain}")));
     addresses.sort_unstable();
     addresses.dedup();
     names.dedup();

@@ -45,6 +45,7 @@ use crate::route::token_user;
 use crate::server::access_log::{self, Answered, LineLimit, RequestInfo};
 use crate::server::fairness::{Class, Fairness, Shares};
 use crate::server::health::Check;
+use crate::server::host_name;
 use crate::server::pages;
 use crate::workspace::arrival;
 
@@ -55,6 +56,8 @@ pub struct ApiConfig {
     /// The certificates with which clients verify this API, PEM, for the ConfigMap `kube-root-ca.crt` of each namespace;
     /// empty when they are not known.
     pub root_ca: String,
+    /// Each workspace has the host name `<id>.<domain>`.
+    pub domain: Option<String>,
     /// What the owner has set for workspaces.
     pub workspaces: WorkspaceLimits,
     /// The way out to webhooks.
@@ -71,6 +74,7 @@ pub struct ApiConfig {
 pub struct Api {
     services: Arc<Services>,
     admission: Admission,
+    domain: Option<String>,
     /// Turns true once, when the server stops: connections end, too.
     stopping: watch::Sender<bool>,
     line_limit: LineLimit,
@@ -124,6 +128,7 @@ impl Api {
         Arc::new(Self {
             services: Arc::new(services),
             admission: Admission::new(),
+            domain: config.domain,
             stopping,
             line_limit: LineLimit::default(),
             audit: OnceLock::new(),
@@ -161,6 +166,9 @@ impl Api {
     ) -> Answer {
         let begun = self.services.clock.monotonic();
         let (mut parts, mut body) = request.into_parts();
+        if let Some(uri) = self.domain.as_ref().and_then(|domain| host_name::addressed(&parts, domain)) {
+            parts.uri = uri;
+        }
         let version = parts.version;
         self.services.metrics.request_bytes.add(body.announced());
         let audit_id = self.audit_id(parts.headers.get(AUDIT_ID));
