@@ -6,6 +6,7 @@
 
 #![allow(clippy::print_stdout, reason = "figures are for the terminal")]
 
+mod access;
 mod definitions;
 mod failover;
 mod noisy;
@@ -102,6 +103,9 @@ impl Bench {
             self.objects().await?;
             self.list().await?;
         }
+        if wants("rbac") {
+            self.rbac().await?;
+        }
         if wants("watch") {
             self.watch().await?;
         }
@@ -128,6 +132,9 @@ impl Bench {
         }
         if wants("restart") {
             self.restart_with_state().await?;
+        }
+        if wants("workspaces") {
+            self.delete_workspaces().await?;
         }
         Ok(())
     }
