@@ -8,14 +8,17 @@
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use hanse_tests::binary::project;
 use hanse_tests::federation::Federation;
+use hanse_tests::tenant;
+use serde_json::json;
 
-use crate::runtime;
+use crate::{eventually, runtime};
 
 const SCENARIOS: [&str; 6] = ["typed", "dynamic", "informers", "conflict", "webhook", "manager"];
 const DAEMON: &str = "eu-1";
@@ -31,6 +34,9 @@ fn ran(command: &mut Command) -> Option<Result<(), String>> {
 
 /// The program of Go, or why there is none on this machine. A program that does not compile is an error.
 fn go_program() -> Result<Result<PathBuf, String>> {
+    // Two tests need it, and Go does not guard its output against a second build.
+    static BUILDING: Mutex<()> = Mutex::new(());
+    let _alone = BUILDING.lock();
     let go = |arguments: &[&str]| ran(Command::new("go").current_dir(project().join("tests/go")).args(arguments));
     if !matches!(go(&["version"]), Some(Ok(()))) {
         return Ok(Err("no Go on this machine".to_owned()));
@@ -134,7 +140,7 @@ fn run(command: &mut Command, federation: &mut Federation, scenarios: &[&str], r
     ensure!(failed.is_empty(), "{failed:?}\n{}", federation.log(DAEMON));
     ensure!(passed == scenarios && granted == restarts, "{passed:?} with {granted} restarts");
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
-    federation.stop()
+    Ok(())
 }
 
 /// How long the programs of Go write in a scenario.
@@ -158,7 +164,8 @@ fn clients_of_go_lose_nothing_under_a_restart() -> Result<()> {
     let mut command = Command::new(program);
     command.arg("-kubeconfig").arg(federation.path().join("kubeconfig"));
     command.arg("-duration").arg(format!("{}s", seconds()?));
-    run(&mut command, &mut federation, &SCENARIOS, 2)
+    run(&mut command, &mut federation, &SCENARIOS, 2)?;
+    federation.stop()
 }
 
 #[test]
@@ -173,5 +180,47 @@ fn controllers_of_kube_rs_lose_nothing_under_a_restart() -> Result<()> {
     let mut federation = Federation::up("eu", 1)?;
     let mut command = Command::new(program);
     command.arg(federation.path().join("kubeconfig"));
-    run(&mut command, &mut federation, &["kube-rs"], 1)
+    run(&mut command, &mut federation, &["kube-rs"], 1)?;
+    federation.stop()
+}
+
+/// Makes a workspace in `eu`, and a kubeconfig of its administrating service account for another daemon.
+async fn account_kubeconfig(federation: &Federation, daemon: &str) -> Result<PathBuf> {
+    let (account, place) =
+        (tenant::create(&federation.access(DAEMON)?, daemon).await?, format!("/clusters/root:{daemon}"));
+    eventually("the region reaches it", &federation.client(daemon)?, &format!("{place}/api/v1/namespaces"), |_| true)
+        .await?;
+    let server = format!("https://{}{place}", federation.access(daemon)?.address);
+    let config = json!({
+        "apiVersion": "v1", "kind": "Config", "current-context": "c",
+        "clusters": [{"name": "c", "cluster": {"server": server, "certificate-authority": federation.path().join("pki/api-ca.crt")}}],
+        "users": [{"name": "c", "user": {"token": account.token}}],
+        "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}],
+    });
+    let path = federation.path().join("account");
+    std::fs::write(&path, config.to_string())?;
+    Ok(path)
+}
+
+#[test]
+fn the_libraries_work_as_a_service_account_through_every_region() -> Result<()> {
+    let (go, kube) = match (go_program()?, kube_program()?) {
+        (Ok(go), Ok(kube)) => (go, kube),
+        (Err(why), _) | (_, Err(why)) => {
+            println!("skipped: {why}");
+            return Ok(());
+        }
+    };
+    let mut federation = Federation::up("eu,us,ap", 1)?;
+    let scenarios = ["dynamic", "informers", "manager"];
+    for daemon in ["eu-1", "us-1", "ap-1"] {
+        let mut command = Command::new(&go);
+        command.arg("-kubeconfig").arg(federation.path().join("kubeconfig"));
+        command.args(["-duration=2s", "-restart=false", "-only", &scenarios.join(",")]);
+        command.arg(format!("-account-at=https://{}", federation.access(daemon)?.address));
+        run(&mut command, &mut federation, &scenarios, 0)?;
+        let kubeconfig = runtime()?.block_on(account_kubeconfig(&federation, daemon))?;
+        run(Command::new(&kube).arg(kubeconfig), &mut federation, &["kube-rs"], 1)?;
+    }
+    federation.stop()
 }

@@ -49,6 +49,8 @@ type stage struct {
 	traffic  *traffic
 	duration time.Duration
 	restart  func(ctx context.Context)
+	// Where it is set, the scenario runs as a service account of its workspace, through this server.
+	accountAt string
 }
 
 // failure is a reason that ends a scenario; it travels as a panic from `must` and `check` to `run`.
@@ -132,6 +134,9 @@ func (s scenario) run(ctx context.Context, base *rest.Config, stage *stage) (fig
 	config := rest.CopyConfig(base)
 	server, _, _ := strings.Cut(config.Host, "/clusters/")
 	config.Host = server + "/clusters/" + workspace(ctx, base, s.name)
+	if stage.accountAt != "" {
+		config = asAccount(ctx, config, stage.accountAt)
+	}
 	config.QPS, config.Burst = -1, 0
 	stage.config = stage.traffic.on(config)
 	started := time.Now()
@@ -146,6 +151,7 @@ func main() {
 	duration := flags.Duration("duration", 10*time.Second, "how long the scenarios under load run")
 	only := flags.String("only", "", "names of scenarios, with commas; none means all")
 	restarts := flags.Bool("restart", true, "ask for restarts of the daemon, and wait for them")
+	accountAt := flags.String("account-at", "", "run as a service account, through the server with this URL")
 	verbose := flags.Bool("verbose", false, "show the logs of the libraries")
 	if err := flags.Parse(os.Args[1:]); err != nil {
 		fmt.Println("failed arguments:", err)
@@ -176,7 +182,7 @@ func main() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), *duration+3*time.Minute)
-		stage := &stage{name: scenario.name, traffic: &traffic{}, duration: *duration, restart: restart}
+		stage := &stage{name: scenario.name, traffic: &traffic{}, duration: *duration, restart: restart, accountAt: *accountAt}
 		figures, err := scenario.run(ctx, base, stage)
 		cancel()
 		if err != nil {
