@@ -69,6 +69,8 @@ pub(crate) struct Config {
     pub(crate) raft: Timing,
     /// Bytes of the data's file system that stay free: see [`crate::process::disk_space`].
     pub(crate) disk_reserve_bytes: u64,
+    /// The keys that log and snapshots are encrypted with.
+    pub(crate) encryption_keys: Option<PathBuf>,
 }
 
 /// The Kubernetes API's listener.
@@ -297,11 +299,12 @@ struct File {
 #[serde(deny_unknown_fields, default)]
 struct FileDisk {
     reserve_mb: u32,
+    encryption_keys: Option<Place>,
 }
 
 impl Default for FileDisk {
     fn default() -> Self {
-        Self { reserve_mb: DISK_RESERVE_MB }
+        Self { reserve_mb: DISK_RESERVE_MB, encryption_keys: None }
     }
 }
 
@@ -488,6 +491,7 @@ impl File {
             audit: self.audit.map(|given| audit::check(given, directory)).transpose()?,
             raft,
             workspaces: self.workspaces.check()?,
+            encryption_keys: self.disk.encryption_keys.map(|keys| directory.join(keys)),
             disk_reserve_bytes: u64::from(self.disk.reserve_mb) << 20,
         })
     }

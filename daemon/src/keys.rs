@@ -6,6 +6,7 @@
 pub(crate) mod api_certificate;
 pub(crate) mod authority;
 pub(crate) mod credentials;
+pub(crate) mod disk_keys;
 pub(crate) mod key_files;
 pub(crate) mod pki;
 pub(crate) mod renewal;

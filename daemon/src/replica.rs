@@ -3,6 +3,7 @@
 //! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `lineage`; `restore`, `recover`.
 
 pub(crate) mod bootstrap;
+pub(crate) mod encrypted_disk;
 pub(crate) mod first_start;
 pub mod home;
 pub(crate) mod leadership;

@@ -15,7 +15,6 @@ use hanse_api::audit::Audit;
 use hanse_api::limits::SHUTDOWN_PATIENCE;
 use hanse_api::server::api::Api;
 use hanse_base::clock::{Clock, SystemClock};
-use hanse_base::disk::RealDisk;
 use hanse_base::id::GroupId;
 use hanse_base::pulse::Pulse;
 use hanse_base::random::{Random, SystemRandom};
@@ -52,6 +51,7 @@ use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::notify::{Progress, notify};
 use crate::process::watchdog::{BEAT_EVERY, Watchdog, Watched};
+use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{self, FoundingError};
 use crate::replica::home::{GroupHome, StoreMachine};
 use crate::replica::lineage::{self, LineageError};
@@ -63,6 +63,9 @@ pub(crate) enum RunError {
     /// The same daemon runs already, or it cannot be told whether it does.
     #[error(transparent)]
     Lock(#[from] LockError),
+    /// The keys of the disk cannot be read, or do not open a file.
+    #[error(transparent)]
+    Encryption(#[from] EncryptionError),
     /// A key, certificate or token file cannot be used.
     #[error(transparent)]
     Keys(#[from] KeyError),
@@ -227,7 +230,7 @@ impl Daemon {
         let cleared = first_start::clear(&config, &mesh, &mut incoming);
         socket::while_starting(admin, "waits for the other daemons of its region", cleared).await?;
         let environment = Environment {
-            disk: Arc::new(RealDisk),
+            disk: Arc::new(open_disk(&config, admin).await?),
             net: Arc::new(MeshNet::new(mesh.clone())),
             clock: Arc::clone(&clock),
             random: Arc::clone(&random),
@@ -315,6 +318,14 @@ impl Daemon {
         self.mesh.shutdown().await;
         tracing::info!("stopped");
     }
+}
+
+/// The disk, with all files of the group under its current key.
+async fn open_disk(config: &Config, admin: &UnixListener) -> Result<EncryptedDisk, RunError> {
+    let (disk, data) = (EncryptedDisk::of(config)?, config.data.clone());
+    let converted = tokio::task::spawn_blocking(move || disk.convert(&data).map(|()| disk));
+    let converted = socket::while_starting(admin, "checks the encryption of its files", converted).await;
+    Ok(converted.expect("the conversion does not panic")?)
 }
 
 /// The region's group and what it holds, once there is room on the disk and the log has been read.

@@ -8,6 +8,7 @@ mod clients;
 mod crash;
 mod crds;
 mod door;
+mod encryption;
 mod fairness;
 mod formats;
 mod host_names;

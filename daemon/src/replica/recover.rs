@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hanse_base::clock::Clock;
-use hanse_base::disk::RealDisk;
 use hanse_base::id::{GroupId, LogIndex, Revision, Term};
 use hanse_base::random::Random;
 use hanse_raft::config::GroupConfig;
@@ -17,6 +16,7 @@ use hanse_store::state::State;
 
 use crate::config::{Config, group_of};
 use crate::process::lock::ProcessLock;
+use crate::replica::encrypted_disk::EncryptedDisk;
 use crate::replica::home::StoreMachine;
 use crate::replica::lineage;
 use crate::replica::log_position;
@@ -99,7 +99,10 @@ async fn left(config: &Config) -> Result<Left, RestoreError> {
     let group = GroupConfig::new(lineage.clone(), config.daemon, place.clone(), voters);
     let machine = Machine::new(group_of(&config.region));
     let hub = Arc::clone(machine.hub());
-    let remains = salvage(&group, Arc::new(RealDisk), StoreMachine(machine)).await?;
+    let disk = EncryptedDisk::of(config)?;
+    // A file that the keys do not open must not pass for a damaged one.
+    disk.outdated(place)?;
+    let remains = salvage(&group, Arc::new(disk), StoreMachine(machine)).await?;
     let state = State::clone(&hub.view());
     // A log without a region's description is that of a group that has never begun, or of a joiner that has heard nothing.
     let last = remains.last.filter(|_last| state.region().is_some()).ok_or_else(nothing)?;

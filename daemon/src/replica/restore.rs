@@ -10,7 +10,6 @@ use futures_util::future::join_all;
 use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::{BackupError, Reader};
 use hanse_base::clock::Clock;
-use hanse_base::disk::RealDisk;
 use hanse_base::id::{GroupId, LogIndex, Revision, Term};
 use hanse_base::random::Random;
 use hanse_raft::config::GroupConfig;
@@ -27,6 +26,7 @@ use crate::keys::key_files::{self, KeyError};
 use crate::keys::pki::PkiError;
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::owner;
+use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::home::Picture;
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position;
@@ -64,6 +64,9 @@ pub(crate) enum RestoreError {
     /// The daemon runs, or it cannot be told whether it does.
     #[error(transparent)]
     Lock(#[from] LockError),
+    /// The keys of the disk cannot be read, or do not open a file.
+    #[error(transparent)]
+    Encryption(#[from] EncryptionError),
     /// The file cannot be opened.
     #[error("{path} cannot be opened: {source}: give a file that `hanse backup region` has written", path = path.display())]
     Open {
@@ -228,7 +231,8 @@ pub(crate) async fn begin(
     // Seconds since 1970: no group holds as many elections.
     let term = Term(end.term.0.saturating_add(TERM_MARGIN).max(now_ms / 1000));
     let origin = Origin { term, index: end.index, salt };
-    hanse_raft::restore::restore(&group, Arc::new(RealDisk), origin, Box::new(Picture(state))).await?;
+    hanse_raft::restore::restore(&group, Arc::new(EncryptedDisk::of(config)?), origin, Box::new(Picture(state)))
+        .await?;
     lineage::write(&beside, &lineage)?;
     Ok(Anew { beside, lineage, revision })
 }
