@@ -25,8 +25,8 @@ use crate::http::request::{ADMIN_CLUSTER, RequestKind, ResourcePath, Verb};
 use crate::http::status::{Failure, Subject};
 use crate::kinds::conversion::Converter;
 use crate::kinds::definitions::Found;
-use crate::kinds::shard;
 use crate::kinds::view::View;
+use crate::kinds::{flow_control, shard};
 use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
 use crate::verbs;
@@ -58,7 +58,7 @@ pub(crate) async fn route(
             (_, place) => Box::pin(documents::answer(services, &inquiry, place)).await,
         };
     };
-    let of_shards;
+    let of_region;
     let cluster = match permit.place() {
         Place::Host => return Err(Failure::NoSuchPath),
         Place::Elsewhere(located) => return Box::pin(forwarding::forward(services, inquiry, located)).await,
@@ -71,11 +71,17 @@ pub(crate) async fn route(
                     "the Shards in root are copies: write them at /services/admin",
                 ));
             }
-            of_shards = shard::cluster();
-            Some(&of_shards)
+            of_region = shard::cluster();
+            Some(&of_region)
         }
         Place::Here(located) if located.cluster.as_str() == ADMIN_CLUSTER && !shard::is_shards(path) => {
             return Err(Failure::NoSuchPath);
+        }
+        Place::Here(_)
+            if path.group == flow_control::GROUP && by_plural(&path.group, &path.version, &path.resource).is_some() =>
+        {
+            of_region = flow_control::cluster();
+            Some(&of_region)
         }
         Place::Here(located) => Some(&located.cluster),
     };

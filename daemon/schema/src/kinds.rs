@@ -5,6 +5,7 @@ mod certificate;
 mod core;
 mod definition;
 mod event;
+mod flow_control;
 mod kcp;
 mod lease;
 mod rbac;
@@ -46,6 +47,8 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         admission::validating_webhooks(),
         definition::custom_resource_definition(),
         lease::lease(),
+        flow_control::flow_schema(),
+        flow_control::priority_level(),
         kcp::api_binding(),
         kcp::logical_cluster(),
         kcp::shard(),

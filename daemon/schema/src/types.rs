@@ -10,6 +10,7 @@ pub mod coordination;
 pub mod core;
 pub mod definition;
 pub mod events;
+pub mod flow_control;
 pub mod kcp;
 pub mod meta;
 pub mod rbac;

@@ -40,7 +40,14 @@ impl Bootstrap {
     pub(crate) async fn run(self, leads: watch::Receiver<bool>, stop: watch::Receiver<bool>) {
         let term = || async {
             self.establish().await;
-            SystemObjects::new(Arc::clone(&self.home), Arc::clone(&self.clock), Arc::clone(&self.random)).run().await;
+            SystemObjects::new(
+                Arc::clone(&self.home),
+                Arc::clone(&self.clock),
+                Arc::clone(&self.random),
+                self.config.fairness.objects(),
+            )
+            .run()
+            .await;
         };
         while_leading(leads, stop, term).await;
     }

@@ -197,6 +197,7 @@ mod tests {
             "admissionregistration.k8s.io",
             "apiextensions.k8s.io",
             "coordination.k8s.io",
+            "flowcontrol.apiserver.k8s.io",
             "apis.kcp.io",
             "cache.kcp.io",
             "core.kcp.io",

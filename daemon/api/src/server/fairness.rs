@@ -11,6 +11,7 @@
 
 mod class;
 mod flow;
+mod shown;
 
 use std::num::NonZeroU16;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Keeps the objects that the system writes for all: one Shard for each region, the built-in types of `root`, and the addresses in
-//! the status of every type. The leader of a group runs it.
+//! Keeps the objects that the system writes for all: one Shard for each region, the built-in types of `root`, the addresses in
+//! the status of every type, and what shows the configuration. The leader of a group runs it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use hanse_base::clock::Clock;
 use hanse_base::id::{GroupId, Revision};
 use hanse_base::random::Random;
 use hanse_schema::decode::{FieldValidation, redecode};
-use hanse_schema::kind::by_plural;
+use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_store::home::{Home, HomeError};
@@ -38,6 +38,8 @@ pub struct SystemObjects {
     home: Arc<dyn Home>,
     clock: Arc<dyn Clock>,
     random: Arc<dyn Random>,
+    /// Objects that follow from the configuration, until they are stored.
+    configured: Vec<(Key, Value)>,
     /// The types up to this revision show these addresses of regions.
     settled: (Revision, BTreeSet<String>),
 }
@@ -45,8 +47,13 @@ pub struct SystemObjects {
 impl SystemObjects {
     /// A writer that has looked at nothing yet.
     #[must_use]
-    pub fn new(home: Arc<dyn Home>, clock: Arc<dyn Clock>, random: Arc<dyn Random>) -> Self {
-        Self { home, clock, random, settled: Default::default() }
+    pub fn new(
+        home: Arc<dyn Home>,
+        clock: Arc<dyn Clock>,
+        random: Arc<dyn Random>,
+        configured: Vec<(Key, Value)>,
+    ) -> Self {
+        Self { home, clock, random, configured, settled: Default::default() }
     }
 
     /// Runs until it is dropped. It has no timer while nothing changes.
@@ -89,7 +96,15 @@ impl SystemObjects {
             workspace_type::settle(&mut object, &state, &key.cluster(), &urls);
             (key, object)
         });
-        for (key, object) in wanted.chain(types) {
+        let configured = self.configured.iter().cloned().map(|(key, mut object)| {
+            if let Some(stored) = state.get(&key).and_then(|stored| stored_object::parsed(&stored.bytes()).ok()) {
+                for field in ["uid", "generation", "creationTimestamp"] {
+                    object["metadata"][field] = stored["metadata"][field].clone();
+                }
+            }
+            (key, object)
+        });
+        for (key, object) in wanted.chain(configured).chain(types) {
             if bytes > TXN_BYTES {
                 break;
             }
@@ -105,6 +120,7 @@ impl SystemObjects {
         let is_written = txn.operations.is_empty() || matches!(self.home.submit(txn).await?, Outcome::Done { .. });
         let is_done = is_written && bytes <= TXN_BYTES;
         if is_done {
+            self.configured.clear();
             self.settled = (state.revision(), urls);
         }
         Ok(is_done)
@@ -113,7 +129,7 @@ impl SystemObjects {
     /// The object in canonical form; `None` where another region has sent what clients could not decode.
     fn draft(&self, key: &Key, mut object: Value, now: &str) -> Option<Draft> {
         let (plural, group) = key.resource().split_once('.')?;
-        let kind = by_plural(group, "v1alpha1", plural)?;
+        let kind = KINDS.iter().find(|kind| kind.group == group && kind.plural == plural)?;
         (object["apiVersion"], object["kind"]) = (json!(kind.api_version()), json!(kind.kind));
         if metadata::uid(&object).is_empty() {
             object["metadata"]["uid"] = stored_object::uuid(&*self.random).into();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api::publication::follower::Follower;
+use hanse_api::server::fairness::Shares;
 use hanse_api::workspace::system_objects::SystemObjects;
 use hanse_base::random::SystemRandom;
 use hanse_store::home::Home;
@@ -48,7 +49,12 @@ pub(crate) async fn publish(regions: &[Region]) {
 pub(crate) async fn settle(regions: &[Region]) {
     for _ in 0..3 {
         for region in regions {
-            let mut objects = SystemObjects::new(region.home.clone(), region.clock.clone(), Arc::new(SystemRandom));
+            let mut objects = SystemObjects::new(
+                region.home.clone(),
+                region.clock.clone(),
+                Arc::new(SystemRandom),
+                Shares::default().objects(),
+            );
             assert_eq!(objects.step().await, Ok(true));
         }
         publish(regions).await;

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::fixture::MAPS;
-use crate::tenants::{ACME, CLUSTER, SHOP, named, tenants};
+use crate::tenants::{ACME, CLUSTER, SHOP, named, settle, tenants};
 
 #[tokio::test]
 async fn a_full_workspace_takes_nothing_more_until_room_is_made() {
@@ -50,4 +50,26 @@ async fn an_inactive_workspace_ends_its_watches_and_refuses_until_it_is_back() {
     eu.by("alice", &format!("PATCH {ACME}{CLUSTER}"), &back).await.expect(403);
     assert_eq!(eu.annotate(ACME, "core.kcp.io/inactive", None).await["status"]["phase"], "Ready");
     eu.get_by("alice", &path).await.expect(200);
+}
+
+#[tokio::test]
+async fn flow_control_shows_the_limits_of_the_home_and_cannot_be_written() {
+    let all = tenants().await;
+    settle(&all).await;
+    let base = format!("{SHOP}/apis/flowcontrol.apiserver.k8s.io/v1");
+    let schema = all[0].get_by("alice", &format!("{base}/flowschemas/leader-election")).await.expect(200);
+    assert_eq!(schema["spec"]["rules"][0]["resourceRules"][0]["resources"], json!(["leases"]));
+    let path = format!(
+        "{base}/prioritylevelconfigurations/{}",
+        schema["spec"]["priorityLevelConfiguration"]["name"].as_str().unwrap()
+    );
+    let level = all[0].get_by("alice", &path).await.expect(200);
+    assert_eq!(level["spec"]["limited"]["nominalConcurrencyShares"], 256);
+    assert_eq!(level["metadata"]["annotations"]["hanse.dev/user-requests-max"], "64");
+    all[0].get_by("bob", &path).await.expect(403);
+    for line in
+        [format!("PUT {path}"), format!("PATCH {path}"), format!("DELETE {path}"), format!("POST {base}/flowschemas")]
+    {
+        all[0].by("alice", &line, &level).await.expect(405);
+    }
 }

@@ -115,13 +115,17 @@ fn the_operations_agree_with_the_published_openapi() {
 
 #[test]
 fn clients_find_what_they_look_for() {
-    assert_eq!(group_versions(KINDS.iter()).len(), PUBLISHED.len() + 2);
+    assert_eq!(group_versions(KINDS.iter()).len(), PUBLISHED.len() + 4);
     assert!(document(&KINDS, "apps", "v1").is_none());
     for kind in KINDS.iter().filter(|kind| !kind.is_review()) {
         let document = document(&KINDS, &kind.group, &kind.version).unwrap();
         let base = format!("/{}", path(&kind.group, &kind.version));
         let scope = if kind.namespaced { "/namespaces/{namespace}" } else { "" };
         let patch = &document["paths"][format!("{base}{scope}/{}/{{name}}", kind.plural)]["patch"];
+        if !kind.verbs.contains(&crate::kind::Verb::Patch) {
+            assert!(patch.is_null(), "{}", kind.kind);
+            continue;
+        }
         // kubectl validates on the server when it finds this parameter.
         let parameters = patch["parameters"].as_array().unwrap();
         assert!(parameters.iter().any(|parameter| parameter["name"] == "fieldValidation"), "{}", kind.kind);

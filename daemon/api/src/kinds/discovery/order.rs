@@ -19,6 +19,7 @@ fn group_priority(group: &str) -> u16 {
         "rbac.authorization.k8s.io" => 17_000,
         "apiextensions.k8s.io" | "admissionregistration.k8s.io" => 16_700,
         "coordination.k8s.io" => 16_500,
+        "flowcontrol.apiserver.k8s.io" => 16_100,
         _ => 1_000,
     }
 }
