@@ -14,7 +14,7 @@ impl Warnings {
         }
     }
 
-    /// An annotation. There is no audit log that would hold it: it goes to the daemon's own.
+    /// An annotation. It goes to the daemon's log; audit events do not carry it.
     #[expect(clippy::unused_self, reason = "the warnings are where an audit log takes annotations from")]
     pub(crate) fn audit(&mut self, key: String, value: String) {
         tracing::debug!(key, value, "audit annotation");
