@@ -97,7 +97,7 @@ impl Admission {
             stored_object::wipe_system_fields(&mut operation.object);
         }
         let attributes = Attributes::of(context, operation, state).await?;
-        let mut warnings = Warnings::default();
+        let mut warnings = Warnings::of(context);
         let owners = metadata::of(&operation.object).and_then(|metadata| metadata.get("managedFields")).cloned();
         let (mut of_policies, mut of_webhooks) = (Reinvocation::default(), Reinvocation::default());
         for again in [false, true] {
@@ -140,7 +140,7 @@ impl Admission {
             let name = metadata::name(&operation.object);
             return Err(Failure::invalid(&context.kind.group, &context.kind.kind, name, causes));
         }
-        let mut warnings = Warnings::default();
+        let mut warnings = Warnings::of(context);
         if let Some(why) = kcp_rules::warning(context, &operation.object) {
             warnings.warn(why);
         }

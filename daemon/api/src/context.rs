@@ -1,5 +1,6 @@
 //! One request for a resource of a logical cluster that is at home here: what every verb needs to know of it.
 
+pub(crate) mod annotations;
 pub mod metrics;
 pub(crate) mod services;
 
@@ -13,6 +14,7 @@ use hanse_store::key::{Key, Scope};
 use http::HeaderMap;
 
 use crate::auth::user::User;
+use crate::context::annotations::Annotations;
 use crate::context::services::Services;
 use crate::federation::Purpose;
 use crate::http::query::Query;
@@ -36,6 +38,8 @@ pub(crate) struct Context<'a> {
     pub(crate) headers: &'a HeaderMap,
     pub(crate) user: &'a User,
     pub(crate) purpose: &'a Purpose,
+    /// `None` where the request is not audited.
+    pub(crate) annotations: Option<&'a Annotations>,
 }
 
 impl Context<'_> {

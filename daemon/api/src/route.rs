@@ -123,13 +123,15 @@ async fn answer_here(
     inquiry: Inquiry<'_>,
     (cluster, found): (Option<&ClusterId>, Found),
 ) -> Result<Answer, Failure> {
-    let Inquiry { request, headers, body, user, proof, purpose, carried, .. } = inquiry;
+    let Inquiry { request, headers, body, user, proof, purpose, carried, annotations, .. } = inquiry;
+    let annotations = annotations.as_ref();
     let RequestKind::Resource(path) = &request.kind else { return Err(Failure::NoSuchPath) };
     let (user, purpose, headers, query) = (&*user, &purpose, &headers, &request.query);
     let (kind, part) = (&found.kind, part(&found.kind, path)?);
     let view = View::new(Arc::clone(kind), found.since, Converter::new(&services.egress, &services.random, cluster));
     let home = services.federation.local();
-    let context = Context { services, home, cluster, kind, part, view, path, query, headers, user, purpose };
+    let context =
+        Context { services, home, cluster, kind, part, view, path, query, headers, user, purpose, annotations };
     let call = Call { context, admission };
     let sender = workspace::Sender { proof: &proof, request: &request, carried };
     if workspace::is_workspace(kind) && !path.verb.reads() {

@@ -1,12 +1,20 @@
 //! What admission has to say beside yes and no.
 
+use crate::context::Context;
+use crate::context::annotations::Annotations;
+
 /// Warnings for the sender, and annotations for the audit log.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Warnings {
     warnings: Vec<String>,
+    annotations: Option<Annotations>,
 }
 
 impl Warnings {
+    pub(crate) fn of(context: &Context<'_>) -> Self {
+        Self { warnings: Vec::new(), annotations: context.annotations.cloned() }
+    }
+
     /// A text for a `Warning` header; each is told once.
     pub(crate) fn warn(&mut self, text: String) {
         if self.warnings.len() < WARNINGS_MAX && !self.warnings.contains(&text) {
@@ -14,10 +22,12 @@ impl Warnings {
         }
     }
 
-    /// An annotation. It goes to the daemon's log; audit events do not carry it.
-    #[expect(clippy::unused_self, reason = "the warnings are where an audit log takes annotations from")]
+    /// An annotation of the request's audit event.
     pub(crate) fn audit(&mut self, key: String, value: String) {
         tracing::debug!(key, value, "audit annotation");
+        if let Some(annotations) = &self.annotations {
+            annotations.add(key, value);
+        }
     }
 
     /// The warnings.

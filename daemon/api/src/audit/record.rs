@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use super::policy::{Attributes, Detail, Level, Stage, namespace_of};
 use super::{Audit, Overflow, body};
 use crate::auth::user::User;
+use crate::context::annotations::Annotations;
 use crate::context::services::Services;
 use crate::http::body::{Answer, Body};
 use crate::http::headers::AUDIT_ID;
@@ -47,6 +48,8 @@ pub(crate) struct Record {
     resource: Option<ResourcePath>,
     event: Value,
     last_stage: Stage,
+    /// `None` for a secret, which an annotation could quote.
+    pub(crate) annotations: Option<Annotations>,
 }
 
 impl Record {
@@ -80,7 +83,8 @@ impl Record {
                 _ => Err(Failure::Unavailable("the audit log cannot be written, please try again".to_owned())),
             };
         }
-        if resource.is_some_and(body::is_secret) {
+        let is_secret = resource.is_some_and(body::is_secret);
+        if is_secret {
             detail.level = Level::Metadata;
         }
         let mut record = Box::new(Self {
@@ -90,6 +94,7 @@ impl Record {
             detail,
             resource: resource.cloned(),
             last_stage: Stage::ResponseComplete,
+            annotations: (!is_secret).then(Annotations::default),
         });
         let state = services.federation.local().view();
         if let Some(Request { target: Target::Cluster(text), .. }) = &request
@@ -228,6 +233,9 @@ impl Record {
 
 impl Drop for Record {
     fn drop(&mut self) {
+        for (key, value) in self.annotations.as_ref().map(Annotations::take).unwrap_or_default() {
+            self.annotate(&key, &value);
+        }
         self.log(self.last_stage);
     }
 }

@@ -139,6 +139,7 @@ async fn forwarded(
         proof: inquiry.proof.clone(),
         purpose: Purpose::Plain,
         carried: false,
+        annotations: None,
     };
     match forward(services, inquiry, located).await {
         Err(Failure::OutOfReach(_)) => Ok(None),

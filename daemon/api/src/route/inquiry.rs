@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::header::HeaderMap;
 
 use crate::auth::user::User;
+use crate::context::annotations::Annotations;
 use crate::federation::{Proof, Purpose};
 use crate::http::request::Request;
 use crate::http::request_body::RequestBody;
@@ -20,4 +21,6 @@ pub(crate) struct Inquiry<'a> {
     pub(crate) purpose: Purpose,
     /// Whether another daemon carried it here: it is never carried further.
     pub(crate) carried: bool,
+    /// `None` where the request is not audited.
+    pub(crate) annotations: Option<Annotations>,
 }

@@ -247,7 +247,11 @@ impl Api {
         let ((request, user), proof) = identified?;
         let (method, headers) = (parts.method, parts.headers);
         let purpose = Purpose::Plain;
-        self.guarded(Inquiry { method, request, headers, body, user, proof, purpose, carried: false }, info).await
+        self.guarded(
+            Inquiry { method, request, headers, body, user, proof, purpose, carried: false, annotations: None },
+            info,
+        )
+        .await
     }
 
     /// Answers a request that another daemon has carried here, because this group is the home. It is authenticated and
@@ -295,7 +299,11 @@ impl Api {
         self.begin_audit(&Arrival { method: &method, target, headers: &headers, source, wall_ms }, info)?;
         let (request, user) = identified?;
         let (body, proof, purpose) = (&mut RequestBody::Whole(carried.body), carried.proof, carried.purpose);
-        self.guarded(Inquiry { method, request, headers, body, user, proof, purpose, carried: true }, info).await
+        self.guarded(
+            Inquiry { method, request, headers, body, user, proof, purpose, carried: true, annotations: None },
+            info,
+        )
+        .await
     }
 
     /// Who the sender of the request is. A service account's token decides where a request at the host is meant for.
@@ -355,7 +363,9 @@ impl Api {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => {
                 self.services.metrics.panics.count();
-if let Some(record) = &mut info.record { record.panicked(); }
+                if let Some(record) = &mut info.record {
+                    record.panicked();
+                }
                 tracing::error!("a request panicked");
                 Err(Failure::Internal("the request could not be completed; this is a bug".to_owned()))
             }
@@ -373,6 +383,7 @@ if let Some(record) = &mut info.record { record.panicked(); }
         let permit = route::authorization::authorize(&self.services, &mut inquiry).await;
         if let Some(record) = &mut info.record {
             record.authorized(&self.services, &permit, &inquiry.user);
+            inquiry.annotations.clone_from(&record.annotations);
         }
         let permit = permit?;
         let class = sender.as_ref().map(|sender| Class::of(&inquiry, sender, permit.place()));

@@ -93,6 +93,7 @@ pub(crate) async fn admit_restored(
         headers: &HeaderMap::new(),
         user: &User::restorer(),
         purpose: &Purpose::Plain,
+        annotations: None,
     };
     let sender = Sender { proof: &Proof::Anonymous, request: &request, carried: false };
     let options = WriteOptions::parse(&request.query, "CreateOptions")?;

@@ -142,3 +142,33 @@ async fn events_outlast_a_failing_webhook_within_the_limit_of_the_queue() {
         region.get(&long).await.expect(404);
     }
 }
+
+#[tokio::test]
+async fn a_policy_annotates_events_but_not_those_of_secrets_nor_in_the_servers_name() {
+    let region = region();
+    let base = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic";
+    let rule = json!({"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps", "secrets"]});
+    for name in ["mine", "kcp.io"] {
+        let policy = json!({
+            "matchConstraints": {"resourceRules": [rule]},
+            "validations": [{"expression": "false", "message": "noted"}],
+            "auditAnnotations": [{"key": "path", "valueExpression": "string(object.data.a)"}],
+        });
+        let binding = json!({"policyName": name, "validationActions": ["Audit", "Deny"]});
+        for (ending, spec) in [("ies", policy), ("ybindings", binding)] {
+            region
+                .post(&format!("{base}{ending}"), &json!({"metadata": {"name": name}, "spec": spec}))
+                .await
+                .expect(201);
+        }
+    }
+    let log = Log::of(&region, "RequestReceived", Overflow::Drop).await;
+    for path in [MAPS, "/api/v1/namespaces/default/secrets"] {
+        region.post(path, &json!({"metadata": {"name": "a"}, "data": {"a": "hush"}})).await.expect(422);
+    }
+    let events = log.events(200).await;
+    let annotations = &events[0]["annotations"];
+    assert_eq!([&annotations["mine/path"], &annotations["kcp.io/path"]], ["hush", "root"]);
+    assert!(annotations["validation.policy.admission.k8s.io/validation_failure"].as_str().unwrap().contains("noted"));
+    assert!(!events[1].to_string().contains("hush"));
+}

@@ -61,7 +61,7 @@ impl<K: Hash + Eq + Clone> Shelf<K> {
         document
     }
 
-    /// Warnings how large a new document is, and makes room for it.
+    /// Notes how large a new document is, and makes room for it.
     fn weigh(&self, key: &K, slot: &Arc<OnceLock<Document>>, bytes: usize) {
         let mut places = self.locked();
         let Some(place) = places.by_key.get_mut(key).filter(|place| Arc::ptr_eq(&place.document, slot)) else {

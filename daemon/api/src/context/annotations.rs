@@ -1,0 +1,28 @@
+//! What policies and webhooks add to the audit event of a request.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Shared between admission, which adds, and the audit record, which reads.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Annotations(Arc<Mutex<BTreeMap<String, String>>>);
+
+impl Annotations {
+    /// As upstream, the first value of a key stays. Tenants choose the keys, so the server's own prefixes are dropped.
+    pub(crate) fn add(&self, key: String, value: String) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_foreign = key.split_once('/').is_some_and(|(prefix, _)| !OWN_PREFIXES.contains(&prefix));
+        if is_foreign && all.len() < ANNOTATIONS_MAX && key.len() + value.len() <= ANNOTATION_BYTES_MAX {
+            all.entry(key).or_insert(value);
+        }
+    }
+
+    pub(crate) fn take(&self) -> BTreeMap<String, String> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+const OWN_PREFIXES: [&str; 5] = ["kcp.io", "tenancy.kcp.io", "hanse.dev", "audit.k8s.io", "authorization.k8s.io"];
+const ANNOTATIONS_MAX: usize = 64;
+/// Room for the 10 KiB of a policy's value, and its key.
+const ANNOTATION_BYTES_MAX: usize = 11 << 10;
