@@ -49,8 +49,11 @@ func stand(ctx context.Context, stage *stage, scheme *runtime.Scheme, works *wor
 	})
 	must(err, "a manager")
 	reconciler := &reconciler{client: made.GetClient(), events: made.GetEventRecorder("widgets"), works: works}
+	// The priority queue of controller-runtime 0.24.0 can deadlock when it is stopped under load: handleReadyItems sends to a
+	// worker that has left, and holds the lock that Done needs (pkg/controller/priorityqueue/priorityqueue.go).
+	options := controller.Options{MaxConcurrentReconciles: 4, UsePriorityQueue: pointer(false)}
 	must(ctrl.NewControllerManagedBy(made).For(&Widget{}).Owns(&corev1.ConfigMap{}).
-		WithOptions(controller.Options{MaxConcurrentReconciles: 4}).Complete(reconciler), "a controller")
+		WithOptions(options).Complete(reconciler), "a controller")
 	running, stop := context.WithCancel(ctx)
 	standing := candidate{made, stop, make(chan error, 1)}
 	go func() { standing.over <- made.Start(running) }()
