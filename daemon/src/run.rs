@@ -311,8 +311,12 @@ impl Daemon {
         self.api.close();
         self.stop_work.send_replace(true);
         finish(&mut self.work, "work", WORK_END_MAX).await;
+        let status = self.group.status();
         self.group.shutdown().await;
         log_position::note(&self.data, &self.group, &mut None).await;
+        if status.leader == Some(status.daemon) && status.voters.len() > 1 {
+            tokio::time::sleep(LEADER_LINGER).await;
+        }
         self.stop_peers.send_replace(true);
         finish(&mut self.peers, "peers", PEERS_END_MAX).await;
         self.mesh.shutdown().await;
@@ -467,3 +471,6 @@ const START_STEP: Duration = Duration::from_secs(10);
 const WORK_END_MAX: Duration = SHUTDOWN_PATIENCE.saturating_add(Duration::from_secs(2));
 /// How long what other daemons need may take to end by itself.
 const PEERS_END_MAX: Duration = Duration::from_secs(6);
+/// A stopped leader keeps its links for an election at the default timing. Followers forward writes until they know its successor:
+/// they repeat one that is refused, but cannot know the outcome of one whose link closes.
+const LEADER_LINGER: Duration = Duration::from_secs(1);
