@@ -59,7 +59,9 @@ fn until(machine: &Machine, command: &str, shown: &str) -> Result<()> {
 /// `cargo install` reads the manifests and not the settings of a checkout, which switch tokio's unstable features on.
 #[test]
 fn the_programs_build_without_the_settings_of_a_checkout() -> Result<()> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // The daemons of other tests run meanwhile.
+    let mut cargo = Command::new("nice");
+    cargo.arg(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(project()).args(["check", "--quiet", "--locked", "-p", "hansed", "-p", "hanse"]);
     // Beside the other builds, whose dependencies have those features.
     cargo.arg("--target-dir").arg(project().join("target/installed")).env("CARGO_ENCODED_RUSTFLAGS", "");
