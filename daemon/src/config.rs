@@ -88,6 +88,8 @@ pub(crate) struct Api {
     pub(crate) key: PathBuf,
     /// Authority of client certificates, PEM.
     pub(crate) client_ca: PathBuf,
+    /// The other regions through which those certificates count; `None` for all.
+    pub(crate) client_certificates_through: Option<Vec<RegionName>>,
     /// Bearer tokens in the form of kube-apiserver's token file.
     pub(crate) tokens: PathBuf,
     /// Kubernetes' AuthenticationConfiguration: the OIDC issuers.
@@ -96,7 +98,7 @@ pub(crate) struct Api {
     pub(crate) token_webhook: Option<PathBuf>,
     /// What clients verify the server certificate with, PEM: published in every namespace as `kube-root-ca.crt`.
     pub(crate) ca: Option<PathBuf>,
-    /// What signs tokens of service accounts, PEM; the same in all daemons of the federation. Without it there are no tokens.
+    /// What signs tokens of service accounts, PEM; the same in all daemons of the region. Without it there are no tokens.
     pub(crate) service_account_key: Option<PathBuf>,
     /// Who those tokens say that they are from; the same in all daemons of the federation.
     pub(crate) service_account_issuer: String,
@@ -341,6 +343,7 @@ struct FileApi {
     certificate: Place,
     key: Place,
     client_ca: Place,
+    client_certificates_through: Option<Vec<RegionName>>,
     tokens: Place,
     token_webhook: Option<Place>,
     authentication_config: Option<Place>,
@@ -361,6 +364,7 @@ impl FileApi {
             certificate: directory.join(self.certificate),
             key: directory.join(self.key),
             client_ca: directory.join(self.client_ca),
+            client_certificates_through: self.client_certificates_through,
             tokens: directory.join(self.tokens),
             authentication_config: self.authentication_config.map(|file| directory.join(file)),
             token_webhook: self.token_webhook.map(|file| directory.join(file)),

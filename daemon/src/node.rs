@@ -184,6 +184,7 @@ impl Node {
         peers.spawn(Arc::new(server).run(incoming, stops.peers.clone()));
         peers.spawn(watch_leadership(self.group.clone(), config.daemon, leads, stops.peers.clone()));
         let bootstrap = Bootstrap {
+            issuer: self.api.authenticator().issuer().cloned(),
             config: Arc::clone(&config),
             home: Arc::clone(&home),
             root_ca: self.root_ca.as_deref().unwrap_or_default().to_owned(),

@@ -117,7 +117,8 @@ fn the_key_of_service_accounts_is_rotated_under_load_without_a_failed_request() 
     let old = fs::read_to_string(federation.path().join("pki/service-account.key"))?;
     let new = rcgen::KeyPair::generate()?.serialize_pem();
     let files = DAEMONS.map(|name| federation.path().join(name).join("own.key"));
-    files.iter().try_for_each(|file| replace(file, &old))?;
+    replace(&files[0], &old)?;
+    replace(&files[1], rcgen::KeyPair::generate()?.serialize_pem())?;
     reconfigure(&mut federation, "../pki/service-account.key", "own.key")?;
     let admins = [federation.client(DAEMONS[0])?, federation.client(DAEMONS[1])?];
     let (rounds, done) = (Cell::new(0), Cell::new(false));
@@ -129,31 +130,27 @@ fn the_key_of_service_accounts_is_rotated_under_load_without_a_failed_request() 
         }
         anyhow::Ok(())
     };
-    let give = async |daemon: usize, keys: &[&str]| {
-        let published = async || anyhow::Ok(admins[daemon].get("/openid/v1/jwks").await?.ok()?["keys"].take());
+    let give = async |keys: &[&str]| {
+        let published = async || anyhow::Ok(admins[1].get("/clusters/root/openid/v1/jwks").await?.ok()?["keys"].take());
         let before = published().await?;
-        replace(&files[daemon], keys.concat())?;
-        until("the keys are reloaded", async || Ok(published().await? != before)).await?;
+        replace(&files[0], keys.concat())?;
+        until("the other region has the keys", async || Ok(published().await? != before)).await?;
         ensure!(published().await?.as_array().map(Vec::len) == Some(keys.len()));
         let round = rounds.get();
         until("the load goes on", async || Ok(rounds.get() > round + 2)).await
     };
     let rotation = async {
         let first = clients(&federation, &account_token(&admins[0]).await?)?;
-        give(0, &[&old, &new]).await?;
-        until("a missing key is reported", async || Ok(findings(&federation)?.contains("lacks a key"))).await?;
-        give(1, &[&old, &new]).await?;
-        ensure!(!findings(&federation)?.contains("lacks a key"));
-        give(0, &[&new, &old]).await?;
-        give(1, &[&new, &old]).await?;
+        give(&[&old, &new]).await?;
+        give(&[&new, &old]).await?;
         whoami(&first[1]).await?;
-        give(0, &[&new]).await?;
-        give(1, &[&new]).await?;
+        give(&[&new]).await?;
         done.set(true);
         all_get("the old key's token is refused", &first, 401).await
     };
     runtime()?.block_on(async {
         all_get("both regions serve root", &admins, 200).await?;
+        all_get("us knows the key of eu", &clients(&federation, &account_token(&admins[0]).await?)?, 403).await?;
         tokio::try_join!(load, rotation).map(drop)
     })
 }
@@ -236,5 +233,44 @@ fn a_token_webhook_is_called_with_the_credentials_of_its_kubeconfig() -> Result<
         all_get("without credentials", &ann, 401).await?;
         configure(json!({"client-certificate": "pki/shard-admin.crt", "client-key": "pki/shard-admin.key"}))?;
         all_get("with a certificate", &ann, 200).await
+    })
+}
+
+#[test]
+fn a_certificate_counts_through_the_regions_that_the_home_names() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let pki = federation.path().join("pki");
+    let (certificate, key) = (fs::read(pki.join("shard-admin.crt"))?, fs::read(pki.join("shard-admin.key"))?);
+    for (from, to, status) in
+        [("[api]", "[api]\nclient_certificates_through = []", 403), ("through = []", "through = [\"us\"]", 200)]
+    {
+        reconfigure(&mut federation, from, to)?;
+        let client =
+            |name| Client::with_certificate(Access { token: None, ..federation.access(name)? }, &certificate, &key);
+        runtime()?.block_on(async {
+            all_get("at the home, and with a token", &[client("eu-1")?, federation.client("us-1")?], 200).await?;
+            all_get("through us", &[client("us-1")?], status).await
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_region_that_joins_keeps_no_secret_of_the_others() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    crate::members::found(&mut federation, "ap")?;
+    let read = |file: &str| fs::read_to_string(federation.path().join(file));
+    ensure!(read("ap-1/service-account.key")? != read("pki/service-account.key")?);
+    let hashes = read("ap-1/tokens.csv")?;
+    ensure!(!hashes.contains(&federation.access("eu-1")?.token.context("a token")?));
+    runtime()?.block_on(async {
+        let eu = federation.client("eu-1")?;
+        let create = async || eu.post(crate::WORKSPACES, &crate::workspace("far", Some("ap"))).await;
+        until("ap knows the administrator", async || Ok(create().await?.status.is_success())).await?;
+        let path = "/clusters/root:far/api/v1/namespaces/default/serviceaccounts/default/token";
+        let made = eu.post(path, &json!({"spec": {}})).await?.ok()?;
+        let account = clients(&federation, made["status"]["token"].as_str().context("a token")?)?;
+        all_get("the others know the account, which has no role in root", &account, 403).await?;
+        all_get("a hash is no token", &clients(&federation, hashes.split(',').next().unwrap_or_default())?, 401).await
     })
 }

@@ -386,7 +386,7 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Resu
 }
 
 /// Lets the first daemon of a new region in, and starts it.
-fn found(federation: &mut Federation, region: &str) -> Result<()> {
+pub(crate) fn found(federation: &mut Federation, region: &str) -> Result<()> {
     let config: toml::Table = fs::read_to_string(federation.path().join("eu-1/hansed.toml"))?.parse()?;
     let id = config.get("federation").and_then(toml::Value::as_str).context("a federation")?.to_owned();
     let line = format!("authority --root-dir pki --federation {id} --region {region} --out {region}.pem");

@@ -25,10 +25,10 @@ pub fn yaml(body: &[u8]) -> bool {
 pub fn bearer_token(issuer: &Issuer, bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let wanted = [issuer.audience().to_owned()];
-    assert!(issuer.verify(&text, &wanted, NOW_MS).is_err(), "the issuer has not signed it");
+    assert!(issuer.verify(&text, &wanted, NOW_MS, &|_| None).is_err(), "the issuer has not signed it");
     let named = issuer.is_named_by(&text);
     let Some(signed) = issuer.sign_payload(bytes) else { return named };
-    let verified = issuer.verify(&signed, &wanted, NOW_MS);
+    let verified = issuer.verify(&signed, &wanted, NOW_MS, &|_| None);
     if let Ok(bearer) = &verified {
         assert!(issuer.is_named_by(&signed) && bearer.audiences == wanted);
         assert!(bearer.user().name.starts_with("system:serviceaccount:"));

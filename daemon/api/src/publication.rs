@@ -12,3 +12,4 @@ pub(crate) mod source;
 
 pub mod copy;
 pub mod follower;
+pub(crate) mod region_keys;

@@ -22,7 +22,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
     }
     found.links(regions);
     found.versions(regions);
-    found.service_account_keys(regions);
+    regions.iter().for_each(|region| found.service_account_keys(region));
     found.findings.sort();
     found.findings
 }
@@ -201,10 +201,9 @@ impl Found {
         }
     }
 
-    /// A key must be in every daemon before one of them signs with it.
-    fn service_account_keys(&mut self, regions: &[RegionStatus]) {
-        let daemons =
-            regions.iter().flat_map(|region| &region.daemons).filter(|daemon| !daemon.service_account_keys.is_empty());
+    /// A key must be in every daemon of a region before one of them signs with it.
+    fn service_account_keys(&mut self, region: &RegionStatus) {
+        let daemons = region.daemons.iter().filter(|daemon| !daemon.service_account_keys.is_empty());
         for daemon in daemons.clone() {
             let lacks = |key| !daemon.service_account_keys.contains(key);
             if let Some(other) = daemons.clone().find(|other| other.service_account_keys.iter().any(lacks)) {
@@ -214,7 +213,7 @@ impl Found {
                         "it lacks a key of service accounts that {} has, and refuses what that key signs",
                         other.name
                     ),
-                    "give all daemons the same service_account_key before the next step of a rotation",
+                    "give all daemons of the region the same service_account_key before the next step of a rotation",
                 );
             }
         }

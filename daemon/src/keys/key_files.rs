@@ -15,7 +15,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
 use sha2::{Digest, Sha256};
 
-use crate::config::Config;
+use crate::config::{Config, group_of};
 
 /// A file that cannot be used, and what to do.
 #[derive(Debug, thiserror::Error)]
@@ -82,7 +82,10 @@ pub(crate) fn root_ca(config: &Config) -> Result<String, KeyError> {
 /// # Errors
 /// See [`KeyError`].
 pub(crate) fn authenticator(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<Authenticator, KeyError> {
-    let authenticator = Authenticator::new(TokenTable::default(), Some(clients));
+    let mut authenticator = Authenticator::new(TokenTable::default(), Some(clients));
+    if let Some(regions) = &config.api.client_certificates_through {
+        authenticator = authenticator.believing(regions.iter().map(group_of).collect());
+    }
     let Some(path) = &config.api.service_account_key else { return Ok(authenticator) };
     let issuer = Issuer::new(&config.api.service_account_issuer, key(path)?.secret_der())
         .map_err(|error| KeyError::Content { path: path.clone(), why: error.to_string() })?;

@@ -136,7 +136,7 @@ impl PeerServer {
         let served = match lane {
             Lane::Raft => self.raft(stream).await,
             Lane::RaftUpload => self.raft_upload(stream).await,
-            Lane::Carry => self.carried(stream).await,
+            Lane::Carry => self.carried(&group_of(&peer.region), stream).await,
             Lane::Tree => self.tree(&peer.region, stream, stop).await,
             Lane::Names => self.name(stream).await,
             Lane::Status => self.status(access, stream).await,
@@ -171,7 +171,7 @@ impl PeerServer {
         Ok(())
     }
 
-    async fn carried(&self, mut stream: Stream) -> Result<(), LinkError> {
+    async fn carried(&self, from: &GroupId, mut stream: Stream) -> Result<(), LinkError> {
         if self.api.is_closed() {
             // Unread: another daemon of this region is asked instead.
             stream.reset();
@@ -190,17 +190,23 @@ impl PeerServer {
         tokio::select! {
             biased;
             () = &mut hung_up => return Ok(()),
-            answered = self.answer_carried(&head, body, &mut send) => answered?,
+            answered = self.answer_carried(from, &head, body, &mut send) => answered?,
         }
         // All of the answer has arrived, too, when this completes.
         hung_up.await;
         Ok(())
     }
 
-    async fn answer_carried(&self, head: &[u8], body: Bytes, send: &mut SendHalf) -> Result<(), LinkError> {
+    async fn answer_carried(
+        &self,
+        from: &GroupId,
+        head: &[u8],
+        body: Bytes,
+        send: &mut SendHalf,
+    ) -> Result<(), LinkError> {
         let answer = match (self.admitted.places.try_acquire(), Carried::decode(head, body)) {
             (Ok(_place), Ok(carried)) => {
-                let answer = self.api.answer_carried(carried).await;
+                let answer = self.api.answer_carried(from, carried).await;
                 return write_answer(answer, send).await;
             }
             (Err(_), _) => refusal(503, "too many requests are carried here"),

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hanse_api::auth::token::Issuer;
 use hanse_api::workspace::content::root_objects;
 use hanse_api::workspace::system_objects::SystemObjects;
 use hanse_base::clock::Clock;
@@ -29,6 +30,8 @@ pub(crate) struct Bootstrap {
     pub(crate) home: Arc<dyn Home>,
     /// What clients verify the API with, PEM; may be empty.
     pub(crate) root_ca: String,
+    /// Signs tokens of service accounts; the region publishes its public keys.
+    pub(crate) issuer: Option<Arc<Issuer>>,
     /// For times of objects.
     pub(crate) clock: Arc<dyn Clock>,
     /// For uids of objects.
@@ -45,6 +48,7 @@ impl Bootstrap {
                 Arc::clone(&self.clock),
                 Arc::clone(&self.random),
                 self.config.fairness.objects(),
+                self.issuer.as_ref(),
             )
             .run()
             .await;

@@ -10,6 +10,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use hanse_api::auth::token_file;
 use hanse_base::id::{DaemonId, RegionName, is_segment};
 use hanse_sync::join::{JoinError, Target, call, root};
 use rcgen::{CertificateParams, KeyPair};
@@ -17,7 +18,7 @@ use rcgen::{CertificateParams, KeyPair};
 use crate::config::{Config, group_of};
 use crate::keys::api_certificate;
 use crate::keys::authority::{RegionAuthority, Root};
-use crate::keys::pki::{PUBLIC, PkiError, SECRET, exists, read_file, write_file};
+use crate::keys::pki::{PUBLIC, PkiError, SECRET, exists, make_signing_key, read_file, write_file};
 use crate::members::admission::{self, Admission, AdmissionError, Answer, Ask, Contact};
 use crate::members::join_token::Invitation;
 use crate::process::owner;
@@ -52,6 +53,9 @@ pub(crate) struct JoinArgs {
     /// For the first daemon of a new region: the region's authority, as `hansed authority` has written it
     #[arg(long, value_name = "FILE")]
     authority: Option<PathBuf>,
+    /// For a new region: keep the federation's key of service accounts and its tokens in clear, as regions of earlier versions need it
+    #[arg(long, requires = "authority")]
+    share_credentials: bool,
 }
 
 /// Flags of `hansed authority`.
@@ -281,9 +285,14 @@ fn settle(
     let public = |name: &str, text: &str| write_file(&directory.join(name), text.as_bytes(), PUBLIC);
     public("root.crt", &admission.root)?;
     public("client-ca.crt", &admission.client_ca)?;
-    secret("tokens.csv", &admission.tokens)?;
-    if let Some(key) = &admission.service_account_key {
-        secret("service-account.key", key)?;
+    // A new region keeps no secret that another region would accept.
+    let is_apart = admission.keys.is_none() && !args.share_credentials;
+    let tokens = if is_apart { token_file::hashed(admission.tokens.as_bytes())? } else { admission.tokens.clone() };
+    secret("tokens.csv", &tokens)?;
+    match &admission.service_account_key {
+        Some(_) if is_apart => make_signing_key(&directory.join("service-account.key"))?,
+        Some(key) => secret("service-account.key", key)?,
+        None => {}
     }
     let mut has_api_ca = true;
     let url = match (&admission.keys, &args.authority) {

@@ -4,12 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use hanse_base::id::{ClusterId, GroupId};
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
 
 use crate::auth::certificate::{self, ClientCertificate, Verified, scoped};
 use crate::auth::oidc::AuthenticationConfiguration;
-use crate::auth::token::{Bearer, Issuer, Refused};
+use crate::auth::token::{Bearer, Issuer, PublicKeys, Refused};
 use crate::auth::token_file::TokenTable;
 use crate::auth::token_webhook::TokenWebhook;
 use crate::auth::user::User;
@@ -34,10 +35,15 @@ pub struct Authenticator {
     clients: Option<Arc<dyn ClientCertVerifier>>,
     /// Signs and checks tokens of service accounts.
     issuer: Option<Arc<Issuer>>,
+    of_home: Box<KeyLookup>,
+    /// The regions through which client certificates count; `None` for all.
+    believed: Option<Vec<GroupId>>,
     configuration: ArcSwapOption<AuthenticationConfiguration>,
     webhook: ArcSwapOption<TokenWebhook>,
     anonymous: Arc<User>,
 }
+
+type KeyLookup = dyn Fn(&ClusterId) -> Option<Arc<PublicKeys>> + Send + Sync;
 
 impl Authenticator {
     /// `clients` verifies client certificates; without it no certificate is accepted.
@@ -47,6 +53,8 @@ impl Authenticator {
             tokens: ArcSwap::from_pointee(tokens),
             clients,
             issuer: None,
+            believed: None,
+            of_home: Box::new(|_| None),
             configuration: ArcSwapOption::empty(),
             webhook: ArcSwapOption::empty(),
             anonymous: Arc::new(User::anonymous()),
@@ -57,6 +65,21 @@ impl Authenticator {
     #[must_use]
     pub fn with_issuer(self, issuer: Arc<Issuer>) -> Self {
         Self { issuer: Some(issuer), ..self }
+    }
+
+    /// Lets client certificates count through these other regions only.
+    #[must_use]
+    pub fn believing(self, regions: Vec<GroupId>) -> Self {
+        Self { believed: Some(regions), ..self }
+    }
+
+    pub(crate) fn believes(&self, region: &GroupId) -> bool {
+        self.believed.as_ref().is_none_or(|believed| believed.contains(region))
+    }
+
+    /// Also accepts what the home of a logical cluster has signed for it.
+    pub(crate) fn with_home_keys(self, of_home: Box<KeyLookup>) -> Self {
+        Self { of_home, ..self }
     }
 
     /// Replaces the users of the token file.
@@ -148,7 +171,7 @@ impl Authenticator {
         }
         let wanted = wanted.unwrap_or(&own);
         if let Some(issuer) = self.issuer.as_ref().filter(|issuer| issuer.is_named_by(token)) {
-            let bearer = issuer.verify(token, wanted, now_ms)?;
+            let bearer = issuer.verify(token, wanted, now_ms, &self.of_home)?;
             let audiences = bearer.audiences.clone();
             return Ok((Holder::Account(Box::new(bearer)), audiences));
         }
@@ -194,13 +217,16 @@ impl Authenticator {
     }
 
     fn verify(&self, chain: &[Vec<u8>], now_ms: u64) -> Option<Verified> {
-        let scoped = self.issuer.as_ref().and_then(|issuer| scoped::verify(issuer, chain, now_ms));
+        let scoped = self.issuer.as_ref().and_then(|issuer| scoped::verify(issuer, chain, now_ms, &self.of_home));
         scoped.or_else(|| certificate::verify(self.clients.as_deref()?, chain, now_ms))
     }
 
     fn still_holds(&self, verified: &Verified, now_ms: u64) -> bool {
-        let has_key = |id: &String| self.issuer.iter().any(|issuer| issuer.keys.load().all().any(|key| key.id == *id));
-        verified.valid_s.contains(&(now_ms / 1_000)) && verified.key_id.as_ref().is_none_or(has_key)
+        let has_key = |(cluster, id): &(ClusterId, String)| {
+            let mut keys = self.issuer.iter().map(|issuer| issuer.public_keys()).chain((self.of_home)(cluster));
+            keys.any(|keys| keys.all().any(|key| key.id == *id))
+        };
+        verified.valid_s.contains(&(now_ms / 1_000)) && verified.signer.as_ref().is_none_or(has_key)
     }
 }
 

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hanse_base::id::ClusterId;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -31,8 +32,8 @@ pub(super) struct Verified {
     pub(super) user: Arc<User>,
     /// When all certificates of the chain are valid, in seconds since 1970.
     pub(super) valid_s: Range<u64>,
-    /// The key that has signed a [`scoped`] certificate: the certificate ends when the key is removed.
-    pub(super) key_id: Option<String>,
+    /// The logical cluster of a [`scoped`] certificate, and the id of the key that has signed it. It ends when the key is removed.
+    pub(super) signer: Option<(ClusterId, String)>,
 }
 
 /// Verifies a chain, and reads the user (common name) and the groups (organizations) of its leaf.
@@ -43,7 +44,7 @@ pub(super) fn verify(authorities: &dyn ClientCertVerifier, chain: &[Vec<u8>], no
     let verified = authorities.verify_client_cert(leaf, intermediates, now);
     verified.inspect_err(|why| tracing::debug!(%why, "a client certificate does not verify")).ok()?;
     let (_, leaf) = X509Certificate::from_der(leaf).ok()?;
-    Some(Verified { user: Arc::new(user_of(leaf.subject())?), valid_s: validity(chain), key_id: None })
+    Some(Verified { user: Arc::new(user_of(leaf.subject())?), valid_s: validity(chain), signer: None })
 }
 
 fn user_of(subject: &X509Name<'_>) -> Option<User> {

@@ -1,6 +1,6 @@
 //! Tokens of service accounts: signed here, good in the account's own logical cluster, and void when the account is gone.
 //!
-//! All daemons of a federation have the same keys, so each can tell whether a token was signed by the federation. Whether its
+//! The home of a logical cluster signs its tokens, and every region verifies them by that home's public keys. Whether the
 //! account still exists is known at the home of its logical cluster only: who answers there looks it up, who carries a request
 //! there leaves it to the home.
 //!
@@ -25,6 +25,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use hanse_base::id::ClusterId;
+use tokio::sync::watch;
 
 use crate::auth::jws::{Compact, TOKEN_BYTES_MAX};
 use crate::auth::user::User;
@@ -34,15 +35,20 @@ use crate::http::status::Failure;
 pub(crate) use claims::Reference;
 use claims::{Audiences, Claims, Private};
 use keys::Keys;
+pub(crate) use keys::PublicKeys;
 pub use signer::KeyRefused;
 use signer::Signer;
 
-/// Signs tokens and checks them. The same in all daemons of a federation.
+/// Signs tokens and checks them. The same in all daemons of a region.
 pub struct Issuer {
     /// `iss` of all tokens, and the audience of the API itself.
     name: String,
     pub(super) keys: ArcSwap<Keys>,
+    published: watch::Sender<String>,
 }
+
+/// The keys that the home of a logical cluster has published, if that is another region. They count beside the own keys.
+pub(crate) type HomeKeys<'a> = &'a (dyn Fn(&ClusterId) -> Option<Arc<PublicKeys>> + Send + Sync);
 
 /// What a new token is to say.
 pub(crate) struct Grant<'a> {
@@ -107,7 +113,9 @@ impl Issuer {
     /// # Errors
     /// The key cannot be used.
     pub fn new(name: &str, pkcs8: &[u8]) -> Result<Self, KeyRefused> {
-        Ok(Self { name: name.to_owned(), keys: ArcSwap::from_pointee(Keys::new(Signer::new(pkcs8)?, Vec::new())) })
+        let keys = Keys::new(Signer::new(pkcs8)?, Vec::new());
+        let published = watch::Sender::new(keys.public.text());
+        Ok(Self { name: name.to_owned(), keys: ArcSwap::from_pointee(keys), published })
     }
 
     /// Replaces the keys by those of a PEM file. The first signs, and all verify.
@@ -115,13 +123,25 @@ impl Issuer {
     /// # Errors
     /// A key cannot be used; the keys stay as they are.
     pub fn set_keys(&self, pem: &str) -> Result<(), FileError> {
-        Keys::parse(pem).map(|keys| self.keys.store(Arc::new(keys)))
+        self.keys.store(Arc::new(Keys::parse(pem)?));
+        self.published.send_replace(self.public_keys().text());
+        Ok(())
+    }
+
+    /// The public keys as the region publishes them, now and after each change.
+    #[must_use]
+    pub fn published(&self) -> watch::Receiver<String> {
+        self.published.subscribe()
+    }
+
+    pub(crate) fn public_keys(&self) -> Arc<PublicKeys> {
+        Arc::clone(&self.keys.load().public)
     }
 
     /// The ids of the keys, that of the signing key first.
     #[must_use]
     pub fn key_ids(&self) -> Vec<String> {
-        self.keys.load().all().map(|key| key.id.clone()).collect()
+        self.public_keys().all().map(|key| key.id.clone()).collect()
     }
 
     /// The audience of the API itself: what a token is for when nobody says it.
@@ -174,8 +194,16 @@ impl Issuer {
     ///
     /// # Errors
     /// See [`Refused`].
-    pub(crate) fn verify(&self, token: &str, wanted: &[String], now_ms: u64) -> Result<Bearer, Refused> {
-        let claims = self.keys.load().claims(token)?;
+    pub(crate) fn verify(
+        &self,
+        token: &str,
+        wanted: &[String],
+        now_ms: u64,
+        of_home: HomeKeys<'_>,
+    ) -> Result<Bearer, Refused> {
+        let claims = self.public_keys().claims(token).or_else(|refused| {
+            named_cluster(token).and_then(|cluster| of_home(&cluster)).ok_or(refused)?.claims(token)
+        })?;
         let cluster = ClusterId::new(&claims.private.cluster).or(Err(Refused::Unknown))?;
         if claims.issuer != self.name {
             return Err(Refused::Unknown);
@@ -194,6 +222,12 @@ impl fmt::Debug for Issuer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Issuer").field("name", &self.name).finish_non_exhaustive()
     }
+}
+
+/// The logical cluster that a token says it is from.
+fn named_cluster(token: &str) -> Option<ClusterId> {
+    let claims: Claims = serde_json::from_slice(&Compact::new(token)?.payload()?).ok()?;
+    ClusterId::new(&claims.private.cluster).ok()
 }
 
 fn check_time(claims: &Claims, now_ms: u64) -> Result<(), Refused> {

@@ -21,7 +21,7 @@ impl TokenTable {
     /// # Errors
     /// Names the first line that is not understood. The line itself is never shown: it holds a secret.
     pub fn parse(file: impl AsRef<[u8]>) -> Result<Self, FileError> {
-        Ok(Self(rows(file.as_ref())?.into_iter().map(|(token, user)| (digest(&token), Arc::new(user))).collect()))
+        Ok(Self(rows(file.as_ref())?.into_iter().map(|(token, user)| (hash_of(&token), Arc::new(user))).collect()))
     }
 
     /// The user of a token.
@@ -51,6 +51,29 @@ pub fn rows(file: &[u8]) -> Result<Vec<(String, User)>, FileError> {
     Ok(rows)
 }
 
+/// The file with hashes in place of its tokens: who reads it cannot log in.
+///
+/// # Errors
+/// As [`TokenTable::parse`].
+pub fn hashed(file: &[u8]) -> Result<String, FileError> {
+    let line = |(token, user): (String, User)| {
+        let hash: String = hash_of(&token).iter().map(|byte| format!("{byte:02x}")).collect();
+        let [name, uid, groups] = [user.name, user.uid, user.groups.join(",")].map(|cell| cell.replace('"', "\"\""));
+        format!("{HASHED}{hash},\"{name}\",\"{uid}\",\"{groups}\"\n")
+    };
+    Ok(rows(file)?.into_iter().map(line).collect())
+}
+
+fn hash_of(cell: &str) -> [u8; 32] {
+    written_hash(cell).unwrap_or_else(|| digest(cell))
+}
+
+fn written_hash(cell: &str) -> Option<[u8; 32]> {
+    let digits = cell.strip_prefix(HASHED)?;
+    let bytes = (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok());
+    bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
+}
+
 /// `None` for a line that names no user.
 fn row(line: &str) -> Result<Option<(String, User)>, &'static str> {
     let start = line.trim_start().trim_start_matches('"');
@@ -72,7 +95,7 @@ fn row(line: &str) -> Result<Option<(String, User)>, &'static str> {
     if token.is_empty() || name.is_empty() {
         return Err("has no token or no user");
     }
-    if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+    if !token.bytes().all(|byte| byte.is_ascii_graphic()) && written_hash(token).is_none() {
         return Err("has a token with a space or a character outside ASCII");
     }
     if token.contains("E+") && token.replace(',', ".").parse::<f64>().is_ok() {
@@ -139,13 +162,26 @@ fn digest(token: &str) -> [u8; 32] {
     Sha256::digest(token.as_bytes()).into()
 }
 
+/// Before the SHA-256 of a token. No token has a space.
+const HASHED: &str = "sha256 ";
 const FORM: &str = "TOKEN,USER,UID,\"GROUP1,GROUP2\", and begin other lines with #";
 /// A daemon that joins receives the file in one message.
 const TOKENS_MAX: usize = 1_000;
 
 #[cfg(test)]
 mod tests {
-    use super::rows;
+    use super::{TokenTable, hashed, rows};
+
+    #[test]
+    fn hashes_name_the_same_users_and_are_no_tokens() {
+        let file = "hush;\"a \"\"b\"\", c\";;x,y\n";
+        let hashes = hashed(file.as_bytes()).unwrap();
+        let table = TokenTable::parse(&hashes).unwrap();
+        assert_eq!(*table.user("hush").unwrap(), rows(file.as_bytes()).unwrap()[0].1);
+        assert!(!hashes.contains("hush") && table.user(hashes.split(',').next().unwrap()).is_none());
+        assert_eq!(hashed(hashes.as_bytes()).unwrap(), hashes);
+        assert!(rows(b"sha256 abcd,ann,1").is_err());
+    }
 
     #[test]
     fn a_file_is_read_as_spreadsheets_save_it() {

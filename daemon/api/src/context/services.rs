@@ -19,6 +19,7 @@ use crate::federation::Federation;
 use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
 use crate::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
+use crate::publication::region_keys::RegionKeys;
 
 /// One for each daemon.
 pub(crate) struct Services {
@@ -28,6 +29,7 @@ pub(crate) struct Services {
     pub(crate) root_ca: String,
     pub(crate) egress: Arc<dyn Egress>,
     pub(crate) authenticator: Authenticator,
+    pub(crate) region_keys: Arc<RegionKeys>,
     pub(crate) federation: Arc<dyn Federation>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Arc<dyn Random>,

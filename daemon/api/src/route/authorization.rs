@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, GroupId};
 
 use crate::access::decision::{DENIED, NO_ENTRY, Rights};
 use crate::access::identity::lifecycle_of;
@@ -93,6 +93,21 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
         services.policies.decide(&located.cluster, &inquiry.user, |rights| rights.expect(&action)).await?;
     }
     Ok(Permit(Place::Here(located)))
+}
+
+/// Whether a region's word counts that a client holds the key of its certificate. Any region may ask a parent's admission, because
+/// it may create its own workspaces.
+///
+/// # Errors
+/// 403 with the way around it.
+pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, user: &User) -> Result<(), Failure> {
+    let is_question = matches!(&request.kind, RequestKind::Resource(path) if workspace::is_question(path));
+    if is_question || from == services.federation.local().group() || services.authenticator.believes(from) {
+        return Ok(());
+    }
+    let why =
+        format!("client certificates do not count through region {from}: connect to {}, or use a token", services.url);
+    Err(Action::of(request).refused(&user.name, &why))
 }
 
 /// Whether only the home can answer. Every region holds all Workspaces and Shards.

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt;
 use hanse_base::clock::Clock;
+use hanse_base::id::GroupId;
 use hanse_base::pulse::Pulse;
 use hanse_base::random::Random;
 use hanse_metrics::exposition::Exposition;
@@ -38,6 +39,7 @@ use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
 use crate::limits::{REQUEST_PATIENCE, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
 use crate::publication;
+use crate::publication::region_keys::RegionKeys;
 use crate::route;
 use crate::route::authorization::Permit;
 use crate::route::inquiry::Inquiry;
@@ -108,6 +110,8 @@ impl Api {
             if *stops.borrow() { Err("the server is shutting down".to_owned()) } else { Ok(()) }
         });
         let ready = [Check::ping(), shutdown].into_iter().chain(config.checks).collect();
+        let region_keys = Arc::new(RegionKeys::new());
+        let (keys, home) = (Arc::clone(&region_keys), Arc::clone(federation.local()));
         let services = Services {
             policies: Policies::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
             workspaces: config.workspaces,
@@ -115,7 +119,10 @@ impl Api {
             url: config.url,
             root_ca: config.root_ca,
             egress: config.egress,
-            authenticator: config.authenticator,
+            authenticator: config
+                .authenticator
+                .with_home_keys(Box::new(move |cluster| keys.of_cluster(&home.view(), cluster))),
+            region_keys,
             federation,
             clock,
             random,
@@ -254,9 +261,9 @@ impl Api {
         .await
     }
 
-    /// Answers a request that another daemon has carried here, because this group is the home. It is authenticated and
+    /// Answers a request that a daemon of `from` has carried here, because this group is the home. It is authenticated and
     /// authorized again, and never carried further: at the wrong home it is 503 with `Retry-After`.
-    pub async fn answer_carried(self: &Arc<Self>, carried: Carried) -> CarriedAnswer {
+    pub async fn answer_carried(self: &Arc<Self>, from: &GroupId, carried: Carried) -> CarriedAnswer {
         if carried.target == publication::message::TARGET {
             let (home, closing) = (self.services.federation.local(), self.services.closing.subscribe());
             return Box::pin(publication::source::answer(&**home, &carried.body, closing)).await;
@@ -271,7 +278,7 @@ impl Api {
         let path = carried.target.split('?').next().unwrap_or_default().to_owned();
         let work = async {
             let mut info = RequestInfo::NOTHING;
-            let answer = self.attempt_carried(carried, &mut info).await;
+            let answer = self.attempt_carried(from, carried, &mut info).await;
             let accept = accept.as_ref().map(String::as_bytes);
             let answer = info.audited(answer).unwrap_or_else(|failure| answer::failure(&failure, accept, false));
             let (code, took) = (answer.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
@@ -286,7 +293,12 @@ impl Api {
         CarriedAnswer { status: head.status.as_u16(), headers, body }
     }
 
-    async fn attempt_carried(self: &Arc<Self>, carried: Carried, info: &mut RequestInfo) -> Result<Answer, Failure> {
+    async fn attempt_carried(
+        self: &Arc<Self>,
+        from: &GroupId,
+        carried: Carried,
+        info: &mut RequestInfo,
+    ) -> Result<Answer, Failure> {
         let method = http::Method::from_bytes(carried.method.as_bytes()).or(Err(Failure::MethodNotServed))?;
         let (path, query) = carried.target.split_once('?').unwrap_or((&carried.target, ""));
         let (headers, wall_ms) = (received_headers(&carried.headers), self.services.clock.wall_ms());
@@ -298,6 +310,9 @@ impl Api {
         let (target, source) = (&carried.target, Source::Daemon);
         self.begin_audit(&Arrival { method: &method, target, headers: &headers, source, wall_ms }, info)?;
         let (request, user) = identified?;
+        if matches!(carried.proof, Proof::Certificate(_)) {
+            route::authorization::believe(&self.services, from, &request, &user)?;
+        }
         let (body, proof, purpose) = (&mut RequestBody::Whole(carried.body), carried.proof, carried.purpose);
         self.guarded(
             Inquiry { method, request, headers, body, user, proof, purpose, carried: true, annotations: None },
@@ -407,7 +422,7 @@ impl Api {
                 pages::health(self.checks(*probe), *probe, name.as_deref(), &inquiry.request)
             }
             RequestKind::Metrics => Ok(pages::metrics(self.metrics())),
-            _ => pages::page(&self.services, &inquiry.request),
+            _ => pages::page(&self.services, &inquiry.request, permit.place()),
         }
     }
 

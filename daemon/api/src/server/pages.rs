@@ -1,6 +1,7 @@
 //! Pages about the server itself: health, version, metrics, and the keys of service accounts' tokens.
 
 use bytes::Bytes;
+use hanse_base::id::GroupId;
 use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 
@@ -11,6 +12,8 @@ use crate::http::body::{Answer, Body};
 use crate::http::request::{Probe, Request, RequestKind};
 use crate::http::status::Failure;
 use crate::http::version::version;
+use crate::publication::copy;
+use crate::route::authorization::Place;
 use crate::server::health::{self, Asked, Check};
 
 /// Whether a request is for one of them.
@@ -22,12 +25,24 @@ pub(crate) fn has(kind: &RequestKind) -> bool {
 ///
 /// # Errors
 /// There is no such page, or check.
-pub(crate) fn page(services: &Services, request: &Request) -> Result<Answer, Failure> {
+pub(crate) fn page(services: &Services, request: &Request, place: &Place) -> Result<Answer, Failure> {
     match &request.kind {
         RequestKind::Version => Ok(json_page(version())),
         RequestKind::OpenId(path) => {
             let issuer = services.issuer().ok_or(Failure::NoSuchPath)?;
-            Ok(token::page::page(issuer, *path, &services.url))
+            let state = services.federation.local().view();
+            let of = |group: &GroupId| services.region_keys.of_group(&state, group);
+            let mut keys = vec![issuer.public_keys()];
+            keys.extend(copy::groups(&state).iter().filter_map(of));
+            let mut url = services.url.clone();
+            // Where regions have their own keys, a logical cluster has those of its home only.
+            if let Place::Here(located) = place
+                && keys.iter().any(|other| other.text() != keys[0].text())
+            {
+                keys = vec![of(&located.group).unwrap_or_else(|| issuer.public_keys())];
+                url = format!("{url}/clusters/{}", located.cluster);
+            }
+            Ok(token::page::page(issuer, &keys, *path, &url))
         }
         _ => Err(Failure::NoSuchPath),
     }

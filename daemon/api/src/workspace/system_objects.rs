@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::select_all;
+use futures_util::future::{OptionFuture, select_all};
 use hanse_base::clock::Clock;
 use hanse_base::id::{GroupId, Revision};
 use hanse_base::random::Random;
@@ -19,7 +19,9 @@ use hanse_store::object::Draft;
 use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use serde_json::{Value, json};
+use tokio::sync::watch;
 
+use crate::auth::token::Issuer;
 use crate::federation::locate::root;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
@@ -27,6 +29,7 @@ use crate::kinds::stored_object::{self, annotate_cluster, set_annotation};
 use crate::kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
 use crate::publication::copy;
 use crate::publication::excerpt::scope;
+use crate::publication::region_keys::KEYS_ANNOTATION;
 
 /// Between two steps, so that a burst of creations takes few writes of their count.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -40,6 +43,8 @@ pub struct SystemObjects {
     random: Arc<dyn Random>,
     /// Objects that follow from the configuration, until they are stored.
     configured: Vec<(Key, Value)>,
+    /// The public keys of service accounts.
+    keys: Option<watch::Receiver<String>>,
     /// The types up to this revision show these addresses of regions.
     settled: (Revision, BTreeSet<String>),
 }
@@ -52,8 +57,16 @@ impl SystemObjects {
         clock: Arc<dyn Clock>,
         random: Arc<dyn Random>,
         configured: Vec<(Key, Value)>,
+        issuer: Option<&Arc<Issuer>>,
     ) -> Self {
-        Self { home, clock, random, configured, settled: Default::default() }
+        Self {
+            home,
+            clock,
+            random,
+            configured,
+            keys: issuer.map(|issuer| issuer.published()),
+            settled: Default::default(),
+        }
     }
 
     /// Runs until it is dropped. It has no timer while nothing changes.
@@ -65,7 +78,11 @@ impl SystemObjects {
             let is_done = self.step().await == Ok(true);
             tokio::time::sleep(PAUSE).await;
             if is_done {
-                drop(select_all(subscriptions.iter_mut().map(|subscription| Box::pin(subscription.next()))).await);
+                let rotated = OptionFuture::from(self.keys.as_mut().map(watch::Receiver::changed));
+                tokio::select! {
+                    _ = select_all(subscriptions.iter_mut().map(|subscription| Box::pin(subscription.next()))) => {}
+                    Some(Ok(())) = rotated => {}
+                }
             }
         }
     }
@@ -78,7 +95,10 @@ impl SystemObjects {
         let state = self.home.read().await?;
         let mut txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations: Vec::new() };
         let now = Moment::from_unix_ms(txn.time_ms).format(Precision::Seconds);
-        let shards = shards(&state, &now);
+        let mut shards = shards(&state, &now);
+        if let Some((own, keys)) = shards.first_mut().zip(self.keys.as_mut()) {
+            set_annotation(own, KEYS_ANNOTATION, &keys.borrow_and_update());
+        }
         let all = shard::scope();
         let gone =
             state.list(&all, None).filter(|(key, _)| !shards.iter().any(|shard| metadata::name(shard) == key.name()));

@@ -262,7 +262,7 @@ async fn headers_of_a_proxy_name_nobody() {
             };
             let version = if headers.len() == 1 { 2 } else { 1 };
             assert_eq!(carried.encode_head().unwrap()[0], version, "an older home must not run it as the sender");
-            assert_eq!(all[0].api.answer_carried(carried).await.status, 403);
+            assert_eq!(all[0].carried(carried).await.status, 403);
         }
     }
 }

@@ -185,7 +185,7 @@ impl Federation for Link {
             self.carried.lock().unwrap().push(format!("{} {}", request.method, request.target));
             let head = request.encode_head().expect("the request fits into a head");
             let request = Carried::decode(&head, request.body).expect("a head is decoded");
-            let answer = peer.answer_carried(request).await;
+            let answer = peer.answer_carried(self.local.group(), request).await;
             let head = answer.encode_head().expect("the answer fits into a head");
             Ok(CarriedAnswer::decode(&head, hanse_api::http::body::Body::boxed(answer.body))
                 .expect("a head is decoded"))
@@ -241,9 +241,18 @@ pub(crate) fn regions(names: &[&str]) -> Vec<Region> {
 }
 
 pub(crate) fn regions_with(names: &[&str], limits: HistoryLimits, issuer: Option<&Arc<Issuer>>) -> Vec<Region> {
+    regions_signing(names, limits, &vec![issuer; names.len()])
+}
+
+/// Each region has the issuer at its position.
+pub(crate) fn regions_signing(names: &[&str], limits: HistoryLimits, issuers: &[Option<&Arc<Issuer>>]) -> Vec<Region> {
     let founder = GroupId::new(names[0]).unwrap();
-    let regions: Vec<Region> =
-        names.iter().zip(1_u64..).map(|(name, seed)| one(name, seed, &founder, limits, issuer)).collect();
+    let regions: Vec<Region> = names
+        .iter()
+        .zip(1_u64..)
+        .zip(issuers)
+        .map(|((name, seed), issuer)| one(name, seed, &founder, limits, *issuer))
+        .collect();
     for region in &regions {
         let peer = |other: &Region| Peer {
             api: Arc::downgrade(&other.api),
@@ -370,6 +379,11 @@ impl Region {
     /// From now on the local replica shows the state of this moment, while the group goes on.
     pub(crate) fn freeze(&self) {
         *self.gate.late.lock().unwrap() = Some(self.home.view());
+    }
+
+    /// Answers what the region `us` carries here.
+    pub(crate) async fn carried(&self, request: Carried) -> CarriedAnswer {
+        self.api.answer_carried(&GroupId::new("us").unwrap(), request).await
     }
 
     pub(crate) fn home_revision(&self) -> u64 {

@@ -23,6 +23,7 @@ mod patches;
 mod policies;
 mod publications;
 mod quotas;
+mod region_keys;
 mod regions;
 mod serve;
 mod shards;

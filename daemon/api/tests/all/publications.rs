@@ -112,6 +112,6 @@ async fn questions_of_version_1_are_answered_and_others_refused() {
             proof: Proof::Anonymous,
             purpose: Purpose::Plain,
         };
-        assert_eq!(region.api.answer_carried(carried).await.status, status, "{body}");
+        assert_eq!(region.carried(carried).await.status, status, "{body}");
     }
 }

@@ -90,14 +90,14 @@ async fn a_request_is_carried_once_only() {
         purpose: Purpose::Plain,
     };
     // `root` lives in eu: us is the wrong home.
-    let answer = regions[1].api.answer_carried(carried("admin")).await;
+    let answer = regions[1].carried(carried("admin")).await;
     assert_eq!(answer.status, 503);
     assert!(answer.headers.iter().any(|(name, value)| name == "retry-after" && value == "1"));
-    assert_eq!(regions[0].api.answer_carried(carried("admin")).await.status, 200);
-    assert_eq!(regions[0].api.answer_carried(carried("user")).await.status, 403, "the home authorizes again");
-    assert_eq!(regions[0].api.answer_carried(carried("nobody")).await.status, 401);
+    assert_eq!(regions[0].carried(carried("admin")).await.status, 200);
+    assert_eq!(regions[0].carried(carried("user")).await.status, 403, "the home authorizes again");
+    assert_eq!(regions[0].carried(carried("nobody")).await.status, 401);
     for (method, target) in [("get x", "/"), ("GET", "no slash"), ("GET", "/clusters/%zz/api"), ("", "")] {
         let junk = Carried { method: method.into(), target: target.into(), ..carried("admin") };
-        assert!((400..500).contains(&regions[0].api.answer_carried(junk).await.status), "{method} {target}");
+        assert!((400..500).contains(&regions[0].carried(junk).await.status), "{method} {target}");
     }
 }

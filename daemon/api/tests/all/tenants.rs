@@ -54,6 +54,7 @@ pub(crate) async fn settle(regions: &[Region]) {
                 region.clock.clone(),
                 Arc::new(SystemRandom),
                 Shares::default().objects(),
+                region.api.authenticator().issuer(),
             );
             assert_eq!(objects.step().await, Ok(true));
         }

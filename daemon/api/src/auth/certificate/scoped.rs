@@ -1,6 +1,6 @@
 //! Client certificates that count in one logical cluster: what an approved CertificateSigningRequest gets (RFC 5280, section 4.1).
 //!
-//! The key of service accounts signs them. Every region has that key, and it is no authority of `client_ca`, so a daemon that does
+//! The key of service accounts signs them. It is no authority of `client_ca`, so a daemon that does
 //! not know these certificates refuses them.
 
 use std::ops::Range;
@@ -18,7 +18,7 @@ use yasna::models::{GeneralizedTime, ObjectIdentifier, UTCTime};
 use yasna::{Tag, construct_der};
 
 use super::{Verified, user_of, validity};
-use crate::auth::token::Issuer;
+use crate::auth::token::{HomeKeys, Issuer};
 use crate::auth::user::{MASTERS, SCOPES};
 
 /// A certificate, PEM, with the subject and the key of a signing request, PEM. Nothing else of the request is copied.
@@ -58,20 +58,28 @@ pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Rang
 }
 
 /// The user of a certificate of [`issue`], scoped to its logical cluster.
-pub(in crate::auth) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64) -> Option<Verified> {
+pub(in crate::auth) fn verify(
+    issuer: &Issuer,
+    chain: &[Vec<u8>],
+    now_ms: u64,
+    of_home: HomeKeys<'_>,
+) -> Option<Verified> {
     let der = chain.first()?;
     // The handshake proves the key only of a certificate that rustls can parse.
     ParsedCertificate::try_from(&der.as_slice().into()).ok()?;
     let (_, leaf) = X509Certificate::from_der(der).ok()?;
     let [GeneralName::URI(uri)] = leaf.subject_alternative_name().ok()??.value.general_names[..] else { return None };
-    let cluster = uri.strip_prefix(CLUSTER_URI)?;
+    let cluster = ClusterId::new(uri.strip_prefix(CLUSTER_URI)?).ok()?;
     let valid_s = Some(validity(std::slice::from_ref(der))).filter(|valid_s| valid_s.contains(&(now_ms / 1_000)))?;
-    let keys = issuer.keys.load();
-    let key =
-        keys.all().find(|key| key.has_signed_certificate(leaf.tbs_certificate.as_ref(), &leaf.signature_value.data))?;
+    let keys = [Some(issuer.public_keys()), of_home(&cluster)];
+    let key = keys
+        .iter()
+        .flatten()
+        .flat_map(|keys| keys.all())
+        .find(|key| key.has_signed_certificate(leaf.tbs_certificate.as_ref(), &leaf.signature_value.data))?;
     let mut user = user_of(leaf.subject())?;
     user.extra.insert(SCOPES.to_owned(), vec![format!("cluster:{cluster}")]);
-    Some(Verified { user: Arc::new(user), valid_s, key_id: Some(key.id.clone()) })
+    Some(Verified { user: Arc::new(user), valid_s, signer: Some((cluster, key.id.clone())) })
 }
 
 pub(super) fn issuer_name() -> Vec<u8> {
@@ -148,16 +156,22 @@ mod tests {
     fn a_certificate_counts_in_its_cluster_its_time_and_its_federation() {
         let own = issuer();
         let chain = [issued(&own, &request("east")).unwrap()];
-        let user = verify(&own, &chain, 10_000).unwrap().user;
+        let user = verify(&own, &chain, 10_000, &|_| None).unwrap().user;
         assert_eq!(user.groups, ["agents", "east", "system:authenticated"]);
         assert_eq!(user.extra[SCOPES], ["cluster:abc"]);
-        assert!(verify(&own, &chain, 9_999).is_none() && verify(&own, &chain, 3_000_000_001_000).is_none());
-        assert!(verify(&issuer(), &chain, 10_000).is_none());
-        assert!(verify(&own, &[[&chain[0][..], &[0]].concat()], 10_000).is_none(), "its key would not be proved");
+        assert!(
+            verify(&own, &chain, 9_999, &|_| None).is_none()
+                && verify(&own, &chain, 3_000_000_001_000, &|_| None).is_none()
+        );
+        assert!(verify(&issuer(), &chain, 10_000, &|_| None).is_none());
+        assert!(
+            verify(&own, &[[&chain[0][..], &[0]].concat()], 10_000, &|_| None).is_none(),
+            "its key would not be proved"
+        );
         for at in 0..chain[0].len() {
             let mut changed = chain.clone();
             changed[0][at] ^= 1;
-            assert!(verify(&own, &changed, 10_000).is_none(), "byte {at}");
+            assert!(verify(&own, &changed, 10_000, &|_| None).is_none(), "byte {at}");
         }
     }
 

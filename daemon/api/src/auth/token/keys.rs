@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
 
 use super::Refused;
 use super::claims::Claims;
-use super::signer::Signer;
+use super::signer::{PublicKey, Signer};
 use crate::auth::jws::Compact;
 use crate::cache::Cache;
 use crate::config_file::FileError;
@@ -16,14 +18,20 @@ use crate::config_file::FileError;
 /// One content of the key file.
 pub(crate) struct Keys {
     pub(crate) signing: Signer,
-    others: Vec<Signer>,
+    pub(crate) public: Arc<PublicKeys>,
+}
+
+/// The keys that verify what one region signs.
+pub(crate) struct PublicKeys {
+    keys: Vec<PublicKey>,
     /// The claims of tokens with a good signature, by the token's hash. It ends with these keys, so a removed key leaves nothing.
     verified: Cache<[u8; 32], Arc<Claims>>,
 }
 
 impl Keys {
     pub(super) fn new(signing: Signer, others: Vec<Signer>) -> Self {
-        Self { signing, others, verified: Cache::new(TOKENS_CACHED) }
+        let keys = [signing.public.clone()].into_iter().chain(others.into_iter().map(|key| key.public));
+        Self { signing, public: PublicKeys::new(keys.collect()) }
     }
 
     pub(super) fn parse(pem: &str) -> Result<Self, FileError> {
@@ -38,9 +46,26 @@ impl Keys {
             _ => Err(FileError(format!("it holds more than {KEYS_MAX} keys: remove the oldest"))),
         }
     }
+}
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Signer> {
-        std::iter::once(&self.signing).chain(&self.others)
+impl PublicKeys {
+    fn new(keys: Vec<PublicKey>) -> Arc<Self> {
+        Arc::new(Self { keys, verified: Cache::new(TOKENS_CACHED) })
+    }
+
+    /// Reads [`PublicKeys::text`]. What is no key verifies nothing.
+    pub(crate) fn parse(text: &str) -> Arc<Self> {
+        let points = text.split(',').take(KEYS_MAX).filter_map(|point| URL_SAFE_NO_PAD.decode(point).ok());
+        Self::new(points.map(PublicKey::new).collect())
+    }
+
+    /// The form in which a region publishes them.
+    pub(crate) fn text(&self) -> String {
+        self.all().map(|key| URL_SAFE_NO_PAD.encode(&key.point)).collect::<Vec<_>>().join(",")
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &PublicKey> {
+        self.keys.iter()
     }
 
     /// The claims of a token that one of the keys has signed. The caller checks time and audience.

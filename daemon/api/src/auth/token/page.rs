@@ -1,17 +1,22 @@
 //! What those who check tokens themselves read: the pages of OpenID Connect Discovery that upstream serves.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http::HeaderValue;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use serde_json::json;
 
-use super::Issuer;
-use super::signer::{ALGORITHM, Signer};
+use super::signer::{ALGORITHM, PublicKey};
+use super::{Issuer, PublicKeys};
 use crate::http::body::{Answer, Body};
 use crate::http::request::OpenIdPath;
 
-/// The page. `url` is where clients of this region find the API.
-pub(crate) fn page(issuer: &Issuer, path: OpenIdPath, url: &str) -> Answer {
+/// The page. `url` is where clients of this region find the logical cluster, or the host.
+pub(crate) fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Answer {
+    let mut seen = BTreeSet::new();
+    let distinct = keys.iter().flat_map(|keys| keys.all()).filter(|key| seen.insert(&key.id));
     let (media_type, content) = match path {
         OpenIdPath::Configuration => (
             "application/json",
@@ -23,10 +28,9 @@ pub(crate) fn page(issuer: &Issuer, path: OpenIdPath, url: &str) -> Answer {
                 "id_token_signing_alg_values_supported": [ALGORITHM],
             }),
         ),
-        OpenIdPath::Keys => (
-            "application/jwk-set+json",
-            json!({"keys": issuer.keys.load().all().map(Signer::public_key).collect::<Vec<_>>()}),
-        ),
+        OpenIdPath::Keys => {
+            ("application/jwk-set+json", json!({"keys": distinct.map(PublicKey::to_json).collect::<Vec<_>>()}))
+        }
     };
     let mut answer = Answer::new(Body::whole(Bytes::from(content.to_string())));
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));

@@ -1,4 +1,4 @@
-//! The key that signs tokens: ES256 and nothing else.
+//! The key that signs tokens, and its public half: ES256 and nothing else.
 
 use std::fmt;
 
@@ -19,11 +19,19 @@ use crate::auth::jws::Compact;
 #[error("it is no ECDSA key of the curve P-256 in PKCS#8")]
 pub struct KeyRefused;
 
-/// A key pair with its id.
+/// A key pair.
 pub(crate) struct Signer {
     key: EcdsaKeyPair,
     /// The same key, writing signatures in the form of X.509.
     certificate_key: EcdsaKeyPair,
+    pub(super) public: PublicKey,
+}
+
+/// What verifies the signatures of one [`Signer`].
+#[derive(Clone)]
+pub(crate) struct PublicKey {
+    /// Uncompressed: 4, then both coordinates.
+    pub(super) point: Vec<u8>,
     pub(crate) id: String,
 }
 
@@ -35,14 +43,10 @@ impl Signer {
     pub(super) fn new(pkcs8: &[u8]) -> Result<Self, KeyRefused> {
         let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, pkcs8, &SystemRandom::new())
             .or(Err(KeyRefused))?;
-        // As upstream, the hash of the public key as SubjectPublicKeyInfo, so that the same key has the same id everywhere.
-        let mut hash = Sha256::new();
-        hash.update(PUBLIC_KEY_HEAD);
-        hash.update(key.public_key().as_ref());
-        let id = URL_SAFE_NO_PAD.encode(hash.finalize());
+        let public = PublicKey::new(key.public_key().as_ref().to_vec());
         let certificate_key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, pkcs8, &SystemRandom::new())
             .or(Err(KeyRefused))?;
-        Ok(Self { key, certificate_key, id })
+        Ok(Self { key, certificate_key, public })
     }
 
     /// Signs the body of a certificate. That is DER and a token is base64, so no signature can serve as both.
@@ -50,17 +54,25 @@ impl Signer {
         self.certificate_key.sign(&SystemRandom::new(), body).ok()
     }
 
-    pub(crate) fn has_signed_certificate(&self, body: &[u8], signature: &[u8]) -> bool {
-        UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, self.key.public_key()).verify(body, signature).is_ok()
-    }
-
     /// The payload with head and signature, in the compact form. `None` when the system has no randomness, which a signature
     /// needs: it is not the seam's, for two signatures with one random number would give the key away.
     pub(super) fn sign(&self, payload: &[u8]) -> Option<String> {
-        let head = json!({"alg": ALGORITHM, "kid": self.id}).to_string();
+        let head = json!({"alg": ALGORITHM, "kid": self.public.id}).to_string();
         let signed = format!("{}.{}", URL_SAFE_NO_PAD.encode(head), URL_SAFE_NO_PAD.encode(payload));
         let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes()).ok()?;
         Some(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
+    }
+}
+
+impl PublicKey {
+    pub(super) fn new(point: Vec<u8>) -> Self {
+        // As upstream, the hash of the public key as SubjectPublicKeyInfo, so that the same key has the same id everywhere.
+        let hash = Sha256::new().chain_update(PUBLIC_KEY_HEAD).chain_update(&point);
+        Self { point, id: URL_SAFE_NO_PAD.encode(hash.finalize()) }
+    }
+
+    pub(crate) fn has_signed_certificate(&self, body: &[u8], signature: &[u8]) -> bool {
+        UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &self.point).verify(body, signature).is_ok()
     }
 
     /// Whether this key has signed it. What the head says of the algorithm is compared, never followed.
@@ -69,14 +81,13 @@ impl Signer {
         if head.algorithm != ALGORITHM || head.key.is_some_and(|key| key != self.id) {
             return false;
         }
-        let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, self.key.public_key().as_ref());
+        let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, &self.point);
         key.verify(token.signed.as_bytes(), &signature).is_ok()
     }
 
     /// The public key as a JSON Web Key (RFC 7517).
-    pub(super) fn public_key(&self) -> Value {
-        // An uncompressed point: 4, then both coordinates.
-        let point = self.key.public_key().as_ref().get(1..).unwrap_or_default();
+    pub(super) fn to_json(&self) -> Value {
+        let point = self.point.get(1..).unwrap_or_default();
         let (x, y) = point.split_at(point.len() / 2);
         json!({
             "use": "sig",
@@ -92,7 +103,7 @@ impl Signer {
 
 impl fmt::Debug for Signer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Signer({})", self.id)
+        write!(f, "Signer({})", self.public.id)
     }
 }
 

@@ -30,7 +30,7 @@ fn grant<'a>(cluster: &'a ClusterId, audiences: &[&str]) -> Grant<'a> {
 }
 
 fn verify(issuer: &Issuer, token: &str, at_s: u64) -> Result<String, Refused> {
-    issuer.verify(token, &[NAME.to_owned()], at_s * 1_000).map(|bearer| bearer.user().name)
+    issuer.verify(token, &[NAME.to_owned()], at_s * 1_000, &|_| None).map(|bearer| bearer.user().name)
 }
 
 fn json_of(token: &str, part: usize) -> Value {
@@ -77,7 +77,7 @@ fn a_token_says_what_upstreams_and_kcps_say() {
         })
     );
     assert!(issuer.is_named_by(&token));
-    let bearer = issuer.verify(&token, &[NAME.to_owned()], NOW_S * 1_000).unwrap();
+    let bearer = issuer.verify(&token, &[NAME.to_owned()], NOW_S * 1_000, &|_| None).unwrap();
     let user = bearer.user();
     assert_eq!((user.name.as_str(), user.uid.as_str()), ("system:serviceaccount:n:builder", "u1"));
     assert_eq!(user.groups, ["system:serviceaccounts", "system:serviceaccounts:n", "system:authenticated"]);
@@ -119,7 +119,7 @@ fn a_token_is_for_its_audiences() {
         r#"token audiences ["vault", "other"] is invalid for the target audiences ["https://hanse.test"]"#
     );
     let wanted = ["other".to_owned(), NAME.to_owned()];
-    assert_eq!(issuer.verify(&token, &wanted, NOW_S * 1_000).unwrap().audiences, ["other"]);
+    assert_eq!(issuer.verify(&token, &wanted, NOW_S * 1_000, &|_| None).unwrap().audiences, ["other"]);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn what_others_have_signed_or_changed_is_refused() {
 fn hmac_with_the_public_key_as_the_secret_is_no_signature() {
     let (issuer, cluster) = (issuer(), ClusterId::new("abc").unwrap());
     let token = issuer.sign(grant(&cluster, &[NAME])).unwrap();
-    let key = issuer.keys.load().signing.public_key();
+    let key = issuer.keys.load().signing.public.to_json();
     let point: Vec<u8> =
         ["x", "y"].iter().flat_map(|c| URL_SAFE_NO_PAD.decode(key[c].as_str().unwrap()).unwrap()).collect();
     for secret in [point.clone(), [vec![4], point].concat(), key.to_string().into_bytes()] {
