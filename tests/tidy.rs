@@ -75,6 +75,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "workspace",
             "verbs",
             "admission",
+            "export",
             "context",
             "access",
             "publication",

@@ -219,6 +219,8 @@ impl Node {
             copy_age_max: config.workspaces.copy_age_max,
         };
         work.spawn(while_leading(led.clone(), stops.work.clone(), move || publications.clone().follow()));
+        let api = Arc::clone(&self.api);
+        work.spawn(while_leading(led.clone(), stops.work.clone(), move || api.export_reconciler().run()));
         let follower = Follower {
             home,
             forwarding: self.forwarding.clone(),

@@ -3,7 +3,7 @@
 //! The chain is upstream's: mutating policies, mutating webhooks (both once more where one of them asks for it and the object
 //! has changed), then, on the object that passed the checks of its kind, validating policies, validating webhooks and quotas.
 //! Policies and webhooks are ordinary objects of the logical cluster, read from the local replica's state; a logical cluster
-//! without any costs a few look-ups of counts.
+//! without any costs a few look-ups of counts. For a bound kind, those of the provider's logical cluster follow.
 //!
 //! It must not know how objects are stored, nor what verbs answer: it gets an [`Operation`] and gives back what became of it.
 //!
@@ -31,6 +31,7 @@ pub(crate) mod write_rules;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::apply::decode_entries;
+use hanse_schema::export::provider_of;
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_store::state::State;
@@ -39,7 +40,6 @@ use serde_json::Value;
 
 pub(crate) use crate::admission::attributes::Operation;
 use crate::admission::attributes::{Action, Attributes};
-use crate::admission::compiled::scope;
 use crate::admission::policy::Policies;
 use crate::admission::reinvocation::{Reinvocation, Round};
 use crate::admission::warnings::Warnings;
@@ -47,6 +47,7 @@ use crate::admission::webhook::Webhooks;
 use crate::context::Context;
 use crate::http::status::Failure;
 use crate::kinds::stored_object;
+use crate::publication::copy::Origin;
 
 /// The chain. One for each daemon.
 pub(crate) struct Admission {
@@ -62,8 +63,7 @@ impl Admission {
 
     /// Whether the logical cluster has anybody to ask about a request. Costs next to nothing.
     pub(crate) fn concerns(&self, context: &Context<'_>) -> bool {
-        let cluster = context.cluster.filter(|_| !is_exempt(context.kind));
-        cluster.is_some_and(|cluster| any(&context.home.view(), cluster, &[MUTATING, VALIDATING].concat()))
+        !origins(context, &context.home.view(), &[MUTATING, VALIDATING].concat()).is_empty()
     }
 
     /// Lets policies and webhooks change the object of an operation. Returns texts for `Warning` headers; nothing when nobody was
@@ -79,24 +79,26 @@ impl Admission {
         operation: &mut Operation,
     ) -> Result<Option<Vec<String>>, Failure> {
         let state = context.home.view();
-        let Some(cluster) = context.cluster.filter(|_| !is_exempt(context.kind)) else { return Ok(None) };
-        if !any(&state, cluster, &MUTATING) {
-            return Ok(None);
+        let mut warnings: Option<Vec<String>> = None;
+        for origin in origins(context, &state, &MUTATING) {
+            // Apart, so that a write that nobody asks about does not carry the room for it.
+            warnings
+                .get_or_insert_default()
+                .extend(Box::pin(self.ask_to_change((context, origin), operation, &state)).await?);
         }
-        // Apart, so that a write that nobody asks about does not carry the room for it.
-        Box::pin(self.ask_to_change(context, operation, &state)).await.map(Some)
+        Ok(warnings)
     }
 
     async fn ask_to_change(
         &self,
-        context: &Context<'_>,
+        (context, origin): (&Context<'_>, Origin),
         operation: &mut Operation,
         state: &State,
     ) -> Result<Vec<String>, Failure> {
         if operation.action == Action::Create {
             stored_object::wipe_system_fields(&mut operation.object);
         }
-        let attributes = Attributes::of(context, operation, state).await?;
+        let attributes = Attributes::of(context, origin, operation, state).await?;
         let mut warnings = Warnings::of(context);
         let owners = metadata::of(&operation.object).and_then(|metadata| metadata.get("managedFields")).cloned();
         let (mut of_policies, mut of_webhooks) = (Reinvocation::default(), Reinvocation::default());
@@ -144,20 +146,20 @@ impl Admission {
         if let Some(why) = kcp_rules::warning(context, &operation.object) {
             warnings.warn(why);
         }
-        if !is_exempt(context.kind) && any(&state, cluster, &VALIDATING) {
-            Box::pin(self.ask_to_allow(context, operation, &state, &mut warnings)).await?;
+        for origin in origins(context, &state, &VALIDATING) {
+            Box::pin(self.ask_to_allow((context, origin), operation, &state, &mut warnings)).await?;
         }
         Ok((warnings.into_warnings(), quota::preconditions(context, operation, &state)))
     }
 
     async fn ask_to_allow(
         &self,
-        context: &Context<'_>,
+        (context, origin): (&Context<'_>, Origin),
         operation: &Operation,
         state: &State,
         warnings: &mut Warnings,
     ) -> Result<(), Failure> {
-        let attributes = Attributes::of(context, operation, state).await?;
+        let attributes = Attributes::of(context, origin, operation, state).await?;
         self.policies.validate(&attributes, operation, state, warnings).await?;
         self.webhooks.validate(&attributes, operation, state, warnings).await
     }
@@ -180,9 +182,13 @@ const MUTATING: [&str; 2] = [policy::MUTATING_BINDINGS, webhook::MUTATING];
 /// What there must be one of for a validating step.
 const VALIDATING: [&str; 2] = [policy::VALIDATING_BINDINGS, webhook::VALIDATING];
 
-/// Whether there is an object of one of the resources.
-fn any(state: &State, cluster: &ClusterId, resources: &[&str]) -> bool {
-    resources.iter().any(|resource| state.count(&scope(cluster, resource)) > 0)
+/// The logical clusters with a say about a request that have an object of one of the resources: its own, and the provider's.
+fn origins(context: &Context<'_>, state: &State, resources: &[&str]) -> Vec<Origin> {
+    let Some(cluster) = context.cluster.filter(|_| !is_exempt(context.kind)) else { return Vec::new() };
+    let provider = context.kind.bound_as().and_then(provider_of).and_then(|id| ClusterId::new(id).ok());
+    let provider = provider.filter(|provider| provider != cluster).map(|provider| Origin::of(state, &provider));
+    let both = [Origin { cluster: cluster.clone(), elsewhere: None }].into_iter().chain(provider);
+    both.filter(|origin| resources.iter().any(|resource| state.count(&origin.scope(resource)) > 0)).collect()
 }
 
 /// The configurations themselves are never up to what they configure: a broken one could not be repaired.

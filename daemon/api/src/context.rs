@@ -11,6 +11,7 @@ use hanse_schema::kind::{Kind, Part};
 use hanse_schema::time::{Moment, Precision};
 use hanse_store::home::Home;
 use hanse_store::key::{Key, Scope};
+use hanse_store::object::Object;
 use http::HeaderMap;
 
 use crate::auth::user::User;
@@ -19,7 +20,8 @@ use crate::context::services::Services;
 use crate::federation::Purpose;
 use crate::http::query::Query;
 use crate::http::request::ResourcePath;
-use crate::http::status::{Failure, Subject, qualified};
+use crate::http::status::{Failure, Subject};
+use crate::kinds::binding::Claim;
 use crate::kinds::conversion::Converter;
 use crate::kinds::view::View;
 
@@ -40,6 +42,8 @@ pub(crate) struct Context<'a> {
     pub(crate) purpose: &'a Purpose,
     /// `None` where the request is not audited.
     pub(crate) annotations: Option<&'a Annotations>,
+    /// For a provider's request: what he may do here, in place of the workspace's roles.
+    pub(crate) claim: Option<&'a Claim>,
 }
 
 impl Context<'_> {
@@ -50,8 +54,17 @@ impl Context<'_> {
 
     /// Where the kind's objects are stored.
     pub(crate) fn storage(&self) -> String {
-        let (group, plural) = &self.kind.storage;
-        qualified(group, plural)
+        self.kind.storage_name()
+    }
+
+    /// Hides from a provider what his claim does not open.
+    pub(crate) fn expect_visible(&self, key: &Key, object: &Object) -> Result<(), Failure> {
+        match self.claim {
+            Some(claim) if !claim.covers((key.namespace(), key.name()), |label| object.label(label)) => {
+                Err(Failure::NotFound(self.subject(key.name())))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The key of an object of the request's kind, logical cluster and namespace.

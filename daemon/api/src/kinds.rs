@@ -5,6 +5,7 @@
 pub(crate) mod cluster_lock;
 pub(crate) mod stored_object;
 
+pub(crate) mod binding;
 pub(crate) mod conversion;
 pub(crate) mod definitions;
 pub(crate) mod flow_control;

@@ -16,9 +16,10 @@
 //! workspace    what writes of Workspaces add: placement, names, rows of the tree, restored contents
 //! verbs        one file for each verb; all writes take one way
 //! admission    who has a say about a write: the server's own rules, policies, webhooks, quotas
+//! export       APIExports and APIBindings: what their writes add, and what follows from them later
 //! context      what a verb knows of its request, and the services that it may use
 //! access       whether a user may: RBAC, kcp's layers, impersonation
-//! publication  copies of other regions' access rules and types
+//! publication  copies of other regions' access rules, types and exports
 //! kinds        which kinds there are, their versions, discovery, OpenAPI, tables
 //! auth         who is asking
 //! federation   the port to other regions, and the form in which requests are forwarded
@@ -46,6 +47,8 @@ pub mod publication;
 mod access;
 
 pub mod context;
+
+pub mod export;
 
 mod admission;
 

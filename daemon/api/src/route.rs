@@ -7,28 +7,35 @@ mod forwarding;
 mod inactive;
 pub(crate) mod inquiry;
 mod lifecycle;
+mod provider;
 pub(crate) mod token_user;
 
 use std::sync::Arc;
 
-use hanse_base::id::{ClusterId, Revision};
+use hanse_base::id::ClusterId;
+use hanse_schema::export::provider_of;
 use hanse_schema::kind::Verb as KindVerb;
 use hanse_schema::kind::{Kind, Part, by_plural};
-use hanse_store::state::ROOT;
+use hanse_store::state::{ROOT, State};
 
+use crate::access::rule::Action;
 use crate::admission::Admission;
 use crate::context::Context;
 use crate::context::services::Services;
+use crate::export::maximum;
 use crate::http::answer;
 use crate::http::body::Answer;
 use crate::http::request::{ADMIN_CLUSTER, RequestKind, ResourcePath, Verb};
-use crate::http::status::{Failure, Subject};
+use crate::http::request_body::RequestBody;
+use crate::http::status::{Failure, Subject, qualified};
+use crate::kinds::binding::{Claim, definition_by_identity};
 use crate::kinds::conversion::Converter;
 use crate::kinds::definitions::Found;
 use crate::kinds::view::View;
 use crate::kinds::{flow_control, shard};
 use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
+use crate::route::provider::Opened;
 use crate::verbs;
 use crate::verbs::call::Call;
 use crate::workspace;
@@ -40,7 +47,7 @@ use crate::workspace;
 pub(crate) async fn route(
     services: &Arc<Services>,
     admission: &Admission,
-    inquiry: Inquiry<'_>,
+    mut inquiry: Inquiry<'_>,
     permit: Permit,
 ) -> Result<Answer, Failure> {
     if let Place::Here(located) = permit.place() {
@@ -49,13 +56,14 @@ pub(crate) async fn route(
     let RequestKind::Resource(path) = &inquiry.request.kind else {
         return match (&inquiry.request.kind, permit.place()) {
             (RequestKind::MyWorkspaces, _) => Box::pin(access_pages::my_workspaces(services, &inquiry.user)).await,
+            (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &inquiry.user)).await,
             (RequestKind::WhoCan, Place::Here(located)) => {
                 Box::pin(access_pages::who_can(services, &inquiry, &located.cluster)).await
             }
-            (RequestKind::WhoCan, Place::Elsewhere(located)) => {
+            (kind, Place::Elsewhere(located)) if *kind == RequestKind::WhoCan || inquiry.request.export.is_some() => {
                 Box::pin(forwarding::forward(services, inquiry, located)).await
             }
-            (_, place) => Box::pin(documents::answer(services, &inquiry, place)).await,
+            _ => Box::pin(documents::answer(services, &inquiry, &permit)).await,
         };
     };
     let of_region;
@@ -85,26 +93,80 @@ pub(crate) async fn route(
         }
         Place::Here(located) => Some(&located.cluster),
     };
-    let found = match by_plural(&path.group, &path.version, &path.resource) {
-        Some(kind) => built_in(kind),
-        None => custom(services, cluster.ok_or(Failure::NoSuchPath)?, path).await?,
+    let (found, claim) = match (permit.opened(), by_plural(&path.group, &path.version, &path.resource)) {
+        (Some(Opened::Resource(found, claim)), _) => (found.clone(), Some(&**claim)),
+        (_, Some(kind)) => (Found::built_in(kind), None),
+        (_, None) => (custom(services, cluster, (path, inquiry.request.identity.as_deref())).await?, None),
     };
-    answer_here(services, admission, inquiry, (cluster, found)).await
+    let target = Target { cluster, found, claim };
+    if target.found.kind.bound_as().is_some() {
+        return Box::pin(answer_bound(services, admission, &mut inquiry, target)).await;
+    }
+    answer_here(services, admission, &mut inquiry, &target).await
 }
 
-fn built_in(kind: &Arc<Kind>) -> Found {
-    Found { kind: Arc::clone(kind), since: Revision::default() }
+/// The objects that a request is about.
+struct Target<'a> {
+    cluster: Option<&'a ClusterId>,
+    found: Found,
+    claim: Option<&'a Claim>,
 }
 
-/// The kind that a definition in the logical cluster gives the path. One that the local replica does not know is looked for
+/// The kind that a definition or a binding gives the path. One that the local replica does not know is looked for
 /// once more in a state that holds everything acknowledged, so that one finds what one has just defined.
-async fn custom(services: &Services, cluster: &ClusterId, path: &ResourcePath) -> Result<Found, Failure> {
-    let home = services.federation.local();
-    let place = (&*path.group, &*path.version, &*path.resource);
-    if let Some(found) = services.definitions.find(&home.view(), cluster, place) {
+async fn custom(
+    services: &Services,
+    cluster: Option<&ClusterId>,
+    (path, identity): (&ResourcePath, Option<&str>),
+) -> Result<Found, Failure> {
+    let (home, definitions) = (services.federation.local(), &services.definitions);
+    let start = identity.map(|identity| format!("{}:{identity}:", qualified(&path.group, &path.resource)));
+    let find = |state: &State| {
+        let key = match cluster {
+            Some(cluster) => definitions.key(state, cluster, (&path.group, &path.resource))?,
+            None => definition_by_identity(state, start.as_ref()?)?,
+        };
+        definitions
+            .at(state, &key, &path.version)
+            .filter(|_| start.as_ref().is_none_or(|start| key.namespace().starts_with(start)))
+    };
+    if let Some(found) = find(&home.view()) {
         return Ok(found);
     }
-    services.definitions.find(&*home.read().await?, cluster, place).ok_or(Failure::NoSuchPath)
+    find(&*home.read().await?).ok_or(Failure::NoSuchPath)
+}
+
+/// Answers for a bound kind. Where its export changes meanwhile, a read or a refused write begins again with the new schema.
+async fn answer_bound(
+    services: &Arc<Services>,
+    admission: &Admission,
+    inquiry: &mut Inquiry<'_>,
+    mut target: Target<'_>,
+) -> Result<Answer, Failure> {
+    let key = target.found.definition.clone().ok_or(Failure::NoSuchPath)?;
+    if let Some(cluster) = target.cluster.filter(|_| target.claim.is_none()) {
+        maximum::check(services, &key, (&inquiry.user, cluster.as_str()), &Action::of(&inquiry.request)).await?;
+    }
+    let body = inquiry.body.read().await?;
+    loop {
+        *inquiry.body = RequestBody::Whole(body.clone());
+        let answer = answer_here(services, admission, inquiry, &target).await;
+        let (state, Found { kind, since, .. }) = (services.federation.local().view(), &target.found);
+        let changed_nothing = inquiry.method == http::Method::GET
+            || answer.as_ref().is_err_and(|failure| !matches!(failure.code(), 500 | 504));
+        if !changed_nothing {
+            return answer;
+        }
+        // A successor may serve it by now, but not to the former provider.
+        let now = match target.cluster.filter(|_| target.claim.is_none()) {
+            Some(cluster) => services.definitions.find(&state, cluster, (&kind.group, &kind.version, &kind.plural)),
+            None => services.definitions.at(&state, &key, &kind.version),
+        };
+        match now.filter(|now| now.since != *since && now.kind.bound_as() == kind.bound_as()) {
+            Some(now) => target.found = now,
+            None => return answer,
+        }
+    }
 }
 
 /// The part of the kind that the path names.
@@ -120,20 +182,22 @@ fn part(kind: &Kind, path: &ResourcePath) -> Result<Part, Failure> {
 async fn answer_here(
     services: &Arc<Services>,
     admission: &Admission,
-    inquiry: Inquiry<'_>,
-    (cluster, found): (Option<&ClusterId>, Found),
+    inquiry: &mut Inquiry<'_>,
+    &Target { cluster, ref found, claim }: &Target<'_>,
 ) -> Result<Answer, Failure> {
     let Inquiry { request, headers, body, user, proof, purpose, carried, annotations, .. } = inquiry;
     let annotations = annotations.as_ref();
     let RequestKind::Resource(path) = &request.kind else { return Err(Failure::NoSuchPath) };
-    let (user, purpose, headers, query) = (&*user, &purpose, &headers, &request.query);
+    let (user, purpose, headers, query) = (&**user, &*purpose, &*headers, &request.query);
     let (kind, part) = (&found.kind, part(&found.kind, path)?);
-    let view = View::new(Arc::clone(kind), found.since, Converter::new(&services.egress, &services.random, cluster));
+    let provider = kind.bound_as().and_then(provider_of).and_then(|id| ClusterId::new(id).ok());
+    let view =
+        View::new(found.clone(), Converter::new(&services.egress, &services.random, cluster.or(provider.as_ref())));
     let home = services.federation.local();
     let context =
-        Context { services, home, cluster, kind, part, view, path, query, headers, user, purpose, annotations };
+        Context { services, home, cluster, kind, part, view, path, query, headers, user, purpose, annotations, claim };
     let call = Call { context, admission };
-    let sender = workspace::Sender { proof: &proof, request: &request, carried };
+    let sender = workspace::Sender { proof, request, carried: *carried };
     if workspace::is_workspace(kind) && !path.verb.reads() {
         return Box::pin(workspace::write(&call, sender, body)).await;
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::ClusterId;
+use hanse_schema::export::BINDINGS;
 use hanse_store::history::{Event, EventKind};
 use hanse_store::key::Key;
 use hanse_store::state::State;
@@ -82,11 +83,13 @@ impl Noticing {
 
     fn definition(&mut self, state: &State, event: &Event, items: &mut Vec<Item>) {
         let key = &event.key;
+        if matches!(key.resource(), CUSTOM_RESOURCE_DEFINITIONS | BINDINGS)
+            && let Some(keys) = self.unresolved.remove(&key.cluster())
+        {
+            self.unresolved_count -= keys.len();
+            items.extend(keys.into_iter().map(Item::Dependent));
+        }
         if key.resource() == CUSTOM_RESOURCE_DEFINITIONS {
-            if let Some(keys) = self.unresolved.remove(&key.cluster()) {
-                self.unresolved_count -= keys.len();
-                items.extend(keys.into_iter().map(Item::Dependent));
-            }
             items.extend(ending(state, key));
             self.rivals(state, event, items);
         } else if !self.ending.is_empty()

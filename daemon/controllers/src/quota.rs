@@ -5,6 +5,7 @@
 //! is never used: there are no pods.
 
 use hanse_base::id::ClusterId;
+use hanse_schema::export::shown_name;
 use hanse_schema::kind::Part;
 use hanse_schema::quantity::Quantity;
 use hanse_store::history::{Event, EventKind};
@@ -88,6 +89,8 @@ fn status(state: &State, place: &(ClusterId, &str), quota: &Value) -> Map<String
         let number = match resource_of(item) {
             Some(_) if scoped => 0,
             Some(resource) => {
+                let resource =
+                    state.cluster_resources(&place.0).find(|stored| shown_name(stored) == resource).unwrap_or(resource);
                 let (cluster, namespace) = (Some(place.0.clone()), Some(place.1.to_owned()));
                 state.count(&Scope { resource: resource.to_owned(), cluster, namespace })
             }

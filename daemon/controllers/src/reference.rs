@@ -1,11 +1,12 @@
 //! Whom an object's `metadata.ownerReferences` name, and what is to be thought of them.
 //!
 //! A reference names its owner by API version, kind, name and uid. Which resource that is, the table of built-in kinds
-//! says, or the definitions of custom resources in the same logical cluster.
+//! says, or the definitions of custom resources that the same logical cluster has or binds.
 
 use std::collections::BTreeMap;
 
 use hanse_base::id::{ClusterId, Revision};
+use hanse_schema::export::{self, BINDINGS, BOUND_CLUSTER, BOUND_DEFINITIONS};
 use hanse_schema::kind;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND};
 use hanse_store::key::{Key, Scope};
@@ -156,12 +157,7 @@ impl Definitions {
             None => ("", version),
         };
         if let Some(kind) = kind::by_kind(group, version, kind) {
-            let (group, plural) = &kind.storage;
-            let resource = if group.is_empty() { plural.to_string() } else { format!("{plural}.{group}") };
-            return Some((resource, kind.namespaced));
-        }
-        if group.is_empty() {
-            return None;
+            return Some((kind.storage_name(), kind.namespaced));
         }
         let likely = format!("{}s.{group}", kind.to_lowercase());
         let likely = Key::new(CUSTOM_RESOURCE_DEFINITIONS, cluster, "", &likely).ok();
@@ -176,6 +172,26 @@ impl Definitions {
             .map(|(key, _)| key)
             .filter(of_group)
             .find_map(|key| self.of(state, key, (version, kind)))
+            .or_else(|| self.bound(state, cluster, (group, version, kind)))
+    }
+
+    fn bound(
+        &mut self,
+        state: &State,
+        cluster: &ClusterId,
+        (group, version, kind): (&str, &str, &str),
+    ) -> Option<(String, bool)> {
+        let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
+        let place = ClusterId::new(BOUND_CLUSTER).ok()?;
+        state.list(&scope, None).find_map(|(_, binding)| {
+            let binding = parse(&binding.bytes());
+            let mut of_group =
+                export::bound_resources(&binding).filter(|(_, entry)| export::resource_of(entry).0 == group);
+            of_group.find_map(|(storage, _)| {
+                let key = Key::new(BOUND_DEFINITIONS, &place, &storage, &export::bound_export(&binding)).ok()?;
+                Some((storage, self.of(state, &key, (version, kind))?.1))
+            })
+        })
     }
 
     /// What a definition says, when it serves the kind.

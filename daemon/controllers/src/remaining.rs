@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use hanse_schema::export::shown_name;
+
 /// Numbers of objects that stay, by group-resource and by the finalizer that keeps them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Remaining {
@@ -25,7 +27,7 @@ impl Remaining {
 
     /// As many objects stay, for another reason than finalizers.
     pub(crate) fn add_many(&mut self, resource: &str, number: u64) {
-        *self.resources.entry(resource.to_owned()).or_default() += number;
+        *self.resources.entry(shown_name(resource).to_owned()).or_default() += number;
     }
 
     pub(crate) fn is_empty(&self) -> bool {

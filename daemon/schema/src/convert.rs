@@ -1,10 +1,11 @@
-//! The two forms of the one stored event: `v1` and `events.k8s.io/v1`.
+//! Built-in kinds with two forms: events (`v1` and `events.k8s.io/v1`), and exports and bindings (`v1alpha2` and `v1alpha1`).
 //!
-//! Everything behind the decoder (defaults, validation, selectors, tables, storage) sees the stored form, which is `v1`.
+//! Everything behind the decoder (defaults, validation, selectors, tables, storage) sees the stored form, which is the first.
 
 use serde_json::{Map, Value};
 
 use crate::decode::written_field;
+use crate::export::v1alpha1;
 use crate::field::TypeDescriptor;
 use crate::kind::Kind;
 use crate::types::{core, events};
@@ -12,12 +13,18 @@ use crate::types::{core, events};
 /// From the form in which a kind is served to the form in which it is stored.
 #[must_use]
 pub fn to_stored(kind: &Kind, object: Value) -> Value {
+    if is_older_version(kind) {
+        return v1alpha1::up(object);
+    }
     if is_events_form(kind) { translate(object, &events::EVENT, &core::EVENT, "v1") } else { object }
 }
 
 /// From the form in which a kind is stored to the form in which it is served.
 #[must_use]
 pub fn from_stored(kind: &Kind, object: Value) -> Value {
+    if is_older_version(kind) {
+        return v1alpha1::down(object);
+    }
     if is_events_form(kind) { translate(object, &core::EVENT, &events::EVENT, "events.k8s.io/v1") } else { object }
 }
 
@@ -26,7 +33,7 @@ pub fn from_stored(kind: &Kind, object: Value) -> Value {
 #[must_use]
 pub fn applied_to_stored(kind: &Kind, applied: Value) -> Value {
     if !is_events_form(kind) {
-        return applied;
+        return to_stored(kind, applied);
     }
     let Value::Object(fields) = applied else { return applied };
     let renamed = fields.into_iter().map(|(name, value)| match NAMES.iter().find(|(_, events)| *events == name) {
@@ -40,7 +47,11 @@ pub fn applied_to_stored(kind: &Kind, applied: Value) -> Value {
 /// Whether the forms differ, so that stored bytes are not what is answered.
 #[must_use]
 pub fn is_converted(kind: &Kind) -> bool {
-    is_events_form(kind)
+    is_events_form(kind) || is_older_version(kind)
+}
+
+fn is_older_version(kind: &Kind) -> bool {
+    kind.version != kind.stored().version
 }
 
 fn is_events_form(kind: &Kind) -> bool {

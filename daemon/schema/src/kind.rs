@@ -92,8 +92,12 @@ pub struct Custom {
     pub storage_version: Text,
     /// All versions of the definition: objects and the owners of their fields may be of one that is not served.
     pub versions: Arc<[CustomVersion]>,
-    /// The webhook that converts between versions; without one only `apiVersion` differs.
+    /// The webhook that converts between versions.
     pub conversion: Option<Arc<ConversionWebhook>>,
+    /// The rules of an APIConversion, which convert where there is no webhook.
+    pub rules: Arc<crate::export::conversion::Rules>,
+    /// For an exported kind, its [`storage_name`](crate::export::storage_name).
+    pub bound_as: Option<String>,
 }
 
 impl Custom {
@@ -176,10 +180,22 @@ impl Kind {
     /// The kind in whose form objects are stored: itself, but for built-in kinds that share storage.
     #[must_use]
     pub fn stored(&self) -> &Self {
-        if (&self.group, &self.plural) == (&self.storage.0, &self.storage.1) {
+        if (&self.group, &self.plural) == (&self.storage.0, &self.storage.1) && self.group != crate::export::GROUP {
             return self;
         }
         by_storage(&self.storage.0, &self.storage.1).map_or(self, |kind| kind)
+    }
+
+    /// The resource that its objects are stored under.
+    #[must_use]
+    pub fn storage_name(&self) -> String {
+        self.bound_as().map_or_else(|| qualified(&self.storage.1, &self.storage.0), str::to_owned)
+    }
+
+    /// As [`Kind::storage_name`], for an exported kind only.
+    #[must_use]
+    pub fn bound_as(&self) -> Option<&str> {
+        self.custom()?.bound_as.as_deref()
     }
 
     /// Whether objects are questions, which are answered at once and never stored.

@@ -5,6 +5,7 @@ mod certificate;
 mod core;
 mod definition;
 mod event;
+mod export;
 mod flow_control;
 mod kcp;
 mod lease;
@@ -49,14 +50,13 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         lease::lease(),
         flow_control::flow_schema(),
         flow_control::priority_level(),
-        kcp::api_binding(),
         kcp::logical_cluster(),
         kcp::shard(),
         kcp::workspace_authentication(),
         kcp::workspace(),
         kcp::workspace_type(),
     ];
-    kinds.into_iter().map(Arc::new).collect()
+    kinds.into_iter().chain(export::all()).map(Arc::new).collect()
 });
 
 /// The kind that is sent to `…/token` of a service account, which is no resource of its own.

@@ -16,7 +16,7 @@
 //! Reading order: [`field`] (descriptors) and `types` (their tables), [`kind`] and [`kinds`] (what is served), [`decode`] and
 //! [`protobuf`], [`mod@default`], [`validate`] with [`metadata`] and [`cause`], [`patch`], [`apply`] (server-side apply and managed
 //! fields), [`selector`], [`table`], [`openapi`]. Of custom resources: [`definition`] (the objects that define kinds), then
-//! [`structural`] (what these say of objects). Rules and amounts are [`hanse_cel`]'s.
+//! [`structural`] (what these say of objects) and [`export`]. Rules and amounts are [`hanse_cel`]'s.
 //!
 //! Deliberately absent: code by kind where a table does; the `json` reader and `format` rules are private; where definitions
 //! are, which of them are compiled already, and who calls their webhooks: that is the API server's.
@@ -29,6 +29,7 @@ pub mod types;
 pub mod structural;
 
 pub mod definition;
+pub mod export;
 
 pub mod kind;
 pub mod kinds;
@@ -50,3 +51,4 @@ pub mod patch;
 pub mod selector;
 pub mod table;
 pub mod time;
+pub mod value;

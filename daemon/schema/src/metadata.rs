@@ -429,5 +429,20 @@ const IMMUTABLE: [(&str, bool); 6] = [
     ("deletionGracePeriodSeconds", false),
 ];
 
+/// Sets an annotation, or removes it.
+pub(crate) fn annotate(object: &mut Value, key: &str, value: Option<Value>) {
+    let mut annotations = annotations(object).cloned().unwrap_or_default();
+    if annotations.shift_remove(key).is_none() && value.is_none() {
+        return;
+    }
+    annotations.extend(value.map(|value| (key.to_owned(), value)));
+    annotations.sort_keys();
+    if annotations.is_empty() {
+        remove_field(object, "annotations");
+    } else if let Some(metadata) = of_mut(object) {
+        set_field(metadata, "annotations", annotations.into());
+    }
+}
+
 #[cfg(test)]
 mod metadata_test;

@@ -2,6 +2,9 @@
 
 pub mod admission;
 pub mod api_binding;
+pub mod api_export;
+pub mod api_schema;
+pub mod apis_v1alpha1;
 pub mod authentication;
 pub mod authorization;
 pub mod autoscaling;
@@ -15,5 +18,6 @@ pub mod kcp;
 pub mod meta;
 pub mod rbac;
 pub mod shard;
+pub mod topology;
 pub mod workspace_authentication;
 pub mod workspace_type;

@@ -137,6 +137,12 @@ impl Object {
         &self.labels
     }
 
+    /// The value of one label.
+    #[must_use]
+    pub fn label(&self, key: &str) -> Option<&str> {
+        Some(&self.labels[self.labels.binary_search_by(|(own, _)| (**own).cmp(key)).ok()?].1)
+    }
+
     /// Whether `metadata.deletionTimestamp` is set.
     #[must_use]
     pub fn deleting(&self) -> bool {

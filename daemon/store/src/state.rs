@@ -262,6 +262,24 @@ impl State {
         self.content.resources()
     }
 
+    /// As [`State::resources`], in one logical cluster.
+    pub fn cluster_resources<'a>(&'a self, cluster: &'a ClusterId) -> impl Iterator<Item = &'a str> {
+        self.content.cluster_resources(cluster)
+    }
+
+    /// A picture for one reader, with objects that nobody stores, as if they had always been there. Stored ones go first.
+    #[must_use]
+    pub fn with_implied(&self, implied: impl IntoIterator<Item = (Key, Draft)>) -> Self {
+        let mut state = self.clone();
+        for (key, draft) in implied {
+            if let Some(object) = Object::new(&draft, FIRST_REVISION).filter(|_| state.get(&key).is_none()) {
+                state.content.add(&key, object.size(), FIRST_REVISION);
+                state.objects.insert(key, Arc::new(object));
+            }
+        }
+        state
+    }
+
     /// The keys of all objects in a logical cluster behind `after`, in order; take as many as you need. Workspace
     /// objects are among them: one for each child.
     pub fn cluster_content<'a>(

@@ -10,12 +10,14 @@ use hanse_cel::value::Value as CelValue;
 use hanse_schema::decode::{FieldValidation, decode, redecode};
 use hanse_schema::default::{defaults, for_create, for_update};
 use hanse_schema::definition::compile::Definition;
+use hanse_schema::export::conversion::Rules;
 use hanse_schema::kind::{Kind, Part};
+use hanse_schema::kinds::KINDS;
 use hanse_schema::structural::build::build;
 use hanse_schema::structural::jsonpath::JsonPath;
 use hanse_schema::structural::pattern::Pattern;
 use hanse_schema::structural::prune::{Root, prune};
-use hanse_schema::{openapi, table, validate};
+use hanse_schema::{convert, openapi, table, validate};
 use serde_json::{Value, json};
 
 use crate::input;
@@ -26,6 +28,8 @@ pub(crate) const TARGETS: &[Target] = &[
     Target { name: "definition", run: definition, seeds: definitions },
     Target { name: "structural-schema", run: schema, seeds: schemas },
     Target { name: "custom-object", run: custom_object, seeds: custom_objects },
+    Target { name: "export-versions", run: export_versions, seeds: exports },
+    Target { name: "api-conversion", run: api_conversion, seeds: api_conversions },
     Target { name: "jsonpath", run: jsonpath, seeds: jsonpaths },
     Target { name: "pattern", run: pattern, seeds: patterns },
     Target { name: "cel", run: cel, seeds: expressions },
@@ -88,6 +92,49 @@ fn definition(bytes: &[u8]) -> bool {
 
 fn definitions() -> Vec<Vec<u8>> {
     vec![input::joined([&boats().to_string(), &boat().to_string()])]
+}
+
+/// A valid export or binding keeps its claims on the way through v1alpha1.
+fn export_versions(bytes: &[u8]) -> bool {
+    let mut older = KINDS.iter().filter(|kind| kind.version != kind.stored().version);
+    older.any(|kind| {
+        drop(serde_json::from_slice(bytes).map(|applied| convert::applied_to_stored(kind, applied)));
+        let Ok(decoded) = decode(kind.stored(), bytes, FieldValidation::Warn) else { return false };
+        let back = convert::to_stored(kind, convert::from_stored(kind, decoded.value.clone()));
+        if validate::create(kind, &decoded.value).is_empty() {
+            assert_eq!(back["spec"]["permissionClaims"], decoded.value["spec"]["permissionClaims"]);
+        }
+        true
+    })
+}
+
+fn exports() -> Vec<Vec<u8>> {
+    let claims = json!([{"resource": "secrets", "verbs": ["get"], "state": "Accepted", "selector": {"matchLabels": {"a": "b"}}}]);
+    let resources = json!([{"name": "boats", "group": "a.b", "schema": "v.boats.a.b"}]);
+    let spec = json!({"reference": {"export": {"name": "e"}}, "resources": resources, "permissionClaims": claims});
+    let object =
+        |kind| json!({"apiVersion": "apis.kcp.io/v1alpha2", "kind": kind, "metadata": {"name": "e"}, "spec": spec});
+    ["APIBinding", "APIExport"].map(|kind| object(kind).to_string().into_bytes()).into()
+}
+
+/// Rules that compile leave an object the one that it is.
+fn api_conversion(bytes: &[u8]) -> bool {
+    let Some(rules) = serde_json::from_slice(bytes).ok().and_then(|rules| Rules::compile(&rules).ok()) else {
+        return false;
+    };
+    let mut object = boat();
+    if ["harbour.example.com/v2", "harbour.example.com/v1"]
+        .iter()
+        .all(|version| rules.convert(&mut object, version).is_ok())
+    {
+        assert!(object["metadata"]["name"] == "cog" && object["kind"] == "Boat");
+    }
+    true
+}
+
+fn api_conversions() -> Vec<Vec<u8>> {
+    let rule = json!({"field": ".spec.crew", "destination": ".spec.name.hands", "transformation": "self * 2"});
+    vec![json!([{"from": "v1", "to": "v2", "rules": [rule], "preserve": [".spec.tags"]}]).to_string().into_bytes()]
 }
 
 /// A body for a kind that is defined: what is read is read once more as the same.

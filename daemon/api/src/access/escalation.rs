@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use hanse_schema::cause::quote;
 use hanse_schema::metadata;
+use hanse_schema::value::items;
 use serde_json::Value;
 
 use crate::access::decision::Rights;
 use crate::access::defaults::everything;
 use crate::access::role::{Binding, RoleKind};
-use crate::access::rule::{Action, RBAC, Rule, items};
+use crate::access::rule::{Action, RBAC, Rule};
 use crate::http::status::{Failure, Subject};
 
 /// Comparisons of names for one write: a rule stands for the product of its lists. Above it: 403.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, Revision};
+use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::Value;
@@ -20,7 +21,7 @@ use crate::federation::Federation;
 use crate::http::status::Failure;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::publication::copy;
-use crate::publication::excerpt::{PUBLISHED, excerpt, published, scope};
+use crate::publication::excerpt::{DECIDING, excerpt, published, scope};
 use crate::publication::message::{Question, ask};
 
 /// Logical clusters whose policies are kept parsed. Above it those that were not used lately are parsed again when they are.
@@ -90,6 +91,19 @@ impl Policies {
         decide(&Rights::of(user, &policy))
     }
 
+    /// As [`Policies::decide`], but a young copy may allow: requests for an export do not wait for the provider's region.
+    pub(crate) async fn decide_nearby<T>(
+        &self,
+        cluster: &ClusterId,
+        user: &User,
+        decide: impl Fn(&Rights<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        if let Ok(decided) = decide(&Rights::of(user, &*self.of(cluster, user, Freshness::Local).await?)) {
+            return Ok(decided);
+        }
+        decide(&Rights::of(user, &*self.of(cluster, user, Freshness::Newest).await?))
+    }
+
     /// The policy of a logical cluster, for a request of this user.
     ///
     /// # Errors
@@ -149,7 +163,7 @@ impl Policies {
             return Arc::clone(&held.policy);
         }
         let elsewhere = state.home_of(cluster).filter(|group| *group != state.group());
-        let resources = PUBLISHED.into_iter().chain([ROLES, ROLE_BINDINGS]);
+        let resources = DECIDING.into_iter().chain([ROLES, ROLE_BINDINGS]);
         let changed = match elsewhere {
             Some(group) => copy::last_change(state, group),
             None => resources.clone().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default(),
@@ -166,7 +180,9 @@ impl Policies {
                 let known = before.as_ref().and_then(|held| held.entries.get(&object.revision())).cloned();
                 let namespace = if elsewhere.is_some() { "" } else { key.namespace() };
                 entries.extend(
-                    known.or_else(|| parse(resource, namespace, object)).map(|entry| (object.revision(), entry)),
+                    known
+                        .or_else(|| parse(state, key, (resource, namespace), object))
+                        .map(|entry| (object.revision(), entry)),
                 );
             }
         }
@@ -194,9 +210,9 @@ impl Policies {
     }
 }
 
-fn parse(resource: &'static str, namespace: &str, object: &Object) -> Option<Entry> {
-    let object: Value = match resource {
-        LOGICAL_CLUSTERS => excerpt(resource, object)?,
+fn parse(state: &State, key: &Key, (resource, namespace): (&'static str, &str), object: &Object) -> Option<Entry> {
+    let object: Value = match key.resource() {
+        LOGICAL_CLUSTERS => excerpt(state, key, object)?,
         _ => serde_json::from_slice(&object.bytes()).ok()?,
     };
     Some(Entry::of(resource, namespace, object))

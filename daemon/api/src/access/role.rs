@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use hanse_schema::cause::quote;
 use hanse_schema::metadata;
+use hanse_schema::value::{items, text};
 use serde_json::Value;
 
-use crate::access::rule::{Rule, items, text};
+use crate::access::rule::Rule;
 
 /// The default roles that others add rules to. Each includes those before it.
 pub(crate) const AGGREGATED: [&str; 3] = ["view", "edit", "admin"];

@@ -1,6 +1,7 @@
 //! What a user wants to do, and whether a `PolicyRule` grants it (k8s.io/kubernetes/pkg/apis/rbac/v1/evaluation_helpers.go).
 
 use hanse_schema::cause::quote;
+use hanse_schema::value::{items, texts};
 use serde_json::Value;
 
 use crate::http::request::{Request, RequestKind, Verb};
@@ -121,19 +122,4 @@ impl Rule {
             && self.resources.iter().any(is_resource)
             && (self.names.is_empty() || self.names.iter().any(|name| name == action.name))
     }
-}
-
-/// The items of a JSON list; none of anything else.
-pub(crate) fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-/// The texts of a JSON list.
-pub(crate) fn texts(list: &Value) -> Vec<String> {
-    items(list).iter().filter_map(Value::as_str).map(str::to_owned).collect()
-}
-
-/// A JSON text; empty for anything else.
-pub(crate) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
+use hanse_schema::value::{items, text};
 use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::access::identity::{ORIGIN, confine};
 use crate::access::policies::Policies;
-use crate::access::rule::{items, text};
 use crate::auth::oidc::JwtAuthenticator;
 use crate::auth::user::{AUTHENTICATED, User};
 use crate::cache::Cache;

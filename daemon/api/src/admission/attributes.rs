@@ -13,6 +13,7 @@ use serde_json::{Map, Value, json};
 use crate::admission::write_rules;
 use crate::context::Context;
 use crate::http::status::{Failure, Subject};
+use crate::publication::copy::Origin;
 
 /// What is done to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +75,8 @@ impl Operation {
 /// One operation, as rules, reviews and expressions see it.
 pub(crate) struct Attributes<'a> {
     pub(crate) context: &'a Context<'a>,
+    /// Whose policies and webhooks are asked.
+    pub(crate) origin: Origin,
     pub(crate) action: Action,
     /// Empty while a generated name is not known, and for each object of a deletion of many.
     pub(crate) name: String,
@@ -93,7 +96,12 @@ impl<'a> Attributes<'a> {
     ///
     /// # Errors
     /// The group is not available; the namespace of a new object does not exist or is on its way out.
-    pub(crate) async fn of(context: &'a Context<'a>, operation: &Operation, state: &State) -> Result<Self, Failure> {
+    pub(crate) async fn of(
+        context: &'a Context<'a>,
+        origin: Origin,
+        operation: &Operation,
+        state: &State,
+    ) -> Result<Self, Failure> {
         let name = context.path.name.clone().unwrap_or_else(|| metadata::name(&operation.object).to_owned());
         let is_namespace = write_rules::is_namespace(context.kind);
         let namespace = match &context.path.namespace {
@@ -106,6 +114,7 @@ impl<'a> Attributes<'a> {
             equivalents: equivalents(context, state),
             options: options(context, operation),
             context,
+            origin,
             action: operation.action,
             name,
             namespace,

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use hanse_base::id::{ClusterId, Revision};
-use hanse_store::key::{Key, Scope};
+use hanse_base::id::Revision;
+use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
 
 use crate::cache::Cache;
+use crate::publication::copy::Origin;
 
 /// Configurations of one kind, by key and revision. What is compiled takes about as much memory as its object has bytes, so
 /// there is less room for large ones.
@@ -26,11 +27,11 @@ impl<T> Compiled<T> {
     pub(crate) fn all(
         &self,
         state: &State,
-        cluster: &ClusterId,
+        origin: &Origin,
         resource: &str,
         compile: impl Fn(&Key, &Object) -> T,
     ) -> Vec<Arc<T>> {
-        let scope = scope(cluster, resource);
+        let scope = origin.scope(resource);
         if state.count(&scope) == 0 {
             return Vec::new();
         }
@@ -48,11 +49,6 @@ impl<T> Compiled<T> {
         cache.put(place, Arc::clone(&compiled));
         compiled
     }
-}
-
-/// All of a resource in a logical cluster.
-pub(crate) fn scope(cluster: &ClusterId, resource: &str) -> Scope {
-    Scope { resource: resource.to_owned(), cluster: Some(cluster.clone()), namespace: None }
 }
 
 /// Above this, an object is large.

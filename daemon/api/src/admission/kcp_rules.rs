@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use hanse_schema::cause::{Cause, quote};
 use hanse_schema::kind::Part;
 use hanse_schema::metadata;
+use hanse_schema::value::{items, text};
 use hanse_store::state::ROOT;
 use serde_json::Value;
 
 use crate::access::identity::lifecycle_of;
-use crate::access::rule::{TENANCY, items, text};
-use crate::admission::workspace_limits;
+use crate::access::rule::TENANCY;
 use crate::context::Context;
 use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;
@@ -113,7 +113,8 @@ fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Res
         return Err(forbidden(context, object, why));
     }
     for key in [OBJECTS_MAX, BYTES_MAX] {
-        if let Some(limit) = metadata::annotation(object, key).filter(|limit| workspace_limits::number(limit).is_none())
+        if let Some(limit) =
+            metadata::annotation(object, key).filter(|limit| logical_cluster::limit_of(limit).is_none())
         {
             let cause = Cause::invalid(
                 format!("metadata.annotations[{key}]"),

@@ -3,14 +3,16 @@
 use hanse_schema::cause::quote;
 use hanse_schema::kind::Part;
 use hanse_schema::metadata;
+use hanse_schema::value::{items, text};
 use serde_json::Value;
 
-use crate::access::decision::Rights;
+use crate::access::decision::{DENIED, Rights};
 use crate::access::escalation;
-use crate::access::rule::{Action, RBAC, TENANCY, items, text};
+use crate::access::rule::{Action, RBAC, TENANCY};
 use crate::admission::attributes::Operation;
 use crate::admission::write_rules::is_signing_request;
 use crate::context::Context;
+use crate::export::maximum;
 use crate::http::request::Verb;
 use crate::http::status::Failure;
 
@@ -26,13 +28,26 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
     // PUT and apply create what is not there.
     let creates = old.is_null() && context.path.verb != Verb::Create;
     let (grants, signs) = (context.kind.group == RBAC, is_signing_request(context.kind));
-    let is_concerned = (creates || grants || signs) && !object.is_null() && !context.user.is_administrator();
+    let is_concerned = (creates || grants || signs)
+        && !object.is_null()
+        && (context.claim.is_some() || !context.user.is_administrator());
     let Some(cluster) = context.cluster.filter(|_| is_concerned) else { return Ok(()) };
     let path = context.path;
     let create = Action {
         namespace: path.namespace.as_deref().unwrap_or_default(),
         ..Action::new("create", &path.group, &path.resource, path.name.as_deref().unwrap_or_default())
     };
+    // An accepted claim stands in place of the roles, as kcp's warrant does.
+    if let Some(claim) = context.claim {
+        return if !creates || claim.allows("create") {
+            Ok(())
+        } else {
+            Err(create.refused(&context.user.name, DENIED))
+        };
+    }
+    if let Some(definition) = context.view.found().definition.as_ref().filter(|_| creates) {
+        Box::pin(maximum::check(context.services, definition, (context.user, cluster.as_str()), &create)).await?;
+    }
     let decide = |rights: &Rights<'_>| {
         if creates {
             rights.expect(&create)?;

@@ -11,7 +11,6 @@ mod validating;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hanse_base::id::ClusterId;
 use hanse_cel::ty::Type;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
@@ -27,6 +26,7 @@ use crate::admission::matching::Criteria;
 use crate::admission::policy::mutating::Mutation;
 use crate::admission::policy::params::{ParamKind, ParamRef};
 use crate::admission::policy::validating::{Annotation, Validation};
+use crate::publication::copy::Origin;
 
 /// Where ValidatingAdmissionPolicies are stored.
 pub(crate) const VALIDATING: &str = "validatingadmissionpolicies.admissionregistration.k8s.io";
@@ -78,15 +78,15 @@ impl Policies {
     fn bound(
         &self,
         state: &State,
-        cluster: &ClusterId,
+        origin: &Origin,
         (policies, bindings): (&str, &str),
     ) -> Vec<(Arc<Policy>, Vec<Arc<Binding>>)> {
         let mut by_policy: BTreeMap<String, Vec<Arc<Binding>>> = BTreeMap::new();
-        for binding in self.bindings.all(state, cluster, bindings, compile_binding) {
+        for binding in self.bindings.all(state, origin, bindings, compile_binding) {
             by_policy.entry(binding.policy.clone()).or_default().push(binding);
         }
         let found = by_policy.into_iter().filter_map(|(name, bindings)| {
-            let key = Key::new(policies, cluster, "", &name).ok()?;
+            let key = origin.key(policies, &name)?;
             Some((self.policies.get(&key, state.get(&key)?, compile_policy), bindings))
         });
         found.collect()

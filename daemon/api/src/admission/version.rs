@@ -100,7 +100,7 @@ async fn converted(context: &Context<'_>, from: &Kind, to: &Kind, object: Value)
         return Ok(object);
     }
     let converter = context.converter();
-    let mut values = converter.convert(custom.conversion.as_ref(), &to.api_version(), vec![object]).await?;
+    let mut values = converter.convert(custom, &to.api_version(), vec![object]).await?;
     let mut value = values.pop().ok_or_else(|| Failure::Internal("a conversion gave no object".to_owned()))?;
     structural::decode::restore(&mut value, &custom.schema);
     Ok(value)

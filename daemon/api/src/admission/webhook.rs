@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_base::id::ClusterId;
 use hanse_schema::cause::quote;
 use hanse_schema::kind::Kind;
 use hanse_store::key::Key;
@@ -27,6 +26,7 @@ use crate::egress::Post;
 use crate::egress::endpoint::{Endpoint, EndpointError};
 use crate::http::status::Failure;
 use crate::kinds::stored_object;
+use crate::publication::copy::Origin;
 
 /// Where MutatingWebhookConfigurations are stored.
 pub(crate) const MUTATING: &str = "mutatingwebhookconfigurations.admissionregistration.k8s.io";
@@ -70,9 +70,9 @@ impl Webhooks {
         Self { mutating: Compiled::new(), validating: Compiled::new() }
     }
 
-    fn of(&self, state: &State, cluster: &ClusterId, mutating: bool) -> Vec<Arc<Vec<Webhook>>> {
+    fn of(&self, state: &State, origin: &Origin, mutating: bool) -> Vec<Arc<Vec<Webhook>>> {
         let (compiled, resource) = if mutating { (&self.mutating, MUTATING) } else { (&self.validating, VALIDATING) };
-        compiled.all(state, cluster, resource, compile)
+        compiled.all(state, origin, resource, compile)
     }
 
     /// Asks a webhook about an operation that matches it.

@@ -4,7 +4,6 @@
 use hanse_base::id::ClusterId;
 use hanse_schema::kind::Part;
 use hanse_schema::metadata;
-use hanse_schema::quantity::Quantity;
 use hanse_store::state::State;
 use serde_json::Value;
 
@@ -34,7 +33,8 @@ pub(crate) fn check(
     let has_own = std::str::from_utf8(&bytes).is_ok_and(|text| text.contains("/max-total-"));
     let description: Value = if has_own { serde_json::from_slice(&bytes).unwrap_or_default() } else { Value::Null };
     let limit = |key, default| {
-        Some(metadata::annotation(&description, key).and_then(number).unwrap_or(default)).filter(|limit| *limit > 0)
+        Some(metadata::annotation(&description, key).and_then(logical_cluster::limit_of).unwrap_or(default))
+            .filter(|limit| *limit > 0)
     };
     let full = |what: &str, limit: u64, key: &str| {
         let why = format!(
@@ -57,9 +57,4 @@ pub(crate) fn check(
         Some(limit) if usage.bytes >= limit && size(object) > size(old) => full("bytes", limit, BYTES_MAX),
         _ => Ok(()),
     }
-}
-
-/// A limit as an annotation has it. A negative one is none, as in kcp.
-pub(crate) fn number(text: &str) -> Option<u64> {
-    u64::try_from(Quantity::parse(text).ok()?.whole_units().max(0)).ok()
 }

@@ -1,6 +1,7 @@
 //! What may be written, beyond what an object's kind says: the life of namespaces and logical clusters, metadata that kcp
 //! reserves, and kinds that the system writes itself.
 
+use hanse_schema::export::conversion::PRESERVED;
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
@@ -11,6 +12,7 @@ use crate::admission::kcp_rules;
 use crate::auth::user::User;
 use crate::context::Context;
 use crate::http::status::{Cause, Failure, Subject};
+use crate::kinds::binding::EXPORT_LABEL;
 use crate::kinds::definitions::{DEFINITIONS, definition_of, is_definition};
 use crate::kinds::logical_cluster::{BYTES_MAX, INACTIVE, OBJECTS_MAX};
 use crate::kinds::shard::CORDON;
@@ -29,7 +31,7 @@ pub(crate) fn create_preconditions(context: &Context<'_>, key: &Key) -> Result<V
     if let Some(namespace) = namespace_key(context, key)? {
         preconditions.push(Precondition::Live(namespace));
     }
-    if context.kind.schema().is_some() {
+    if context.kind.schema().is_some() && context.kind.bound_as().is_none() {
         let definition = definition_of(&key.cluster(), &context.kind.group, &context.kind.plural);
         preconditions.push(Precondition::Live(definition.ok_or(Failure::NoSuchPath)?));
     }
@@ -220,9 +222,10 @@ fn is_reserved(user: &User, key: &str) -> bool {
 /// Keys that administrators may set, and no tenant.
 const OF_ADMINISTRATORS: [&str; 5] = [CORDON, INACTIVE[0], INACTIVE[1], OBJECTS_MAX, BYTES_MAX];
 /// Keys of kcp's that users may set.
-const OPEN_KEYS: [&str; 6] = [
+const OPEN_KEYS: [&str; 7] = [
     // Set by this server on every write, whatever the client sends.
     CLUSTER_ANNOTATION,
+    EXPORT_LABEL,
     "experimental.tenancy.kcp.io/owner",
     "authorization.kcp.io/required-groups",
     "kcp.io/path",
@@ -231,7 +234,8 @@ const OPEN_KEYS: [&str; 6] = [
 ];
 /// Domains of kcp's in which users may set any key: labels of claimed objects, what providers tell their users, and what another
 /// version of an object cannot hold.
-const OPEN_DOMAINS: [&str; 3] = ["claimed.internal.apis.kcp.io", "extra.apis.kcp.io", "apis.v1alpha2.kcp.io"];
+const OPEN_DOMAINS: [&str; 4] =
+    [PRESERVED, "claimed.internal.apis.kcp.io", "extra.apis.kcp.io", "apis.v1alpha2.kcp.io"];
 /// Annotations of kcp's that do nothing here. They may be taken away where they stand.
 const IDLE_ANNOTATIONS: [&str; 1] = ["experimental.quota.kcp.io/cluster-scoped"];
 

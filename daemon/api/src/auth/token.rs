@@ -250,6 +250,12 @@ impl Bearer {
         &self.cluster
     }
 
+    /// `<namespace>/<name>` and the uid of its account, unless the token is also bound to a Secret.
+    pub(crate) fn unbound_account(&self) -> Option<(String, &str)> {
+        let Private { namespace, account, secret, .. } = &self.claims.private;
+        secret.is_none().then(|| (format!("{namespace}/{}", account.name), &*account.uid))
+    }
+
     /// The account, as a user.
     pub(crate) fn user(&self) -> User {
         let Private { cluster, namespace, account, .. } = &self.claims.private;

@@ -3,6 +3,7 @@
 //! ```text
 //! /clusters/<path | id | *>/<kubernetes path>      below a logical cluster
 //! /services/{initializing,terminating}workspaces/<cluster>:<type>/clusters/...
+//! /services/apiexport/<cluster id>/<export>/clusters/...
 //! /services/admin[/clusters/<any>]/<kubernetes path>   the regions, as Shards
 //! /<kubernetes path>                               at the host: discovery, OpenAPI, version, health
 //! ```
@@ -205,6 +206,8 @@ pub enum RequestKind {
     Health(Probe, Option<String>),
     /// `/access/workspaces`: where the sender may enter.
     MyWorkspaces,
+    /// `/access/exports`: what the sender may bind or serve.
+    MyExports,
     /// `/access/who-can`: whom the bindings of a logical cluster grant something.
     WhoCan,
     /// The version of the API.
@@ -213,11 +216,18 @@ pub enum RequestKind {
     Metrics,
 }
 
+/// An APIExport: its logical cluster and its name.
+pub type ExportName = (ClusterId, String);
+
 /// A request whose path and query are understood.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
     /// Below which virtual workspace.
     pub lifecycle: Option<Lifecycle>,
+    /// Below the virtual workspace of which export.
+    pub export: Option<ExportName>,
+    /// The identity hash behind the resource, as in `widgets:<hash>`.
+    pub identity: Option<String>,
     /// Below which logical cluster.
     pub target: Target,
     /// What.
@@ -232,6 +242,8 @@ pub struct Request {
 
 /// The logical cluster, each region's own, that `/services/admin` stands for.
 pub(crate) const ADMIN_CLUSTER: &str = "system:shards";
+/// How the URLs of the virtual workspaces of exports begin.
+pub(crate) const EXPORT_SERVICE: &str = "/services/apiexport/";
 /// Longest text behind `/clusters/`: deeper trees than this allows cannot be written in a URL.
 const CLUSTER_TEXT_BYTES_MAX: usize = 4096;
 
@@ -244,6 +256,7 @@ impl Request {
         let raw_query = query.to_owned();
         let query = Query::parse(query)?;
         let (lifecycle, path) = split_lifecycle(path)?;
+        let (export, path) = split_export(path)?;
         let (target, rest) = match path.strip_prefix("/services/admin") {
             Some(rest) => (Target::Cluster(ClusterText::new(ADMIN_CLUSTER)?), split_target(rest)?.1),
             None => split_target(path)?,
@@ -251,12 +264,22 @@ impl Request {
         let rest = if rest.is_empty() { "/" } else { rest };
         let segments = segments_of(rest)?;
         let segments: Vec<&str> = segments.iter().map(AsRef::as_ref).collect();
-        let kind = kind_of(method, &target, &segments, &query)?;
-        Ok(Self { lifecycle, target, kind, query, rest: rest.to_owned(), raw_query })
+        let mut kind = kind_of(method, &target, &segments, &query)?;
+        let mut identity = None;
+        if let RequestKind::Resource(path) = &mut kind
+            && let Some(colon) = path.resource.find(':')
+        {
+            identity = Some(path.resource.split_off(colon + 1));
+            path.resource.pop();
+        }
+        Ok(Self { lifecycle, export, identity, target, kind, query, rest: rest.to_owned(), raw_query })
     }
 
     /// What stands before `/clusters/` in its path.
     pub(crate) fn service(&self) -> String {
+        if let Some((cluster, name)) = &self.export {
+            return format!("{EXPORT_SERVICE}{cluster}/{name}");
+        }
         self.lifecycle
             .as_ref()
             .map(|lifecycle| [lifecycle.stage.prefix, &lifecycle.of_type].concat())
@@ -277,6 +300,25 @@ fn split_lifecycle(path: &str) -> Result<(Option<Lifecycle>, &str), Failure> {
     };
     let (of_type, rest) = rest.split_at(rest.find("/clusters/").ok_or(Failure::NoSuchPath)?);
     Ok((Some(Lifecycle { stage, of_type: ClusterText::new(&decode_segment(of_type)?)?.0 }), rest))
+}
+
+/// Takes the virtual workspace of an export off the path.
+fn split_export(path: &str) -> Result<(Option<ExportName>, &str), Failure> {
+    let Some(rest) = path.strip_prefix(EXPORT_SERVICE) else { return Ok((None, path)) };
+    let (cluster, rest) = rest.split_once('/').ok_or(Failure::NoSuchPath)?;
+    let (name, rest) = rest.split_at(rest.find('/').ok_or(Failure::NoSuchPath)?);
+    let cluster = ClusterId::new(cluster).ok().ok_or_else(|| {
+        Failure::BadRequest(
+            "take the URL of an export from its APIExportEndpointSlice: it has the id of a logical cluster, not a path"
+                .to_owned(),
+        )
+    })?;
+    let is_name = hanse_cel::name::dns_subdomain(name).is_empty();
+    if is_name && rest.starts_with("/clusters/") {
+        Ok((Some((cluster, name.to_owned())), rest))
+    } else {
+        Err(Failure::NoSuchPath)
+    }
 }
 
 /// Takes `/clusters/<text>` off the path.
@@ -341,6 +383,7 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         [".well-known", "openid-configuration"] => RequestKind::OpenId(OpenIdPath::Configuration),
         ["openid", "v1", "jwks"] => RequestKind::OpenId(OpenIdPath::Keys),
         ["access", "workspaces"] => RequestKind::MyWorkspaces,
+        ["access", "exports"] => RequestKind::MyExports,
         ["access", "who-can"] => RequestKind::WhoCan,
         ["version"] => RequestKind::Version,
         ["healthz", check @ ..] => health(Probe::Healthz, check)?,

@@ -39,7 +39,14 @@ impl Catalogue {
     /// The catalogue of a virtual workspace that serves one of kcp's kinds.
     pub(crate) fn of_only(plural: &str) -> Arc<Self> {
         let kinds: Vec<Arc<Kind>> = KINDS.iter().filter(|kind| kind.plural == plural).cloned().collect();
-        Arc::new(Self { discovery: Discovery::new(&kinds), openapi: BUILT_IN.openapi.with(&[]) })
+        Arc::new(Self::of_some(&kinds, &[]))
+    }
+
+    /// The catalogue of a virtual workspace. Its OpenAPI describes the other built-in kinds, too.
+    pub(crate) fn of_some(built_in: &[Arc<Kind>], custom: &[Defined]) -> Self {
+        let kinds: Vec<Arc<Kind>> =
+            built_in.iter().chain(custom.iter().map(|defined| &defined.kind)).cloned().collect();
+        Self { discovery: Discovery::new(&kinds), openapi: BUILT_IN.openapi.with(custom) }
     }
 
     /// Answers a GET of discovery.

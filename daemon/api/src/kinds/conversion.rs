@@ -1,5 +1,5 @@
-//! Conversion of custom resources between the versions of their definition: by a webhook (`ConversionReview`), or by naming the
-//! other version.
+//! Conversion of custom resources between the versions of their definition: by a webhook (`ConversionReview`), by the rules of an
+//! APIConversion, or by naming the other version.
 //!
 //! What a webhook may change, and what is told when it gives no good answer, is upstream's
 //! (k8s.io/apiextensions-apiserver/pkg/apiserver/conversion/webhook_converter.go).
@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
-use hanse_schema::kind::ConversionWebhook;
+use hanse_schema::kind::{ConversionWebhook, Custom};
 use hanse_schema::metadata;
 use serde_json::{Map, Value, json};
 
@@ -40,7 +40,7 @@ impl Converter {
     /// 500 when the webhook gives no answer, or one that is not a conversion of these objects.
     pub(crate) async fn convert(
         &self,
-        webhook: Option<&Arc<ConversionWebhook>>,
+        custom: &Custom,
         api_version: &str,
         mut objects: Vec<Value>,
     ) -> Result<Vec<Value>, Failure> {
@@ -49,9 +49,15 @@ impl Converter {
         if others.is_empty() {
             return Ok(objects);
         }
-        let Some(webhook) = webhook else {
+        let Some(webhook) = &custom.conversion else {
             for index in others {
-                objects[index]["apiVersion"] = Value::from(api_version);
+                let converted = custom.rules.convert(&mut objects[index], api_version);
+                converted.map_err(|why| {
+                    Failure::Unknown(format!(
+                        "conversion of {} to {api_version} failed: {why}",
+                        objects[index]["metadata"]["name"]
+                    ))
+                })?;
             }
             return Ok(objects);
         };

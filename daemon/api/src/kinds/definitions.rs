@@ -1,4 +1,4 @@
-//! Which kinds a logical cluster has beside the built-in ones: those of its CustomResourceDefinitions.
+//! Which kinds a logical cluster has beside the built-in ones: those of its CustomResourceDefinitions, and of its APIBindings.
 //!
 //! A definition is a stored object like any other; there is no list of definitions beside the state. What is made of one (its
 //! compiled schemas) is kept by content, so that a thousand logical clusters with the same definition share it, and is found by
@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::definition::compile::Definition;
 use hanse_schema::definition::status;
+use hanse_schema::export::{BINDINGS, BOUND_DEFINITIONS};
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
@@ -17,12 +18,13 @@ use hanse_store::home::Home;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
-use hanse_store::txn::Precondition;
+use hanse_store::txn::{Operation, Precondition};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::cache::Cache;
-use crate::http::status::Failure;
+use crate::http::status::{Failure, Subject, qualified};
+use crate::kinds::binding::{Binding, definition_key, definitions_scope};
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::cluster_lock::{ClusterLock, ClusterLocks};
 use crate::kinds::openapi::Defined;
@@ -38,6 +40,19 @@ pub(crate) struct Found {
     pub(crate) kind: Arc<Kind>,
     /// Revision of its definition; 0 for built-in kinds.
     pub(crate) since: Revision,
+    /// Where its definition is.
+    pub(crate) definition: Option<Key>,
+}
+
+impl Found {
+    pub(crate) fn built_in(kind: &Arc<Kind>) -> Self {
+        Self { kind: Arc::clone(kind), since: Revision::default(), definition: None }
+    }
+
+    /// Whether the state has a later form of its definition.
+    pub(crate) fn is_outdated(&self, state: &State) -> bool {
+        self.definition.as_ref().and_then(|key| state.get(key)).is_some_and(|object| object.revision() > self.since)
+    }
 }
 
 /// What is known of one definition.
@@ -74,8 +89,12 @@ pub(crate) struct Definitions {
     /// The catalogue of a logical cluster, and the last change of its definitions when it was made.
     latest: Cache<ClusterId, (Revision, Arc<Catalogue>)>,
     built_in: Arc<Catalogue>,
-    /// Those who write definitions of one logical cluster.
-    writers: ClusterLocks,
+    /// The bindings of a logical cluster, and their last change.
+    bindings: Cache<ClusterId, (Revision, Arc<[Binding]>)>,
+    /// Lets bindings of one export share their list of resources.
+    resources: Cache<Arc<[String]>, Arc<[String]>>,
+    /// Those who write definitions, exports or bindings of one logical cluster.
+    pub(crate) writers: ClusterLocks,
 }
 
 impl Definitions {
@@ -87,6 +106,8 @@ impl Definitions {
             catalogues: Cache::new(CATALOGUES_CACHED),
             latest: Cache::new(CATALOGUES_CACHED),
             built_in: Catalogue::built_in(),
+            bindings: Cache::new(DEFINITIONS_CACHED),
+            resources: Cache::new(CATALOGUES_CACHED),
             writers: ClusterLocks::default(),
         }
     }
@@ -98,11 +119,48 @@ impl Definitions {
         cluster: &ClusterId,
         (group, version, plural): (&str, &str, &str),
     ) -> Option<Found> {
-        let key = definition_of(cluster, group, plural)?;
-        let object = state.get(&key)?;
-        let compiled = self.known(&key, object).compiled?;
+        self.at(state, &self.key(state, cluster, (group, plural))?, version)
+    }
+
+    /// The kind of the definition at a key.
+    pub(crate) fn at(&self, state: &State, key: &Key, version: &str) -> Option<Found> {
+        let object = state.get(key)?;
+        let compiled = self.known(key, object).compiled?;
         let kind = compiled.kinds.iter().find(|kind| kind.version == version)?;
-        Some(Found { kind: Arc::clone(kind), since: object.revision() })
+        Some(Found { kind: Arc::clone(kind), since: object.revision(), definition: Some(key.clone()) })
+    }
+
+    /// Where the definition of a resource is. No resource is both defined and bound.
+    pub(crate) fn key(&self, state: &State, cluster: &ClusterId, (group, plural): (&str, &str)) -> Option<Key> {
+        definition_of(cluster, group, plural).filter(|key| state.get(key).is_some()).or_else(|| {
+            let resource = qualified(group, plural);
+            self.bindings(state, cluster)
+                .iter()
+                .find_map(|binding| definition_key(binding.storage(&resource)?, &binding.export))
+        })
+    }
+
+    /// The bindings of a logical cluster.
+    pub(crate) fn bindings(&self, state: &State, cluster: &ClusterId) -> Arc<[Binding]> {
+        let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
+        if state.count(&scope) == 0 {
+            return Arc::default();
+        }
+        let changed = state.last_change(cluster, BINDINGS);
+        if let Some((_, bindings)) = self.bindings.get(cluster).filter(|(at, _)| *at == changed) {
+            return bindings;
+        }
+        let read = |(_, object): (_, &Arc<Object>)| {
+            let mut binding = Binding::of(&parsed(&object.bytes()).unwrap_or_default());
+            match self.resources.get(&binding.resources) {
+                Some(shared) => binding.resources = shared,
+                None => self.resources.put(Arc::clone(&binding.resources), Arc::clone(&binding.resources)),
+            }
+            binding
+        };
+        let bindings: Arc<[Binding]> = state.list(&scope, None).map(read).collect();
+        self.bindings.put(cluster.clone(), (changed, Arc::clone(&bindings)));
+        bindings
     }
 
     /// The kind that is served under a name in a logical cluster, built-in ones included, in any served version of the group
@@ -114,17 +172,17 @@ impl Definitions {
         (group, version, name): (&str, &str, &str),
     ) -> Option<Found> {
         if let Some(kind) = hanse_schema::kind::by_kind(group, version, name) {
-            return Some(Found { kind: Arc::clone(kind), since: Revision::default() });
+            return Some(Found::built_in(kind));
         }
-        self.all(state, cluster).find_map(|(compiled, since)| {
-            let named = |kind: &&Arc<Kind>| kind.group == group && kind.version == version && kind.kind == name;
-            compiled.kinds.iter().find(named).map(|kind| Found { kind: Arc::clone(kind), since })
-        })
+        let keys = self.all(state, cluster);
+        keys.iter()
+            .filter_map(|key| self.at(state, key, version))
+            .find(|found| found.kind.group == group && found.kind.kind == name)
     }
 
     /// The served versions of a custom resource in a logical cluster.
     pub(crate) fn versions(&self, state: &State, cluster: &ClusterId, group: &str, plural: &str) -> Vec<Arc<Kind>> {
-        let Some(key) = definition_of(cluster, group, plural) else { return Vec::new() };
+        let Some(key) = self.key(state, cluster, (group, plural)) else { return Vec::new() };
         let compiled = state.get(&key).and_then(|object| self.known(&key, object).compiled);
         compiled.map(|compiled| compiled.kinds.clone()).unwrap_or_default()
     }
@@ -132,37 +190,52 @@ impl Definitions {
     /// The documents that tell what a logical cluster serves.
     pub(crate) fn catalogue(&self, state: &State, cluster: Option<&ClusterId>) -> Arc<Catalogue> {
         let Some(cluster) = cluster else { return Arc::clone(&self.built_in) };
-        let changed = state.last_change(cluster, DEFINITIONS);
+        let bound =
+            definitions_scope().cluster.map(|all| state.last_change(&all, BOUND_DEFINITIONS)).unwrap_or_default();
+        let changed = state.last_change(cluster, DEFINITIONS).max(state.last_change(cluster, BINDINGS)).max(bound);
         if let Some((at, catalogue)) = self.latest.get(cluster)
             && at == changed
         {
             return catalogue;
         }
-        let all: Vec<Arc<Compiled>> = self.all(state, cluster).map(|(compiled, _)| compiled).collect();
-        let catalogue = if all.is_empty() { Arc::clone(&self.built_in) } else { self.catalogue_of(&all) };
+        let keys = self.all(state, cluster);
+        let catalogue =
+            if keys.is_empty() { Arc::clone(&self.built_in) } else { self.catalogue_of(state, &keys, None) };
         self.latest.put(cluster.clone(), (changed, Arc::clone(&catalogue)));
         catalogue
     }
 
-    fn catalogue_of(&self, all: &[Arc<Compiled>]) -> Arc<Catalogue> {
-        let digest: Digested =
-            all.iter().fold(Sha256::new(), |hash, compiled| hash.chain_update(compiled.digest)).finalize().into();
+    /// The catalogue of these definitions, with all built-in kinds or with some.
+    pub(crate) fn catalogue_of(&self, state: &State, keys: &[Key], only: Option<&[Arc<Kind>]>) -> Arc<Catalogue> {
+        let all: Vec<Arc<Compiled>> = keys.iter().filter_map(|key| self.known(key, state.get(key)?).compiled).collect();
+        let names: Vec<String> = only.into_iter().flatten().map(|kind| kind.qualified_resource()).collect();
+        let digest: Digested = all
+            .iter()
+            .fold(Sha256::new_with_prefix(names.join(" ")), |hash, compiled| hash.chain_update(compiled.digest))
+            .finalize()
+            .into();
         if let Some(catalogue) = self.catalogues.get(&digest) {
             return catalogue;
         }
         let kinds: Vec<Defined> = all.iter().flat_map(|compiled| compiled.defined()).collect();
-        let catalogue = Arc::new(Catalogue::new(&kinds));
+        let catalogue = Arc::new(only.map_or_else(|| Catalogue::new(&kinds), |only| Catalogue::of_some(only, &kinds)));
         self.catalogues.put(digest, Arc::clone(&catalogue));
         catalogue
     }
 
-    /// What the definitions of a logical cluster serve, by the definitions' names.
-    fn all(&self, state: &State, cluster: &ClusterId) -> impl Iterator<Item = (Arc<Compiled>, Revision)> {
-        let scope = definitions_of(cluster);
-        let compiled = state
+    /// Where the definitions are that a logical cluster has or binds.
+    fn all(&self, state: &State, cluster: &ClusterId) -> Vec<Key> {
+        let (scope, bindings) = (definitions_of(cluster), self.bindings(state, cluster));
+        state
             .list(&scope, None)
-            .filter_map(|(key, object)| Some((self.known(key, object).compiled?, object.revision())));
-        compiled.collect::<Vec<_>>().into_iter()
+            .map(|(key, _)| key.clone())
+            .chain(bindings.iter().flat_map(Binding::definitions))
+            .collect()
+    }
+
+    /// The group and the names of the definition at a key.
+    pub(crate) fn holder(&self, state: &State, key: &Key) -> Option<Arc<Value>> {
+        Some(self.known(key, state.get(key)?).holder)
     }
 
     fn known(&self, key: &Key, object: &Object) -> Known {
@@ -180,7 +253,7 @@ impl Definitions {
 
     /// Who holds names of a group in a logical cluster, beside the definition with this name: the other definitions, and the
     /// built-in kinds.
-    fn holders(&self, state: &State, cluster: &ClusterId, (group, but): (&str, &str)) -> Vec<Arc<Value>> {
+    pub(crate) fn holders(&self, state: &State, cluster: &ClusterId, (group, but): (&str, &str)) -> Vec<Arc<Value>> {
         let scope = definitions_of(cluster);
         // A definition is named after its resource and its group.
         let is_other = |name: &str| name != but && name.split_once('.').is_some_and(|(_, of)| of == group);
@@ -236,12 +309,24 @@ impl Definitions {
         let state = home.read().await?;
         let own = metadata::name(definition).to_owned();
         let group = definition["spec"]["group"].as_str().unwrap_or_default().to_owned();
-        let holders = self.holders(&state, cluster, (&group, &own));
+        let (mut holders, bindings) = (self.holders(&state, cluster, (&group, &own)), self.bindings(&state, cluster));
+        if let Some(binding) = bindings.iter().find(|binding| binding.storage(&own).is_some()) {
+            let why = format!("cannot create because resource is bound by APIBinding {}", json!(binding.name));
+            return Err(Failure::forbidden(Subject::new(&kind.group, &kind.plural, &own), why));
+        }
+        holders.extend(bindings.iter().flat_map(Binding::definitions).filter_map(|key| self.holder(&state, &key)));
         status::update(definition, holders.iter().map(|holder| &**holder), now);
-        let (cluster, resource, since) = (cluster.clone(), DEFINITIONS.to_owned(), state.revision());
-        let conditions = vec![Precondition::ResourceUnchanged { cluster, resource, since }];
-        Ok(Settled { conditions, lock: Some(lock) })
+        Ok(Settled { conditions: names_unchanged(&state, cluster).into(), operations: Vec::new(), lock: Some(lock) })
     }
+}
+
+/// Holds while nobody has taken or given up names of resources in a logical cluster.
+pub(crate) fn names_unchanged(state: &State, cluster: &ClusterId) -> [Precondition; 2] {
+    [DEFINITIONS, BINDINGS].map(|resource| Precondition::ResourceUnchanged {
+        cluster: cluster.clone(),
+        resource: resource.to_owned(),
+        since: state.revision(),
+    })
 }
 
 /// A definition's group and the names that it was granted, in the form of a definition.
@@ -267,11 +352,13 @@ pub(crate) fn is_definition(kind: &Kind) -> bool {
     kind.group == "apiextensions.k8s.io" && kind.plural == "customresourcedefinitions"
 }
 
-/// What a definition needs to be stored with the status that it was given.
+/// What an object needs to be stored with the status that it was given.
 #[derive(Default)]
 pub(crate) struct Settled {
     /// Nobody else has taken names meanwhile.
     pub(crate) conditions: Vec<Precondition>,
+    /// What the same commit writes beside it.
+    pub(crate) operations: Vec<Operation>,
     /// To be held until the definition is stored, so that others who write definitions here see it.
     pub(crate) lock: Option<ClusterLock>,
 }

@@ -280,7 +280,10 @@ mod tests {
             assert!(names(&separate["resources"], "name").contains(&kind.plural.to_string()), "{}", kind.plural);
             let found = lists.iter().flat_map(|list| list["items"].as_array().unwrap()).any(|group| {
                 group["metadata"]["name"].as_str().unwrap_or_default() == kind.group
-                    && names(&group["versions"][0]["resources"], "resource").contains(&kind.plural.to_string())
+                    && group["versions"].as_array().unwrap().iter().any(|version| {
+                        version["version"] == *kind.version
+                            && names(&version["resources"], "resource").contains(&kind.plural.to_string())
+                    })
             });
             assert!(found, "{}", kind.plural);
         }

@@ -2,6 +2,7 @@
 
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
+use hanse_schema::quantity::Quantity;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use serde_json::Value;
@@ -83,4 +84,9 @@ pub(crate) fn wants_inactive(object: &Value) -> bool {
 /// Whether a stored LogicalCluster or Workspace is offline. Parses nothing.
 pub(crate) fn is_inactive(object: &Object) -> bool {
     object.labels().iter().any(|(key, phase)| &**phase == "Inactive" && &**key == PHASE_LABEL)
+}
+
+/// A limit as an annotation has it. A negative one is none, as in kcp.
+pub(crate) fn limit_of(text: &str) -> Option<u64> {
+    u64::try_from(Quantity::parse(text).ok()?.whole_units().max(0)).ok()
 }

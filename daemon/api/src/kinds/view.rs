@@ -12,7 +12,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_base::id::Revision;
 use hanse_schema::kind::{Custom, Kind};
 use hanse_schema::structural;
 use hanse_store::object::{Object, begin_with_version};
@@ -26,49 +25,47 @@ use crate::kinds::stored_object::parsed;
 /// How the objects of one kind are read and written by one request.
 #[derive(Clone)]
 pub(crate) struct View {
-    kind: Arc<Kind>,
-    /// Revision of the definition; nothing for built-in kinds.
-    since: Revision,
+    found: Found,
     converter: Converter,
 }
 
 impl View {
-    /// A view of the objects of a kind, whose definition has the revision.
-    pub(crate) fn new(kind: Arc<Kind>, since: Revision, converter: Converter) -> Self {
-        Self { kind, since, converter }
+    /// A view of the objects of a kind.
+    pub(crate) fn new(found: Found, converter: Converter) -> Self {
+        Self { found, converter }
     }
 
     /// The kind in the version of the request.
     pub(crate) fn kind(&self) -> &Kind {
-        &self.kind
+        &self.found.kind
     }
 
-    /// Revision of the definition that the view was made by.
-    pub(crate) fn since(&self) -> Revision {
-        self.since
+    /// The definition that the view was made by.
+    pub(crate) fn found(&self) -> &Found {
+        &self.found
     }
 
     /// Goes on with a definition that was written again; false when it says something else of the kind now. Compiled kinds are
     /// shared by content.
     pub(crate) fn renew(&mut self, found: &Found) -> bool {
-        self.since = found.since;
-        Arc::ptr_eq(&self.kind, &found.kind)
+        self.found.since = found.since;
+        Arc::ptr_eq(&self.found.kind, &found.kind)
     }
 
     /// Whether the stored bytes are what is served.
     pub(crate) fn passes(&self, object: &Object) -> bool {
-        match self.kind.custom() {
+        match self.found.kind.custom() {
             None => true,
             Some(custom) => {
                 self.is_stored_version(custom)
-                    && object.revision() > self.since
+                    && object.revision() > self.found.since
                     && object.begins_with_version(&custom.storage_version)
             }
         }
     }
 
     fn is_stored_version(&self, custom: &Custom) -> bool {
-        custom.storage_version == self.kind.api_version()
+        custom.storage_version == self.found.kind.api_version()
     }
 
     /// The bytes that are served for an object.
@@ -96,7 +93,7 @@ impl View {
     /// # Errors
     /// As [`View::bytes`].
     pub(crate) async fn written(&self, stored: Bytes) -> Result<Bytes, Failure> {
-        if self.kind.custom().is_none_or(|_| begin_with_version(&stored, &self.kind.api_version())) {
+        if self.found.kind.custom().is_none_or(|_| begin_with_version(&stored, &self.found.kind.api_version())) {
             return Ok(stored);
         }
         self.restored(&stored).await
@@ -137,12 +134,12 @@ impl View {
     /// # Errors
     /// As [`View::bytes`].
     pub(crate) async fn converted(&self, mut values: Vec<Value>) -> Result<Vec<Value>, Failure> {
-        let Some(custom) = self.kind.custom() else { return Ok(values) };
-        let wanted = self.kind.api_version();
+        let Some(custom) = self.found.kind.custom() else { return Ok(values) };
+        let wanted = self.found.kind.api_version();
         for value in values.iter_mut().filter(|value| value["apiVersion"] != wanted) {
             restore_in_own_version(custom, value);
         }
-        let mut values = self.converter.convert(custom.conversion.as_ref(), &wanted, values).await?;
+        let mut values = self.converter.convert(custom, &wanted, values).await?;
         for value in &mut values {
             structural::decode::restore(value, &custom.schema);
         }
@@ -155,10 +152,9 @@ impl View {
     /// # Errors
     /// As [`View::bytes`].
     pub(crate) async fn to_stored(&self, value: Value) -> Result<Value, Failure> {
-        let custom = self.kind.custom().filter(|custom| !self.is_stored_version(custom));
+        let custom = self.found.kind.custom().filter(|custom| !self.is_stored_version(custom));
         let Some(custom) = custom else { return Ok(value) };
-        let conversion = custom.conversion.as_ref();
-        let mut value = single(self.converter.convert(conversion, &custom.storage_version, vec![value]).await?)?;
+        let mut value = single(self.converter.convert(custom, &custom.storage_version, vec![value]).await?)?;
         restore_in_own_version(custom, &mut value);
         Ok(value)
     }

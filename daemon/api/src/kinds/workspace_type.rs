@@ -21,7 +21,9 @@ pub(crate) const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";
 pub(crate) const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
 /// Where WorkspaceAuthenticationConfigurations are stored.
 pub(crate) const AUTHENTICATIONS: &str = "workspaceauthenticationconfigurations.tenancy.kcp.io";
-/// The exports of `root` that every workspace has without a binding.
+/// Types that one type extends, directly or not. Above it: 403.
+pub(crate) const EXTENDED_MAX: usize = 64;
+/// The exports of `root` that every workspace has without a stored binding.
 pub(crate) const SYSTEM_EXPORTS: [&str; 2] = ["tenancy.kcp.io", "topology.kcp.io"];
 
 /// kcp's types (kcp contract §5). They hold where `root` has no object of their name, so that no region depends on `root` for them.

@@ -10,7 +10,7 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
 use serde::Deserialize;
 
-use crate::publication::excerpt::PUBLISHED;
+use crate::publication::excerpt::{self, DECIDING};
 
 const CURSORS: &str = "published/cursors";
 
@@ -68,12 +68,50 @@ pub(crate) fn key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &s
     Key::new(&stored_as(resource), &place(group), cluster.as_str(), name).ok()
 }
 
-/// When anything in the copy last changed.
+/// When anything in the copy that decides about access last changed.
 pub(crate) fn last_change(state: &State, group: &GroupId) -> Revision {
     let place = place(group);
-    PUBLISHED.iter().map(|resource| state.last_change(&place, &stored_as(resource))).max().unwrap_or_default()
+    DECIDING.iter().map(|resource| state.last_change(&place, &stored_as(resource))).max().unwrap_or_default()
 }
 
 pub(crate) fn stored_as(resource: &str) -> String {
     format!("published/{resource}")
+}
+
+/// Where this group holds what one logical cluster publishes: its own objects, or their copies.
+#[derive(Debug, Clone)]
+pub(crate) struct Origin {
+    pub(crate) cluster: ClusterId,
+    /// Its home, where that is another group.
+    pub(crate) elsewhere: Option<GroupId>,
+}
+
+impl Origin {
+    pub(crate) fn of(state: &State, cluster: &ClusterId) -> Self {
+        Self {
+            cluster: cluster.clone(),
+            elsewhere: state.home_of(cluster).filter(|group| *group != state.group()).cloned(),
+        }
+    }
+
+    pub(crate) fn scope(&self, resource: &str) -> Scope {
+        match &self.elsewhere {
+            Some(group) => scope(group, resource, Some(&self.cluster)),
+            None => excerpt::scope(resource, Some(&self.cluster)),
+        }
+    }
+
+    pub(crate) fn key(&self, resource: &str, name: &str) -> Option<Key> {
+        match &self.elsewhere {
+            Some(group) => key(group, resource, &self.cluster, name),
+            None => Key::new(resource, &self.cluster, "", name).ok(),
+        }
+    }
+}
+
+/// The resource and the logical cluster of an object, or of the original of a copy.
+pub(crate) fn original(key: &Key) -> (&str, &str) {
+    key.resource()
+        .strip_prefix("published/")
+        .map_or_else(|| (key.resource(), key.cluster_str()), |resource| (resource, key.namespace()))
 }

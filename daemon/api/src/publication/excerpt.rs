@@ -1,9 +1,12 @@
 //! Which objects are published, and which parts of them.
 
+use std::sync::LazyLock;
+
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
-use hanse_store::key::Scope;
+use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
+use hanse_store::state::State;
 use serde_json::{Value, json};
 
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
@@ -13,16 +16,40 @@ use crate::kinds::workspace_type::{AUTHENTICATIONS, WORKSPACE_TYPES};
 pub(crate) const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
 pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 
-/// The published resources, in the order of their keys. None has namespaces.
-pub(crate) const PUBLISHED: [&str; 6] =
-    [CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, AUTHENTICATIONS, WORKSPACE_TYPES];
+pub(crate) const EXPORTS: &str = "apiexports.apis.kcp.io";
+pub(crate) const SCHEMAS: &str = "apiresourceschemas.apis.kcp.io";
+pub(crate) const CONVERSIONS: &str = "apiconversions.apis.kcp.io";
+pub(crate) const SERVICE_ACCOUNTS: &str = "serviceaccounts";
+
+/// What decides about access to a logical cluster.
+pub(crate) const DECIDING: [&str; 7] =
+    [EXPORTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, AUTHENTICATIONS, WORKSPACE_TYPES];
+/// What only logical clusters with an export publish.
+pub(crate) const OF_PROVIDERS: [&str; 7] = [
+    "mutatingadmissionpolicies.admissionregistration.k8s.io",
+    "mutatingadmissionpolicybindings.admissionregistration.k8s.io",
+    "mutatingwebhookconfigurations.admissionregistration.k8s.io",
+    "validatingadmissionpolicies.admissionregistration.k8s.io",
+    "validatingadmissionpolicybindings.admissionregistration.k8s.io",
+    "validatingwebhookconfigurations.admissionregistration.k8s.io",
+    SERVICE_ACCOUNTS,
+];
+/// The published resources, in the order of their keys. An object in a namespace is published as `<namespace>/<name>`.
+pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    let mut all = [&DECIDING[..], &OF_PROVIDERS, &[SCHEMAS, CONVERSIONS]].concat();
+    all.sort_unstable();
+    all
+});
 
 /// Annotation of a LogicalCluster: alternatives, divided by `;`, of groups, divided by `,`.
 pub(crate) const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
 
+/// How the annotations of an export begin that its bindings repeat.
+pub(crate) const EXTRA: &str = "extra.apis.kcp.io/";
+
 /// The resource, if this version knows it as published.
 pub(crate) fn published(resource: &str) -> Option<&'static str> {
-    PUBLISHED.into_iter().find(|known| *known == resource)
+    PUBLISHED.iter().copied().find(|known| *known == resource)
 }
 
 /// All objects of a resource, in one logical cluster or in the group.
@@ -31,7 +58,11 @@ pub(crate) fn scope(resource: &str, cluster: Option<&ClusterId>) -> Scope {
 }
 
 /// What other regions get of an object; `None` where they need nothing of it.
-pub(crate) fn excerpt(resource: &str, object: &Object) -> Option<Value> {
+pub(crate) fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
+    let (resource, provides) = (key.resource(), state.count(&scope(EXPORTS, Some(&key.cluster()))) > 0);
+    if OF_PROVIDERS.contains(&resource) && !provides || resource == SERVICE_ACCOUNTS && object.deleting() {
+        return None;
+    }
     let object: Value = serde_json::from_slice(&object.bytes()).ok()?;
     let mut metadata = json!({"name": metadata::name(&object)});
     Some(match resource {
@@ -42,8 +73,12 @@ pub(crate) fn excerpt(resource: &str, object: &Object) -> Option<Value> {
             let labels =
                 metadata::labels(&object).into_iter().flatten().map(|(key, value)| (key.clone(), value.clone()));
             metadata["labels"] = labels.filter(|(key, _)| key.starts_with("rbac.authorization.k8s.io/")).collect();
-            let rules: Vec<&Value> =
-                object["rules"].as_array().into_iter().flatten().filter(|rule| counts_elsewhere(rule)).collect();
+            let rules: Vec<&Value> = object["rules"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(|rule| provides || counts_elsewhere(rule))
+                .collect();
             json!({"metadata": metadata, "rules": rules})
         }
         LOGICAL_CLUSTERS => {
@@ -56,11 +91,22 @@ pub(crate) fn excerpt(resource: &str, object: &Object) -> Option<Value> {
         }
         SHARDS if metadata::annotation(&object, REPRESENTATION).is_some() => return None,
         SHARDS => object,
+        EXPORTS => {
+            let annotations =
+                metadata::annotations(&object).into_iter().flatten().filter(|(key, _)| key.starts_with(EXTRA));
+            metadata["annotations"] = annotations.map(|(key, value)| (key.clone(), value.clone())).collect();
+            json!({"metadata": metadata, "spec": object["spec"], "status": {"identityHash": object["status"]["identityHash"]}})
+        }
+        SCHEMAS | SERVICE_ACCOUNTS => {
+            metadata["uid"] = metadata::uid(&object).into();
+            json!({"metadata": metadata, "spec": object["spec"]})
+        }
+        _ if object["webhooks"].is_array() => json!({"metadata": metadata, "webhooks": object["webhooks"]}),
         _ => json!({"metadata": metadata, "spec": object["spec"]}),
     })
 }
 
-/// Other regions decide about paths, kcp's kinds and impersonation only.
+/// Other regions decide about paths, kcp's kinds and impersonation only, unless the rule can be part of a maximal permission policy.
 fn counts_elsewhere(rule: &Value) -> bool {
     let texts = |field| rule[field].as_array().into_iter().flatten().filter_map(Value::as_str);
     texts("nonResourceURLs").next().is_some()

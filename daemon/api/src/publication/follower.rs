@@ -75,7 +75,7 @@ impl Follower {
         let state = self.state().await?;
         let (cursor, fence) = (copy::cursor(&state, &self.group), self.fence(&state));
         drop(state);
-        let Some(cursor) = cursor.filter(|cursor| cursor.resources == PUBLISHED) else {
+        let Some(cursor) = cursor.filter(|cursor| cursor.resources == *PUBLISHED) else {
             return self.list(&fence).await;
         };
         let after = self.position.take().unwrap_or(cursor.revision);
@@ -161,7 +161,7 @@ impl Follower {
 
     fn cursor(&self, revision: Revision, confirmed_ms: u64) -> Option<Operation> {
         let cursor =
-            json!({"metadata": {}, "revision": revision, "confirmed_ms": confirmed_ms, "resources": PUBLISHED});
+            json!({"metadata": {}, "revision": revision, "confirmed_ms": confirmed_ms, "resources": *PUBLISHED});
         Some(Operation::Put(copy::cursor_key(&self.group), Draft::of(&cursor)?))
     }
 

@@ -1,10 +1,11 @@
 //! Answers other regions' questions about the own publications, from a state that holds everything acknowledged.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::select_all;
 use hanse_base::id::{ClusterId, Revision};
-use hanse_store::history::Compacted;
+use hanse_store::history::{Compacted, EventKind};
 use hanse_store::home::Home;
 use hanse_store::key::Key;
 use hanse_store::state::State;
@@ -13,7 +14,7 @@ use tokio::sync::watch;
 use crate::federation::CarriedAnswer;
 use crate::http::body::Body;
 use crate::http::status::Failure;
-use crate::publication::excerpt::{PUBLISHED, excerpt, scope};
+use crate::publication::excerpt::{CLUSTER_ROLES, DECIDING, EXPORTS, OF_PROVIDERS, PUBLISHED, excerpt, scope};
 use crate::publication::message::{ANSWER_BYTES_MAX, Item, Page, Question};
 
 /// A page ends with the object that takes it above one of these.
@@ -37,9 +38,13 @@ async fn page(home: &dyn Home, question: &[u8]) -> Result<Page, Failure> {
     match serde_json::from_slice(question).map_err(|error| Failure::BadRequest(error.to_string()))? {
         Question::Cluster { cluster, known } => of_cluster(&*home.read().await?, &cluster, known),
         Question::List { after } => {
-            let after = after.map(|(resource, cluster, name)| Key::new(&resource, &cluster, "", &name));
+            let after = after.map(|(resource, cluster, name)| {
+                let (namespace, name) = name.split_once('/').unwrap_or(("", &name));
+                Key::new(&resource, &cluster, namespace, name)
+            });
             let after = after.transpose().map_err(|error| Failure::BadRequest(error.to_string()))?;
-            let (state, scopes) = (home.read().await?, PUBLISHED.map(|resource| scope(resource, None)));
+            let (state, scopes) =
+                (home.read().await?, PUBLISHED.iter().map(|resource| scope(resource, None)).collect::<Vec<_>>());
             let keys = scopes.iter().flat_map(|scope| state.list(scope, after.as_ref())).map(|(key, _)| key);
             Ok(filled(&state, keys, (PAGE_ITEMS, PAGE_BYTES)))
         }
@@ -50,11 +55,11 @@ async fn page(home: &dyn Home, question: &[u8]) -> Result<Page, Failure> {
 }
 
 fn of_cluster(state: &State, cluster: &ClusterId, known: Option<Revision>) -> Result<Page, Failure> {
-    let revision = PUBLISHED.iter().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default();
+    let revision = DECIDING.iter().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default();
     if known == Some(revision) {
         return Ok(Page { revision, items: Vec::new(), more: false });
     }
-    let scopes = PUBLISHED.map(|resource| scope(resource, Some(cluster)));
+    let scopes = DECIDING.map(|resource| scope(resource, Some(cluster)));
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
     match filled(state, keys, (usize::MAX, ANSWER_BYTES_MAX)) {
         Page { more: true, .. } => Err(Failure::TooLarge(format!("{cluster} publishes more than one answer holds"))),
@@ -65,7 +70,8 @@ fn of_cluster(state: &State, cluster: &ClusterId, known: Option<Revision>) -> Re
 /// Sends what stands at each changed key now, so that it does not matter whether a page of a list has held it already.
 async fn changes(home: &dyn Home, after: Revision, wait: Duration) -> Result<Page, Failure> {
     let expired = |error: Compacted| Failure::Expired(error.to_string());
-    let mut subscriptions = PUBLISHED.map(|resource| home.hub().subscribe(scope(resource, None), after));
+    let mut subscriptions: Vec<_> =
+        PUBLISHED.iter().map(|resource| home.hub().subscribe(scope(resource, None), after)).collect();
     let mut events = Vec::new();
     let waiting = async {
         while events.is_empty() {
@@ -90,8 +96,27 @@ async fn changes(home: &dyn Home, after: Revision, wait: Duration) -> Result<Pag
     }
     events.retain(|event| event.revision <= revision);
     events.sort_by_key(|event| event.revision);
-    let page = filled(&state, events.iter().map(|event| &event.key), (PAGE_ITEMS, PAGE_BYTES));
+    let mut page = filled(&state, events.iter().map(|event| &event.key), (PAGE_ITEMS, PAGE_BYTES));
     let last = events.iter().take(page.items.len()).next_back().filter(|_| page.more);
+    // A logical cluster publishes more from its first export on, and less after its last.
+    let turning = events
+        .iter()
+        .take(page.items.len())
+        .filter(|event| event.key.resource() == EXPORTS && event.kind != EventKind::Modified);
+    let providers: BTreeSet<ClusterId> = turning.map(|event| event.key.cluster()).collect();
+    let scopes = providers.iter().flat_map(|cluster| {
+        OF_PROVIDERS.into_iter().chain([CLUSTER_ROLES]).map(|resource| scope(resource, Some(cluster)))
+    });
+    let scopes: Vec<_> = scopes.collect();
+    let further = filled(
+        &state,
+        scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key),
+        (PAGE_ITEMS, PAGE_BYTES),
+    );
+    if further.more {
+        return Err(expired(Compacted { oldest: revision }));
+    }
+    page.items.extend(further.items);
     Ok(Page { revision: last.map_or(revision, |event| event.revision), ..page })
 }
 
@@ -104,11 +129,15 @@ fn filled<'a>(state: &State, keys: impl Iterator<Item = &'a Key>, (items_max, by
         }
         let stored = state.get(key);
         bytes += stored.map_or(0, |object| object.size());
-        let object = stored.and_then(|object| excerpt(key.resource(), object));
+        let object = stored.and_then(|object| excerpt(state, key, object));
         page.items.push(Item {
             resource: key.resource().to_owned(),
             cluster: key.cluster(),
-            name: key.name().to_owned(),
+            name: if key.namespace().is_empty() {
+                key.name().to_owned()
+            } else {
+                format!("{}/{}", key.namespace(), key.name())
+            },
             object,
         });
     }

@@ -1,8 +1,10 @@
-//! Two questions that Kubernetes has no request for: which workspaces may I enter, and who can do this here.
+//! Questions that Kubernetes has no request for: which workspaces may I enter, which exports may I bind, and who can do this here.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, GroupId};
+use hanse_schema::value::items;
+use hanse_store::state::State;
 use serde_json::json;
 
 use crate::access::decision::{Rights, grants};
@@ -13,7 +15,11 @@ use crate::context::services::Services;
 use crate::federation::locate::root;
 use crate::http::answer::json_page;
 use crate::http::body::Answer;
+use crate::http::request::EXPORT_SERVICE;
 use crate::http::status::Failure;
+use crate::kinds::workspace_type::region_urls;
+use crate::publication::copy;
+use crate::publication::excerpt::{EXPORTS, scope};
 use crate::route::inquiry::Inquiry;
 
 /// Workspaces that are looked at before other requests run.
@@ -22,11 +28,7 @@ const SLICE: usize = 64;
 /// All workspaces that the user may enter, by this region's state and copies. `incomplete` names regions whose copy is too old.
 pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<Answer, Failure> {
     let state = services.federation.local().read().await?;
-    let others = services.federation.regions().into_iter().filter(|region| !region.local && !user.is_administrator());
-    let incomplete: BTreeSet<_> = others
-        .map(|region| region.group)
-        .filter(|group| services.policies.expect_young(&state, group).is_err())
-        .collect();
+    let incomplete = too_old(services, &state, user);
     let ids: Vec<ClusterId> = state.tree().iter().map(|(id, _)| id.clone()).chain([root()]).collect();
     let mut found = BTreeSet::new();
     for slice in ids.chunks(SLICE) {
@@ -41,6 +43,38 @@ pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<An
     let items: Vec<_> =
         found.iter().map(|(path, id, group)| json!({"path": path, "cluster": id, "region": group})).collect();
     Ok(json_page(json!({"items": items, "incomplete": incomplete}).to_string().into()))
+}
+
+/// As [`my_workspaces`], for the exports that the user may bind, or whose content he may list.
+pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Answer, Failure> {
+    let state = services.federation.local().read().await?;
+    let (incomplete, urls) = (too_old(services, &state, user), region_urls(&state));
+    let mut found = BTreeMap::new();
+    for all in [EXPORTS, &copy::stored_as(EXPORTS)].map(|resource| scope(resource, None)) {
+        for (key, _) in state.list(&all, None) {
+            tokio::task::coop::consume_budget().await;
+            let Ok(id) = ClusterId::new(copy::original(key).1) else { continue };
+            let Some(group) = state.home_of(&id).filter(|group| !incomplete.contains(*group)) else { continue };
+            let (policy, name) = (services.policies.held(&state, &id), key.name());
+            let content = Action { verb: "list", subresource: "content", ..Action::bind(name) };
+            let [binds, serves] = [Action::bind(name), content].map(|action| Rights::of(user, &policy).grant(&action));
+            let Some(export) = policy.object(EXPORTS, name).filter(|_| binds || serves) else { continue };
+            let path = state.tree().path(&id).unwrap_or_else(|| id.to_string());
+            let endpoints: Vec<String> = urls.iter().map(|url| format!("{url}{EXPORT_SERVICE}{id}/{name}")).collect();
+            let [resources, claims] = ["resources", "permissionClaims"].map(|list| items(&export["spec"][list]));
+            let entry = json!({
+                "path": path, "cluster": id, "name": name, "region": group, "resources": resources, "claims": claims,
+                "endpoints": endpoints, "binds": binds, "serves": serves,
+            });
+            found.insert((path, name.to_owned()), entry);
+        }
+    }
+    Ok(json_page(json!({"items": Vec::from_iter(found.values()), "incomplete": incomplete}).to_string().into()))
+}
+
+fn too_old(services: &Services, state: &State, user: &User) -> BTreeSet<GroupId> {
+    let others = services.federation.regions().into_iter().filter(|region| !region.local && !user.is_administrator());
+    others.map(|region| region.group).filter(|group| services.policies.expect_young(state, group).is_err()).collect()
 }
 
 /// The subjects whose bindings grant what the query names, as far as the sender may list those bindings.

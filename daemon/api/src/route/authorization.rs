@@ -17,11 +17,16 @@ use crate::http::status::{Failure, Subject};
 use crate::kinds::shard::is_shards;
 use crate::route::inquiry::Inquiry;
 use crate::route::lifecycle::Controller;
+use crate::route::provider::{Opened, Provider};
 use crate::workspace;
 
 /// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
 /// clusters without it, and a rename between decision and answer leads nowhere else.
-pub(crate) struct Permit(Place);
+pub(crate) struct Permit {
+    place: Place,
+    /// In the virtual workspace of an export.
+    opened: Option<Opened>,
+}
 
 /// What a [`Permit`] is for.
 pub(crate) enum Place {
@@ -36,8 +41,16 @@ pub(crate) enum Place {
 }
 
 impl Permit {
+    fn to(place: Place) -> Self {
+        Self { place, opened: None }
+    }
+
     pub(crate) fn place(&self) -> &Place {
-        &self.0
+        &self.place
+    }
+
+    pub(super) fn opened(&self) -> Option<&Opened> {
+        self.opened.as_ref()
     }
 }
 
@@ -48,9 +61,9 @@ impl Permit {
 pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit, Failure> {
     let wanted = impersonation::wanted(&inquiry.headers)?;
     if matches!(inquiry.request.kind, RequestKind::Health(..) | RequestKind::Version)
-        && !inquiry.user.is_administrator()
+        && (!inquiry.user.is_administrator() || inquiry.request.export.is_some())
     {
-        return Ok(Permit(Place::Host));
+        return Ok(Permit::to(Place::Host));
     }
     if [Some(&*inquiry.user), wanted.as_ref()].into_iter().flatten().any(|user| lifecycle_of(user).is_some()) {
         return Err(refused(inquiry, "only virtual workspaces give the groups of initializers and terminators"));
@@ -64,23 +77,20 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
         }
         inquiry.user = Arc::new(User::restorer());
     }
+    if inquiry.request.export.is_some() {
+        return Box::pin(of_provider(services, inquiry, wanted.as_ref())).await;
+    }
     // It asks the roles of every workspace, and needs none of `root`.
-    if inquiry.request.kind == RequestKind::MyWorkspaces && wanted.is_none() {
-        return Ok(Permit(Place::Host));
+    if matches!(inquiry.request.kind, RequestKind::MyWorkspaces | RequestKind::MyExports) && wanted.is_none() {
+        return Ok(Permit::to(Place::Host));
     }
     let Target::Cluster(text) = &inquiry.request.target else {
-        return Box::pin(outside_clusters(services, inquiry, wanted)).await.map(Permit);
+        return Box::pin(outside_clusters(services, inquiry, wanted)).await.map(Permit::to);
     };
-    // By path it would tell the author of any type which workspaces exist.
-    if inquiry.request.lifecycle.is_some() && text.id().is_none() {
-        return Err(Failure::BadRequest(
-            "a virtual workspace takes the id of a logical cluster, not a path".to_owned(),
-        ));
-    }
     let located = find(services, text, inquiry).await?;
     if located.group != *services.federation.local().group() && is_for_home(&inquiry.request) {
         hide_from_strangers(services, inquiry, &located)?;
-        return Ok(Permit(Place::Elsewhere(located)));
+        return Ok(Permit::to(Place::Elsewhere(located)));
     }
     if let Some(lifecycle) = &inquiry.request.lifecycle {
         let controller = Box::pin(Controller::of(services, lifecycle, &inquiry.user, wanted.as_ref())).await?;
@@ -92,7 +102,22 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
         let action = Action::of(&inquiry.request);
         services.policies.decide(&located.cluster, &inquiry.user, |rights| rights.expect(&action)).await?;
     }
-    Ok(Permit(Place::Here(located)))
+    Ok(Permit::to(Place::Here(located)))
+}
+
+async fn of_provider(services: &Services, inquiry: &mut Inquiry<'_>, wanted: Option<&User>) -> Result<Permit, Failure> {
+    let provider = Provider::of(services, inquiry, wanted).await?;
+    let Target::Cluster(text) = &inquiry.request.target else {
+        return Ok(Permit { place: Place::Wildcard, opened: Some(provider.open(services, inquiry, None).await?) });
+    };
+    let located = find(services, text, inquiry).await?;
+    if located.group != *services.federation.local().group() {
+        return Ok(Permit::to(Place::Elsewhere(located)));
+    }
+    Ok(Permit {
+        opened: Some(provider.open(services, inquiry, Some(&located.cluster)).await?),
+        place: Place::Here(located),
+    })
 }
 
 /// Whether a region's word counts that a client holds the key of its certificate. Any region may ask a parent's admission, because
@@ -180,6 +205,12 @@ fn hide_from_strangers(services: &Services, inquiry: &Inquiry<'_>, located: &Loc
 
 /// Finds the logical cluster. Only administrators learn that it does not exist.
 async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) -> Result<Located, Failure> {
+    // By path it would tell the author of any type or export which workspaces exist.
+    if (inquiry.request.lifecycle.is_some() || inquiry.request.export.is_some()) && text.id().is_none() {
+        return Err(Failure::BadRequest(
+            "a virtual workspace takes the id of a logical cluster, not a path".to_owned(),
+        ));
+    }
     let home = services.federation.local();
     if let Some(located) = locate(&**home, text).await? {
         return Ok(located);

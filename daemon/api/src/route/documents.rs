@@ -17,25 +17,31 @@ use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::{discovery, openapi};
-use crate::route::authorization::Place;
+use crate::route::authorization::{Permit, Place};
 use crate::route::forwarding::forward;
 use crate::route::inquiry::Inquiry;
+use crate::route::provider::Opened;
 
 /// The document that a request is for.
 ///
 /// # Errors
 /// There is no such document, group or logical cluster.
-pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry<'_>, place: &Place) -> Result<Answer, Failure> {
-    let home = services.federation.local();
+pub(super) async fn answer(
+    services: &Arc<Services>,
+    inquiry: &Inquiry<'_>,
+    permit: &Permit,
+) -> Result<Answer, Failure> {
+    let (home, place) = (services.federation.local(), permit.place());
     if let Place::Elsewhere(located) = place
         && let Some(answer) = forwarded(services, inquiry, located).await?
     {
         return Ok(answer);
     }
-    let catalogue = match place {
-        Place::Wildcard => Catalogue::of_only("logicalclusters"),
-        Place::Here(located) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
-        Place::Here(located) => services.definitions.catalogue(&*home.read().await?, Some(&located.cluster)),
+    let catalogue = match (place, permit.opened()) {
+        (_, Some(Opened::Documents(catalogue))) => Arc::clone(catalogue),
+        (Place::Wildcard, _) => Catalogue::of_only("logicalclusters"),
+        (Place::Here(located), _) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
+        (Place::Here(located), _) => services.definitions.catalogue(&*home.read().await?, Some(&located.cluster)),
         _ => services.definitions.catalogue(&home.view(), None),
     };
     match &inquiry.request.kind {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::cause::quote;
+use hanse_schema::value::text;
 use serde_json::Value;
 
 use crate::access::decision::{DENIED, Rights};
@@ -12,7 +13,7 @@ use crate::access::defaults::GLOBAL_GROUPS;
 use crate::access::identity::{ACCOUNT_PREFIX, confine, global_name};
 use crate::access::impersonation;
 use crate::access::policies::Freshness;
-use crate::access::rule::{Action, Rule, TENANCY, text};
+use crate::access::rule::{Action, Rule, TENANCY};
 use crate::auth::user::User;
 use crate::context::services::Services;
 use crate::federation::locate::locate;

@@ -13,6 +13,8 @@ use crate::federation::locate::{Located, locate, look};
 use crate::federation::{Carried, Proof, Purpose, Secret};
 use crate::http::request::{ClusterText, Request, RequestKind, Target};
 use crate::http::status::Failure;
+use crate::publication::copy;
+use crate::publication::excerpt::SERVICE_ACCOUNTS;
 use crate::route::authorization::is_for_home;
 
 /// The user of a request that shows a token. As in kcp, a request at the host is meant for the token's own logical cluster.
@@ -37,7 +39,8 @@ pub(crate) async fn user(
     let origin = locate(&**home, &own).await?.ok_or(Failure::Unauthorized)?;
     if origin.group == *home.group() {
         confirm(home, bearer, services.clock.wall_ms()).await?.or_else(refused)?;
-    } else if !is_carried_there(services, request, &origin).await? {
+    } else if !is_published(services, bearer, request, &origin) && !is_carried_there(services, request, &origin).await?
+    {
         Box::pin(vouched(services, &origin, proof)).await?;
     }
     Ok(Arc::new(bearer.user()))
@@ -51,6 +54,15 @@ pub(crate) async fn of_workspace(services: &Services, token: &Secret, request: &
     let Target::Cluster(text) = &request.target else { return Err(Failure::Unauthorized) };
     let located = look(&services.federation.local().view(), text).ok_or(Failure::Unauthorized)?;
     services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(Failure::Unauthorized)
+}
+
+/// Whether a provider's account is in the young copy of its region's publications, so that its controllers need nothing of that region.
+fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin: &Located) -> bool {
+    let Some((name, uid)) = bearer.unbound_account().filter(|_| request.export.is_some()) else { return false };
+    let state = services.federation.local().view();
+    let account =
+        copy::key(&origin.group, SERVICE_ACCOUNTS, &origin.cluster, &name).and_then(|key| state.get(&key)?.uid());
+    account.as_deref() == Some(uid) && services.policies.expect_young(&state, &origin.group).is_ok()
 }
 
 /// Logs why, which the client is not told.

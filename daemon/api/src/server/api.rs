@@ -27,6 +27,8 @@ use crate::auth::user::User;
 use crate::context::metrics::{Counted, Metrics, Origin};
 use crate::context::services::{Services, Slot};
 use crate::egress::Egress;
+use crate::export::breakage;
+use crate::export::reconciler::Reconciler;
 use crate::federation::envelope::received_headers;
 use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
 use crate::http::answer;
@@ -268,6 +270,9 @@ impl Api {
             let (home, closing) = (self.services.federation.local(), self.services.closing.subscribe());
             return Box::pin(publication::source::answer(&**home, &carried.body, closing)).await;
         }
+        if carried.target == breakage::TARGET {
+            return Box::pin(breakage::answer(&self.services, from, &carried.body)).await;
+        }
         let named = carried.headers.iter().find(|(name, _)| name == http::header::ACCEPT.as_str());
         let accept = named.map(|(_, value)| value.clone());
         let begun = self.services.clock.monotonic();
@@ -441,6 +446,12 @@ impl Api {
     /// They refuse it, or cannot be asked.
     pub async fn admit_restored(&self, new: &NewWorkspace) -> Result<bytes::Bytes, Failure> {
         Box::pin(arrival::admit_restored(&self.services, &self.admission, new)).await
+    }
+
+    /// What the group's leader runs for exports and bindings.
+    #[must_use]
+    pub fn export_reconciler(&self) -> Reconciler {
+        Reconciler::new(Arc::clone(&self.services))
     }
 
     /// Adds what the daemon around the server counts to `/metrics`. Only the first call counts.

@@ -127,13 +127,14 @@ async fn attempt(
     current: &Arc<Object>,
     compute: &mut (impl FnMut(&Value) -> Result<Wanted, Failure> + Send),
 ) -> Result<Option<Step>, Failure> {
+    call.expect_visible(key, current)?;
     let old = call.view.value(current).await?;
     let mut wanted = compute(&old)?;
     metadata::drop_zero_version(&mut wanted.object);
     expect_version(call, key.name(), &wanted.object, &old)?;
     expect_uid(call, key.name(), &wanted.object, metadata::uid(&old))?;
     let mut write = Write::begin((call, options), Some(old), wanted).await?;
-    let Settled { conditions, lock } = write.check().await?;
+    let Settled { conditions, mut operations, lock } = write.check().await?;
     let ends = ends(call, write.object());
     let (draft, warnings) = write.into_draft().await?;
     if !ends && draft == current.draft() {
@@ -143,7 +144,8 @@ async fn attempt(
     let mut preconditions =
         vec![Precondition::ClusterHome(key.cluster()), Precondition::At(key.clone(), current.revision())];
     preconditions.extend(conditions);
-    let txn = Txn { time_ms: call.now_ms(), preconditions, operations: vec![operation] };
+    operations.insert(0, operation);
+    let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
     // A dry run's answer shows the revision that the object has.
     let bytes = stored(&draft, current.revision())?;
     Ok(Some(Step::Propose(Proposal { txn, changed: Changed { bytes, warnings }, draft, lock })))
@@ -167,7 +169,9 @@ async fn propose(call: &Call<'_>, key: &Key, proposal: Proposal) -> Result<Optio
         Outcome::Done { first, .. } => {
             Ok(Some(Changed { bytes: stored(&proposal.draft, first)?, warnings: proposal.changed.warnings }))
         }
-        Outcome::Refused(Refusal::Changed { .. } | Refusal::Missing { .. }) => Ok(None),
+        Outcome::Refused(
+            Refusal::Changed { .. } | Refusal::Missing { .. } | Refusal::Exists { .. } | Refusal::NotEmpty { .. },
+        ) => Ok(None),
         Outcome::Refused(refusal) => Err(write_rules::refused(call, key, refusal)),
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
-use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
+use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
 use http::StatusCode;
 
 use crate::admission::write_rules;
@@ -12,7 +12,7 @@ use crate::http::answer;
 use crate::http::body::Answer;
 use crate::http::query::WriteOptions;
 use crate::http::status::{Failure, Subject};
-use crate::kinds::definitions::is_definition;
+use crate::kinds::definitions::Settled;
 use crate::kinds::stored_object;
 use crate::kinds::stored_object::stored;
 use crate::limits::ATTEMPTS_MAX;
@@ -55,6 +55,7 @@ pub(crate) async fn store_new(call: &Call<'_>, wanted: Wanted, options: &WriteOp
     let prefix = metadata::generate_name(&wanted.object).to_owned();
     let generated = metadata::name(&wanted.object).is_empty() && !prefix.is_empty();
     let mut write = Write::begin((call, options), None, wanted).await?;
+    let mut is_contended = false;
     for attempt in 0..ATTEMPTS_MAX {
         if generated || attempt > 0 {
             write.renew(generated.then(|| generated_name(call, &prefix)).as_deref());
@@ -62,20 +63,20 @@ pub(crate) async fn store_new(call: &Call<'_>, wanted: Wanted, options: &WriteOp
         let settled = write.check().await?;
         let key = call.key(metadata::name(write.object()))?;
         let draft = write.encode().await?;
-        let proposed = propose(call, &key, draft, settled.conditions, options.dry_run).await;
-        drop(settled.lock);
-        match proposed {
+        is_contended = false;
+        match propose(call, &key, draft, settled, options.dry_run).await {
             Err(Failure::AlreadyExists(_)) if generated => {}
-            // Another definition has been written meanwhile, whose names may matter.
-            Err(Failure::Conflict(..)) if is_definition(call.kind) => {}
+            Err(Failure::Conflict(..)) => is_contended = true,
             Ok(bytes) => {
                 return Ok(Changed { bytes: call.view.written(bytes).await?, warnings: write.into_warnings() });
             }
             Err(failure) => return Err(failure),
         }
     }
-    if is_definition(call.kind) {
-        return Err(Failure::Unavailable("others write definitions here all the time, please try again".to_owned()));
+    if is_contended {
+        return Err(Failure::Unavailable(
+            "others write definitions or bindings here all the time, please try again".to_owned(),
+        ));
     }
     Err(Failure::GenerateNameConflict(call.subject(metadata::name(write.object()))))
 }
@@ -84,10 +85,11 @@ async fn propose(
     call: &Call<'_>,
     key: &Key,
     draft: Draft,
-    conditions: Vec<Precondition>,
+    Settled { conditions, operations: beside, lock: _lock }: Settled,
     dry_run: bool,
 ) -> Result<Bytes, Failure> {
     let mut preconditions = write_rules::create_preconditions(call, key)?;
+    let own = (!conditions.is_empty()).then(|| preconditions.clone());
     preconditions.extend(conditions);
     if dry_run {
         let rehearsed = call.home.read().await?.rehearse(&preconditions);
@@ -97,6 +99,7 @@ async fn propose(
         );
     }
     let mut operations = vec![Operation::Put(key.clone(), draft.clone())];
+    operations.extend(beside);
     if write_rules::is_namespace(call.kind) {
         let (cluster, now) = (key.cluster(), call.now_text());
         let beginning = Beginning { cluster: &cluster, root_ca: &call.services.root_ca, now: &now };
@@ -106,7 +109,15 @@ async fn propose(
     let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
     match call.home.submit(txn).await? {
         Outcome::Done { first, .. } => stored(&draft, first),
-        Outcome::Refused(refusal) => Err(write_rules::refused(call, key, refusal)),
+        Outcome::Refused(refusal) => {
+            // What its status was decided on has changed meanwhile: the next attempt sees that.
+            if let Some(own) = own.filter(|_| !matches!(refusal, Refusal::OverQuota { .. } | Refusal::Malformed { .. }))
+                && call.home.read().await?.rehearse(&own).is_ok()
+            {
+                return Err(write_rules::modified(call.subject(key.name())));
+            }
+            Err(write_rules::refused(call, key, refusal))
+        }
     }
 }
 

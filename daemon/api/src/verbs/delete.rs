@@ -142,6 +142,7 @@ pub(crate) struct Plan {
 
 /// Decides it.
 pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &DeleteOptions) -> Result<Plan, Failure> {
+    call.expect_visible(key, object)?;
     let mut value = parsed(&object.bytes())?;
     options.expect(call, key.name(), &value)?;
     let held = value.pointer("/spec/finalizers").and_then(Value::as_array).is_some_and(|list| !list.is_empty());

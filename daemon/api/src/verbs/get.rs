@@ -6,6 +6,7 @@ use hanse_base::id::Revision;
 use hanse_store::state::State;
 use http::StatusCode;
 
+use crate::export::system;
 use crate::http::body::Answer;
 use crate::http::query::WantedRevision;
 use crate::http::status::Failure;
@@ -20,6 +21,7 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, Failure> {
     let key = call.key(name)?;
     let state = state(call, WantedRevision::parse(call.query.text("resourceVersion"))?).await?;
     let object = state.get(&key).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
+    call.expect_visible(&key, object)?;
     form.object(StatusCode::OK, &call.view.bytes(object).await?)
 }
 
@@ -28,9 +30,10 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, Failure> {
 /// # Errors
 /// 503 when the newest is asked for and cannot be known, 504 for a revision that is not reached.
 pub(crate) async fn state(call: &Call<'_>, wanted: WantedRevision) -> Result<Arc<State>, Failure> {
-    Ok(match wanted {
+    let state = match wanted {
         WantedRevision::Latest => call.home.read().await?,
         WantedRevision::Any => call.home.view(),
         WantedRevision::Given(revision) => call.home.read_from(Revision(revision), REVISION_PATIENCE).await?,
-    })
+    };
+    Ok(if call.path.verb.reads() { system::shown(state, call.cluster, call.kind) } else { state })
 }

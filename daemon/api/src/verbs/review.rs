@@ -7,14 +7,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hanse_schema::validate;
+use hanse_schema::value::text;
 use http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::access::decision::Rights;
 use crate::access::policies::Freshness;
 use crate::access::policy::Policy;
-use crate::access::rule::{Action, Rule, text};
+use crate::access::rule::{Action, Rule};
 use crate::auth::user::User;
+use crate::export::maximum;
 use crate::http::answer;
 use crate::http::body::Answer;
 use crate::http::headers::DEEP_REVIEW;
@@ -79,6 +81,12 @@ async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Fai
     let rights = Rights::of(user, &policy);
     if !(is_public || if is_deep { rights.grant(&action) } else { rights.allow(&action) }) {
         return Ok(json!({"allowed": false}));
+    }
+    if let Some(definition) =
+        call.services.definitions.key(&call.home.view(), &policy.cluster, (action.group, action.resource))
+        && let Err(failure) = maximum::check(call.services, &definition, (user, policy.cluster.as_str()), &action).await
+    {
+        return Ok(json!({"allowed": false, "reason": failure.message()}));
     }
     Ok(match rights.granted_by(&action).filter(|_| !user.is_master()) {
         Some(binding) => json!({"allowed": true, "reason": format!("RBAC: allowed by {binding}")}),

@@ -50,6 +50,7 @@ async fn read(call: &Call<'_>, scale: &Scale) -> Result<Answer, Failure> {
     let key = call.key(name)?;
     let state = get::state(call, WantedRevision::parse(call.query.text("resourceVersion"))?).await?;
     let object = state.get(&key).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
+    call.expect_visible(&key, object)?;
     shown(&form, scale, &call.view.value(object).await?)
 }
 

@@ -105,12 +105,7 @@ impl Selection {
     }
 
     fn wants_labels(&self, object: &Object) -> bool {
-        let labels = object.labels();
-        let find = |key: &str| {
-            let position = labels.binary_search_by(|(own, _)| own.as_ref().cmp(key)).ok()?;
-            labels.get(position).map(|(_, value)| value.as_ref())
-        };
-        self.labels.is_empty() || self.labels.matches_with(find)
+        self.labels.is_empty() || self.labels.matches_with(|key| object.label(key))
     }
 
     fn wants_fields(&self, key: &Key, object: &Object) -> bool {

@@ -9,6 +9,8 @@
 //! A stream holds a place in the hub and nothing else: a reader that does not read is not sent more, falls behind the
 //! window, and is ended with 410.
 
+mod definition;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +37,6 @@ use crate::http::body::{Answer, Body, BodyError};
 use crate::http::negotiate::Format;
 use crate::http::query::{ListOptions, WantedRevision};
 use crate::http::status::Failure;
-use crate::kinds::definitions::{definition_of, definitions_of};
 use crate::kinds::table::{INITIAL_EVENTS_END, Shaper};
 use crate::kinds::view::View;
 use crate::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, WATCH_PATIENCE};
@@ -43,6 +44,7 @@ use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
 use crate::verbs::selection::Selection;
+use definition::{Definition, Standing};
 
 /// Opens the stream.
 pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
@@ -232,57 +234,6 @@ fn line(event_type: &str, object: &[u8]) -> Bytes {
     line.freeze()
 }
 
-/// What a stream of custom resources rests on. When it changes the stream ends, as upstream, and the client comes again from where it
-/// was: what it is sent from there on is made by the new definition. When it has gone nobody can ask for anything any more, so the
-/// stream first tells how its objects have gone.
-struct Definition {
-    key: Key,
-    /// What is written of the definitions of its logical cluster.
-    changes: Subscription,
-}
-
-impl Definition {
-    fn of(call: &Call<'_>) -> Option<Self> {
-        let cluster = call.kind.schema().and(call.cluster)?;
-        let hub = call.home.hub();
-        let key = definition_of(cluster, &call.kind.group, &call.kind.plural)?;
-        Some(Self { key, changes: hub.subscribe(definitions_of(cluster), hub.tip()) })
-    }
-
-    /// Waits until a definition is written; for ever where the stream rests on none.
-    async fn written(definition: &mut Option<Self>) -> Result<Batch, Compacted> {
-        match definition {
-            Some(definition) => definition.changes.next().await,
-            None => std::future::pending().await,
-        }
-    }
-
-    /// What it says of the kind now. It is looked up where the stream's events come from: it is not older than any of them.
-    fn standing(&self, lines: &mut Lines) -> Standing {
-        let state = lines.services.federation.local().hub().view();
-        match state.get(&self.key) {
-            None => return Standing::Gone(state.revision()),
-            Some(object) if object.revision() == lines.view.since() => return Standing::Same,
-            Some(_) => {}
-        }
-        let kind = lines.view.kind();
-        let place = (&*kind.group, &*kind.version, &*kind.plural);
-        let found = lines.services.definitions.find(&state, &self.key.cluster(), place);
-        if found.is_some_and(|found| lines.view.renew(&found)) { Standing::Same } else { Standing::Changed }
-    }
-}
-
-/// What has become of a definition since a stream began.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
-    /// It says the same of the kind.
-    Same,
-    /// It says something else.
-    Changed,
-    /// It is not there in the state of this revision, and neither are its objects.
-    Gone(Revision),
-}
-
 /// One stream.
 struct Watch {
     lines: Lines,
@@ -373,7 +324,9 @@ impl Watch {
 
     /// How what is shown is defined now.
     fn standing(&mut self) -> Standing {
-        self.definition.as_ref().map_or(Standing::Same, |definition| definition.standing(&mut self.lines))
+        self.definition
+            .as_ref()
+            .map_or(Standing::Same, |definition| definition.standing(&self.lines.services, &mut self.lines.view))
     }
 
     fn redefined(&mut self) -> Option<Bytes> {

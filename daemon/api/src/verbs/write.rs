@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! defaults ──► managed fields ──► mutating admission ──► rules, validation ──► validating admission, quotas ──► status of
-//! definitions and policies ──► encoding
+//! definitions, policies, exports and bindings ──► encoding
 //! ```
 //! Verbs differ in how they compute the wanted object; kinds differ in where it is committed: in a transaction of the group
 //! ([`create`](crate::verbs::create), [`change`](crate::verbs::change)), or in a row of the tree (`workspace`). Whoever adds a
@@ -19,6 +19,7 @@ use serde_json::Value;
 use crate::admission::Operation;
 use crate::admission::write_rules::{self, AFTER_ADMISSION};
 use crate::auth::user::User;
+use crate::export;
 use crate::http::query::WriteOptions;
 use crate::http::status::Failure;
 use crate::kinds::definitions::Settled;
@@ -171,6 +172,7 @@ impl<'a> Write<'a> {
         let mut settled = call.services.definitions.settle(services, place, &mut operation.object).await?;
         settled.conditions.extend(quotas);
         call.admission.settle(call, &mut operation.object);
+        export::write::settle(call, (&mut operation.object, &operation.old), &mut settled, warnings).await?;
         warnings.extend(validate::warnings(call.kind, &operation.object, old_of(&operation.old)));
         Ok(settled)
     }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_base::id::{ClusterId, Revision};
+use hanse_base::id::ClusterId;
 use hanse_schema::kind::{Part, by_plural};
 use hanse_schema::metadata;
 use hanse_store::txn::NewWorkspace;
@@ -23,6 +23,7 @@ use crate::http::query::WriteOptions;
 use crate::http::request::{Request, RequestKind, ResourcePath};
 use crate::http::status::Failure;
 use crate::kinds::conversion::Converter;
+use crate::kinds::definitions::Found;
 use crate::kinds::stored_object::parsed;
 use crate::kinds::view::View;
 use crate::verbs::call::Call;
@@ -87,13 +88,14 @@ pub(crate) async fn admit_restored(
         cluster,
         kind,
         part: Part::Object,
-        view: View::new(Arc::clone(kind), Revision::default(), converter),
+        view: View::new(Found::built_in(kind), converter),
         path,
         query: &request.query,
         headers: &HeaderMap::new(),
         user: &User::restorer(),
         purpose: &Purpose::Plain,
         annotations: None,
+        claim: None,
     };
     let sender = Sender { proof: &Proof::Anonymous, request: &request, carried: false };
     let options = WriteOptions::parse(&request.query, "CreateOptions")?;

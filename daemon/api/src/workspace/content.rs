@@ -7,6 +7,7 @@ use hanse_schema::decode::{FieldValidation, redecode};
 use hanse_schema::kind::by_kind;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
+use hanse_schema::value::text;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::state::ROOT;
@@ -15,7 +16,7 @@ use serde_json::{Map, Value, json};
 
 use super::types::Inherited;
 use crate::access::identity::global_name;
-use crate::access::rule::{RBAC, text};
+use crate::access::rule::RBAC;
 use crate::auth::user::User;
 use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;

@@ -16,13 +16,16 @@ use super::row_write::{RowWrite, may_set_system_fields};
 use super::types::Inherited;
 use super::{Sender, merge, placement, types};
 use crate::admission::write_rules;
+use crate::export::defaults;
 use crate::federation::envelope::{carried_answer, with_warnings};
 use crate::federation::{CarryError, Purpose, Reserved};
 use crate::http::answer;
 use crate::http::body::Answer;
 use crate::http::headers::ROW_VERSION;
+use crate::http::lifecycle::INITIALIZING;
 use crate::http::query::WriteOptions;
 use crate::http::status::{Failure, Subject};
+use crate::kinds::logical_cluster::pending;
 use crate::kinds::shard;
 use crate::kinds::stored_object::parsed;
 use crate::limits::{ATTEMPTS_MAX, REVISION_PATIENCE};
@@ -160,8 +163,7 @@ async fn here(
         let inherited = inherited.as_ref().map_err(Failure::clone)?;
         row.approve().await?;
         let object = if generated { row.write.object().clone() } else { row.write.object_mut().take() };
-        let object = completed(call, object, id, inherited)?;
-        match make(call, &object, (parent, id), options.dry_run).await {
+        match make(call, (object, inherited), (parent, id), options.dry_run).await {
             Err(Failure::AlreadyExists(_)) if generated => {}
             Err(failure) => return Err(failure),
             Ok(bytes) => {
@@ -175,26 +177,21 @@ async fn here(
     Err(Failure::GenerateNameConflict(call.subject(metadata::name(row.write.object()))))
 }
 
-/// A new Workspace with the system's part of it; in canonical form, so that a later write of the same is known as a change of
-/// nothing.
-pub(super) fn completed(
-    call: &Call<'_>,
-    mut object: Value,
-    id: &ClusterId,
-    inherited: &Inherited,
-) -> Result<Value, Failure> {
-    content::await_controllers(&mut object, inherited);
-    content::ready(&mut object, id, call.user);
-    Ok(redecode(call.kind, &object, FieldValidation::Ignore)?.value)
-}
-
 /// One transaction: the row, its reservation, the logical cluster with its first objects.
 pub(super) async fn make(
     call: &Call<'_>,
-    object: &Value,
+    (mut object, inherited): (Value, &Inherited),
     (parent, id): (&ClusterId, &ClusterId),
     dry_run: bool,
 ) -> Result<Bytes, Failure> {
+    let (bindings, are_bound) = defaults::first(call, id, &inherited.exports).await?;
+    content::await_controllers(&mut object, inherited);
+    if !are_bound {
+        object["status"]["initializers"] = pending(&object, &INITIALIZING).chain([defaults::INITIALIZER]).collect();
+    }
+    content::ready(&mut object, id, call.user);
+    // In canonical form, so that a later write of the same is known as a change of nothing.
+    let object = &redecode(call.kind, &object, FieldValidation::Ignore)?.value;
     let name = metadata::name(object);
     let view = call.home.view();
     // To ask the parent's home would hold the name there: a dry run goes by what this region knows of it.
@@ -209,7 +206,8 @@ pub(super) async fn make(
         owner: Some((parent, object)),
         now: &call.now_text(),
     };
-    let objects = content::first_objects(&new, &*call.services.random)?;
+    let mut objects = content::first_objects(&new, &*call.services.random)?;
+    objects.extend(bindings);
     let preconditions = if view.home_of(parent) == Some(call.home.group()) {
         vec![Precondition::ClusterLive(parent.clone())]
     } else {

@@ -10,7 +10,7 @@ use hanse_store::state::{ROOT, State};
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::create::{completed, make, projected};
+use super::create::{make, projected};
 use super::{Sender, content, merge, placement, types};
 use crate::access::decision::NO_ENTRY;
 use crate::access::identity::Identity;
@@ -100,7 +100,7 @@ async fn create(call: &Call<'_>, place: (&ClusterId, &ClusterId), name: &str, of
     let mut object: Value =
         json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": metadata});
     content::inherit(&mut object, &inherited, call.user);
-    match Box::pin(make(call, &completed(call, object, place.1, &inherited)?, place, false)).await {
+    match Box::pin(make(call, (object, &inherited), place, false)).await {
         Ok(_) | Err(Failure::AlreadyExists(_)) => Ok(()),
         Err(failure) => Err(failure),
     }

@@ -126,7 +126,14 @@ impl Plan {
         if *key == logical_cluster::key(&key.cluster()).ok_or_else(wrong)? {
             self.renew_cluster(&mut object, id, path);
         }
-        let place = Key::new(key.resource(), id, key.namespace(), key.name()).ok().ok_or_else(wrong)?;
+        // A provider that is restored along has a new id, which is part of where its consumers' objects are stored.
+        let moved = key
+            .resource()
+            .rsplit_once(':')
+            .and_then(|(rest, provider)| Some(format!("{rest}:{}", self.new.get(provider)?.0)));
+        let place = Key::new(moved.as_deref().unwrap_or(key.resource()), id, key.namespace(), key.name())
+            .ok()
+            .ok_or_else(wrong)?;
         // Definitions are restored first: an instance is newer then, and may be as one of their earlier forms had it.
         take_over(&mut object);
         Ok((place, Draft::of(&object).ok_or_else(wrong)?))

@@ -5,22 +5,23 @@ use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
+use hanse_schema::value::{items, text};
 use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
 use crate::access::decision::Rights;
 use crate::access::policies::Freshness;
 use crate::access::policy::Policy;
-use crate::access::rule::{Action, TENANCY, items, text};
+use crate::access::rule::{Action, TENANCY};
+use crate::export::defaults::DefaultExport;
+use crate::export::offer::provider;
+use crate::export::system;
 use crate::federation::locate::root;
 use crate::http::lifecycle::{INITIALIZING, Stage};
 use crate::http::status::Failure;
-use crate::kinds::workspace_type::{SYSTEM_EXPORTS, type_of};
+use crate::kinds::workspace_type::{EXTENDED_MAX, type_of};
 use crate::publication::excerpt::REQUIRED_GROUPS;
 use crate::verbs::call::Call;
-
-/// Types that one type extends, directly or not. Above it: 403.
-const EXTENDED_MAX: usize = 64;
 
 /// A WorkspaceType, and where it is.
 #[derive(Debug, Clone)]
@@ -51,6 +52,7 @@ pub(super) struct Inherited {
     /// Its type, and all that this extends.
     all: Vec<Type>,
     pub(super) required_groups: Option<String>,
+    pub(super) exports: Vec<DefaultExport>,
 }
 
 impl Inherited {
@@ -81,7 +83,7 @@ pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value)
 pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inherited, Failure> {
     let mut resolver = Resolver::new(call, "~", call.home.view(), Freshness::Local);
     let own = resolver.find(&root(), &json!({"name": name})).await?;
-    Ok(Inherited { all: resolver.extended(&own).await?, own, required_groups: None })
+    Ok(Inherited { all: resolver.extended(&own).await?, own, required_groups: None, exports: Vec::new() })
 }
 
 struct Resolver<'a> {
@@ -108,15 +110,16 @@ impl<'a> Resolver<'a> {
         let own = self.find(parent, wanted).await?;
         self.may_use(&own).await?;
         let (all, parents) = (self.extended(&own).await?, self.extended(&of_parent).await?);
+        let mut exports = Vec::new();
         for one in &all {
             self.may_use(one).await?;
-            self.may_bind(one).await?;
+            exports.extend(self.may_bind(one).await?);
         }
         self.within_limits((&own, &all), ("limitAllowedParents", "parent"), (&of_parent, &parents))?;
         self.within_limits((&of_parent, &parents), ("limitAllowedChildren", "child"), (&own, &all))?;
         let required_groups =
             metadata::annotation(self.policy(parent).await?.description(), REQUIRED_GROUPS).map(str::to_owned);
-        Ok(Inherited { own, all, required_groups })
+        Ok(Inherited { own, all, required_groups, exports })
     }
 
     async fn policy(&mut self, cluster: &ClusterId) -> Result<Arc<Policy>, Failure> {
@@ -186,22 +189,24 @@ impl<'a> Resolver<'a> {
         if may { Ok(()) } else { Err(self.unusable(&one.qualified())) }
     }
 
-    async fn may_bind(&mut self, one: &Type) -> Result<(), Failure> {
+    /// The default exports of a type, beside the system's.
+    async fn may_bind(&mut self, one: &Type) -> Result<Vec<DefaultExport>, Failure> {
+        let mut exports = Vec::new();
         for reference in items(&one.object["spec"]["defaultAPIBindings"]) {
-            let (path, export) = (text(&reference["path"]), text(&reference["export"]));
-            let cluster = if path.is_empty() { Some(one.cluster.clone()) } else { self.state.resolve(path) };
-            let why = match cluster {
-                Some(cluster) if self.may(&cluster, &Action::bind(export)).await? => {
-                    if cluster.as_str() == ROOT && SYSTEM_EXPORTS.contains(&export) {
-                        continue;
-                    }
-                    format!("its type binds the export {export}, and this version of Hanse has no APIExports")
+            let name = text(&reference["export"]);
+            match provider(&self.state, &one.cluster, reference) {
+                Some(cluster) if self.may(&cluster, &Action::bind(name)).await? => {
+                    exports.extend(
+                        (!system::is_export(&cluster, name)).then(|| DefaultExport { cluster, name: name.to_owned() }),
+                    );
                 }
-                _ => "no permission to bind one or more of the default API bindings".to_owned(),
-            };
-            return Err(self.forbidden(format!("unable to create workspace {}: {why}", json!(self.name))));
+                _ => {
+                    let why = "no permission to bind one or more of the default API bindings";
+                    return Err(self.forbidden(format!("unable to create workspace {}: {why}", json!(self.name))));
+                }
+            }
         }
-        Ok(())
+        Ok(exports)
     }
 
     /// Each limit of one side must name a type that the other side counts as.

@@ -12,6 +12,7 @@ use hanse_api::auth::token::Issuer;
 use hanse_api::auth::token_file::TokenTable;
 use hanse_api::egress::HttpsEgress;
 use hanse_api::egress::address::AddressRules;
+use hanse_api::export::reconciler::Reconciler;
 use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
 use hanse_api::http::body::Answer;
 use hanse_api::http::request_body::RequestBody;
@@ -128,6 +129,7 @@ pub(crate) struct Region {
     pub(crate) api: Arc<Api>,
     pub(crate) home: Arc<MemoryHome>,
     pub(crate) gate: Arc<Gate>,
+    pub(crate) reconciler: tokio::sync::Mutex<Reconciler>,
     pub(crate) link: Arc<Link>,
     pub(crate) clock: Arc<TestClock>,
 }
@@ -307,7 +309,7 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
     };
     let clock = Arc::new(TestClock(AtomicU64::new(NOW_MS)));
     let api = Api::new(config, Arc::clone(&link) as Arc<dyn Federation>, Arc::clone(&clock) as Arc<dyn Clock>, random);
-    Region { api, home, gate, link, clock }
+    Region { reconciler: api.export_reconciler().into(), api, home, gate, link, clock }
 }
 
 /// Brings every region's documents to all others.

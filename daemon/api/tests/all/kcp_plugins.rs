@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::exports::{BINDINGS, V1, binding_of, claim, decided, offered};
 use crate::fixture::synchronize;
 use crate::tenants::{ACME, CLUSTER, GLOBEX, SHOP, WORKSPACES, named, tenants};
 
@@ -21,7 +22,7 @@ async fn the_plugins_get_the_answers_that_they_count_on_in_every_region() {
             get(format!("{SHOP}/apis"), 200, "/kind", json!("APIGroupDiscoveryList")),
             get(format!("{SHOP}/apis/apis.kcp.io"), 200, "/preferredVersion/version", json!("v1alpha2")),
             get(format!("{ACME}{WORKSPACES}/shop"), 200, "/spec/type/name", json!("universal")),
-            get(format!("{SHOP}/apis/apis.kcp.io/v1alpha2/apibindings"), 200, "/items", json!([])),
+            get(format!("{SHOP}/apis/apis.kcp.io/v1alpha2/apibindings"), 200, "/items/1/status/phase", json!("Bound")),
             // "not found", and "access denied"
             get(format!("{ACME}:none/api"), 403, "/reason", json!("Forbidden")),
             get(format!("{ACME}{WORKSPACES}/none"), 404, "/reason", json!("NotFound")),
@@ -44,5 +45,29 @@ async fn the_plugins_get_the_answers_that_they_count_on_in_every_region() {
             assert_eq!(answer.pointer(field), Some(&value), "{name}: {line}");
             synchronize(&all);
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bind_and_claims_get_their_answers_in_every_region() {
+    for index in 0..2 {
+        let all = offered(&json!([claim("secrets", "*")])).await;
+        let (region, binding) = (&all[index], format!("{SHOP}{BINDINGS}/boats"));
+        let export = region.get_by("alice", &format!("{ACME}{V1}/apiexports/boats")).await.expect(200);
+        assert_eq!(export["spec"]["permissionClaims"], json!([{"resource": "secrets", "all": true}]));
+        let mut sent = binding_of("boats");
+        sent["spec"]["permissionClaims"] = json!([decided("secrets", "*", "Accepted")]);
+        region.by("alice", &format!("POST {SHOP}{BINDINGS}"), &sent).await.expect(201);
+        let mut bound = region.get_by("alice", &binding).await.expect(200);
+        assert!(
+            bound["status"]["phase"] == "Bound"
+                && bound["status"]["appliedPermissionClaims"][0]["resource"] == "secrets"
+        );
+        assert_eq!(
+            region.get_by("alice", &format!("{SHOP}/apis/sea.example.com/v1")).await.expect(200)["resources"][0]["name"],
+            "boats"
+        );
+        bound["spec"]["permissionClaims"][0]["state"] = "Rejected".into();
+        assert!(region.by("alice", &format!("PUT {binding}"), &bound).await.expect(200)["status"]["appliedPermissionClaims"].is_null());
     }
 }

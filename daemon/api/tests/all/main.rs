@@ -2,6 +2,7 @@
 
 #![allow(clippy::missing_panics_doc, clippy::unwrap_used, reason = "these are tests")]
 
+mod exports;
 mod fixture;
 mod hook;
 

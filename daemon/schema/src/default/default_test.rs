@@ -95,7 +95,7 @@ fn deletion_cannot_be_called_off() {
 
 #[test]
 fn defaults_are_stable_and_canonical() {
-    for kind in KINDS.iter() {
+    for kind in KINDS.iter().map(|kind| kind.stored()) {
         let body = json!({"metadata": {"name": "cluster"}});
         let once = created(kind, &body);
         let mut twice = once.clone();

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::export::conversion::Rules;
+use crate::kind::NameRule;
 use crate::structural::build::{BuildError, build};
 use crate::structural::jsonpath::{JsonPath, fields};
 use crate::structural::props::Props;
@@ -24,6 +26,12 @@ pub struct Definition {
     pub versions: Vec<Version>,
     /// How objects are converted between versions.
     pub conversion: Conversion,
+    /// `conversions`, which only the definitions of exports have.
+    pub rules: Arc<Rules>,
+    /// `boundAs`, likewise.
+    pub bound_as: Option<String>,
+    /// `nameValidation`, likewise.
+    pub name_rule: NameRule,
 }
 
 /// Names of a resource and its kind.
@@ -122,6 +130,9 @@ pub enum Conversion {
 /// Why a definition cannot be served. Definitions that were validated can.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CompileError {
+    /// The rules of an APIConversion do not compile.
+    #[error("a conversion does not compile: {0}")]
+    Conversion(String),
     /// A version has no schema.
     #[error("version {0} has no schema")]
     NoSchema(String),
@@ -149,6 +160,16 @@ impl Definition {
             names: Names::of(Props::of(spec.value("names").unwrap_or(&Value::Null))),
             namespaced: spec.text("scope") == "Namespaced",
             versions,
+            rules: Arc::new(
+                Rules::compile(spec.value("conversions").unwrap_or(&Value::Null))
+                    .map_err(|cause| CompileError::Conversion(cause.message))?,
+            ),
+            bound_as: spec.optional_text("boundAs").map(str::to_owned),
+            name_rule: if spec.text("nameValidation") == "PathSegmentName" {
+                NameRule::PathSegment
+            } else {
+                NameRule::DnsSubdomain
+            },
             conversion: Conversion::of(Props::of(spec.value("conversion").unwrap_or(&Value::Null))),
         })
     }

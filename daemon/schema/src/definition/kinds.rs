@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::compile::{Conversion, Definition, ScalePaths, Version};
 use crate::kind::{
-    Cell, Column, ConversionWebhook, Custom, CustomVersion, Kind, NameRule, Part, Scale, SchemaText, Selectable,
-    SelectableField, Shape, Text,
+    Cell, Column, ConversionWebhook, Custom, CustomVersion, Kind, Part, Scale, SchemaText, Selectable, SelectableField,
+    Shape, Text,
 };
 use crate::kinds::{ALL_VERBS, NO_RULES};
 
@@ -14,7 +14,7 @@ impl Definition {
     #[must_use]
     pub fn kinds(&self) -> Vec<Arc<Kind>> {
         let storage = self.storage().map_or("", |version| &version.name);
-        let storage_version = format!("{}/{storage}", self.group);
+        let storage_version = self.api_version(storage);
         let conversion = match &self.conversion {
             Conversion::None => None,
             Conversion::Webhook { client, review_versions } => Some(Arc::new(ConversionWebhook {
@@ -31,15 +31,21 @@ impl Definition {
                 storage_version: storage_version.clone().into(),
                 versions: Arc::clone(&versions),
                 conversion: conversion.clone(),
+                rules: Arc::clone(&self.rules),
+                bound_as: self.bound_as.clone(),
             };
             Arc::new(self.kind(version, Shape::Structural(Arc::new(custom))))
         };
         served.map(kind).collect()
     }
 
+    fn api_version(&self, version: &str) -> String {
+        if self.group.is_empty() { version.to_owned() } else { format!("{}/{version}", self.group) }
+    }
+
     fn known(&self, version: &Version) -> CustomVersion {
         CustomVersion {
-            api_version: format!("{}/{}", self.group, version.name).into(),
+            api_version: self.api_version(&version.name).into(),
             schema: Arc::clone(&version.schema),
             scale: version.scale.as_ref().map(scale),
         }
@@ -68,7 +74,7 @@ impl Definition {
             subresources,
             verbs: ALL_VERBS,
             shape,
-            name_rule: NameRule::DnsSubdomain,
+            name_rule: self.name_rule,
             columns: columns(version),
             selectable: Selectable::Listed(selectable(self, version)),
             storage: (self.group.clone().into(), names.plural.clone().into()),

@@ -3,26 +3,11 @@
 use serde_json::Value;
 
 use super::{NO_RULES, column, core_kind, date, name, names, object_name, object_namespace};
+use crate::export::condition;
 use crate::field::TypeDescriptor;
 use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable, Verb};
-use crate::types::{api_binding, kcp, shard, workspace_authentication, workspace_type};
+use crate::types::{kcp, shard, workspace_authentication, workspace_type};
 use crate::{default, validate};
-
-/// kcp's clients list the bindings of each workspace that they make or enter. Nothing can be bound: the list is empty.
-pub(super) fn api_binding() -> Kind {
-    Kind {
-        group: "apis.kcp.io".into(),
-        version: "v1alpha2".into(),
-        plural: "apibindings".into(),
-        singular: "apibinding".into(),
-        verbs: &[Verb::Get, Verb::List, Verb::Watch],
-        subresources: Vec::new(),
-        keeps: &[],
-        columns: vec![name(), date()],
-        storage: ("apis.kcp.io".into(), "apibindings".into()),
-        ..kcp_kind("APIBinding", &api_binding::API_BINDING)
-    }
-}
 
 pub(super) fn logical_cluster() -> Kind {
     Kind {
@@ -52,13 +37,7 @@ pub(super) fn logical_cluster() -> Kind {
 }
 
 pub(super) fn shard() -> Kind {
-    let schedulable = |shard: &Value, _| {
-        let mut conditions = shard["status"]["conditions"].as_array().into_iter().flatten();
-        conditions
-            .find(|condition| condition["type"] == "Schedulable")
-            .map(|found| found["status"].clone())
-            .unwrap_or_default()
-    };
+    let schedulable = |shard: &Value, _| condition(shard, "Schedulable")["status"].clone();
     Kind {
         group: "core.kcp.io".into(),
         plural: "shards".into(),
@@ -138,7 +117,7 @@ pub(super) fn workspace_type() -> Kind {
 }
 
 /// What the kinds of kcp have in common: cluster scoped, with a status that is written apart.
-fn kcp_kind(kind: &'static str, object: &'static TypeDescriptor) -> Kind {
+pub(super) fn kcp_kind(kind: &'static str, object: &'static TypeDescriptor) -> Kind {
     Kind {
         version: "v1alpha1".into(),
         categories: names(&["kcp"]),

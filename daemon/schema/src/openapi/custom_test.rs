@@ -14,6 +14,8 @@ use crate::structural::schema::Schema;
 /// `foos.bar.k8s.io/v1` with this schema in its definition.
 fn kind(document: Value, selectable: &[&'static str]) -> Arc<Kind> {
     let custom = Custom {
+        rules: Arc::default(),
+        bound_as: None,
         schema: Arc::new(Schema::default()),
         document: SchemaText::of(&document),
         storage_version: "bar.k8s.io/v1".into(),

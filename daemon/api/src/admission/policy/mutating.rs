@@ -104,13 +104,12 @@ impl Policies {
         round: Round<'_>,
     ) -> Result<bool, Failure> {
         let Round { state, again, steps, .. } = round;
-        let Some(cluster) = attributes.context.cluster else { return Ok(false) };
         if again {
             steps.begin(&operation.object);
         }
         let mut errors = Vec::new();
         let mut invocations = Vec::new();
-        for (policy, bindings) in self.bound(state, cluster, (MUTATING, MUTATING_BINDINGS)) {
+        for (policy, bindings) in self.bound(state, &attributes.origin, (MUTATING, MUTATING_BINDINGS)) {
             let found = invoked((attributes, operation, state), &policy, &bindings, &mut errors);
             invocations.extend(found.await);
         }
@@ -118,7 +117,7 @@ impl Policies {
         let mut any = false;
         for invocation in invocations {
             let id = invocation.id();
-            let turn = ClusterLock { namespace: &namespace, only_conditions: again && !steps.asks(&id) };
+            let turn = Turn { namespace: &namespace, only_conditions: again && !steps.asks(&id) };
             let changed = invocation.run(attributes, operation, turn, &mut errors).await?;
             let Some(changed) = changed else { continue };
             if changed {
@@ -180,7 +179,7 @@ async fn invoked(
 
 /// What an invocation is told of its turn.
 #[derive(Clone, Copy)]
-struct ClusterLock<'a> {
+struct Turn<'a> {
     /// The namespace of the operation, or null.
     namespace: &'a Value,
     /// Whether nobody asks for its changes: its conditions are looked at all the same, as upstream does.
@@ -200,7 +199,7 @@ impl Invocation {
         &self,
         attributes: &Attributes<'_>,
         operation: &mut Operation,
-        ClusterLock { namespace, only_conditions }: ClusterLock<'_>,
+        Turn { namespace, only_conditions }: Turn<'_>,
         errors: &mut Vec<PolicyError>,
     ) -> Result<Option<bool>, Failure> {
         let (policy, binding) = (&*self.policy, &*self.binding);

@@ -10,7 +10,6 @@ use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::admission::attributes::Attributes;
-use crate::http::status::qualified;
 use crate::kinds::definitions::Found;
 use crate::kinds::view::View;
 
@@ -64,7 +63,10 @@ pub(crate) fn find(
     state: &State,
     kind: Option<&ParamKind>,
 ) -> Result<Option<Found>, String> {
-    let (Some(kind), Some(cluster)) = (kind, attributes.context.cluster) else { return Ok(None) };
+    let (Some(kind), cluster) = (kind, &attributes.origin.cluster) else { return Ok(None) };
+    if attributes.origin.elsewhere.is_some() {
+        return Err("the parameters of a provider's policy are not known outside the provider's region".to_owned());
+    }
     let ParamKind { group, version, kind } = kind;
     let found = attributes.context.services.definitions.by_kind(state, cluster, (group, version, kind));
     let version = if group.is_empty() { format!("/{version}") } else { format!("{group}/{version}") };
@@ -82,7 +84,7 @@ pub(crate) async fn collect(
     found: Option<&Found>,
     reference: Option<&ParamRef>,
 ) -> Result<Vec<Value>, String> {
-    let (Some(found), Some(reference), Some(cluster)) = (found, reference, attributes.context.cluster) else {
+    let (Some(found), Some(reference), cluster) = (found, reference, &attributes.origin.cluster) else {
         return Ok(vec![Value::Null]);
     };
     let kind = &found.kind;
@@ -99,7 +101,7 @@ pub(crate) async fn collect(
         (true, "", own) => own,
         (true, chosen, _) => chosen,
     };
-    let resource = qualified(&kind.storage.0, &kind.storage.1);
+    let resource = kind.storage_name();
     let mut objects = Vec::new();
     match &reference.selector {
         None if reference.name.is_empty() => return Err("one of name or selector must be provided".to_owned()),
@@ -124,7 +126,7 @@ pub(crate) async fn collect(
     if objects.is_empty() && reference.denies {
         return Err("no params found for policy binding with `Deny` parameterNotFoundAction".to_owned());
     }
-    let view = View::new(Arc::clone(kind), found.since, attributes.context.converter());
+    let view = View::new(found.clone(), attributes.context.converter());
     let mut params = Vec::with_capacity(objects.len());
     for object in objects {
         let value = view.value(&object).await.map_err(|failure| failure.message())?;

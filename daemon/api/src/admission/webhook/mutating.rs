@@ -34,8 +34,7 @@ impl Webhooks {
         round: Round<'_>,
     ) -> Result<bool, Failure> {
         let Round { state, again, steps, warnings } = round;
-        let Some(cluster) = attributes.context.cluster else { return Ok(false) };
-        let configurations = self.of(state, cluster, true);
+        let configurations = self.of(state, &attributes.origin, true);
         if again {
             steps.begin(&operation.object);
         }

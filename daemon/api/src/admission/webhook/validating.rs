@@ -22,8 +22,7 @@ impl Webhooks {
         state: &State,
         warnings: &mut Warnings,
     ) -> Result<(), Failure> {
-        let Some(cluster) = attributes.context.cluster else { return Ok(()) };
-        let configurations = self.of(state, cluster, false);
+        let configurations = self.of(state, &attributes.origin, false);
         let mut matched = Vec::new();
         // Each form of the objects is made once.
         let mut forms: Vec<(String, Shown)> = Vec::new();

@@ -25,6 +25,8 @@ const ALL: &[Verb] = &[
 /// A kind of `<plural>.<group>`, stored as `v1`, whose content the number stands for.
 fn defined(group: &'static str, version: &'static str, plural: &str, content: u8) -> Defined {
     let custom = Custom {
+        rules: Arc::default(),
+        bound_as: None,
         schema: Arc::new(Schema::default()),
         document: SchemaText::of(&json!({"type": "object", "properties": {
             "spec": {"type": "object", "description": content.to_string()},

@@ -1,0 +1,226 @@
+//! The status of all bindings of one logical cluster: who serves which resource. They are decided together, so that one commit hands
+//! a resource from one to another.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hanse_schema::export::{bound_export, bound_resources, condition, shown_name};
+use hanse_schema::metadata;
+use hanse_schema::value::{items, text};
+use hanse_store::txn::Precondition;
+use serde_json::{Value, json};
+
+use super::changes::{Changes, Problem, listed};
+use super::claims;
+use super::definition::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS};
+use super::offer::{Offer, Resource};
+use crate::http::status::qualified;
+use crate::kinds::binding::{Binding, EXPORT_LABEL, definition_key, hashed};
+use crate::kinds::definitions::{definition_of, names_unchanged};
+use crate::kinds::stored_object::{set_annotation, set_label};
+use crate::publication::excerpt::{EXPORTS, EXTRA};
+
+/// Holds a binding until its objects are deleted or handed over.
+pub(super) const FINALIZER: &str = "apis.kcp.io/apibinding-finalizer";
+pub(super) const COMPLETED: &str = "InitialBindingCompleted";
+
+/// One binding, while it is decided.
+struct Party<'a> {
+    object: &'a mut Value,
+    export: String,
+    offer: Option<Offer>,
+    /// The storage names that it is to serve; `None` where that is not known, and it keeps what it has.
+    wanted: Option<BTreeSet<String>>,
+    /// `status.boundResources`, by storage name.
+    bound: BTreeMap<String, Value>,
+}
+
+/// Writes the status of each. `status.apiExportClusterName` is set already.
+pub(super) fn settle(changes: &mut Changes<'_>, bindings: &mut [Value]) {
+    changes.txn.preconditions.extend(names_unchanged(changes.state, changes.cluster));
+    let mut parties: Vec<Party<'_>> = bindings.iter_mut().map(|object| Party::of(changes, object)).collect();
+    for at in 0..parties.len() {
+        release(changes, &mut parties, at);
+    }
+    let mut names = Names::of(changes, &parties);
+    for party in &mut parties {
+        let problem = party.acquire(changes, &mut names);
+        party.write(changes, problem);
+    }
+    let parsed: Vec<Binding> = bindings.iter().map(Binding::of).collect();
+    let is_late = parsed.iter().any(|binding| !binding.claims.is_empty())
+        && claims::mislabelled(changes, &parsed).next().is_some();
+    for (object, binding) in bindings.iter_mut().zip(&parsed) {
+        let problem = (is_late && !binding.claims.is_empty())
+            .then(|| ("Applying", "the claimed objects are being labelled".to_owned()));
+        changes.set_condition(object, "PermissionClaimsApplied", problem.as_ref());
+    }
+}
+
+/// A binding gives up what it is not to serve: to a successor with the same schema and identity, or when no object is left.
+fn release(changes: &mut Changes<'_>, parties: &mut [Party<'_>], at: usize) {
+    let Party { wanted: Some(wanted), bound, .. } = &parties[at] else { return };
+    for storage in bound.keys().filter(|storage| !wanted.contains(*storage)).cloned().collect::<Vec<_>>() {
+        let schema =
+            |party: &Party<'_>| changes.state.get(&definition_key(&storage, &party.export)?)?.label(SCHEMA_UID);
+        let own = schema(&parties[at]).unwrap_or_else(|| text(&parties[at].bound[&storage]["schema"]["UID"]));
+        let takes = |other: &Party<'_>| {
+            other.wanted.as_ref().is_some_and(|wanted| wanted.contains(&storage)) && schema(other) == Some(own)
+        };
+        if let Some(successor) = parties.iter().position(takes) {
+            let entry = parties[at].bound.remove_entry(&storage);
+            parties[successor].bound.extend(entry);
+        } else if changes.count(&storage) == 0 {
+            parties[at].bound.remove(&storage);
+            changes
+                .txn
+                .preconditions
+                .push(Precondition::ResourceEmpty { cluster: changes.cluster.clone(), resource: storage });
+        } else {
+            changes.waits = true;
+        }
+    }
+}
+
+impl<'a> Party<'a> {
+    fn of(changes: &mut Changes<'_>, object: &'a mut Value) -> Self {
+        let export = bound_export(object);
+        let offer = Offer::named(changes.services, changes.state, &export);
+        // The definitions of an export stay while it is unchanged.
+        offer.iter().filter_map(|offer| offer.origin.key(EXPORTS, &offer.name)).for_each(|key| changes.rest_on(&key));
+        let offered = offer.as_ref().filter(|offer| !offer.identity().is_empty());
+        let offered =
+            offered.map(|offer| offer.resources().map(|resource| resource.key.namespace().to_owned()).collect());
+        let wanted = if metadata::is_deleting(object) { Some(BTreeSet::new()) } else { offered };
+        let bound = bound_resources(object).map(|(storage, entry)| (storage, entry.clone())).collect();
+        Self { object, export, offer, wanted, bound }
+    }
+
+    /// Takes each resource of its export whose names are free. Returns the first problem.
+    fn acquire(&mut self, changes: &Changes<'_>, names: &mut Names) -> Option<Problem> {
+        let offer = self.offer.as_ref().filter(|_| !metadata::is_deleting(self.object))?;
+        let mut problems = Vec::new();
+        for resource in offer.resources() {
+            let (storage, schema) = (resource.key.namespace(), resource.schema);
+            let Some(definition) = changes.state.get(&resource.key) else {
+                problems.push((
+                    "APIResourceSchemaInvalid",
+                    format!("the schema {schema} is missing, or cannot be served: tell the export's owner"),
+                ));
+                continue;
+            };
+            if !self.bound.contains_key(storage)
+                && let Err(why) = names.take(changes, &resource, metadata::name(self.object))
+            {
+                problems.push(("NamingConflicts", format!("unable to bind {}: {why}", shown_name(storage))));
+                continue;
+            }
+            let [served, uid, versions] =
+                [SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS].map(|key| definition.label(key).unwrap_or_default());
+            if served != schema {
+                problems.push((
+                    "SchemaHeldBack",
+                    format!("this region serves {served}: {schema} is missing, or would break stored objects"),
+                ));
+            }
+            let (schema, versions) = (
+                json!({"name": served, "UID": uid, "identityHash": offer.identity()}),
+                versions.split(',').collect::<Value>(),
+            );
+            self.bound.insert(storage.to_owned(), json!({"group": resource.group, "resource": resource.plural, "schema": schema, "storageVersions": versions}));
+        }
+        problems.into_iter().min_by_key(|(reason, _)| *reason == "SchemaHeldBack")
+    }
+
+    fn write(&mut self, changes: &mut Changes<'_>, problem: Option<Problem>) {
+        let Self { object, offer, export, .. } = self;
+        let invalid = match offer {
+            None => Some(("APIExportNotFound", format!("APIExport {export} not found"))),
+            Some(offer) if offer.identity().is_empty() => {
+                Some(("MissingIdentityHash", format!("APIExport {export} has no identity yet")))
+            }
+            Some(_) => None,
+        };
+        changes.set_condition(object, "APIExportValid", invalid.as_ref());
+        if !metadata::is_deleting(object) {
+            let problem = invalid.or(problem);
+            changes.set_condition(object, "BindingUpToDate", problem.as_ref());
+            let problem = problem
+                .filter(|(reason, _)| *reason != "SchemaHeldBack" && condition(object, COMPLETED)["status"] != "True");
+            changes.set_condition(object, COMPLETED, problem.as_ref());
+            changes.set_condition(object, "Ready", problem.as_ref());
+            object["status"]["phase"] = if problem.is_some() { "Binding" } else { "Bound" }.into();
+            if !metadata::finalizers(object).any(|own| own == FINALIZER) {
+                object["metadata"]["finalizers"] = metadata::finalizers(object).chain([FINALIZER]).collect();
+            }
+        }
+        object["status"]["boundResources"] = listed(std::mem::take(&mut self.bound).into_values().collect());
+        claims::settle(changes, object, offer.as_ref());
+        changes.set_path(object);
+        set_label(object, EXPORT_LABEL, &hashed(export));
+        if let Some((offer, own)) = offer.as_ref().zip(object["metadata"]["annotations"].as_object_mut()) {
+            own.retain(|key, _| !key.starts_with(EXTRA));
+            for (key, value) in
+                metadata::annotations(&offer.object).into_iter().flatten().filter(|(key, _)| key.starts_with(EXTRA))
+            {
+                set_annotation(object, key, text(value));
+            }
+        }
+    }
+}
+
+/// The names of resources and kinds that are taken, each as `<name>.<group>` with its holder.
+#[derive(Default)]
+struct Names {
+    taken: BTreeMap<String, String>,
+    /// The groups whose definitions and built-in kinds are among them.
+    groups: BTreeSet<String>,
+}
+
+impl Names {
+    fn of(changes: &Changes<'_>, parties: &[Party<'_>]) -> Self {
+        let mut names = Self::default();
+        for party in parties {
+            let holder = format!("APIBinding {}", json!(metadata::name(party.object)));
+            for storage in party.bound.keys() {
+                let definition = definition_key(storage, &party.export)
+                    .and_then(|key| changes.services.definitions.holder(changes.state, &key));
+                let all = definition
+                    .iter()
+                    .flat_map(|definition| names_of(definition))
+                    .chain([shown_name(storage).to_owned()]);
+                names.taken.extend(all.map(|name| (name, holder.clone())));
+            }
+        }
+        names
+    }
+
+    fn take(&mut self, changes: &Changes<'_>, resource: &Resource<'_>, binding: &str) -> Result<(), String> {
+        let Changes { services, state, cluster, .. } = changes;
+        if definition_of(cluster, resource.group, resource.plural).is_some_and(|key| state.get(&key).is_some()) {
+            return Err("a CustomResourceDefinition of this workspace defines it".to_owned());
+        }
+        if self.groups.insert(resource.group.to_owned()) {
+            for holder in services.definitions.holders(state, cluster, (resource.group, "")) {
+                self.taken.extend(
+                    names_of(&holder)
+                        .map(|name| (name, format!("the resource {}", holder["status"]["acceptedNames"]["plural"]))),
+                );
+            }
+        }
+        let own = services.definitions.holder(state, &resource.key).unwrap_or_default();
+        if let Some((name, holder)) = names_of(&own).find_map(|name| self.taken.get_key_value(&name)) {
+            return Err(format!("{holder} has the name {name}"));
+        }
+        self.taken.extend(names_of(&own).map(|name| (name, format!("APIBinding {}", json!(binding)))));
+        Ok(())
+    }
+}
+
+fn names_of(holder: &Value) -> impl Iterator<Item = String> {
+    let (names, group) = (&holder["status"]["acceptedNames"], text(&holder["spec"]["group"]));
+    let all = ["plural", "singular", "kind", "listKind"]
+        .into_iter()
+        .map(|field| &names[field])
+        .chain(items(&names["shortNames"]));
+    all.map(text).filter(|name| !name.is_empty()).map(move |name| qualified(group, name))
+}

@@ -1,0 +1,99 @@
+//! Finds the stored objects that a new schema would break, here and in the other regions.
+
+use futures_util::future::join_all;
+use hanse_base::id::{ClusterId, GroupId};
+use hanse_schema::definition::compile::Definition;
+use hanse_schema::export::{change, provider_of};
+use hanse_schema::value::text;
+use hanse_store::state::State;
+use http_body_util::{BodyExt, Limited};
+use serde_json::{Value, json};
+
+use crate::context::services::Services;
+use crate::federation::{Carried, CarriedAnswer, Proof, Purpose};
+use crate::http::body::Body;
+use crate::kinds::stored_object::parsed;
+use crate::publication::excerpt::scope;
+
+/// Where daemons ask each other. The listener does not serve it.
+pub(crate) const TARGET: &str = "/exports/v1/broken";
+/// Objects that one region names.
+const NAMED_MAX: usize = 10;
+const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+/// The first objects of the export's consumers in this group that the definition would break, each with the reason.
+pub(super) async fn here(services: &Services, state: &State, export: &str, spec: &Value) -> Vec<String> {
+    let (all, mut broken) = (scope(text(&spec["boundAs"]), None), Vec::new());
+    if state.count(&all) == 0 {
+        return broken;
+    }
+    let kinds = Definition::compile(spec).map(|definition| definition.kinds()).unwrap_or_default();
+    for (key, object) in
+        state.list(&all, None).filter(|(key, _)| binds(services, state, &key.cluster(), (&all.resource, export)))
+    {
+        if let Some(why) = change::breaks(&kinds, &parsed(&object.bytes()).unwrap_or_default()) {
+            let place = state.tree().path(&key.cluster()).unwrap_or_else(|| key.cluster_str().to_owned());
+            let name = [key.namespace(), key.name()].join("/");
+            broken.push(format!("{} in {place}: {why:.300}", name.trim_start_matches('/')));
+        }
+        if broken.len() == NAMED_MAX {
+            break;
+        }
+        tokio::task::coop::consume_budget().await;
+    }
+    broken
+}
+
+/// As [`here`], in all regions. One that gives no answer checks by itself before it follows the export.
+pub(super) async fn everywhere(
+    services: &Services,
+    state: &State,
+    (export, spec): (&str, &Value),
+    warnings: &mut Vec<String>,
+) -> Vec<String> {
+    let others: Vec<_> = services.federation.regions().into_iter().filter(|region| !region.local).collect();
+    let question = json!({"export": export, "spec": spec}).to_string();
+    let asking = join_all(others.iter().map(|region| ask(services, &region.group, &question)));
+    let (answers, mut broken) = tokio::join!(asking, here(services, state, export, spec));
+    for (region, answer) in others.iter().zip(answers) {
+        match answer {
+            Some(named) => broken.extend(named.into_iter().take(NAMED_MAX)),
+            None => warnings.push(format!(
+                "region {} gave no answer: it keeps the old schema if the new one breaks its objects",
+                region.region
+            )),
+        }
+    }
+    broken
+}
+
+/// Answers the provider's home only: the reasons tell what objects hold.
+pub(crate) async fn answer(services: &Services, from: &GroupId, question: &[u8]) -> CarriedAnswer {
+    let question = parsed(question).unwrap_or_default();
+    let provider = provider_of(text(&question["spec"]["boundAs"])).and_then(|cluster| ClusterId::new(cluster).ok());
+    let (status, broken) = match services.federation.local().read().await {
+        Ok(state) if provider.is_some_and(|cluster| state.home_of(&cluster) == Some(from)) => {
+            (200, here(services, &state, text(&question["export"]), &question["spec"]).await)
+        }
+        Ok(_) => (403, Vec::new()),
+        Err(_) => (503, Vec::new()),
+    };
+    CarriedAnswer { status, headers: Vec::new(), body: Body::whole(json!(broken).to_string().into()) }
+}
+
+/// Whether a logical cluster has a storage name by this export.
+pub(super) fn binds(services: &Services, state: &State, cluster: &ClusterId, (storage, export): (&str, &str)) -> bool {
+    services
+        .definitions
+        .bindings(state, cluster)
+        .iter()
+        .any(|binding| binding.export == export && binding.resources.iter().any(|own| own == storage))
+}
+
+async fn ask(services: &Services, group: &GroupId, question: &str) -> Option<Vec<String>> {
+    let (method, target, body) = ("GET".to_owned(), TARGET.to_owned(), question.to_owned().into());
+    let request =
+        Carried { method, target, headers: Vec::new(), body, proof: Proof::Anonymous, purpose: Purpose::Plain };
+    let answer = services.federation.carry(group, request).await.ok().filter(|answer| answer.status == 200)?;
+    serde_json::from_slice(&Limited::new(answer.body, ANSWER_BYTES_MAX).collect().await.ok()?.to_bytes()).ok()
+}

@@ -1,0 +1,156 @@
+//! A transaction on one logical cluster while it is built, and the conditions that it writes.
+
+use hanse_base::id::ClusterId;
+use hanse_schema::decode::{FieldValidation, redecode};
+use hanse_schema::export::condition;
+use hanse_schema::kind::{Kind, by_storage};
+use hanse_schema::metadata;
+use hanse_schema::time::{Moment, Precision};
+use hanse_schema::value::{items, text};
+use hanse_store::key::Key;
+use hanse_store::object::Draft;
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Precondition, Txn};
+use serde_json::{Value, json};
+
+use crate::context::services::Services;
+use crate::http::status::Failure;
+use crate::kinds::logical_cluster::PATH_ANNOTATION;
+use crate::kinds::stored_object::{self, annotate_cluster, parsed, set_annotation};
+use crate::publication::excerpt::scope;
+
+/// Sweeps over objects stop at one of these, and go on in the next transaction.
+const OPERATIONS_MAX: usize = 2_000;
+const BYTES_MAX: usize = 4 << 20;
+const MESSAGE_CHARACTERS_MAX: usize = 2_000;
+
+/// Reason and message of a condition that is false.
+pub(super) type Problem = (&'static str, String);
+
+pub(super) struct Changes<'a> {
+    pub(super) services: &'a Services,
+    pub(super) state: &'a State,
+    pub(super) cluster: &'a ClusterId,
+    pub(super) now: String,
+    pub(super) txn: Txn,
+    /// Something waits for a change of the logical cluster, or of an export.
+    pub(super) waits: bool,
+    pub(super) operations_max: usize,
+    bytes: usize,
+}
+
+impl<'a> Changes<'a> {
+    pub(super) fn new(services: &'a Services, state: &'a State, cluster: &'a ClusterId) -> Self {
+        let txn = Txn { time_ms: services.clock.wall_ms(), preconditions: Vec::new(), operations: Vec::new() };
+        let now = Moment::from_unix_ms(txn.time_ms).format(Precision::Seconds);
+        Self { services, state, cluster, now, txn, waits: false, operations_max: OPERATIONS_MAX, bytes: 0 }
+    }
+
+    /// Writes an object of a built-in kind, unless it is stored so. A logical cluster on its way out gets no new ones.
+    pub(super) fn put(&mut self, resource: &str, mut object: Value) -> Result<(), Failure> {
+        let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
+        let kind = by_storage(group, plural).ok_or(Failure::NoSuchPath)?;
+        let key = self.key(resource, metadata::namespace(&object), metadata::name(&object))?;
+        if self.state.get(&key).is_none() {
+            if self.state.cluster(self.cluster).is_some_and(|cluster| cluster.deleting) {
+                return Ok(());
+            }
+            self.txn.preconditions.push(Precondition::ClusterLive(self.cluster.clone()));
+            (object["apiVersion"], object["kind"]) = (json!(kind.api_version()), json!(kind.kind));
+            object["metadata"]["uid"] = stored_object::uuid(&*self.services.random).into();
+            object["metadata"]["creationTimestamp"] = self.now.as_str().into();
+            object["metadata"]["generation"] = json!(kind.generation.then_some(1));
+            annotate_cluster(&mut object, self.cluster);
+        }
+        let draft = stored_object::draft(&canonical(kind, &object)?)?;
+        if self.state.get(&key).is_none_or(|stored| stored.draft() != draft) {
+            self.put_draft(key, draft);
+        }
+        Ok(())
+    }
+
+    pub(super) fn put_draft(&mut self, key: Key, draft: Draft) {
+        self.rest_on(&key);
+        self.bytes += draft.bytes.len();
+        self.txn.operations.push(Operation::Put(key, draft));
+    }
+
+    pub(super) fn delete(&mut self, key: &Key) {
+        self.rest_on(key);
+        self.txn.operations.push(Operation::Delete(key.clone()));
+    }
+
+    /// The transaction holds only while the key has what it has now.
+    pub(super) fn rest_on(&mut self, key: &Key) {
+        self.txn.preconditions.push(match self.state.get(key) {
+            Some(object) => Precondition::At(key.clone(), object.revision()),
+            None => Precondition::Absent(key.clone()),
+        });
+    }
+
+    /// Sets a condition: true without a problem. `Ready` stands first, the others by their types.
+    pub(super) fn set_condition(&mut self, object: &mut Value, kind: &str, problem: Option<&Problem>) {
+        let (before, status) = (condition(object, kind), if problem.is_some() { "False" } else { "True" });
+        let since = before["lastTransitionTime"].as_str().filter(|_| before["status"] == status).unwrap_or(&self.now);
+        let mut new = json!({"type": kind, "status": status, "lastTransitionTime": since});
+        if let Some((reason, message)) = problem {
+            let message: String = message.chars().take(MESSAGE_CHARACTERS_MAX).collect();
+            let severity = if kind == "PermissionClaimsApplied" { "Warning" } else { "Error" };
+            (new["severity"], new["reason"], new["message"]) = (json!(severity), json!(reason), json!(message));
+            self.waits = true;
+        }
+        let mut all: Vec<Value> = items(&object["status"]["conditions"])
+            .iter()
+            .filter(|other| other["type"] != kind)
+            .cloned()
+            .chain([new])
+            .collect();
+        all.sort_by_cached_key(|one| (one["type"] != "Ready", text(&one["type"]).to_owned()));
+        object["status"]["conditions"] = all.into();
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.txn.operations.len() >= self.operations_max || self.bytes >= BYTES_MAX
+    }
+
+    pub(super) fn key(&self, resource: &str, namespace: &str, name: &str) -> Result<Key, Failure> {
+        Key::new(resource, self.cluster, namespace, name).map_err(|error| Failure::BadRequest(error.to_string()))
+    }
+
+    pub(super) fn get(&self, resource: &str, namespace: &str, name: &str) -> Option<Value> {
+        parsed(&self.state.get(&self.key(resource, namespace, name).ok()?)?.bytes()).ok()
+    }
+
+    pub(super) fn all(&self, resource: &str) -> Vec<Value> {
+        self.state
+            .list(&scope(resource, Some(self.cluster)), None)
+            .filter_map(|(_, object)| parsed(&object.bytes()).ok())
+            .collect()
+    }
+
+    pub(super) fn count(&self, resource: &str) -> u64 {
+        self.state.count(&scope(resource, Some(self.cluster)))
+    }
+
+    pub(super) fn set_path(&self, object: &mut Value) {
+        set_annotation(
+            object,
+            PATH_ANNOTATION,
+            &self.state.tree().path(self.cluster).unwrap_or_else(|| self.cluster.to_string()),
+        );
+    }
+}
+
+pub(super) fn canonical(kind: &Kind, object: &Value) -> Result<Value, Failure> {
+    Ok(redecode(kind.stored(), object, FieldValidation::Ignore)?.value)
+}
+
+/// The `ownerReferences` of what the server makes for an object.
+pub(super) fn owned_by(owner: &Value) -> Value {
+    json!([{"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": metadata::name(owner), "uid": metadata::uid(owner), "controller": true}])
+}
+
+/// A list that is left out when it is empty.
+pub(super) fn listed(list: Vec<Value>) -> Value {
+    if list.is_empty() { Value::Null } else { list.into() }
+}

@@ -1,0 +1,152 @@
+//! Permission claims: which are in force, and the labels by which a provider lists and watches the objects that they open.
+//!
+//! As in kcp, an accepted claim puts a label on its objects, so that they enter and leave a provider's watch by ordinary events. The value
+//! of the label says which of `list` and `watch` the consumer has accepted.
+
+use std::collections::BTreeMap;
+
+use hanse_schema::export::resource_of;
+use hanse_schema::metadata;
+use hanse_schema::value::{items, text};
+use hanse_store::key::Key;
+use hanse_store::object::{Draft, Object, take_over};
+use hanse_store::state::State;
+use hanse_store::workspace::WORKSPACES;
+use serde_json::{Value, json};
+
+use super::changes::{Changes, Problem, listed};
+use super::offer::Offer;
+use crate::http::status::qualified;
+use crate::kinds::binding::{Binding, CLAIMED, claimed_storage, definition_by_identity, hashed};
+use crate::kinds::stored_object::{parsed, set_label};
+
+type Labels<'a> = BTreeMap<&'a str, &'a str>;
+
+/// The label selector that a provider's request for many claimed objects gets.
+pub(crate) fn requirement(export: &str, verb: &str) -> String {
+    match verb {
+        "list" | "watch" => format!("{CLAIMED}{} in (list-watch,{verb})", hashed(export)),
+        _ => format!("{CLAIMED}{}", hashed(export)),
+    }
+}
+
+/// What is wrong with the claims of an export.
+pub(super) fn problem(state: &State, claims: &[Value], mut further: Vec<String>) -> Option<Problem> {
+    further.extend(claims.iter().filter_map(|claim| {
+        let why = match claimed_storage(claim) {
+            None if claim["export"].is_object() => "the export that it names is not there",
+            None => "it is no built-in resource that can be claimed; give identityHash or export",
+            Some(start) if start.ends_with(':') && definition_by_identity(state, &start).is_none() => {
+                "no export with this identity offers it"
+            }
+            Some(_) => return None,
+        };
+        Some(format!("the claim on {} matches nothing: {why}", name(claim)))
+    }));
+    (!further.is_empty()).then(|| ("InvalidPermissionClaims", further.join("; ")))
+}
+
+/// Writes the claims that both sides agree on into a binding's status, with the verbs that both name. A rejection goes before an acceptance.
+pub(super) fn settle(changes: &mut Changes<'_>, binding: &mut Value, offer: Option<&Offer>) {
+    let (asked, decisions) = (offer.map_or(&[][..], Offer::claims), items(&binding["spec"]["permissionClaims"]));
+    let applied = asked.iter().filter_map(|claim| {
+        let decision = decisions.iter().filter(|decision| is_about(decision, claim)).min_by_key(|decision| decision["state"] == "Accepted")?;
+        let [wanted, granted] = [claim, decision].map(|side| items(&side["verbs"]));
+        let verbs: Vec<&Value> = match wanted.contains(&json!("*")) {
+            true => granted.iter().collect(),
+            false => wanted.iter().filter(|verb| granted.iter().any(|own| own == *verb || own == "*")).collect(),
+        };
+        (decision["state"] == "Accepted" && !verbs.is_empty()).then(|| {
+            json!({"group": claim["group"], "resource": claim["resource"], "verbs": verbs, "identityHash": claim["identityHash"], "selector": decision["selector"]})
+        })
+    });
+    let applied = listed(applied.collect());
+    let unasked = decisions
+        .iter()
+        .filter(|decision| decision["state"] == "Accepted" && !asked.iter().any(|claim| is_about(decision, claim)));
+    let unasked = unasked
+        .map(|decision| format!("the accepted claim on {} matches nothing that the export asks for", name(decision)))
+        .collect();
+    changes.set_condition(binding, "PermissionClaimsValid", problem(changes.state, asked, unasked).as_ref());
+    binding["status"]["appliedPermissionClaims"] = applied;
+    binding["status"]["exportPermissionClaims"] = listed(asked.to_vec());
+}
+
+/// A decision without a hash is about the export's claim on that resource, whatever its hash.
+pub(super) fn is_about(decision: &Value, claim: &Value) -> bool {
+    resource_of(decision) == resource_of(claim)
+        && ["", text(&claim["identityHash"])].contains(&text(&decision["identityHash"]))
+}
+
+/// Gives an object the labels of the claims that open it, and no others.
+pub(super) fn label(bindings: &[Binding], storage: &str, object: &mut Value) {
+    if let Some(labels) = object["metadata"]
+        .get_mut("labels")
+        .and_then(Value::as_object_mut)
+        .filter(|labels| labels.keys().any(|key| key.starts_with(CLAIMED)))
+    {
+        labels.retain(|key, _| !key.starts_with(CLAIMED));
+        if labels.is_empty() {
+            metadata::remove_field(object, "labels");
+        }
+    }
+    for (key, value) in wanted(bindings, storage, (metadata::namespace(object), metadata::name(object)), |key| {
+        metadata::label(object, key)
+    }) {
+        set_label(object, key, value);
+    }
+}
+
+/// Whether a stored object has other labels than the claims give it.
+pub(super) fn is_mislabelled(bindings: &[Binding], key: &Key, object: &Object) -> bool {
+    let own = object.labels().iter().map(|(key, value)| (&**key, &**value)).filter(|(key, _)| key.starts_with(CLAIMED));
+    let plain = |label: &str| object.label(label).filter(|_| !label.starts_with(CLAIMED));
+    !own.eq(wanted(bindings, key.resource(), (key.namespace(), key.name()), plain)) && key.resource() != WORKSPACES
+}
+
+pub(super) fn mislabelled<'a>(
+    changes: &Changes<'a>,
+    bindings: &'a [Binding],
+) -> impl Iterator<Item = (&'a Key, &'a Object)> + use<'a> {
+    let state = changes.state;
+    let objects = state.cluster_content(changes.cluster, None).filter_map(|key| Some((key, &**state.get(key)?)));
+    objects.filter(|(key, object)| is_mislabelled(bindings, key, object))
+}
+
+/// Corrects the labels of a logical cluster's objects.
+pub(super) fn relabel(changes: &mut Changes<'_>) {
+    let bindings = changes.services.definitions.bindings(changes.state, changes.cluster);
+    for (key, object) in mislabelled(changes, &bindings) {
+        if changes.is_full() {
+            return;
+        }
+        let Ok(mut value) = parsed(&object.bytes()) else { continue };
+        label(&bindings, key.resource(), &mut value);
+        take_over(&mut value);
+        changes.put_draft(key.clone(), Draft::of(&value).unwrap_or_default());
+    }
+}
+
+fn wanted<'a, 'l>(
+    bindings: &'a [Binding],
+    storage: &str,
+    place: (&str, &str),
+    label: impl Fn(&str) -> Option<&'l str>,
+) -> Labels<'a> {
+    let opening = bindings
+        .iter()
+        .flat_map(|binding| &binding.claims)
+        .filter(|claim| claim.is_on(storage) && claim.covers(place, &label));
+    let value = |lists, watches| match (lists, watches) {
+        (true, true) => "list-watch",
+        (true, false) => "list",
+        (false, true) => "watch",
+        (false, false) => "by-name",
+    };
+    opening.map(|claim| (&*claim.label, value(claim.allows("list"), claim.allows("watch")))).collect()
+}
+
+fn name(claim: &Value) -> String {
+    let (group, plural) = resource_of(claim);
+    qualified(group, plural)
+}

@@ -1,0 +1,125 @@
+//! The bindings that a workspace gets from its type (kcp contract §5).
+
+use hanse_base::id::ClusterId;
+use hanse_schema::export::{BINDINGS, bound_export, condition};
+use hanse_schema::metadata::{self, LOGICAL_CLUSTER_NAME};
+use hanse_schema::value::{items, text};
+use hanse_store::key::Key;
+use hanse_store::object::Draft;
+use hanse_store::txn::Operation;
+use serde_json::{Value, json};
+
+use super::changes::{Changes, listed};
+use super::offer::{Offer, provider};
+use super::{binding, claims, definition, system};
+use crate::context::Context;
+use crate::http::lifecycle::INITIALIZING;
+use crate::http::status::Failure;
+use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};
+use crate::kinds::workspace_type::{EXTENDED_MAX, type_of};
+
+/// The initializer of a workspace whose default bindings are not all bound.
+pub(crate) const INITIALIZER: &str = "system:apibindings";
+
+/// An item of `defaultAPIBindings`, resolved.
+#[derive(Debug, Clone)]
+pub(crate) struct DefaultExport {
+    pub(crate) cluster: ClusterId,
+    pub(crate) name: String,
+}
+
+/// The bindings that a new logical cluster begins with, and whether all are bound.
+pub(crate) async fn first(
+    context: &Context<'_>,
+    id: &ClusterId,
+    exports: &[DefaultExport],
+) -> Result<(Vec<(Key, Draft)>, bool), Failure> {
+    if exports.is_empty() {
+        return Ok((Vec::new(), true));
+    }
+    for export in exports {
+        Box::pin(definition::catch_up(context.services, context.user, &export.cluster, &export.name)).await?;
+    }
+    let state = context.home.read().await?;
+    let (mut changes, mut bindings) = (Changes::new(context.services, &state, id), Vec::new());
+    exports.iter().for_each(|export| add(&changes, &mut bindings, export));
+    binding::settle(&mut changes, &mut bindings);
+    let are_bound = are_bound(&bindings);
+    bindings.into_iter().try_for_each(|binding| changes.put(BINDINGS, binding))?;
+    let object = |operation| if let Operation::Put(key, draft) = operation { Some((key, draft)) } else { None };
+    Ok((changes.txn.operations.into_iter().filter_map(object).collect(), are_bound))
+}
+
+/// Adds the bindings and claims that the workspace's types keep up, or that it still waits for.
+pub(super) fn maintain(changes: &Changes<'_>, bindings: &mut Vec<Value>) {
+    let is_new = waiting_description(changes).is_some();
+    let (mut types, mut next) = (Vec::from_iter(type_of(changes.state, changes.cluster)), 0);
+    let mut is_kept = is_new;
+    while let Some((cluster, name)) = types.get(next).filter(|_| next <= EXTENDED_MAX).cloned() {
+        let policy = changes.services.policies.held(changes.state, &cluster);
+        let spec = policy.workspace_type(&name).map_or(&Value::Null, |object| &object["spec"]);
+        is_kept |= next == 0 && spec["defaultAPIBindingLifecycle"] == "Maintain";
+        let resolved = |reference: &Value, field: &str| {
+            Some((provider(changes.state, &cluster, reference)?, text(&reference[field]).to_owned()))
+        };
+        let kept = items(&spec["defaultAPIBindings"])
+            .iter()
+            .filter(|_| is_kept || spec["defaultAPIBindingLifecycle"] == "Maintain");
+        for (cluster, name) in kept
+            .filter_map(|reference| resolved(reference, "export"))
+            .filter(|(cluster, name)| !system::is_export(cluster, name))
+        {
+            add(changes, bindings, &DefaultExport { cluster, name });
+        }
+        for base in items(&spec["extend"]["with"]).iter().filter_map(|reference| resolved(reference, "name")) {
+            if !types.contains(&base) {
+                types.push(base);
+            }
+        }
+        next += 1;
+    }
+}
+
+/// Lets a workspace go on that has waited for its bindings.
+pub(super) fn initialized(changes: &mut Changes<'_>, bindings: &[Value]) -> Result<(), Failure> {
+    let Some(mut description) = waiting_description(changes).filter(|_| are_bound(bindings)) else { return Ok(()) };
+    description["status"]["initializers"] =
+        listed(pending(&description, &INITIALIZING).filter(|name| *name != INITIALIZER).map(Value::from).collect());
+    logical_cluster::settle(&mut description);
+    changes.put(LOGICAL_CLUSTERS, description)
+}
+
+fn waiting_description(changes: &Changes<'_>) -> Option<Value> {
+    changes
+        .get(LOGICAL_CLUSTERS, "", LOGICAL_CLUSTER_NAME)
+        .filter(|object| logical_cluster::awaits(object, &INITIALIZING, INITIALIZER))
+}
+
+fn are_bound(bindings: &[Value]) -> bool {
+    bindings.iter().all(|binding| condition(binding, binding::COMPLETED)["status"] == "True")
+}
+
+/// Makes the default binding of an export unless it is bound already, and accepts the claims that nobody has decided.
+fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster, name }: &DefaultExport) {
+    let path = changes.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
+    let new = system::default_binding(changes.cluster, (cluster.as_str(), &path), name);
+    let (id, own) = (bound_export(&new), metadata::name(&new).to_owned());
+    if !bindings.iter().any(|other| bound_export(other) == id || metadata::name(other) == own) {
+        bindings.push(new);
+    }
+    let Some(binding) = bindings.iter_mut().find(|other| bound_export(other) == id && metadata::name(other) == own)
+    else {
+        return;
+    };
+    let mut decisions = items(&binding["spec"]["permissionClaims"]).to_vec();
+    for claim in Offer::find(changes.services, changes.state, cluster, name).iter().flat_map(Offer::claims) {
+        if !decisions.iter().any(|decision| claims::is_about(decision, claim)) {
+            let selector = claim.get("defaultSelector").cloned().unwrap_or_else(|| json!({"matchAll": true}));
+            decisions.push(json!({
+                "group": claim["group"], "resource": claim["resource"], "verbs": claim["verbs"], "identityHash": claim["identityHash"],
+                "selector": selector, "state": "Accepted",
+            }));
+        }
+    }
+    binding["spec"]["permissionClaims"] = listed(decisions);
+}

@@ -1,0 +1,128 @@
+//! Bound definitions: what a group serves for each resource of an export. One outlives its export and its schema while a binding names it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hanse_base::id::ClusterId;
+use hanse_schema::definition::compile::Definition;
+use hanse_schema::export::{self, BINDINGS};
+use hanse_schema::kind::by_storage;
+use hanse_schema::value::{items, text};
+use hanse_store::key::Key;
+use hanse_store::object::Draft;
+use hanse_store::state::State;
+use hanse_store::txn::Outcome;
+use serde_json::{Value, json};
+
+use super::breakage;
+use super::changes::Changes;
+use super::offer::{Offer, Resource};
+use crate::access::policies::Freshness;
+use crate::auth::user::User;
+use crate::context::services::Services;
+use crate::http::status::Failure;
+use crate::kinds::binding::{EXPORT_LABEL, hashed};
+use crate::kinds::stored_object::parsed;
+use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+
+/// Labels of a bound definition, which are read without parsing it.
+pub(super) const SCHEMA_NAME: &str = "schema";
+pub(super) const SCHEMA_UID: &str = "uid";
+pub(super) const STORAGE_VERSIONS: &str = "versions";
+const CONVERSION_REVISION: &str = "conversion";
+/// How long a request waits for the copy of an export that its home has just changed.
+const COPY_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Lets a request see an export that was made a moment ago, here or in a region that can be reached.
+pub(crate) async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, name: &str) -> Result<(), Failure> {
+    let home = services.federation.local();
+    let newest = services.policies.of(cluster, user, Freshness::Newest).await?;
+    let Some(newest) = newest.object(EXPORTS, name) else { return Ok(()) };
+    let copied = async {
+        loop {
+            let state = home.view();
+            match Offer::find(services, &state, cluster, name) {
+                Some(offer) if offer.origin.elsewhere.is_none() || offer.object["spec"] == newest["spec"] => {
+                    return offer;
+                }
+                _ => home.hub().reached(state.revision().next()).await,
+            }
+        }
+    };
+    let Ok(offer) = tokio::time::timeout(COPY_PATIENCE, copied).await else { return Ok(()) };
+    let state = home.view();
+    for resource in offer.resources().filter(|resource| state.get(&resource.key).is_none()) {
+        if let Some(definition) = wanted(&state, &offer, &resource) {
+            store(services, &state, &resource.key, &definition).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Brings the definitions of an export up to date. False where one stays as it was, because the change would break objects.
+pub(super) async fn update(services: &Services, state: &State, offer: &Offer) -> Result<bool, Failure> {
+    let mut is_done = true;
+    for resource in offer.resources() {
+        let Some(definition) = wanted(state, offer, &resource) else { continue };
+        let broken = breakage::here(services, state, &offer.id(), &definition["spec"]).await;
+        is_done &= broken.is_empty() && store(services, state, &resource.key, &definition).await?;
+    }
+    Ok(is_done)
+}
+
+/// The definition that a resource is to have; `None` where it has it, or where its schema is missing or unfit.
+pub(super) fn wanted(state: &State, offer: &Offer, resource: &Resource<'_>) -> Option<Value> {
+    let get = |kind| state.get(&offer.origin.key(kind, resource.schema)?);
+    let (schema, conversion, held) = (get(SCHEMAS)?, get(CONVERSIONS), state.get(&resource.key));
+    let (uid, revision) = (schema.uid()?, conversion.map(|conversion| conversion.revision().to_string()));
+    let label = |key| held.and_then(|held| held.label(key));
+    // Stored objects need the rules of a deleted APIConversion as before.
+    if label(SCHEMA_UID) == Some(&uid) && (revision.is_none() || label(CONVERSION_REVISION) == revision.as_deref()) {
+        return None;
+    }
+    let schema = parsed(&schema.bytes()).ok()?;
+    let mut spec = export::definition(&schema).ok()?["spec"].take();
+    if (text(&spec["group"]), text(&spec["names"]["plural"])) != (resource.group, resource.plural)
+        || by_storage(resource.group, resource.plural).is_some()
+    {
+        return None;
+    }
+    spec["boundAs"] = resource.key.namespace().into();
+    spec["nameValidation"] = schema["spec"]["nameValidation"].clone();
+    spec["conversions"] =
+        conversion.and_then(|object| parsed(&object.bytes()).ok()).unwrap_or_default()["spec"]["conversions"].clone();
+    Definition::compile(&spec).ok()?;
+    let before: BTreeSet<&str> = label(STORAGE_VERSIONS).unwrap_or_default().split(',').collect();
+    let stored = items(&spec["versions"])
+        .iter()
+        .filter(|version| version["storage"] == true || before.contains(text(&version["name"])));
+    let versions = stored.map(|version| text(&version["name"])).collect::<Vec<_>>().join(",");
+    let labels = json!({CONVERSION_REVISION: revision.unwrap_or_default(), SCHEMA_NAME: resource.schema, SCHEMA_UID: uid, STORAGE_VERSIONS: versions});
+    let status = json!({"acceptedNames": spec["names"], "conditions": [{"type": "Established", "status": "True"}]});
+    Some(json!({"metadata": {"labels": labels}, "spec": spec, "status": status}))
+}
+
+/// Removes a definition that its export offers no more, unless a binding names it. Whether it is settled by that.
+pub(super) async fn collect(services: &Services, state: &State, key: &Key) -> Result<bool, Failure> {
+    let is_offered = |offer: Offer| offer.resources().any(|resource| resource.key == *key);
+    if state.get(key).is_none() || Offer::named(services, state, key.name()).is_some_and(is_offered) {
+        return Ok(true);
+    }
+    let (all, label) = (scope(BINDINGS, None), hashed(key.name()));
+    let mut of_export = state.list(&all, None).filter(|(_, binding)| binding.label(EXPORT_LABEL) == Some(&label));
+    if of_export.any(|(binding, _)| breakage::binds(services, state, &binding.cluster(), (key.namespace(), key.name())))
+    {
+        return Ok(false);
+    }
+    let cluster = key.cluster();
+    let mut changes = Changes::new(services, state, &cluster);
+    changes.delete(key);
+    Ok(matches!(services.federation.local().submit(changes.txn).await?, Outcome::Done { .. }))
+}
+
+async fn store(services: &Services, state: &State, key: &Key, definition: &Value) -> Result<bool, Failure> {
+    let cluster = key.cluster();
+    let mut changes = Changes::new(services, state, &cluster);
+    changes.put_draft(key.clone(), Draft::of(definition).unwrap_or_default());
+    Ok(matches!(services.federation.local().submit(changes.txn).await?, Outcome::Done { .. }))
+}

@@ -1,0 +1,123 @@
+//! The addresses of an export, one for each region, and the partitions that choose among them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hanse_schema::metadata;
+use hanse_schema::selector::label::Selector;
+use hanse_schema::value::{items, text};
+use hanse_store::state::{ROOT, State};
+use serde_json::{Map, Value, json};
+
+use super::changes::{Changes, listed, owned_by};
+use super::offer::Offer;
+use crate::http::request::EXPORT_SERVICE;
+use crate::http::status::Failure;
+use crate::kinds::binding::{EXPORT_LABEL, hashed};
+use crate::kinds::shard;
+use crate::kinds::stored_object::{parsed, set_label};
+
+pub(super) const SLICES: &str = "apiexportendpointslices.apis.kcp.io";
+pub(super) const PARTITIONS: &str = "partitions.topology.kcp.io";
+pub(super) const PARTITION_SETS: &str = "partitionsets.topology.kcp.io";
+
+/// The labels and the address of each Shard.
+pub(super) fn regions(state: &State) -> Vec<(Value, String)> {
+    let all = shard::scope();
+    let shards = state.list(&all, None).filter_map(|(_, shard)| parsed(&shard.bytes()).ok());
+    shards
+        .map(|shard| (shard["metadata"]["labels"].clone(), text(&shard["spec"]["virtualWorkspaceURL"]).to_owned()))
+        .collect()
+}
+
+/// Makes the slice that has the export's name, where it is missing.
+pub(super) fn default_slice(changes: &mut Changes<'_>, export: &Value) -> Result<(), Failure> {
+    let name = metadata::name(export);
+    let is_unwanted = metadata::is_deleting(export)
+        || metadata::annotation(export, "apiexports.apis.kcp.io/skip-endpointslice").is_some();
+    if is_unwanted || changes.get(SLICES, "", name).is_some() {
+        return Ok(());
+    }
+    let mut slice =
+        json!({"metadata": {"name": name, "ownerReferences": owned_by(export)}, "spec": {"export": {"name": name}}});
+    write_slice(changes, &mut slice, Some((changes.cluster.as_str(), name)));
+    changes.put(SLICES, slice)
+}
+
+pub(super) fn settle_slice(changes: &mut Changes<'_>, slice: &mut Value) {
+    let offer = Offer::referred(changes.services, changes.state, changes.cluster, &slice["spec"]["export"]);
+    write_slice(changes, slice, offer.as_ref().map(|offer| (offer.origin.cluster.as_str(), &*offer.name)));
+}
+
+fn write_slice(changes: &mut Changes<'_>, slice: &mut Value, export: Option<(&str, &str)>) {
+    let selector = match slice["spec"].get("partition").map(text).unwrap_or_default() {
+        "" => Some(Selector::default()),
+        name => changes
+            .get(PARTITIONS, "", name)
+            .and_then(|partition| Selector::from_object(&partition["spec"]["selector"], "").ok()),
+    };
+    let missing =
+        |is_missing: bool, reason, what: &str| is_missing.then(|| (reason, format!("the {what} is not there")));
+    changes.set_condition(slice, "APIExportValid", missing(export.is_none(), "APIExportNotFound", "export").as_ref());
+    changes.set_condition(
+        slice,
+        "PartitionValid",
+        missing(selector.is_none(), "PartitionInvalidReference", "partition").as_ref(),
+    );
+    let mut urls = BTreeSet::new();
+    if let Some(((cluster, name), selector)) = export.zip(selector.as_ref()) {
+        set_label(slice, EXPORT_LABEL, &hashed(&format!("{cluster}:{name}")));
+        let chosen = regions(changes.state).into_iter().filter(|(labels, _)| selector.matches(labels.as_object()));
+        urls.extend(chosen.map(|(_, url)| format!("{url}{EXPORT_SERVICE}{cluster}/{name}")));
+    }
+    slice["status"]["endpoints"] = listed(urls.into_iter().map(|url| json!({"url": url})).collect());
+    slice["status"]["shardSelector"] =
+        json!(selector.filter(|selector| !selector.is_empty()).map(|selector| selector.to_string()));
+}
+
+/// Keeps one Partition for each combination of values that the chosen regions have in the set's dimensions.
+pub(super) fn settle_set(changes: &mut Changes<'_>, set: &mut Value) -> Result<(), Failure> {
+    if metadata::is_deleting(set) {
+        return Ok(());
+    }
+    let spec = set.get("spec").cloned().unwrap_or_default();
+    let chooser = Selector::from_object(&spec["shardSelector"], "").unwrap_or_default();
+    let mut regions = regions(changes.state);
+    regions.retain(|(labels, _)| chooser.matches(labels.as_object()));
+    // The Shard `root` is a second name of the founding region.
+    let is_twice = |labels: &Value, url: &str| {
+        labels["name"] == ROOT && regions.iter().filter(|(_, other)| other == url).count() > 1
+    };
+    let partition = |(labels, url): &(Value, String)| {
+        let values =
+            items(&spec["dimensions"]).iter().map(|key| Some((text(key).to_owned(), labels.get(text(key))?.clone())));
+        let mut selector = json!({"matchLabels": spec["shardSelector"]["matchLabels"], "matchExpressions": spec["shardSelector"]["matchExpressions"]});
+        let mut name = metadata::name(set).to_owned();
+        for (key, value) in values.collect::<Option<Map<_, _>>>().filter(|_| !is_twice(labels, url))? {
+            name = format!("{name}-{}", text(&value));
+            selector["matchLabels"][key] = value;
+        }
+        Some((
+            format!("{name:.240}-{:.5}", hashed(&format!("{}{selector}", metadata::uid(set))).to_lowercase()),
+            selector,
+        ))
+    };
+    let mut wanted: BTreeMap<String, Value> = regions.iter().filter_map(partition).collect();
+    set["status"]["count"] = wanted.len().into();
+    for key in
+        changes.state.dependents(changes.cluster, metadata::uid(set), None).filter(|key| key.resource() == PARTITIONS)
+    {
+        if !wanted.contains_key(key.name()) {
+            changes.delete(key);
+        }
+    }
+    wanted.retain(|name, _| changes.get(PARTITIONS, "", name).is_none());
+    for (name, selector) in wanted {
+        changes.put(
+            PARTITIONS,
+            json!({"metadata": {"name": name, "ownerReferences": owned_by(set)}, "spec": {"selector": selector}}),
+        )?;
+    }
+    changes.set_condition(set, "PartitionSetValid", None);
+    changes.set_condition(set, "PartitionsReady", None);
+    Ok(())
+}

@@ -1,0 +1,71 @@
+//! What the server writes on an APIExport: its identity (kcp contract §6), the hashes of claims that name an export, its conditions.
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use hanse_schema::metadata;
+use hanse_schema::value::{items, text};
+use serde_json::{Value, json};
+
+use super::changes::Changes;
+use super::offer::Offer;
+use super::system::identity_hash;
+use super::{claims, endpoints};
+use crate::http::status::Failure;
+
+/// The namespace of the Secrets that the server makes.
+const NAMESPACE: &str = "kcp-system";
+
+/// `old` is the stored export, null for a new one.
+pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value) -> Result<(), Failure> {
+    if export["spec"]["identity"].get("secretRef").is_none() {
+        export["spec"]["identity"] = old["spec"]["identity"].clone();
+    }
+    let is_given = export["spec"]["identity"].get("secretRef").is_some();
+    if !is_given {
+        export["spec"]["identity"] = json!({"secretRef": {"name": metadata::name(export), "namespace": NAMESPACE}});
+    }
+    let [namespace, name] =
+        ["namespace", "name"].map(|part| text(&export["spec"]["identity"]["secretRef"][part]).to_owned());
+    let secret = match changes.get("secrets", &namespace, &name) {
+        None if !is_given => make_secret(changes, &name)?,
+        stored => stored.unwrap_or_default(),
+    };
+    let key = STANDARD.decode(text(&secret["data"]["key"])).ok().filter(|key| !key.is_empty());
+    let why = match (key.map(|key| identity_hash(&key)), text(&old["status"]["identityHash"])) {
+        (None, _) => Some(format!("the Secret {namespace}/{name} is missing, or has no entry key")),
+        (Some(hash), own) if own.is_empty() || own == hash => {
+            export["status"]["identityHash"] = hash.into();
+            None
+        }
+        (Some(_), _) => Some(format!("the Secret {namespace}/{name} has another key than the export began with")),
+    };
+    changes.set_condition(export, "IdentityValid", why.map(|why| ("IdentityVerificationFailed", why)).as_ref());
+    for claim in export["spec"].get_mut("permissionClaims").and_then(Value::as_array_mut).into_iter().flatten() {
+        let named = claim.get("export").filter(|_| text(&claim["identityHash"]).is_empty());
+        if let Some(offer) =
+            named.and_then(|named| Offer::referred(changes.services, changes.state, changes.cluster, named))
+        {
+            claim["identityHash"] = offer.identity().into();
+        }
+    }
+    let problem = claims::problem(changes.state, items(&export["spec"]["permissionClaims"]), Vec::new());
+    changes.set_condition(export, "PermissionClaimsValid", problem.as_ref());
+    changes.set_path(export);
+    endpoints::default_slice(changes, export)
+}
+
+fn make_secret(changes: &mut Changes<'_>, name: &str) -> Result<Value, Failure> {
+    if changes.get("namespaces", "", NAMESPACE).is_none() {
+        let metadata = json!({"name": NAMESPACE, "labels": {"kubernetes.io/metadata.name": NAMESPACE}});
+        changes.put(
+            "namespaces",
+            json!({"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}),
+        )?;
+    }
+    changes.rest_on(&changes.key("namespaces", "", NAMESPACE)?);
+    let mut key = [0; 32];
+    changes.services.random.fill(&mut key);
+    let secret = json!({"metadata": {"name": name, "namespace": NAMESPACE}, "data": {"key": STANDARD.encode(URL_SAFE_NO_PAD.encode(key))}, "type": "Opaque"});
+    changes.put("secrets", secret.clone())?;
+    Ok(secret)
+}

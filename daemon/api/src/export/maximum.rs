@@ -1,0 +1,48 @@
+//! The maximal permission policy of an export: an upper bound that the provider's roles set for his consumers (kcp contract §7).
+
+use hanse_schema::export::BOUND_DEFINITIONS;
+use hanse_store::key::Key;
+
+use super::offer::Offer;
+use crate::access::decision::Rights;
+use crate::access::identity::Identity;
+use crate::access::rule::Action;
+use crate::auth::user::User;
+use crate::context::services::Services;
+use crate::http::status::Failure;
+
+const PREFIX: &str = "apis.kcp.io:binding:";
+
+/// Checks an action in a logical cluster on the resource of a definition. Namespaces of consumers mean nothing to the provider, so only his
+/// ClusterRoleBindings count.
+pub(crate) async fn check(
+    services: &Services,
+    definition: &Key,
+    (user, cluster): (&User, &str),
+    action: &Action<'_>,
+) -> Result<(), Failure> {
+    if definition.resource() != BOUND_DEFINITIONS || user.is_administrator() {
+        return Ok(());
+    }
+    let offer = Offer::named(services, &services.federation.local().view(), definition.name());
+    let Some(offer) = offer.filter(|offer| offer.object["spec"]["maximalPermissionPolicy"]["local"].is_object()) else {
+        return Ok(());
+    };
+    let who = Identity::of(user, cluster);
+    let groups: Vec<String> = who.groups.iter().map(|group| format!("{PREFIX}{group}")).collect();
+    let decide = |rights: &Rights<'_>| {
+        let mut prefixed = who.names.iter().map(|name| User {
+            name: format!("{PREFIX}{name}"),
+            groups: groups.clone(),
+            ..User::default()
+        });
+        match prefixed.any(|user| Rights::of(&user, rights.policy).grant(&Action { namespace: "", ..*action })) {
+            true => Ok(()),
+            false => Err(action.refused(
+                &user.name,
+                &format!("access denied by the maximal permission policy of the export {}", offer.name),
+            )),
+        }
+    };
+    Box::pin(services.policies.decide_nearby(&offer.origin.cluster, user, decide)).await
+}

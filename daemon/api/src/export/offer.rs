@@ -1,0 +1,86 @@
+//! An APIExport as this group knows it: the object itself, or its published copy.
+
+use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
+use hanse_schema::export::storage_name;
+use hanse_schema::value::{items, text};
+use hanse_store::key::Key;
+use hanse_store::state::State;
+use serde_json::Value;
+
+use super::system;
+use crate::context::services::Services;
+use crate::federation::locate::look;
+use crate::http::request::ClusterText;
+use crate::kinds::binding::definition_key;
+use crate::publication::copy::Origin;
+use crate::publication::excerpt::EXPORTS;
+
+pub(crate) struct Offer {
+    pub(crate) origin: Origin,
+    pub(crate) name: String,
+    pub(crate) object: Arc<Value>,
+}
+
+/// One resource of an export.
+pub(crate) struct Resource<'a> {
+    pub(crate) group: &'a str,
+    pub(crate) plural: &'a str,
+    /// Name of the APIResourceSchema.
+    pub(crate) schema: &'a str,
+    /// Of its bound definition, whose namespace is the storage name.
+    pub(crate) key: Key,
+}
+
+impl Offer {
+    pub(crate) fn find(services: &Services, state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
+        let stored = services.policies.held(state, cluster).object(EXPORTS, name).cloned();
+        let object = stored.or_else(|| system::is_export(cluster, name).then(|| Arc::new(system::export(name))))?;
+        Some(Self { origin: Origin::of(state, cluster), name: name.to_owned(), object })
+    }
+
+    /// By its [`Offer::id`].
+    pub(crate) fn named(services: &Services, state: &State, id: &str) -> Option<Self> {
+        let (cluster, name) = id.rsplit_once(':')?;
+        Self::find(services, state, &ClusterId::new(cluster).ok()?, name)
+    }
+
+    /// By `{path, name}` in an object of a logical cluster.
+    pub(crate) fn referred(services: &Services, state: &State, from: &ClusterId, reference: &Value) -> Option<Self> {
+        Self::find(services, state, &provider(state, from, reference)?, text(&reference["name"]))
+    }
+
+    /// `<logical cluster>:<name>`.
+    pub(crate) fn id(&self) -> String {
+        format!("{}:{}", self.origin.cluster, self.name)
+    }
+
+    pub(crate) fn identity(&self) -> &str {
+        text(&self.object["status"]["identityHash"])
+    }
+
+    pub(crate) fn claims(&self) -> &[Value] {
+        items(&self.object["spec"]["permissionClaims"])
+    }
+
+    /// None without an identity. A colon in what a region publishes could forge another provider's storage name.
+    pub(crate) fn resources(&self) -> impl Iterator<Item = Resource<'_>> {
+        items(&self.object["spec"]["resources"]).iter().filter_map(|resource| {
+            let [group, plural, schema] = ["group", "name", "schema"].map(|field| text(&resource[field]));
+            if self.identity().is_empty() || [group, plural, self.identity()].iter().any(|part| part.contains(':')) {
+                return None;
+            }
+            let storage = storage_name((group, plural), self.identity(), self.origin.cluster.as_str());
+            Some(Resource { group, plural, schema, key: definition_key(&storage, &self.id())? })
+        })
+    }
+}
+
+/// The logical cluster that the `path` of a reference leads to.
+pub(crate) fn provider(state: &State, from: &ClusterId, reference: &Value) -> Option<ClusterId> {
+    match text(&reference["path"]) {
+        "" => Some(from.clone()),
+        path => look(state, &ClusterText::new(path).ok()?).map(|located| located.cluster),
+    }
+}

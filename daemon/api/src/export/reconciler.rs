@@ -1,0 +1,299 @@
+//! Lets definitions, bindings, claim labels and endpoints follow what they depend on. The leader of a group runs it.
+//!
+//! Events name the logical clusters to look at; a new leader looks at all that have one of these kinds. Nothing is remembered that such a
+//! look does not find again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join_all, select_all};
+use hanse_base::id::{ClusterId, Revision};
+use hanse_schema::export::{BINDINGS, BOUND_DEFINITIONS};
+use hanse_schema::metadata;
+use hanse_store::history::{Event, EventKind};
+use hanse_store::home::HomeError;
+use hanse_store::key::Key;
+use hanse_store::state::State;
+use hanse_store::txn::{Outcome, Refusal, Txn};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::changes::Changes;
+use super::endpoints::{PARTITION_SETS, PARTITIONS, SLICES};
+use super::offer::Offer;
+use super::{binding, claims, defaults, definition, endpoints, identity, unbinding};
+use crate::context::services::Services;
+use crate::http::status::Failure;
+use crate::kinds::binding::{EXPORT_LABEL, definitions_scope, hashed};
+use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
+use crate::kinds::shard::SHARDS;
+use crate::kinds::workspace_type::WORKSPACE_TYPES;
+use crate::publication::copy::{self, Origin};
+use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+
+/// Between two steps, so that a burst of events takes few.
+const PAUSE: Duration = Duration::from_millis(20);
+/// After a failure, and at least between two looks at a schema that is held back.
+const RETRY: Duration = Duration::from_secs(1);
+/// Logical clusters of one step. Their transactions share entries of the log.
+const CLUSTERS_AT_ONCE: usize = 128;
+const KINDS: [&str; 4] = [BINDINGS, EXPORTS, SLICES, PARTITION_SETS];
+
+/// The reconciler of one term.
+pub struct Reconciler {
+    services: Arc<Services>,
+    /// Events up to here are noted; `None` before the first look.
+    seen: Option<Revision>,
+    regions: Vec<(Value, String)>,
+    /// Logical clusters of any region whose exports or schemas have changed.
+    providers: BTreeSet<ClusterId>,
+    /// Those with a schema that would break objects, and when to look again.
+    held_back: BTreeMap<ClusterId, Instant>,
+    /// Exports whose bindings and slices are due.
+    exports: BTreeSet<String>,
+    /// Definitions that their export may offer no more, and whether a binding has changed since the last look at them.
+    unoffered: (BTreeSet<Key>, bool),
+    /// Logical clusters that are due, each with its refusals in a row; and the last one that had its turn.
+    due: BTreeMap<ClusterId, u32>,
+    last: Option<ClusterId>,
+    /// Those that any event of their own, or of an export, may help.
+    waiting: BTreeSet<ClusterId>,
+}
+
+impl Reconciler {
+    pub(crate) fn new(services: Arc<Services>) -> Self {
+        let (seen, regions, providers, held_back, exports, unoffered, due, last, waiting) = Default::default();
+        Self { services, seen, regions, providers, held_back, exports, unoffered, due, last, waiting }
+    }
+
+    /// Runs until it is dropped. It has no timer while nothing changes.
+    pub async fn run(mut self) {
+        loop {
+            match self.step().await {
+                Ok(true) => self.rest().await,
+                Ok(false) => {}
+                Err(failure) => {
+                    tracing::debug!(why = failure.message(), "exports and bindings are not up to date");
+                    self.seen = None;
+                    tokio::time::sleep(RETRY).await;
+                }
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Does a part of what is due. True where nothing is left.
+    ///
+    /// # Errors
+    /// The group does not answer.
+    pub async fn step(&mut self) -> Result<bool, Failure> {
+        let home = Arc::clone(self.services.federation.local());
+        self.note(&home.view());
+        self.providers
+            .extend(self.held_back.iter().filter(|(_, at)| **at <= Instant::now()).map(|(cluster, _)| cluster.clone()));
+        while let Some(provider) = self.providers.pop_first() {
+            self.serve(&home.view(), provider).await?;
+        }
+        let state = home.view();
+        self.note(&state);
+        self.spread(&state);
+        let (later, earlier): (Vec<_>, Vec<_>) =
+            self.due.keys().cloned().partition(|cluster| Some(cluster) > self.last.as_ref());
+        let mut submissions = Vec::new();
+        for cluster in later.into_iter().chain(earlier).take(CLUSTERS_AT_ONCE) {
+            let refusals = self.due.remove(&cluster).unwrap_or_default();
+            if let Some(txn) = self.decide(&state, &cluster, refusals) {
+                submissions.push(((cluster.clone(), refusals), home.submit(txn)));
+            }
+            self.last = Some(cluster);
+            tokio::task::yield_now().await;
+        }
+        let (clusters, outcomes): (Vec<_>, Vec<_>) = submissions.into_iter().unzip();
+        for ((cluster, refusals), outcome) in clusters.into_iter().zip(join_all(outcomes).await) {
+            match outcome {
+                Ok(Outcome::Done { .. }) => drop(self.due.insert(cluster, 0)),
+                Ok(Outcome::Refused(Refusal::Malformed { .. })) | Err(HomeError::TooLarge { .. }) => {
+                    tracing::warn!(%cluster, "the bindings of a workspace are too large for one transaction");
+                }
+                Ok(Outcome::Refused(_)) => drop(self.due.insert(cluster, refusals.saturating_add(1))),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        if self.due.is_empty() && std::mem::take(&mut self.unoffered.1) {
+            for key in std::mem::take(&mut self.unoffered.0) {
+                if !definition::collect(&self.services, &home.view(), &key).await? {
+                    self.unoffered.0.insert(key);
+                }
+            }
+        }
+        Ok(self.due.is_empty() && self.providers.is_empty())
+    }
+
+    /// Waits for an event. A group without exports and bindings wakes for these kinds only.
+    async fn rest(&mut self) {
+        let (home, seen) = (self.services.federation.local(), self.seen.unwrap_or_default());
+        let scopes = [&KINDS[..], &[&copy::stored_as(EXPORTS)]]
+            .concat()
+            .into_iter()
+            .map(|resource| scope(resource, None))
+            .collect::<Vec<_>>();
+        if scopes.iter().all(|scope| home.view().count(scope) == 0) {
+            let mut subscriptions: Vec<_> = scopes.into_iter().map(|scope| home.hub().subscribe(scope, seen)).collect();
+            drop(select_all(subscriptions.iter_mut().map(|subscription| Box::pin(subscription.next()))).await);
+        } else if let Some(at) = self.held_back.values().min() {
+            tokio::time::timeout_at(*at, home.hub().reached(seen.next())).await.unwrap_or_default();
+        } else {
+            home.hub().reached(seen.next()).await;
+        }
+    }
+
+    fn note(&mut self, state: &State) {
+        match self.seen.replace(state.revision()).map(|seen| state.events_after(seen)) {
+            Some(Ok(events)) => events.for_each(|event| self.notice(state, event)),
+            _ => {
+                self.all_with(state, &KINDS);
+                self.unoffered = (state.list(&definitions_scope(), None).map(|(key, _)| key.clone()).collect(), true);
+                for resource in [EXPORTS, &copy::stored_as(EXPORTS)] {
+                    self.providers.extend(
+                        state
+                            .list(&scope(resource, None), None)
+                            .filter_map(|(key, _)| ClusterId::new(copy::original(key).1).ok()),
+                    );
+                }
+                // Labels may be left of a binding that went at the end of the last term, and a type may have changed.
+                if !self.providers.is_empty() {
+                    self.all_with(state, &[LOGICAL_CLUSTERS]);
+                }
+            }
+        }
+    }
+
+    fn notice(&mut self, state: &State, event: &Event) {
+        let (key, cluster) = (&event.key, event.key.cluster());
+        let (resource, origin) = copy::original(key);
+        if matches!(resource, EXPORTS | SCHEMAS | CONVERSIONS) {
+            self.providers.extend(ClusterId::new(origin));
+        }
+        match resource {
+            EXPORTS => drop(self.exports.insert(format!("{origin}:{}", key.name()))),
+            BOUND_DEFINITIONS => {
+                self.exports.insert(key.name().to_owned());
+                if event.kind == EventKind::Deleted {
+                    self.all_with(state, &[EXPORTS]);
+                }
+            }
+            SHARDS if std::mem::replace(&mut self.regions, endpoints::regions(state)) != self.regions => {
+                self.all_with(state, &[SLICES, PARTITION_SETS])
+            }
+            WORKSPACE_TYPES if String::from_utf8_lossy(&event.object.bytes()).contains("\"Maintain\"") => {
+                self.all_with(state, &[LOGICAL_CLUSTERS])
+            }
+            BINDINGS => self.unoffered.1 = true,
+            _ => {}
+        }
+        let is_due = match key.resource() {
+            BINDINGS | EXPORTS | SLICES | PARTITION_SETS | PARTITIONS => true,
+            LOGICAL_CLUSTERS if event.kind == EventKind::Modified => true,
+            "secrets" if state.count(&scope(EXPORTS, Some(&cluster))) > 0 => true,
+            _ if self.waiting.contains(&cluster) => true,
+            _ => {
+                event.kind != EventKind::Deleted
+                    && claims::is_mislabelled(&self.services.definitions.bindings(state, &cluster), key, &event.object)
+            }
+        };
+        if is_due {
+            self.due.entry(cluster).or_default();
+        }
+    }
+
+    fn all_with(&mut self, state: &State, resources: &[&str]) {
+        for resource in resources {
+            self.due.extend(state.list(&scope(resource, None), None).map(|(key, _)| (key.cluster(), 0)));
+        }
+    }
+
+    /// From changed exports to what refers to them.
+    fn spread(&mut self, state: &State) {
+        let exports = std::mem::take(&mut self.exports);
+        if exports.is_empty() {
+            return;
+        }
+        let labels: BTreeSet<String> = exports.iter().map(|export| hashed(export)).collect();
+        for all in [BINDINGS, SLICES].map(|resource| scope(resource, None)) {
+            let referring = state
+                .list(&all, None)
+                .filter(|(_, object)| object.label(EXPORT_LABEL).is_some_and(|label| labels.contains(label)));
+            self.due.extend(referring.map(|(key, _)| (key.cluster(), 0)));
+        }
+        self.due.extend(self.waiting.iter().map(|cluster| (cluster.clone(), 0)));
+        self.unoffered.0.extend(
+            state
+                .list(&definitions_scope(), None)
+                .map(|(key, _)| key)
+                .filter(|key| exports.contains(key.name()))
+                .cloned(),
+        );
+        self.unoffered.1 = true;
+    }
+
+    async fn serve(&mut self, state: &State, provider: ClusterId) -> Result<(), Failure> {
+        // A copy can arrive before the tree names its logical cluster.
+        let is_known = state.home_of(&provider).is_some() || state.tree().get(&provider).is_some();
+        let (mut is_done, begun) = (is_known, Instant::now());
+        for (key, _) in state.list(&Origin::of(state, &provider).scope(EXPORTS), None) {
+            if let Some(offer) = Offer::find(&self.services, state, &provider, key.name()) {
+                is_done &= definition::update(&self.services, state, &offer).await?;
+            }
+        }
+        self.held_back.remove(&provider);
+        if !is_done {
+            self.held_back.insert(provider, Instant::now() + RETRY + begun.elapsed() * 100);
+        }
+        Ok(())
+    }
+
+    fn decide(&mut self, state: &State, cluster: &ClusterId, refusals: u32) -> Option<Txn> {
+        self.waiting.remove(cluster);
+        state.cluster(cluster)?;
+        let mut changes = Changes::new(&self.services, state, cluster);
+        // Of many objects one is always being written: a smaller transaction has a better chance.
+        changes.operations_max = changes.operations_max.checked_shr(refusals).unwrap_or_default().max(1);
+        if let Err(failure) = reconcile(&mut changes) {
+            tracing::warn!(%cluster, why = failure.message(), "the exports and bindings of a workspace cannot be brought up to date");
+            return None;
+        }
+        if changes.waits {
+            self.waiting.insert(cluster.clone());
+        }
+        Some(changes.txn).filter(|txn| !txn.operations.is_empty())
+    }
+}
+
+/// The next transaction for one logical cluster. Labels get one of their own, so that no key is written twice.
+fn reconcile(changes: &mut Changes<'_>) -> Result<(), Failure> {
+    claims::relabel(changes);
+    if !changes.txn.operations.is_empty() {
+        return Ok(());
+    }
+    let mut bindings = changes.all(BINDINGS);
+    defaults::maintain(changes, &mut bindings);
+    binding::settle(changes, &mut bindings);
+    defaults::initialized(changes, &bindings)?;
+    for object in bindings {
+        if metadata::is_deleting(&object) { unbinding::step(changes, object) } else { changes.put(BINDINGS, object) }?;
+    }
+    for resource in [EXPORTS, SLICES, PARTITION_SETS] {
+        for old in changes.all(resource) {
+            let mut object = old.clone();
+            match resource {
+                _ if changes.is_full() => return Ok(()),
+                EXPORTS => identity::settle(changes, &mut object, &old)?,
+                SLICES => endpoints::settle_slice(changes, &mut object),
+                _ => endpoints::settle_set(changes, &mut object)?,
+            }
+            changes.put(resource, object)?;
+        }
+    }
+    Ok(())
+}

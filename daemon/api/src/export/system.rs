@@ -1,0 +1,93 @@
+//! kcp's own exports in `root`, and their bindings in every workspace. Their kinds are built in, so reads show these objects and
+//! nothing stores them.
+
+use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
+use hanse_schema::export::{BINDINGS, GROUP};
+use hanse_schema::kind::Kind;
+use hanse_schema::kinds::KINDS;
+use hanse_schema::metadata;
+use hanse_store::key::Key;
+use hanse_store::object::Draft;
+use hanse_store::state::{ROOT, State};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::kinds::binding::{EXPORT_LABEL, hashed};
+use crate::kinds::logical_cluster;
+use crate::kinds::stored_object::{CLUSTER_ANNOTATION, parsed, uuid_of};
+use crate::kinds::workspace_type::SYSTEM_EXPORTS;
+use crate::publication::excerpt::EXPORTS;
+
+/// The state as a read of this kind sees it.
+pub(crate) fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc<State> {
+    let Some(cluster) = cluster.filter(|_| kind.group == GROUP) else { return state };
+    let Some(description) = logical_cluster::key(cluster).and_then(|key| parsed(&state.get(&key)?.bytes()).ok()) else {
+        return state;
+    };
+    let (resource, since) = (kind.storage_name(), metadata::text(&description, "creationTimestamp"));
+    let implied = SYSTEM_EXPORTS.into_iter().filter_map(|name| {
+        let (mut object, conditions): (_, &[&str]) = match &*resource {
+            BINDINGS => {
+                (binding(cluster, name), &["Ready", "APIExportValid", "BindingUpToDate", "InitialBindingCompleted"])
+            }
+            EXPORTS if cluster.as_str() == ROOT => (export(name), &["IdentityValid"]),
+            _ => return None,
+        };
+        let key = Key::new(&resource, cluster, "", metadata::name(&object)).ok()?;
+        object["metadata"]["uid"] = uid(key.as_bytes()).into();
+        object["metadata"]["creationTimestamp"] = since.into();
+        object["metadata"]["annotations"] = json!({CLUSTER_ANNOTATION: cluster.as_str()});
+        object["status"]["conditions"] = conditions
+            .iter()
+            .map(|kind| json!({"type": kind, "status": "True", "lastTransitionTime": since}))
+            .collect();
+        Some((key, Draft::of(&object)?))
+    });
+    Arc::new(state.with_implied(implied))
+}
+
+pub(crate) fn is_export(cluster: &ClusterId, name: &str) -> bool {
+    cluster.as_str() == ROOT && SYSTEM_EXPORTS.contains(&name)
+}
+
+pub(super) fn export(name: &str) -> Value {
+    json!({
+        "apiVersion": "apis.kcp.io/v1alpha2", "kind": "APIExport", "metadata": {"name": name},
+        "spec": {}, "status": {"identityHash": identity_hash(name.as_bytes())},
+    })
+}
+
+/// A default binding as the server creates it, under kcp's name for it (kcp contract §5).
+pub(super) fn default_binding(cluster: &ClusterId, (provider, path): (&str, &str), name: &str) -> Value {
+    let end: String = hashed(&format!("{cluster}|{path}|{name}")).to_lowercase().chars().take(5).collect();
+    json!({
+        "apiVersion": "apis.kcp.io/v1alpha2", "kind": "APIBinding",
+        "metadata": {"name": format!("{name:.247}-{end}"), "labels": {EXPORT_LABEL: hashed(&format!("{provider}:{name}"))}},
+        "spec": {"reference": {"export": {"path": path, "name": name}}, "deletionPolicy": "Delete"},
+        "status": {"apiExportClusterName": provider},
+    })
+}
+
+pub(super) fn identity_hash(key: &[u8]) -> String {
+    Sha256::digest(key).iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn binding(cluster: &ClusterId, name: &str) -> Value {
+    let bound = KINDS.iter().filter(|kind| kind.group == name).map(|kind| {
+        let schema = format!("built-in.{}", kind.qualified_resource());
+        let schema =
+            json!({"name": schema, "UID": uid(schema.as_bytes()), "identityHash": identity_hash(name.as_bytes())});
+        json!({"group": name, "resource": kind.plural, "schema": schema, "storageVersions": [kind.version]})
+    });
+    let mut binding = default_binding(cluster, (ROOT, ROOT), name);
+    binding["status"]["boundResources"] = bound.collect();
+    binding["status"]["phase"] = "Bound".into();
+    binding
+}
+
+fn uid(of: &[u8]) -> String {
+    let hash = Sha256::digest(of);
+    uuid_of(std::array::from_fn(|at| hash[at]))
+}

@@ -1,0 +1,60 @@
+//! A binding whose deletion has begun, after successors have taken what they can (kcp contract §6).
+
+use hanse_schema::export::{BINDINGS, shown_name};
+use hanse_schema::metadata;
+use hanse_store::object::{Draft, take_over};
+use serde_json::Value;
+
+use super::binding::FINALIZER;
+use super::changes::Changes;
+use crate::http::status::Failure;
+use crate::kinds::binding::Binding;
+use crate::kinds::stored_object::parsed;
+use crate::publication::excerpt::scope;
+
+/// Deletes its objects or waits, as its policy says, and lets it go when it serves nothing. The deletion of a workspace deletes them anyway.
+pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), Failure> {
+    let binding = Binding::of(&object);
+    let left: Vec<String> = binding
+        .resources
+        .iter()
+        .map(|storage| format!("{} has {} resource instances", shown_name(storage), changes.count(storage)))
+        .collect();
+    let problem = match left.join(", ") {
+        left if left.is_empty() => None,
+        left if binding.deletes => Some(("SomeResourcesRemain", format!("Some resources are remaining: {left}"))),
+        left => Some((
+            "WaitingForSuccessor",
+            format!("{left}: bind an export with the same schema and identity, or set deletionPolicy to Delete"),
+        )),
+    };
+    changes.set_condition(&mut object, "BindingResourceDeleteSuccess", problem.as_ref());
+    if problem.is_none() {
+        object["metadata"]["finalizers"] = metadata::finalizers(&object).filter(|own| *own != FINALIZER).collect();
+        if metadata::finalizers(&object).next().is_none() {
+            changes.delete(&changes.key(BINDINGS, "", &binding.name)?);
+            return Ok(());
+        }
+    }
+    binding.resources.iter().filter(|_| binding.deletes).try_for_each(|storage| delete_all(changes, storage))?;
+    changes.put(BINDINGS, object)
+}
+
+fn delete_all(changes: &mut Changes<'_>, storage: &str) -> Result<(), Failure> {
+    for (key, object) in
+        changes.state.list(&scope(storage, Some(changes.cluster)), None).filter(|(_, object)| !object.deleting())
+    {
+        if changes.is_full() {
+            break;
+        }
+        let mut value = parsed(&object.bytes())?;
+        if metadata::finalizers(&value).next().is_none() {
+            changes.delete(key);
+            continue;
+        }
+        metadata::begin_deletion(&mut value, &changes.now);
+        take_over(&mut value);
+        changes.put_draft(key.clone(), Draft::of(&value).unwrap_or_default());
+    }
+    Ok(())
+}

@@ -1,0 +1,206 @@
+//! What exports add to the write path: the status of their own kinds, the labels of claims, and that a bound kind is still bound.
+
+use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
+use hanse_schema::cause::Cause;
+use hanse_schema::export::{BINDINGS, GROUP, bound_export};
+use hanse_schema::kind::Part;
+use hanse_schema::metadata;
+use hanse_schema::value::{items, text};
+use hanse_store::state::State;
+use hanse_store::txn::Precondition;
+use serde_json::Value;
+
+use super::changes::{Changes, canonical};
+use super::endpoints::{PARTITION_SETS, SLICES};
+use super::offer::{Offer, provider};
+use super::{binding, breakage, claims, definition, endpoints, identity};
+use crate::access::decision::Rights;
+use crate::access::rule::Action;
+use crate::context::Context;
+use crate::http::status::Failure;
+use crate::kinds::binding::{Binding, Claim};
+use crate::kinds::definitions::Settled;
+use crate::kinds::stored_object::set_label;
+use crate::publication::copy::Origin;
+use crate::publication::excerpt::EXPORTS;
+
+/// Bindings of one workspace: each write of one decides all. Above it: 403.
+const BINDINGS_MAX: u64 = 1_000;
+
+/// Completes an object that has passed admission. `old` is null for a creation.
+///
+/// # Errors
+/// 403 without `bind` or outside a claim; 422 for a schema that breaks objects; 503 where the request must begin again.
+pub(crate) async fn settle(
+    context: &Context<'_>,
+    (object, old): (&mut Value, &Value),
+    settled: &mut Settled,
+    warnings: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let Some(cluster) = context.cluster else { return Ok(()) };
+    let (state, storage) = (context.home.view(), context.storage());
+    let bindings = context.services.definitions.bindings(&state, cluster);
+    if let Some(claim) = context.claim {
+        within(context, claim, object)?;
+    }
+    claims::label(&bindings, &storage, object);
+    if context.kind.bound_as().is_some() {
+        settled.conditions.extend(still_bound(context, &state, &bindings, (object, old))?);
+    } else if [BINDINGS, EXPORTS, SLICES, PARTITION_SETS].contains(&&*storage) {
+        let own = Box::pin(own_kind(context, cluster, (object, old), warnings)).await?;
+        settled.conditions.extend(own.conditions);
+        (settled.operations, settled.lock) = (own.operations, own.lock);
+    }
+    Ok(())
+}
+
+/// A provider writes only what his claim opens. As in kcp, his objects get the labels that its selector asks for.
+fn within(context: &Context<'_>, claim: &Claim, object: &mut Value) -> Result<(), Failure> {
+    for (key, value) in claim.labels.as_object().into_iter().flatten() {
+        if metadata::label(object, key).is_none() {
+            set_label(object, key, text(value));
+        }
+    }
+    if claim.covers((metadata::namespace(object), metadata::name(object)), |key| metadata::label(object, key)) {
+        return Ok(());
+    }
+    Err(forbidden(context, object, "the object is outside the selector of the accepted claim".to_owned()))
+}
+
+/// No object is written by an outdated schema, and none is created after its binding has let go.
+fn still_bound(
+    context: &Context<'_>,
+    state: &State,
+    bindings: &[Binding],
+    (object, old): (&Value, &Value),
+) -> Result<Vec<Precondition>, Failure> {
+    let found = context.view.found();
+    let key = found.definition.as_ref().filter(|key| state.get(key).is_some() && !found.is_outdated(state));
+    let key = key.ok_or_else(|| Failure::Unavailable("the export has just changed, please try again".to_owned()))?;
+    let mut conditions = vec![Precondition::At(key.clone(), found.since)];
+    if let Some(cluster) = context.cluster.filter(|_| old.is_null()) {
+        let binding = bindings
+            .iter()
+            .find(|binding| binding.resources.iter().any(|own| own == key.namespace()))
+            .ok_or(Failure::NoSuchPath)?;
+        if binding.deletes {
+            return Err(forbidden(
+                context,
+                object,
+                format!("create not allowed while APIBinding {} is being deleted", binding.name),
+            ));
+        }
+        conditions.push(Precondition::ResourceUnchanged {
+            cluster: cluster.clone(),
+            resource: BINDINGS.to_owned(),
+            since: state.revision(),
+        });
+    }
+    Ok(conditions)
+}
+
+async fn own_kind(
+    context: &Context<'_>,
+    cluster: &ClusterId,
+    (object, old): (&mut Value, &Value),
+    warnings: &mut Vec<String>,
+) -> Result<Settled, Failure> {
+    let (services, storage) = (context.services, context.storage());
+    if context.part == Part::Status && context.kind.group == GROUP {
+        return Err(forbidden(context, object, "its status is written by the system".to_owned()));
+    }
+    if cluster.as_str().starts_with("system:") {
+        return Err(forbidden(context, object, "create it in a workspace".to_owned()));
+    }
+    if old.is_null() && storage == BINDINGS {
+        let provider = may_bind(context, cluster, object, &object["spec"]["reference"]["export"]).await?;
+        object["status"]["apiExportClusterName"] = provider.as_str().into();
+    } else if old.is_null() && storage == SLICES {
+        may_bind(context, cluster, object, &object["spec"]["export"]).await?;
+    } else if storage == BINDINGS
+        && let Some(offer) = Offer::named(services, &context.home.view(), &bound_export(old))
+    {
+        // A consumer can withdraw a claim however long the provider's region is away.
+        drop(definition::catch_up(services, context.user, &offer.origin.cluster, &offer.name).await);
+    }
+    let lock = services.definitions.writers.take(cluster).await;
+    let state = context.home.read().await?;
+    let mut changes = Changes::new(services, &state, cluster);
+    match &*storage {
+        BINDINGS if old.is_null() && changes.count(BINDINGS) >= BINDINGS_MAX => {
+            return Err(forbidden(
+                context,
+                object,
+                format!("a workspace has at most {BINDINGS_MAX} bindings: delete one"),
+            ));
+        }
+        BINDINGS => {
+            let mut all = changes.all(BINDINGS);
+            all.retain(|other| metadata::name(other) != metadata::name(object));
+            all.push(object.take());
+            binding::settle(&mut changes, &mut all);
+            *object = all.pop().unwrap_or_default();
+            all.into_iter().try_for_each(|other| changes.put(BINDINGS, other))?;
+        }
+        EXPORTS => {
+            identity::settle(&mut changes, object, old)?;
+            refuse_breakage(&changes, (object, old), warnings).await?;
+        }
+        SLICES => endpoints::settle_slice(&mut changes, object),
+        _ => endpoints::settle_set(&mut changes, object)?,
+    }
+    *object = canonical(context.kind, object)?;
+    Ok(Settled { conditions: changes.txn.preconditions, operations: changes.txn.operations, lock: Some(lock) })
+}
+
+/// The logical cluster of an export that the user may bind. The refusal does not tell whether it exists.
+async fn may_bind(
+    context: &Context<'_>,
+    cluster: &ClusterId,
+    object: &Value,
+    reference: &Value,
+) -> Result<ClusterId, Failure> {
+    let (path, name) = (reference["path"].as_str().unwrap_or(cluster.as_str()), text(&reference["name"]));
+    let refused = || {
+        forbidden(
+            context,
+            object,
+            format!("unable to create {}: no permission to bind to export {path}:{name}", context.kind.kind),
+        )
+    };
+    let provider = provider(&*context.home.read().await?, cluster, reference).ok_or_else(refused)?;
+    let may = |rights: &Rights<'_>| if rights.grant(&Action::bind(name)) { Ok(()) } else { Err(refused()) };
+    context.services.policies.decide(&provider, context.user, may).await?;
+    definition::catch_up(context.services, context.user, &provider, name).await?;
+    Ok(provider)
+}
+
+async fn refuse_breakage(
+    changes: &Changes<'_>,
+    (export, old): (&Value, &Value),
+    warnings: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let (name, state) = (metadata::name(export), changes.state);
+    let offer =
+        Offer { origin: Origin::of(state, changes.cluster), name: name.to_owned(), object: Arc::new(export.clone()) };
+    let mut causes = Vec::new();
+    for (index, resource) in offer.resources().enumerate() {
+        let is_same = items(&old["spec"]["resources"]).iter().any(|before| before["schema"] == resource.schema);
+        if is_same || old.is_null() && state.get(&resource.key).is_none() {
+            continue;
+        }
+        let Some(definition) = definition::wanted(state, &offer, &resource) else { continue };
+        let broken = breakage::everywhere(changes.services, state, (&offer.id(), &definition["spec"]), warnings).await;
+        if !broken.is_empty() {
+            let why = format!("it would break stored objects; change or delete them first: {}", broken.join("; "));
+            causes.push(Cause::invalid(format!("spec.resources[{index}].schema"), resource.schema, why));
+        }
+    }
+    if causes.is_empty() { Ok(()) } else { Err(Failure::invalid(GROUP, "APIExport", name, causes)) }
+}
+
+fn forbidden(context: &Context<'_>, object: &Value, why: String) -> Failure {
+    Failure::forbidden(context.subject(metadata::name(object)), why)
+}

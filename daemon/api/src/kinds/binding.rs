@@ -1,0 +1,163 @@
+//! What a request needs to know of an APIBinding: the resources that it serves, and the claims that are in force.
+
+use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
+use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_DEFINITIONS, resource_of};
+use hanse_schema::kind::{Kind, by_storage};
+use hanse_schema::metadata;
+use hanse_schema::selector::label::Selector;
+use hanse_schema::value::{items, text, texts};
+use hanse_store::key::{Key, Scope};
+use hanse_store::object::Object;
+use hanse_store::state::State;
+use serde_json::Value;
+use sha2::{Digest, Sha224};
+
+use crate::http::status::qualified;
+
+/// Label of bindings and endpoint slices: the [`hashed`] export.
+pub(crate) const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";
+/// With the [`hashed`] export behind it: the label of the objects that it has claimed.
+pub(crate) const CLAIMED: &str = "claimed.internal.apis.kcp.io/";
+
+#[derive(Debug)]
+pub(crate) struct Binding {
+    pub(crate) name: String,
+    /// `<logical cluster>:<name>`.
+    pub(crate) export: String,
+    /// Storage names.
+    pub(crate) resources: Arc<[String]>,
+    pub(crate) claims: Vec<Claim>,
+    /// Whether its deletion has begun, and takes the objects along.
+    pub(crate) deletes: bool,
+}
+
+/// What a provider may do with one resource of one consumer.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Claim {
+    /// See [`claimed_storage`].
+    pub(crate) storage: String,
+    pub(crate) verbs: Vec<String>,
+    /// The key of the label.
+    pub(crate) label: String,
+    pub(crate) selector: Selector,
+    /// `matchLabels`: the provider's objects get them.
+    pub(crate) labels: Value,
+    /// `resourceSelector` of v1alpha1.
+    pub(crate) places: Vec<Value>,
+}
+
+impl Binding {
+    pub(crate) fn of(object: &Value) -> Self {
+        let export = export::bound_export(object);
+        let claim = |claim: &Value| {
+            let accepted =
+                items(&object["spec"]["permissionClaims"]).iter().filter(|own| resource_of(own) == resource_of(claim));
+            Some(Claim {
+                storage: claimed_storage(claim)?,
+                verbs: texts(&claim["verbs"]),
+                label: format!("{CLAIMED}{}", hashed(&export)),
+                selector: Selector::from_object(&claim["selector"], "").ok()?,
+                labels: claim["selector"]["matchLabels"].clone(),
+                places: accepted.flat_map(|own| export::claimed_places(object, own)).collect(),
+            })
+        };
+        Self {
+            name: metadata::name(object).to_owned(),
+            resources: export::bound_resources(object).map(|(storage, _)| storage).collect(),
+            claims: items(&object["status"]["appliedPermissionClaims"]).iter().filter_map(claim).collect(),
+            deletes: metadata::is_deleting(object) && object["spec"]["deletionPolicy"] != "WaitForSuccessor",
+            export,
+        }
+    }
+
+    /// The storage name of `<plural>.<group>`, if this binding serves it.
+    pub(crate) fn storage(&self, resource: &str) -> Option<&str> {
+        self.resources.iter().map(String::as_str).find(|storage| export::shown_name(storage) == resource)
+    }
+
+    pub(crate) fn definitions(&self) -> impl Iterator<Item = Key> {
+        self.resources.iter().filter_map(|storage| definition_key(storage, &self.export))
+    }
+}
+
+impl Claim {
+    pub(crate) fn is_on(&self, storage: &str) -> bool {
+        if self.storage.ends_with(':') { storage.starts_with(&self.storage) } else { storage == self.storage }
+    }
+
+    pub(crate) fn allows(&self, verb: &str) -> bool {
+        self.verbs.iter().any(|own| own == "*" || own == verb)
+    }
+
+    /// Whether it opens the object with this namespace, name and labels.
+    pub(crate) fn covers<'a>(&self, (namespace, name): (&str, &str), label: impl Fn(&str) -> Option<&'a str>) -> bool {
+        let fits = |place: &Value| {
+            ["", namespace].contains(&text(&place["namespace"])) && ["", name].contains(&text(&place["name"]))
+        };
+        self.selector.matches_with(label) && (self.places.is_empty() || self.places.iter().any(fits))
+    }
+}
+
+/// The storage name of a claimed built-in resource, or how that of an exported one begins. `None` for what cannot be claimed.
+pub(crate) fn claimed_storage(claim: &Value) -> Option<String> {
+    let resource @ (group, plural) = resource_of(claim);
+    match text(&claim["identityHash"]) {
+        "" => claimable(resource).map(|kind| kind.storage_name()),
+        identity => Some(format!("{}:{identity}:", qualified(group, plural))),
+    }
+}
+
+/// A built-in kind that providers can claim (kcp contract §8).
+pub(crate) fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
+    let is_closed = plural.starts_with("selfsubject")
+        || group.starts_with("flowcontrol.")
+        || group.ends_with(".kcp.io") && plural != "logicalclusters";
+    by_storage(group, plural).filter(|_| !is_closed)
+}
+
+pub(crate) fn definitions_scope() -> Scope {
+    Scope { resource: BOUND_DEFINITIONS.to_owned(), cluster: ClusterId::new(BOUND_CLUSTER).ok(), namespace: None }
+}
+
+/// Where this group keeps the definition that it serves for one resource of an export.
+pub(crate) fn definition_key(storage: &str, export: &str) -> Option<Key> {
+    Key::new(BOUND_DEFINITIONS, &ClusterId::new(BOUND_CLUSTER).ok()?, storage, export).ok()
+}
+
+/// The definition for `<plural>.<group>:<identity>:`. Of several providers with one identity, the one with the most objects here counts.
+pub(crate) fn definition_by_identity(state: &State, start: &str) -> Option<Key> {
+    let (scope, after) = (definitions_scope(), definition_key(start, "-")?);
+    let keys = state.list(&scope, Some(&after)).take_while(|(key, _)| key.namespace().starts_with(start));
+    let weight = |(key, object): &(&Key, &Arc<Object>)| {
+        (
+            state.count(&Scope { resource: key.namespace().to_owned(), cluster: None, namespace: None }),
+            object.revision(),
+        )
+    };
+    keys.max_by_key(weight).map(|(key, _)| key.clone())
+}
+
+/// SHA-224 in base 62 (kcp contract §8).
+pub(crate) fn hashed(text: &str) -> String {
+    const DIGITS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+    let mut number: Vec<usize> = Sha224::digest(text).iter().copied().map(usize::from).collect();
+    let mut digits = Vec::new();
+    while number.iter().any(|byte| *byte > 0) {
+        let mut rest = 0;
+        for byte in &mut number {
+            (*byte, rest) = ((rest * 256 + *byte) / 62, (rest * 256 + *byte) % 62);
+        }
+        digits.push(char::from(DIGITS[rest]));
+    }
+    digits.into_iter().rev().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_hash_is_that_of_kcp() {
+        assert_eq!(super::hashed("hello"), "bPWFAjMdldrWYheSsV0t7VkdTNtgGHBplr6qLF");
+    }
+}

@@ -1,0 +1,212 @@
+//! The virtual workspace of an export (kcp contract §8): what a provider may see and do in one consumer, or in all of this region.
+
+use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
+use hanse_schema::export::{GROUP, resource_of};
+use hanse_schema::kind::{Kind, by_plural};
+use hanse_schema::kinds::KINDS;
+use hanse_schema::selector::label::Selector;
+use hanse_schema::value::texts;
+use hanse_store::key::Key;
+use hanse_store::state::State;
+
+use crate::access::decision::{DENIED, Rights};
+use crate::access::impersonation;
+use crate::access::rule::Action;
+use crate::auth::user::User;
+use crate::context::services::Services;
+use crate::export::offer::Offer;
+use crate::export::{claims, definition, maximum};
+use crate::http::request::{ExportName, RequestKind, ResourcePath, Verb};
+use crate::http::status::{Failure, Subject, qualified};
+use crate::kinds::binding::{
+    Binding, Claim, EXPORT_LABEL, claimable, claimed_storage, definition_by_identity, definition_key, hashed,
+};
+use crate::kinds::catalogue::Catalogue;
+use crate::kinds::definitions::Found;
+use crate::route::inquiry::Inquiry;
+
+/// What a provider's request is answered from.
+pub(crate) enum Opened {
+    Documents(Arc<Catalogue>),
+    Resource(Found, Box<Claim>),
+}
+
+/// A user who has the request's verb on `apiexports/content`.
+pub(super) struct Provider {
+    export: ExportName,
+    user: Arc<User>,
+    /// Whether his PUT or apply may create.
+    creates: bool,
+}
+
+impl Provider {
+    /// He may impersonate whom he may beside the export.
+    pub(super) async fn of(services: &Services, inquiry: &Inquiry<'_>, wanted: Option<&User>) -> Result<Self, Failure> {
+        let export @ (cluster, name) = inquiry.request.export.as_ref().ok_or(Failure::NoSuchPath)?;
+        let (asked, sender) = (Action::of(&inquiry.request), &inquiry.user);
+        let content = |verb| Action { subresource: "content", ..Action::new(verb, GROUP, "apiexports", name) };
+        let decide = |rights: &Rights<'_>| {
+            let user = wanted
+                .map_or_else(|| Ok(Arc::clone(sender)), |wanted| impersonation::assume(rights, wanted).map(Arc::new))?;
+            let [may, creates] =
+                [asked.verb, "create"].map(|verb| Rights::of(&user, rights.policy).grant(&content(verb)));
+            match may {
+                true => Ok(Self { export: export.clone(), user, creates }),
+                false => Err(asked.refused(
+                    &user.name,
+                    &format!("{DENIED}: it takes this verb on apiexports/content beside the export"),
+                )),
+            }
+        };
+        services.policies.decide_nearby(cluster, sender, decide).await
+    }
+
+    /// Decides on a state that holds everything acknowledged, so that a withdrawn claim opens nothing.
+    pub(super) async fn open(
+        &self,
+        services: &Services,
+        inquiry: &mut Inquiry<'_>,
+        consumer: Option<&ClusterId>,
+    ) -> Result<Opened, Failure> {
+        let (home, (cluster, name)) = (services.federation.local(), &self.export);
+        inquiry.user = Arc::clone(&self.user);
+        let mut state = home.read().await?;
+        if !Offer::find(services, &state, cluster, name)
+            .is_some_and(|offer| offer.resources().all(|resource| state.get(&resource.key).is_some()))
+        {
+            definition::catch_up(services, &self.user, cluster, name).await?;
+            state = home.read().await?;
+        }
+        let offer = Offer::find(services, &state, cluster, name)
+            .ok_or_else(|| Failure::NotFound(Subject::new(GROUP, "apiexports", name)))?;
+        let (action, id) = (Action::of(&inquiry.request), offer.id());
+        let refused = |why: &str| action.refused(&self.user.name, &format!("{DENIED}: {why}"));
+        let all = consumer.map(|consumer| services.definitions.bindings(&state, consumer)).unwrap_or_default();
+        let bindings: Vec<&Binding> = all.iter().filter(|binding| binding.export == id).collect();
+        if consumer.is_some() && bindings.is_empty() {
+            return Err(refused("the workspace does not bind the export"));
+        }
+        let scope = Scope { services, state: &state, offer: &offer, consumer, bindings };
+        let path = match &inquiry.request.kind {
+            RequestKind::Resource(path) => path,
+            RequestKind::Discovery(_) | RequestKind::OpenApi(_) => {
+                return Ok(Opened::Documents(scope.catalogue()));
+            }
+            _ => return Err(Failure::NoSuchPath),
+        };
+        if consumer.is_none() && !matches!(path.verb, Verb::List | Verb::Watch) {
+            return Err(Failure::MethodNotAllowed(
+                Subject::new(action.group, action.resource, action.name),
+                action.verb.to_owned(),
+            ));
+        }
+        let (found, mut claim, requirement) = scope.resource(path).ok_or(Failure::NoSuchPath)?;
+        if !claim.allows(action.verb) || !matches!(action.subresource, "" | "status" | "scale") {
+            return Err(refused("the export does not claim this, or the workspace has not accepted it"));
+        }
+        if let Some(definition) = found.definition.as_ref().filter(|key| key.name() != id) {
+            maximum::check(services, definition, (&self.user, cluster.as_str()), &action).await?;
+        }
+        if !self.creates {
+            claim.verbs = vec![action.verb.to_owned()];
+        }
+        requirement.iter().for_each(|requirement| inquiry.request.query.require_label(requirement));
+        Ok(Opened::Resource(found, Box::new(claim)))
+    }
+}
+
+/// One export in one consumer, or in all.
+struct Scope<'a> {
+    services: &'a Services,
+    state: &'a State,
+    offer: &'a Offer,
+    consumer: Option<&'a ClusterId>,
+    /// The consumer's bindings of the export.
+    bindings: Vec<&'a Binding>,
+}
+
+impl Scope<'_> {
+    /// The kind of a path, what the provider may do with it, and the label selector for many objects.
+    fn resource(&self, path: &ResourcePath) -> Option<(Found, Claim, Option<String>)> {
+        let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
+        let built_in = || by_plural(&path.group, &path.version, &path.resource).map(Found::built_in);
+        let with =
+            |verbs: &[&str]| Claim { verbs: verbs.iter().copied().map(str::to_owned).collect(), ..Claim::default() };
+        if resource == (GROUP, "apibindings") {
+            let own = format!("{EXPORT_LABEL}={}", hashed(&id));
+            return Some((
+                built_in()?,
+                Claim { selector: Selector::parse(&own).ok()?, ..with(&["get", "list", "watch"]) },
+                Some(own),
+            ));
+        }
+        let bound = self
+            .bindings
+            .iter()
+            .find_map(|binding| definition_key(binding.storage(&qualified(resource.0, resource.1))?, &id));
+        let verbs: &[&str] = if bound.is_some() || self.consumer.is_none() { &["*"] } else { &[] };
+        if let Some(key) =
+            bound.or_else(|| Some(self.offer.resources().find(|own| (own.group, own.plural) == resource)?.key))
+        {
+            return Some((self.services.definitions.at(self.state, &key, &path.version)?, with(verbs), None));
+        }
+        let asked = self.offer.claims().iter().find(|claim| resource_of(claim) == resource)?;
+        let (storage, verb) = (claimed_storage(asked)?, path.verb.as_str());
+        let found = if storage.ends_with(':') {
+            self.services.definitions.at(self.state, &self.claimed(resource, &storage)?, &path.version)
+        } else {
+            built_in()
+        };
+        let asked = Claim { verbs: texts(&asked["verbs"]), ..Claim::default() };
+        let mut requirement = claims::requirement(&id, verb);
+        let claim = match self.consumer {
+            Some(_) => self
+                .accepted(&storage)
+                .find(|claim| claim.allows(verb) && asked.allows(verb))
+                .cloned()
+                .unwrap_or_default(),
+            None => asked,
+        };
+        // Labels follow a decision by a moment. Only a watch needs them here, to end with the claim.
+        if self.consumer.is_some() && claim.places.is_empty() && path.verb != Verb::Watch {
+            requirement = claim.selector.to_string();
+        }
+        Some((found?, claim, Some(requirement).filter(|requirement| !requirement.is_empty())))
+    }
+
+    fn accepted(&self, storage: &str) -> impl Iterator<Item = &Claim> {
+        self.bindings.iter().flat_map(|binding| &binding.claims).filter(move |claim| claim.storage == storage)
+    }
+
+    /// The definition of another export's resource.
+    fn claimed(&self, resource: (&str, &str), start: &str) -> Option<Key> {
+        match self.consumer {
+            Some(cluster) => self
+                .services
+                .definitions
+                .key(self.state, cluster, resource)
+                .filter(|key| key.namespace().starts_with(start)),
+            None => definition_by_identity(self.state, start),
+        }
+    }
+
+    fn catalogue(&self) -> Arc<Catalogue> {
+        let mut keys: Vec<Key> = match self.consumer {
+            Some(_) => self.bindings.iter().flat_map(|binding| binding.definitions()).collect(),
+            None => self.offer.resources().map(|resource| resource.key).collect(),
+        };
+        let mut kinds: Vec<Arc<Kind>> = KINDS.iter().filter(|kind| kind.plural == "apibindings").cloned().collect();
+        for (resource, storage) in
+            self.offer.claims().iter().filter_map(|claim| Some((resource_of(claim), claimed_storage(claim)?)))
+        {
+            match storage.ends_with(':') {
+                _ if self.consumer.is_some() && self.accepted(&storage).next().is_none() => {}
+                true => keys.extend(self.claimed(resource, &storage)),
+                false => kinds.extend(claimable(resource).cloned()),
+            }
+        }
+        self.services.definitions.catalogue_of(self.state, &keys, Some(&kinds))
+    }
+}

@@ -1,0 +1,92 @@
+//! An API that changes under its users.
+
+use std::sync::atomic::Ordering;
+
+use super::*;
+use crate::tenants::SHOP;
+
+#[tokio::test(start_paused = true)]
+async fn rules_convert_between_versions_and_preserve_what_one_lacks() {
+    let all = bound(&Value::Null).await;
+    let mut next = schema("b", "Boat");
+    let mut v1 = next["spec"]["versions"][0].take();
+    (v1["storage"], v1["selectableFields"]) = (json!(false), json!([]));
+    let v2 = version(
+        "v2",
+        true,
+        &json!({"harbour": {"type": "string"}, "flag": {"type": "string"}, "crew": {"type": "integer"}}),
+    );
+    (next["spec"]["versions"], next["spec"]["conversion"]) = (json!([v1, v2]), json!({"strategy": "None"}));
+    all[0].define(ACME, &next).await;
+    let mut conversion = json!({"metadata": next["metadata"], "spec": {"conversions": [
+        {"from": "v1", "to": "v2", "rules": [{"field": ".spec.port", "destination": ".spec.harbour", "transformation": "'port of ' + self"}]},
+        {"from": "v2", "to": "v1", "rules": [{"field": ".spec.harbour", "destination": ".spec.port", "transformation": "self.substring(8)"}], "preserve": [".spec.flag"]},
+    ]}});
+    all[0].post(&format!("{ACME}{V1}/apiconversions"), &conversion).await.expect(201);
+    all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await.expect(200);
+    rest(&all).await;
+    assert_eq!(all[1].binding("boats").await["status"]["boundResources"][0]["storageVersions"], json!(["v1", "v2"]));
+    let old = format!("{GLOBEX}{BOATS}/cog");
+    let new = old.replace("/v1/", "/v2/");
+    all[1].by("bob", &format!("PATCH {new}"), &json!({"spec": {"flag": "red"}})).await.expect(200);
+    let seen = all[1].by("bob", &format!("PATCH {old}"), &json!({"spec": {"crew": 5}})).await.expect(200);
+    assert_eq!(seen["spec"], json!({"port": "Riga", "crew": 5}));
+    assert_eq!(
+        all[1].get(&new).await.expect(200)["spec"],
+        json!({"harbour": "port of Riga", "flag": "red", "crew": 5})
+    );
+    for (field, wrong) in [("transformation", "other + 1"), ("destination", ".metadata.name")] {
+        conversion["spec"]["conversions"][0]["rules"][0][field] = wrong.into();
+        assert!(all[0].post(&format!("{ACME}{V1}/apiconversions"), &conversion).await.failure(422).contains(field));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schema_that_would_break_objects_is_refused_with_their_names() {
+    let all = bound(&Value::Null).await;
+    let fields = "/spec/versions/0/schema/properties/spec/properties";
+    for (prefix, place, value, why) in [
+        ("b", "/spec/versions/0/name", json!("v2"), "it is stored in sea.example.com/v1"),
+        ("c", "/spec/scope", json!("Cluster"), "its kind or scope"),
+        ("d", fields, json!({"crew": {"type": "integer"}}), ".spec.port would be dropped"),
+        ("e", &format!("{fields}/port"), json!({"type": "string", "maxLength": 3}), "spec.port: Too long"),
+    ] {
+        let mut next = schema(prefix, "Boat");
+        *next.pointer_mut(place).unwrap() = value;
+        all[0].define(ACME, &next).await;
+        let message = all[0]
+            .merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &[&format!("{prefix}.boats")]))
+            .await
+            .failure(422);
+        assert!(message.contains(&format!("default/cog in root:globex: {why}")), "{message}");
+    }
+    // A region that could not be asked keeps what its objects need.
+    all[1].link.cut.store(true, Ordering::Relaxed);
+    assert!(
+        all[0]
+            .merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["d.boats"]))
+            .await
+            .header("warning")
+            .contains("region us")
+    );
+    all[1].link.cut.store(false, Ordering::Relaxed);
+    rest(&all).await;
+    assert_eq!(says(&all[1].binding("boats").await, "BindingUpToDate"), "SchemaHeldBack");
+    assert_eq!(all[1].get(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200)["spec"]["port"], "Riga");
+    all[1].merge(&format!("{GLOBEX}{BOATS}/cog"), &json!({"spec": {"port": null}})).await.expect(200);
+    tokio::time::advance(std::time::Duration::from_secs(2)).await;
+    rest(&all).await;
+    assert_eq!(says(&all[1].binding("boats").await, "BindingUpToDate"), "True");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resource_that_leaves_its_export_stays_where_it_has_objects() {
+    let all = bound(&Value::Null).await;
+    all[1].post(&format!("{SHOP}{BINDINGS}"), &binding_of("boats")).await.expect(201);
+    all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &[])).await.expect(200);
+    rest(&all).await;
+    all[1].get(&format!("{SHOP}{BOATS}")).await.failure(404);
+    all[1].delete(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200);
+    rest(&all).await;
+    all[1].get(&format!("{GLOBEX}{BOATS}")).await.failure(404);
+}

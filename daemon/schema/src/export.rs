@@ -1,0 +1,108 @@
+//! APIs that one workspace offers and others bind (kcp contract §4 and §6).
+//!
+//! An APIResourceSchema is served as the CustomResourceDefinition that [`definition`] makes of it.
+
+pub mod change;
+pub mod conversion;
+pub(crate) mod v1alpha1;
+pub(crate) mod validate;
+
+use serde_json::{Value, json};
+
+use crate::decode::{DecodeError, decode_type};
+use crate::types::definition::resource::CUSTOM_RESOURCE_DEFINITION;
+use crate::value::{items, text};
+
+/// The API group of exports and bindings.
+pub const GROUP: &str = "apis.kcp.io";
+/// Where APIBindings are stored.
+pub const BINDINGS: &str = "apibindings.apis.kcp.io";
+/// Where a group keeps the definitions that it serves for exports. No URL names this resource.
+pub const BOUND_DEFINITIONS: &str = "bound/definitions";
+/// Their logical cluster. The namespace of one is its [`storage_name`], and its name is [`bound_export`].
+pub const BOUND_CLUSTER: &str = "system:bound-crds";
+
+/// The resource that the objects of an exported kind are stored under. The provider's logical cluster is part of it, because any region
+/// can publish any hash.
+#[must_use]
+pub fn storage_name((group, plural): (&str, &str), identity: &str, provider: &str) -> String {
+    let dot = if group.is_empty() { "" } else { "." };
+    format!("{plural}{dot}{group}:{identity}:{provider}")
+}
+
+/// A stored resource as users name it.
+#[must_use]
+pub fn shown_name(storage: &str) -> &str {
+    storage.split(':').next().unwrap_or_default()
+}
+
+/// The provider's logical cluster, for a [`storage_name`].
+#[must_use]
+pub fn provider_of(storage: &str) -> Option<&str> {
+    storage.splitn(3, ':').nth(2)
+}
+
+/// The export of a binding, as `<logical cluster>:<name>`.
+#[must_use]
+pub fn bound_export(binding: &Value) -> String {
+    format!(
+        "{}:{}",
+        text(&binding["status"]["apiExportClusterName"]),
+        text(&binding["spec"]["reference"]["export"]["name"])
+    )
+}
+
+/// The storage names of what a binding serves, each with its entry in `status.boundResources`.
+pub fn bound_resources(binding: &Value) -> impl Iterator<Item = (String, &Value)> {
+    let provider = text(&binding["status"]["apiExportClusterName"]);
+    items(&binding["status"]["boundResources"])
+        .iter()
+        .map(move |bound| (storage_name(resource_of(bound), text(&bound["schema"]["identityHash"]), provider), bound))
+}
+
+/// Group and plural of a claim, or of a bound resource.
+#[must_use]
+pub fn resource_of(entry: &Value) -> (&str, &str) {
+    (text(&entry["group"]), text(&entry["resource"]))
+}
+
+/// The CustomResourceDefinition that an APIResourceSchema stands for, with its defaults.
+///
+/// # Errors
+/// A version's schema is none.
+pub fn definition(schema: &Value) -> Result<Value, DecodeError> {
+    let mut spec = schema["spec"].clone();
+    let versions = spec.get_mut("versions").and_then(Value::as_array_mut).into_iter().flatten();
+    for document in versions.filter_map(|version| version.get_mut("schema")) {
+        *document = json!({"openAPIV3Schema": document.take()});
+    }
+    let sent = json!({"metadata": {"annotations": schema["metadata"]["annotations"]}, "spec": spec});
+    let mut definition = decode_type(&CUSTOM_RESOURCE_DEFINITION, sent.to_string().as_bytes())?;
+    crate::definition::default::apply(&mut definition);
+    Ok(definition)
+}
+
+/// The places that an accepted claim of a binding is limited to by `resourceSelector` of v1alpha1; none stands for all.
+#[must_use]
+pub fn claimed_places(binding: &Value, claim: &Value) -> Vec<Value> {
+    items(&v1alpha1::resource_selector(binding, claim)).to_vec()
+}
+
+/// The condition of this type; null where there is none.
+#[must_use]
+pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
+    items(&object["status"]["conditions"]).iter().find(|condition| condition["type"] == kind).unwrap_or(&Value::Null)
+}
+
+pub(crate) fn default_export(export: &mut Value) {
+    let resources = export.pointer_mut("/spec/resources").and_then(Value::as_array_mut).into_iter().flatten();
+    for resource in resources.filter(|resource| resource["storage"]["virtual"].is_null()) {
+        resource["storage"] = json!({"crd": {}});
+    }
+}
+
+pub(crate) fn default_binding(binding: &mut Value) {
+    if text(&binding["spec"]["deletionPolicy"]).is_empty() {
+        binding["spec"]["deletionPolicy"] = "Delete".into();
+    }
+}

@@ -1,0 +1,50 @@
+//! Whether a stored object survives a change of the schema that its export names.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::cause::aggregate;
+use crate::kind::Kind;
+use crate::structural::{decode, object};
+use crate::value::text;
+
+/// Why the object would be broken under a new definition, which is given by the kinds that it serves.
+#[must_use]
+pub fn breaks(kinds: &[Arc<Kind>], stored: &Value) -> Option<String> {
+    let Some((kind, custom)) = kinds.first().and_then(|kind| Some((kind, kind.custom()?))) else {
+        return Some("no version would be served".to_owned());
+    };
+    if stored["kind"] != *kind.kind || kind.namespaced == crate::metadata::namespace(stored).is_empty() {
+        return Some("its kind or scope would change".to_owned());
+    }
+    let own = text(&stored["apiVersion"]);
+    let Some(version) = custom.version(own) else { return Some(format!("it is stored in {own}, which would go")) };
+    let mut read = stored.clone();
+    decode::restore(&mut read, &version.schema);
+    if let Some(field) = lost(stored, &read) {
+        return Some(format!("{field} would be dropped"));
+    }
+    let mut checked = read.clone();
+    checked["apiVersion"] = kind.api_version().into();
+    let causes = object::create(kind, &version.schema, &checked);
+    if !causes.is_empty() {
+        return Some(aggregate(&causes));
+    }
+    kinds.iter().find_map(|kind| custom.rules.convert(&mut read.clone(), &kind.api_version()).err())
+}
+
+/// The path of a field that `after` lacks. The decoder has bounded the depth.
+fn lost(before: &Value, after: &Value) -> Option<String> {
+    match before {
+        Value::Null => None,
+        _ if after.is_null() => Some(String::new()),
+        Value::Object(fields) => {
+            fields.iter().find_map(|(name, value)| Some(format!(".{name}{}", lost(value, &after[name])?)))
+        }
+        Value::Array(items) => {
+            items.iter().enumerate().find_map(|(at, item)| Some(format!("[{at}]{}", lost(item, &after[at])?)))
+        }
+        _ => None,
+    }
+}

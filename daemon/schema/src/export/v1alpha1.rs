@@ -1,0 +1,134 @@
+//! APIExports and APIBindings between v1alpha1 and the stored v1alpha2. What one version cannot say travels in an annotation.
+
+use serde_json::{Value, json};
+
+use crate::metadata::{self, annotate};
+use crate::value::{items, text};
+
+/// Resources or claims of one export or binding. Above it: 422.
+pub(super) const ITEMS_MAX: usize = 2_000;
+/// In v1alpha1: the claims that say more than that version can, by the list that they stand in.
+const CLAIM_LISTS: [(&str, &str); 3] = [
+    ("/spec/permissionClaims", "apis.v1alpha2.kcp.io/permission-claims"),
+    ("/status/appliedPermissionClaims", "apis.v1alpha2.kcp.io/status-applied-permission-claims"),
+    ("/status/exportPermissionClaims", "apis.v1alpha2.kcp.io/status-export-permission-claims"),
+];
+const DELETION_POLICY: &str = "apis.v1alpha2.kcp.io/deletion-policy";
+/// In v1alpha2: the claims that have a `resourceSelector`.
+const SELECTING_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-permission-claims";
+
+/// To v1alpha2. Also takes what somebody applies: fields that are absent or of a wrong type stay so.
+pub(crate) fn up(mut object: Value) -> Value {
+    let claims = items(&object["spec"]["permissionClaims"]).iter();
+    let selecting: Vec<Value> = claims.filter(|claim| !items(&claim["resourceSelector"]).is_empty()).cloned().collect();
+    for (list, key) in CLAIM_LISTS {
+        let (kept, is_scoped) = (carried(&object, key), is_scoped(&object, list));
+        each_claim(&mut object, list, |claim| {
+            raise(claim, is_scoped);
+            let Some(kept) = same_claim(&kept, claim) else { return };
+            for field in
+                ["verbs", "export", "defaultSelector", "selector"].into_iter().filter(|field| !kept[field].is_null())
+            {
+                claim[field] = kept[field].clone();
+            }
+        });
+        annotate(&mut object, key, None);
+    }
+    let policy = metadata::annotation(&object, DELETION_POLICY).map(Value::from);
+    if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
+        spec.extend(policy.map(|policy| ("deletionPolicy".to_owned(), policy)));
+        if let Some(names) = spec.shift_remove("latestResourceSchemas") {
+            let resources = if names.is_array() { items(&names).iter().map(resource).collect() } else { names };
+            spec.insert("resources".to_owned(), resources);
+        }
+    }
+    annotate(&mut object, DELETION_POLICY, None);
+    carry(&mut object, SELECTING_CLAIMS, selecting);
+    set_version(&mut object, "apis.kcp.io/v1alpha2");
+    object
+}
+
+/// To v1alpha1.
+pub(crate) fn down(mut object: Value) -> Value {
+    let selecting = carried(&object, SELECTING_CLAIMS);
+    for (list, key) in CLAIM_LISTS {
+        let (mut kept, is_scoped) = (Vec::new(), is_scoped(&object, list));
+        each_claim(&mut object, list, |claim| {
+            let whole = claim.clone();
+            remove(claim, &["verbs", "export", "defaultSelector", "selector"]);
+            let mut raised = claim.clone();
+            raise(&mut raised, is_scoped);
+            kept.extend(Some(whole).filter(|whole| *whole != raised));
+            match same_claim(&selecting, claim) {
+                Some(own) => claim["resourceSelector"] = own["resourceSelector"].clone(),
+                None => claim["all"] = true.into(),
+            }
+        });
+        carry(&mut object, key, kept);
+    }
+    if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
+        if let Some(resources) = spec.shift_remove("resources") {
+            let names = items(&resources).iter().map(|resource| resource["schema"].clone());
+            spec.insert("latestResourceSchemas".to_owned(), names.collect());
+        }
+        let policy = spec.shift_remove("deletionPolicy").filter(|policy| policy != "Delete");
+        annotate(&mut object, DELETION_POLICY, policy);
+    }
+    annotate(&mut object, SELECTING_CLAIMS, None);
+    set_version(&mut object, "apis.kcp.io/v1alpha1");
+    object
+}
+
+/// The `resourceSelector` that a claim of a stored object was written with.
+pub(super) fn resource_selector(object: &Value, claim: &Value) -> Value {
+    same_claim(&carried(object, SELECTING_CLAIMS), claim).map(|own| own["resourceSelector"].clone()).unwrap_or_default()
+}
+
+fn raise(claim: &mut Value, is_scoped: bool) {
+    remove(claim, &["all", "resourceSelector"]);
+    claim["verbs"] = json!(["*"]);
+    if is_scoped {
+        claim["selector"] = json!({"matchAll": true});
+    }
+}
+
+/// Whether the claims of the list have a selector in v1alpha2.
+fn is_scoped(object: &Value, list: &str) -> bool {
+    object["kind"] == "APIBinding" && list != "/status/exportPermissionClaims"
+}
+
+fn resource(schema: &Value) -> Value {
+    let mut parts = text(schema).splitn(3, '.').skip(1);
+    let (name, group) =
+        (parts.next().unwrap_or_default(), parts.next().filter(|group| *group != "core").unwrap_or_default());
+    json!({"name": name, "group": group, "schema": schema, "storage": {"crd": {}}})
+}
+
+fn each_claim(object: &mut Value, list: &str, change: impl FnMut(&mut Value)) {
+    let claims = object.pointer_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
+    // Validation refuses a longer list.
+    claims.filter(|claim| claim.is_object()).take(ITEMS_MAX).for_each(change);
+}
+
+fn same_claim<'a>(claims: &'a Value, claim: &Value) -> Option<&'a Value> {
+    let is_same = |other: &&Value| {
+        ["group", "resource", "identityHash"].iter().all(|field| text(&other[field]) == text(&claim[field]))
+    };
+    items(claims).iter().take(ITEMS_MAX).find(is_same)
+}
+
+fn remove(claim: &mut Value, fields: &[&str]) {
+    claim.as_object_mut().into_iter().for_each(|claim| claim.retain(|field, _| !fields.contains(&field.as_str())));
+}
+
+fn set_version(object: &mut Value, version: &str) {
+    object.get_mut("apiVersion").into_iter().for_each(|own| *own = version.into());
+}
+
+fn carried(object: &Value, key: &str) -> Value {
+    metadata::annotation(object, key).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
+fn carry(object: &mut Value, key: &str, claims: Vec<Value>) {
+    annotate(object, key, (!claims.is_empty()).then(|| Value::from(claims).to_string().into()));
+}

@@ -1,0 +1,205 @@
+//! Rules of exports, bindings and the kinds around them.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::conversion::Rules;
+use super::v1alpha1::ITEMS_MAX;
+use super::{GROUP, definition, resource_of};
+use crate::cause::Cause;
+use crate::format::dns_1035_label;
+use crate::kind::Part;
+use crate::metadata::{self, IS_IMMUTABLE};
+use crate::selector::label::Selector;
+use crate::value::{items, text};
+
+pub(crate) fn schema(object: &Value, causes: &mut Vec<Cause>) {
+    let spec = &object["spec"];
+    let (group, plural) = (text(&spec["group"]), text(&spec["names"]["plural"]));
+    causes.extend(schema_name("metadata.name", metadata::name(object), (group, plural)));
+    causes.extend(group.ends_with(GROUP).then(|| Cause::invalid("spec.group", group, "is a reserved group")));
+    causes.extend(one_of("spec.nameValidation", &spec["nameValidation"], &["DNS1123Subdomain", "PathSegmentName"]));
+    if items(&spec["versions"]).len() > 1 && spec["conversion"].is_null() {
+        causes.push(Cause::required(
+            "spec.conversion",
+            "with more than one version; write strategy: None for an APIConversion",
+        ));
+    }
+    match definition(object) {
+        Err(error) => causes.push(Cause::forbidden("spec.versions", format!("invalid schema: {}", error.why()))),
+        Ok(mut definition) => {
+            // Unlike a definition, a schema may be in the core group, or in one without a dot.
+            if group.is_empty() || dns_1035_label(group).is_empty() {
+                definition["spec"]["group"] = "example.com".into();
+            }
+            crate::definition::validate::create(&definition, causes);
+        }
+    }
+}
+
+pub(crate) fn schema_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+    if definition(object).ok().map(|mut new| new["spec"].take())
+        != definition(old).ok().map(|mut old| old["spec"].take())
+        || (object["spec"]["nameValidation"] == "PathSegmentName")
+            != (old["spec"]["nameValidation"] == "PathSegmentName")
+    {
+        causes.push(Cause::forbidden(
+            "spec",
+            "is immutable: create a schema with another prefix, and name it in the export",
+        ));
+    }
+}
+
+pub(crate) fn conversion(object: &Value, causes: &mut Vec<Cause>) {
+    causes.extend(Rules::compile(&object["spec"]["conversions"]).err());
+}
+
+pub(crate) fn export(object: &Value, causes: &mut Vec<Cause>) {
+    let spec = &object["spec"];
+    each(spec, ("resources", &["name", "group"]), causes, |resource, field, causes| {
+        let offered = (text(&resource["group"]), text(&resource["name"]));
+        causes.extend(schema_name(&format!("{field}.schema"), text(&resource["schema"]), offered));
+        if !resource["storage"]["virtual"].is_null() {
+            causes.push(Cause::forbidden(
+                format!("{field}.storage.virtual"),
+                "Hanse stores all exported objects: write crd: {}",
+            ));
+        }
+    });
+    each(spec, ("permissionClaims", &["resource", "group"]), causes, claim);
+    if let Some(secret) = spec["identity"].get("secretRef") {
+        causes.extend(
+            ["name", "namespace"].into_iter().filter_map(|part| required(secret, "spec.identity.secretRef", part)),
+        );
+    }
+}
+
+pub(crate) fn binding(object: &Value, causes: &mut Vec<Cause>) {
+    let spec = &object["spec"];
+    export_reference(&spec["reference"]["export"], "spec.reference.export", causes);
+    causes.extend(one_of("spec.deletionPolicy", &spec["deletionPolicy"], &["Delete", "WaitForSuccessor"]));
+    each(spec, ("permissionClaims", &["resource", "group", "identityHash"]), causes, |decision, field, causes| {
+        claim(decision, field, causes);
+        claim_selector(&decision["selector"], &format!("{field}.selector"), causes);
+        causes.extend(required(decision, field, "state"));
+        causes.extend(one_of(&format!("{field}.state"), &decision["state"], &["Accepted", "Rejected"]));
+    });
+}
+
+pub(crate) fn binding_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+    causes.extend(same_export(
+        "spec.reference",
+        &object["spec"]["reference"]["export"],
+        &old["spec"]["reference"]["export"],
+    ));
+    for (index, claim) in items(&object["spec"]["permissionClaims"]).iter().take(ITEMS_MAX).enumerate() {
+        let is_same = |other: &&Value| {
+            resource_of(other) == resource_of(claim) && text(&other["identityHash"]) == text(&claim["identityHash"])
+        };
+        let selector = |claim: &Value| Selector::from_object(&claim["selector"], "").ok();
+        if items(&old["spec"]["permissionClaims"])
+            .iter()
+            .find(is_same)
+            .is_some_and(|before| selector(before) != selector(claim))
+        {
+            let field = format!("spec.permissionClaims[{index}].selector");
+            causes.push(Cause::invalid_value(
+                field,
+                claim.get("selector"),
+                "is immutable: remove the claim, and add it again",
+            ));
+        }
+    }
+}
+
+pub(crate) fn slice(object: &Value, causes: &mut Vec<Cause>) {
+    export_reference(&object["spec"]["export"], "spec.export", causes);
+}
+
+pub(crate) fn slice_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+    causes.extend(same_export("spec.export", &object["spec"]["export"], &old["spec"]["export"]));
+}
+
+/// A Partition or a PartitionSet.
+pub(crate) fn partition(object: &Value, causes: &mut Vec<Cause>) {
+    for field in ["selector", "shardSelector"] {
+        causes.extend(
+            Selector::from_object(&object["spec"][field], &format!("spec.{field}")).err().into_iter().flatten(),
+        );
+    }
+}
+
+fn claim(claim: &Value, field: &str, causes: &mut Vec<Cause>) {
+    causes.extend(required(claim, field, "resource"));
+    causes.extend(
+        items(&claim["verbs"]).is_empty().then(|| Cause::required(format!("{field}.verbs"), "at least one, or *")),
+    );
+    if let Some(selector) = claim.get("defaultSelector") {
+        claim_selector(selector, &format!("{field}.defaultSelector"), causes);
+    }
+    if let Some(export) = claim.get("export") {
+        export_reference(export, &format!("{field}.export"), causes);
+    }
+}
+
+fn claim_selector(selector: &Value, field: &str, causes: &mut Vec<Cause>) {
+    match Selector::from_object(selector, field) {
+        Ok(labels) if labels.is_empty() == (selector["matchAll"] == true) => {}
+        Ok(_) => causes.push(Cause::required(field, "either matchAll: true, or matchLabels and matchExpressions")),
+        Err(wrong) => causes.extend(wrong),
+    }
+}
+
+fn export_reference(export: &Value, field: &str, causes: &mut Vec<Cause>) {
+    let name = text(&export["name"]);
+    let invalid =
+        || hanse_cel::name::dns_subdomain(name).pop().map(|why| Cause::invalid(format!("{field}.name"), name, why));
+    causes.extend(required(export, field, "name").or_else(invalid));
+}
+
+fn same_export(field: &str, new: &Value, old: &Value) -> Option<Cause> {
+    let differs = ["path", "name"].iter().any(|part| text(&new[part]) != text(&old[part]));
+    differs.then(|| Cause::invalid_value(field, Some(new), IS_IMMUTABLE))
+}
+
+fn schema_name(field: &str, name: &str, (group, plural): (&str, &str)) -> Option<Cause> {
+    let end = format!(".{plural}.{}", if group.is_empty() { "core" } else { group });
+    let is_good = name.strip_suffix(&end).is_some_and(|prefix| dns_1035_label(prefix).is_empty());
+    (!is_good).then(|| {
+        Cause::invalid(
+            field,
+            name,
+            format!("must be PREFIX{end}, with a DNS label that begins with a letter as PREFIX"),
+        )
+    })
+}
+
+fn required(object: &Value, field: &str, part: &str) -> Option<Cause> {
+    text(&object[part]).is_empty().then(|| Cause::required(format!("{field}.{part}"), ""))
+}
+
+fn one_of(field: &str, value: &Value, known: &[&str]) -> Option<Cause> {
+    Some(text(value))
+        .filter(|value| !value.is_empty() && !known.contains(value))
+        .map(|value| Cause::not_supported(field, value, known))
+}
+
+/// Checks the items of a list, which differ in their keys.
+fn each(
+    spec: &Value,
+    (list, keys): (&str, &[&str]),
+    causes: &mut Vec<Cause>,
+    check: impl Fn(&Value, &str, &mut Vec<Cause>),
+) {
+    let (all, mut seen) = (items(&spec[list]), BTreeSet::new());
+    if all.len() > ITEMS_MAX {
+        return causes.push(Cause::too_many(format!("spec.{list}"), all.len(), ITEMS_MAX));
+    }
+    for (index, item) in all.iter().enumerate() {
+        let (field, key) =
+            (format!("spec.{list}[{index}]"), keys.iter().map(|key| text(&item[key])).collect::<Vec<_>>().join("."));
+        check(item, &field, causes);
+        causes.extend(seen.replace(key).map(|key| Cause::duplicate(field, key.trim_end_matches('.'))));
+    }
+}

@@ -1,0 +1,86 @@
+//! kcp's kinds for offering and binding APIs.
+
+use super::kcp::kcp_kind;
+use super::{NO_RULES, column, date, name};
+use crate::export::{GROUP, condition, validate};
+use crate::field::TypeDescriptor;
+use crate::kind::{Cell, Column, Kind, Rules};
+use crate::types::{api_binding, api_export, api_schema, apis_v1alpha1, topology};
+
+const TOPOLOGY: &str = "topology.kcp.io";
+
+/// All of them. Of two versions, the stored one is first.
+pub(super) fn all() -> [Kind; 9] {
+    let text = |name, about, path| column(name, about, Cell::OptionalText(path));
+    [
+        Kind { version: "v1alpha2".into(), ..binding(&api_binding::API_BINDING) },
+        Kind { version: "v1alpha2".into(), ..export(&api_export::API_EXPORT) },
+        binding(&apis_v1alpha1::API_BINDING),
+        Kind {
+            rules: &Rules { validate: validate::conversion, ..NO_RULES },
+            ..kind(GROUP, &api_schema::API_CONVERSION)
+        },
+        Kind {
+            columns: vec![
+                name(),
+                text("Export", "Name of the export.", &["spec", "export", "name"]),
+                text("Partition", "Chooses the regions.", &["spec", "partition"]),
+                date(),
+            ],
+            rules: &Rules { validate: validate::slice, validate_update: validate::slice_update, ..NO_RULES },
+            ..kind(GROUP, &apis_v1alpha1::API_EXPORT_ENDPOINT_SLICE)
+        },
+        export(&apis_v1alpha1::API_EXPORT),
+        Kind {
+            rules: &Rules { validate: validate::schema, validate_update: validate::schema_update, ..NO_RULES },
+            ..kind(GROUP, &api_schema::API_RESOURCE_SCHEMA)
+        },
+        Kind { rules: &Rules { validate: validate::partition, ..NO_RULES }, ..kind(TOPOLOGY, &topology::PARTITION) },
+        Kind {
+            columns: vec![
+                name(),
+                Column {
+                    cell_type: "integer".into(),
+                    ..column("Count", "Number of its partitions.", Cell::Made(|set, _| set["status"]["count"].clone()))
+                },
+                date(),
+            ],
+            rules: &Rules { validate: validate::partition, ..NO_RULES },
+            ..kind(TOPOLOGY, &topology::PARTITION_SET)
+        },
+    ]
+}
+
+fn binding(object: &'static TypeDescriptor) -> Kind {
+    let ready = Cell::Made(|binding, _| condition(binding, "Ready")["status"].clone());
+    Kind {
+        columns: vec![name(), date(), column("Ready", "Whether its resources are served.", ready)],
+        rules: &Rules {
+            default: crate::export::default_binding,
+            validate: validate::binding,
+            validate_update: validate::binding_update,
+            ..NO_RULES
+        },
+        ..kind(GROUP, object)
+    }
+}
+
+fn export(object: &'static TypeDescriptor) -> Kind {
+    Kind {
+        rules: &Rules { default: crate::export::default_export, validate: validate::export, ..NO_RULES },
+        ..kind(GROUP, object)
+    }
+}
+
+fn kind(group: &'static str, object: &'static TypeDescriptor) -> Kind {
+    let singular = object.name.to_lowercase();
+    let kind = Kind {
+        group: group.into(),
+        plural: format!("{singular}s").into(),
+        storage: (group.into(), format!("{singular}s").into()),
+        singular: singular.into(),
+        columns: vec![name(), date()],
+        ..kcp_kind(object.name, object)
+    };
+    if object.field("status").is_some() { kind } else { Kind { subresources: Vec::new(), keeps: &[], ..kind } }
+}
