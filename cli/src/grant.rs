@@ -7,7 +7,7 @@ use crate::client::ClientError;
 use crate::kubectl::{Kubectl, escaped, unless};
 use crate::workspace_path::resolve;
 
-const RBAC: &str = "rbac.authorization.k8s.io";
+pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";
 const ACCESS: &str = "system:kcp:workspace:access";
 
 #[derive(Debug, Args)]
@@ -76,16 +76,7 @@ impl Grant {
 
     /// The workspace's path; the binding of the role, and one for access. Each grant has its own, so that it ends alone.
     fn bindings(&self) -> Result<(String, [Binding; 2]), ClientError> {
-        let subject = match self.subject.split_once(':') {
-            Some(("group", name)) => json!({"kind": "Group", "apiGroup": RBAC, "name": name}),
-            Some(("serviceaccount", account)) => {
-                let wrong =
-                    || ClientError::Refused("write a service account as serviceaccount:NAMESPACE:NAME".to_owned());
-                let (namespace, name) = account.split_once(':').ok_or_else(wrong)?;
-                json!({"kind": "ServiceAccount", "name": name, "namespace": namespace})
-            }
-            _ => json!({"kind": "User", "apiGroup": RBAC, "name": self.subject}),
-        };
+        let subject = subject(&self.subject)?;
         let path = resolve(&self.kubectl, &self.workspace)?;
         // A name holds neither `/` nor `%`.
         let name = escaped(&format!("{}:{}", self.role, self.subject)).replace('%', "=");
@@ -131,4 +122,17 @@ impl Grant {
             namespace.as_ref().map(|namespace| format!("the namespace {namespace} of ")).unwrap_or_default();
         format!("{subject} {verb} the role {role} in {namespace}{path}\n")
     }
+}
+
+/// The subject of a binding, from what a user types for it.
+pub(crate) fn subject(typed: &str) -> Result<Value, ClientError> {
+    Ok(match typed.split_once(':') {
+        Some(("group", name)) => json!({"kind": "Group", "apiGroup": RBAC, "name": name}),
+        Some(("serviceaccount", account)) => {
+            let wrong = || ClientError::Refused("write a service account as serviceaccount:NAMESPACE:NAME".to_owned());
+            let (namespace, name) = account.split_once(':').ok_or_else(wrong)?;
+            json!({"kind": "ServiceAccount", "name": name, "namespace": namespace})
+        }
+        _ => json!({"kind": "User", "apiGroup": RBAC, "name": typed}),
+    })
 }

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::client::ClientError;
+use crate::output::printable;
 
 /// Which kubeconfig and context are meant.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -46,12 +47,17 @@ impl Kubectl {
         Self { context: Some(name.to_owned()), ..self.clone() }
     }
 
-    /// The context that is meant.
-    pub(crate) fn context(&self) -> Result<Context, ClientError> {
+    /// A kubeconfig with the context that is meant and its credentials, and nothing else.
+    pub(crate) fn config(&self) -> Result<Value, ClientError> {
         let text = self.run(&["config", "view", "--minify", "--flatten", "--output=json"], "");
         let text =
             text.map_err(|error| ClientError::Refused(format!("{error}: set KUBECONFIG, or give --kubeconfig FILE")))?;
-        let config: Value = serde_json::from_str(&text)?;
+        Ok(serde_json::from_str(&text)?)
+    }
+
+    /// The context that is meant.
+    pub(crate) fn context(&self) -> Result<Context, ClientError> {
+        let config = self.config()?;
         let named = |field: &str| config["contexts"][0]["context"][field].as_str().unwrap_or_default().to_owned();
         Ok(Context {
             cluster: config["clusters"][0]["cluster"].clone(),
@@ -84,6 +90,18 @@ impl Kubectl {
         Ok(serde_json::from_str(&self.run(&["create", PATIENCE, "--raw", path, "--filename=-"], &body.to_string())?)?)
     }
 
+    /// PUT of an object that was read from a collection, or POST of a new one.
+    pub(crate) fn store(&self, collection: &str, object: &Value) -> Result<Value, ClientError> {
+        if object["metadata"]["resourceVersion"].is_null() {
+            return self.post(collection, object);
+        }
+        let path = format!("{collection}/{}", escaped(object["metadata"]["name"].as_str().unwrap_or_default()));
+        Ok(serde_json::from_str(
+            &self
+                .run(&["replace", PATIENCE, "--validate=false", "--raw", &path, "--filename=-"], &object.to_string())?,
+        )?)
+    }
+
     /// DELETE of a path at the host.
     pub(crate) fn delete(&self, path: &str) -> Result<(), ClientError> {
         self.run(&["delete", PATIENCE, "--raw", path], "").map(drop)
@@ -106,6 +124,9 @@ impl Kubectl {
         // A kubectl that ends before it reads says why.
         drop(child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes())));
         let output = child.wait_with_output().map_err(ClientError::NoKubectl)?;
+        for warning in String::from_utf8_lossy(&output.stderr).lines().filter(|line| line.starts_with("Warning: ")) {
+            drop(writeln!(std::io::stderr(), "{}", printable(warning)));
+        }
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }

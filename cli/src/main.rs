@@ -2,17 +2,19 @@
 //!
 //! It speaks the admin protocol over a daemon's Unix socket: one line of JSON to the daemon, one line back. What it
 //! shows of other daemons, the asked daemon has collected. It knows nothing of the daemon's insides.
-//! The commands for users ([`ws`], [`grant`], [`who_can`]) speak the Kubernetes API instead, through [`kubectl`].
+//! The commands for users ([`ws`], [`grant`], [`who_can`], [`api`]) speak the Kubernetes API instead, through [`kubectl`].
 //!
 //! Reading order: [`client`], [`status`], [`tree`], [`members`], [`token`], [`region`], [`backup`], [`restore`], [`table`].
 
 #[cfg(test)]
 mod answers_test;
+mod api;
 mod backup;
 mod client;
 mod grant;
 mod kubectl;
 mod members;
+mod output;
 mod region;
 mod restore;
 mod status;
@@ -23,7 +25,6 @@ mod who_can;
 mod workspace_path;
 mod ws;
 
-use std::borrow::Cow;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -36,6 +37,7 @@ use serde_json::{Value, json};
 
 use crate::backup::BackupCommand;
 use crate::client::{Client, ClientError};
+use crate::output::{printable, show};
 use crate::restore::RestoreCommand;
 use crate::status::Status;
 use crate::tree::Tree;
@@ -162,6 +164,8 @@ enum Command {
         after_help = "Examples:\n  hanse who-can create secrets -w root:acme\n  hanse who-can use workspacetypes/team"
     )]
     WhoCan(who_can::WhoCan),
+    /// Offer an API to other workspaces, bind one, or run a controller for each of its consumers
+    Api(api::Api),
     /// Show the version of this program and of the asked daemon
     Version,
     /// Write completions for a shell to the standard output
@@ -234,6 +238,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Grant(grant) => show(&grant.grant(as_json)?)?,
         Command::Revoke(grant) => show(&grant.revoke(as_json)?)?,
         Command::WhoCan(question) => show(&question.run(as_json)?)?,
+        Command::Api(api) => show(&api.run(as_json)?)?,
         Command::Version => show(&version(&client, as_json))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
@@ -265,32 +270,12 @@ fn pretty(value: &Value) -> String {
     format!("{value:#}\n")
 }
 
-fn show(text: &str) -> Result<(), ClientError> {
-    write(&mut io::stdout().lock(), text)
-}
-
-/// Writes all of a text. A reader that has gone away (`| head`) is no error.
-fn write(out: &mut impl Write, text: &str) -> Result<(), ClientError> {
-    match out.write_all(printable(text).as_bytes()).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(ClientError::Output(error)),
-        _ => Ok(()),
-    }
-}
-
-/// Texts of other daemons and regions are shown too, and must not command the terminal.
-fn printable(text: &str) -> Cow<'_, str> {
-    let commands = |character: char| character.is_control() && !matches!(character, '\n' | '\t');
-    if !text.contains(commands) {
-        return Cow::Borrowed(text);
-    }
-    text.chars().map(|c| if commands(c) { c.escape_unicode().to_string() } else { c.to_string() }).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use clap::{CommandFactory, Parser};
 
-    use super::{Arguments, Command, printable, write};
+    use super::{Arguments, Command};
+    use crate::output::{printable, write};
 
     #[test]
     fn the_command_line_is_consistent() {

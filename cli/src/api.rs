@@ -1,0 +1,55 @@
+//! `hanse api`: exports and bindings, one command each.
+
+mod bind;
+mod catalog;
+mod difference;
+mod process;
+mod publish;
+mod run;
+
+use clap::{Args, Subcommand};
+
+use crate::client::ClientError;
+use crate::kubectl::Kubectl;
+use crate::workspace_path::resolve;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  hanse api publish -f crds.yaml --export certs --claim secrets,events
+  hanse api catalog
+  hanse api bind root:services:certs --accept secrets
+  hanse api run --export certs -- controller --kubeconfig {kubeconfig}")]
+pub(crate) struct Api {
+    #[command(subcommand)]
+    verb: Verb,
+    /// The workspace to work in
+    #[arg(short, long, global = true, default_value = ".")]
+    workspace: String,
+    #[command(flatten)]
+    kubectl: Kubectl,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Offer CustomResourceDefinitions as an export, and show what changes
+    Publish(publish::Publish),
+    /// List the exports that you may bind, and what their claims would open
+    Catalog,
+    /// Serve an export in the workspace, or decide about its claims
+    Bind(bind::Bind),
+    /// Run one process of an ordinary controller for each consumer of an export
+    Run(run::Run),
+}
+
+impl Api {
+    pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
+        let (kubectl, workspace) = (&self.kubectl, || resolve(&self.kubectl, &self.workspace));
+        let (text, json) = match &self.verb {
+            Verb::Publish(publish) => publish.run(kubectl, &workspace()?)?,
+            Verb::Catalog => catalog::list(kubectl)?,
+            Verb::Bind(bind) => bind.run(kubectl, &workspace()?)?,
+            Verb::Run(run) => return run.run(kubectl, &workspace()?).map(|()| String::new()),
+        };
+        Ok(if as_json { format!("{json:#}\n") } else { text })
+    }
+}

@@ -1,0 +1,98 @@
+//! `hanse api catalog`, and claims in plain words.
+
+use serde_json::{Value, json};
+
+use crate::client::ClientError;
+use crate::kubectl::Kubectl;
+use crate::workspace_path::join;
+
+pub(super) const APIS: &str = "/apis/apis.kcp.io";
+
+pub(super) fn list(kubectl: &Kubectl) -> Result<(String, Value), ClientError> {
+    let all = kubectl.get("/access/exports")?;
+    let offered: Vec<&Value> = items(&all["items"]).iter().filter(|export| export["binds"] == true).collect();
+    let mut lines = Vec::new();
+    for export in &offered {
+        lines.push(format!("{}:{} (region {})", text(&export["path"]), text(&export["name"]), text(&export["region"])));
+        lines
+            .extend(items(&export["resources"]).iter().map(|resource| format!("  offers {}", resource_name(resource))));
+        lines.extend(items(&export["claims"]).iter().map(|claim| format!("  asks to {}", explained(claim))));
+    }
+    if offered.is_empty() {
+        lines.push("you may bind no export: a provider allows it with `hanse api publish --for`".to_owned());
+    }
+    lines.extend(
+        items(&all["incomplete"])
+            .iter()
+            .map(|region| format!("the exports of region {} are not known here now", text(region))),
+    );
+    Ok((lines.join("\n") + "\n", json!({"items": offered, "incomplete": all["incomplete"]})))
+}
+
+/// The workspace and the name of an export that is typed as `PATH:NAME`, or as a name in this workspace.
+pub(super) fn reference<'a>(workspace: &str, typed: &'a str) -> Result<(String, &'a str), ClientError> {
+    let (path, name) = typed.rsplit_once(':').unwrap_or((".", typed));
+    Ok((join(Some(workspace), path).map_err(ClientError::Refused)?, name))
+}
+
+/// The entry of an export that the user `binds` or `serves`. One that was published a moment ago may still be on its way to this region.
+pub(super) fn find(kubectl: &Kubectl, (path, name): (&str, &str), right: &str) -> Result<Option<Value>, ClientError> {
+    let is_meant = |export: &&Value| {
+        (export["path"] == path || export["cluster"] == path) && export["name"] == name && export[right] == true
+    };
+    for _ in 0..4 {
+        if let Some(export) = items(&kubectl.get("/access/exports")?["items"]).iter().find(is_meant) {
+            return Ok(Some(export.clone()));
+        }
+        std::thread::sleep(std::time::Duration::from_millis(250));
+    }
+    Ok(None)
+}
+
+/// What a claim, or a decision about one, lets the provider do.
+pub(super) fn explained(claim: &Value) -> String {
+    let has = |verbs: &[&str]| items(&claim["verbs"]).iter().any(|own| own == "*" || verbs.contains(&text(own)));
+    let words = [
+        ("read", &["get", "list", "watch"][..]),
+        ("create", &["create"]),
+        ("change", &["update", "patch"]),
+        ("delete", &["delete", "deletecollection"]),
+    ];
+    let words: Vec<&str> = words.into_iter().filter(|(_, verbs)| has(verbs)).map(|(word, _)| word).collect();
+    let meaning = match (text(&claim["group"]), text(&claim["resource"]), has(&["create", "update", "patch"])) {
+        ("", "secrets", _) => ": passwords, keys, and the tokens of service accounts",
+        ("", "namespaces", _) if has(&["delete"]) => ": a namespace goes with everything in it",
+        ("rbac.authorization.k8s.io", _, true) => ": with that he can give anybody any right here",
+        ("admissionregistration.k8s.io", _, true) => ": with that he can see, change or refuse every write here",
+        ("apiextensions.k8s.io", _, true) => ": with that he can read or remove your own custom resources",
+        ("authentication.k8s.io", ..) => return format!("ask whose a token is ({})", resource_name(claim)),
+        ("authorization.k8s.io", ..) => return format!("ask what a user may do here ({})", resource_name(claim)),
+        _ => "",
+    };
+    match claim.get("selector").or(claim.get("defaultSelector")).filter(|selector| selector["matchAll"] != true) {
+        Some(selector) => format!("{} the {} that match {selector}{meaning}", words.join(", "), resource_name(claim)),
+        None => format!("{} all {} of the workspace{meaning}", words.join(", "), resource_name(claim)),
+    }
+}
+
+/// `<plural>.<group>` of a claim, or of an offered or bound resource.
+pub(super) fn resource_name(entry: &Value) -> String {
+    let plural = text(entry.get("resource").unwrap_or(&entry["name"]));
+    format!("{plural}.{}", text(&entry["group"])).trim_end_matches('.').to_owned()
+}
+
+/// The messages of the conditions that are false, each once.
+pub(super) fn problems(object: &Value) -> Vec<String> {
+    let wrong = items(&object["status"]["conditions"]).iter().filter(|condition| condition["severity"] == "Error");
+    std::collections::BTreeSet::from_iter(wrong.map(|condition| format!("problem: {}", text(&condition["message"]))))
+        .into_iter()
+        .collect()
+}
+
+pub(super) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(super) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

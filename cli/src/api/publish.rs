@@ -1,0 +1,174 @@
+//! `hanse api publish`: from CustomResourceDefinitions to APIResourceSchemas and their APIExport.
+
+use clap::Args;
+use serde_json::{Deserializer, Value, json};
+use sha2::{Digest, Sha256};
+
+use super::catalog::{self, APIS, explained, items, problems, resource_name, text};
+use super::difference;
+use crate::client::ClientError;
+use crate::grant::{RBAC, subject};
+use crate::kubectl::{Kubectl, escaped, unless};
+
+#[derive(Debug, Args)]
+pub(super) struct Publish {
+    /// A file or a directory with all CustomResourceDefinitions of the export, and any APIConversions under their names
+    #[arg(short, long = "filename", required = true, value_name = "PATH")]
+    files: Vec<String>,
+    /// Name of the export
+    #[arg(long, value_name = "NAME")]
+    export: String,
+    /// What the provider asks of consumers: RESOURCE[.GROUP], with @PATH:EXPORT for an exported one [default: as published]
+    #[arg(long, value_delimiter = ',', value_name = "RESOURCES")]
+    claim: Option<Vec<String>>,
+    /// Who may bind it from now on, beside those who may already: a user, or group:NAME
+    #[arg(long = "for", value_delimiter = ',', value_name = "SUBJECTS")]
+    binders: Vec<String>,
+    /// Show what would change, and write nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl Publish {
+    pub(super) fn run(&self, kubectl: &Kubectl, workspace: &str) -> Result<(String, Value), ClientError> {
+        let (base, objects, name) = (format!("/clusters/{workspace}{APIS}"), self.read(kubectl)?, &self.export);
+        let (schemas, exports) = (format!("{base}/v1alpha1/apiresourceschemas"), format!("{base}/v1alpha2/apiexports"));
+        let mut export = stored(kubectl, &exports, name)?;
+        let before = export["spec"]["resources"].take();
+        let (mut lines, mut resources, mut new) = (Vec::new(), Vec::new(), Vec::new());
+        for definition in objects.iter().filter(|object| object["kind"] == "CustomResourceDefinition") {
+            let conversion = objects.iter().find(|other| {
+                other["kind"] == "APIConversion" && other["metadata"]["name"] == definition["metadata"]["name"]
+            });
+            let schema = schema_of(definition, conversion);
+            let resource = json!({"name": schema["spec"]["names"]["plural"], "group": schema["spec"]["group"], "schema": schema["metadata"]["name"]});
+            let shown = resource_name(&resource);
+            // All are checked before the first is written.
+            let checked = unless("AlreadyExists", kubectl.post(&format!("{schemas}?dryRun=All"), &schema))?;
+            match items(&before).iter().find(|old| resource_name(old) == shown) {
+                None => lines.push(format!("+ {shown}")),
+                Some(old) if old["schema"] == resource["schema"] => lines.push(format!("= {shown}")),
+                Some(old) => {
+                    let checked = checked.map_or_else(|| stored(kubectl, &schemas, text(&resource["schema"])), Ok)?;
+                    lines.push(format!("~ {shown}"));
+                    lines.extend(difference::lines(
+                        &stored(kubectl, &schemas, text(&old["schema"]))?["spec"],
+                        &checked["spec"],
+                    ));
+                }
+            }
+            new.extend(
+                conversion.map(|own| {
+                    ("apiconversions", json!({"metadata": {"name": resource["schema"]}, "spec": own["spec"]}))
+                }),
+            );
+            new.push(("apiresourceschemas", schema));
+            resources.push(resource);
+        }
+        if resources.is_empty() {
+            return Err(ClientError::Refused(format!("{} holds no CustomResourceDefinition", self.files.join(", "))));
+        }
+        let gone = items(&before)
+            .iter()
+            .map(resource_name)
+            .filter(|old| !resources.iter().any(|new| resource_name(new) == *old));
+        lines.extend(gone.map(|old| format!("- {old} (consumers keep it while they have objects)")));
+        export["spec"]["resources"] = resources.into();
+        if let Some(claims) = &self.claim {
+            export["spec"]["permissionClaims"] = claims_of(kubectl, workspace, claims)?;
+        }
+        lines.extend(
+            items(&export["spec"]["permissionClaims"]).iter().map(|claim| format!("asks to {}", explained(claim))),
+        );
+        if self.dry_run {
+            return Ok((lines.join("\n") + "\nnothing was written\n", export));
+        }
+        for (plural, object) in new {
+            unless("AlreadyExists", kubectl.post(&format!("{base}/v1alpha1/{plural}"), &object))?;
+        }
+        let export = kubectl.store(&exports, &export)?;
+        lines.extend(problems(&export));
+        self.allow(kubectl, workspace)?;
+        lines.push(format!(
+            "{workspace}:{name} is published; who may bind it (--for) types:\n  hanse api bind {workspace}:{name}\n"
+        ));
+        Ok((lines.join("\n"), export))
+    }
+
+    /// The objects of the files. An empty local patch makes kubectl read them without asking a server for their kinds.
+    fn read(&self, kubectl: &Kubectl) -> Result<Vec<Value>, ClientError> {
+        let mut arguments = vec!["patch", "--local", "--type=merge", "--patch={}", "--output=json"];
+        arguments.extend(self.files.iter().flat_map(|file| ["--filename", file]));
+        Ok(Deserializer::from_str(&kubectl.run(&arguments, "")?).into_iter().collect::<Result<_, _>>()?)
+    }
+
+    /// Adds the binders to the ClusterRoleBinding `bind:<export>`. It gives no access to the provider's workspace.
+    fn allow(&self, kubectl: &Kubectl, workspace: &str) -> Result<(), ClientError> {
+        if self.binders.is_empty() {
+            return Ok(());
+        }
+        let (base, name) = (format!("/clusters/{workspace}/apis/{RBAC}/v1"), format!("bind:{}", self.export));
+        let rule = json!({"verbs": ["bind"], "apiGroups": ["apis.kcp.io"], "resources": ["apiexports"], "resourceNames": [self.export]});
+        unless(
+            "AlreadyExists",
+            kubectl.post(&format!("{base}/clusterroles"), &json!({"metadata": {"name": name}, "rules": [rule]})),
+        )?;
+        let bindings = format!("{base}/clusterrolebindings");
+        let mut binding = stored(kubectl, &bindings, &name)?;
+        let mut subjects = self.binders.iter().map(|typed| subject(typed)).collect::<Result<Vec<_>, _>>()?;
+        subjects.retain(|subject| !items(&binding["subjects"]).contains(subject));
+        binding["subjects"] = [items(&binding["subjects"]), &subjects].concat().into();
+        binding["roleRef"] = json!({"apiGroup": RBAC, "kind": "ClusterRole", "name": name});
+        kubectl.store(&bindings, &binding).map(drop)
+    }
+}
+
+/// An object of a collection, or an empty one of that name.
+fn stored(kubectl: &Kubectl, collection: &str, name: &str) -> Result<Value, ClientError> {
+    Ok(unless("NotFound", kubectl.get(&format!("{collection}/{}", escaped(name))))?
+        .unwrap_or_else(|| json!({"metadata": {"name": name}})))
+}
+
+/// It is named by its content, so that the same files give the same schema, also for another export.
+fn schema_of(definition: &Value, conversion: Option<&Value>) -> Value {
+    let from = &definition["spec"];
+    let mut versions = items(&from["versions"]).to_vec();
+    for schema in versions.iter_mut().filter_map(|version| version.get_mut("schema")) {
+        *schema = schema.get("openAPIV3Schema").cloned().unwrap_or_default();
+    }
+    let strategy = from.get("conversion").cloned().unwrap_or_else(|| json!({"strategy": "None"}));
+    let spec = json!({"group": from["group"], "names": from["names"], "scope": from["scope"], "versions": versions, "conversion": strategy});
+    let hash = Sha256::digest(json!([spec, conversion.map(|conversion| &conversion["spec"])]).to_string());
+    let prefix: String = hash.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
+    let mut schema = json!({"metadata": {"name": format!("v{prefix}.{}.{}", text(&from["names"]["plural"]), text(&from["group"]))}, "spec": spec});
+    if let Some(approval) = definition["metadata"]["annotations"].get(APPROVAL) {
+        schema["metadata"]["annotations"] = json!({APPROVAL: approval});
+    }
+    schema
+}
+
+/// A resource without a group is looked up as kubectl would: `leases` are those of coordination.k8s.io.
+fn claims_of(kubectl: &Kubectl, workspace: &str, typed: &[String]) -> Result<Value, ClientError> {
+    let served = kubectl.run(&["api-resources", "--output=name"], "")?;
+    let claim = |typed: &String| {
+        let (name, export) = typed.split_once('@').map_or((&**typed, None), |(name, export)| (name, Some(export)));
+        let known = served
+            .lines()
+            .find(|line| *line == name)
+            .or_else(|| served.lines().find(|line| line.split('.').next() == Some(name)));
+        let unknown = || {
+            ClientError::Refused(format!(
+                "there is no resource {name}: write an exported one as RESOURCE.GROUP@PATH:EXPORT"
+            ))
+        };
+        let name = known.or(export.and(Some(name))).ok_or_else(unknown)?;
+        let (resource, group) = name.split_once('.').unwrap_or((name, ""));
+        let export = export.map(|export| catalog::reference(workspace, export)).transpose()?;
+        Ok(
+            json!({"group": group, "resource": resource, "verbs": ["*"], "export": export.map(|(path, name)| json!({"path": path, "name": name}))}),
+        )
+    };
+    typed.iter().filter(|typed| !typed.is_empty()).map(claim).collect()
+}
+
+const APPROVAL: &str = "api-approved.kubernetes.io";
