@@ -167,7 +167,7 @@ impl Default for Limits {
             free_bytes_min: 32 << 20,
             log_tail_bytes: 16 << 20,
             segment_bytes_max: 16 << 20,
-            cache_bytes_max: 16 << 20,
+            cache_bytes_max: 4 << 20,
             queue_bytes_max: 64 << 20,
             message_bytes_max: 1 << 20,
         }

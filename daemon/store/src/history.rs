@@ -50,7 +50,7 @@ pub struct Event {
     pub previous: Option<Arc<Object>>,
     /// The group's revision since this event, and of no other event.
     pub revision: Revision,
-    line: Bytes,
+    line: Option<Bytes>,
 }
 
 impl Event {
@@ -62,25 +62,32 @@ impl Event {
         (revision, pool): (Revision, &Pool),
     ) -> Option<Self> {
         let kind = if previous.is_some() { EventKind::Modified } else { EventKind::Added };
-        let (object, line) = Object::announced(draft, revision, kind, pool)?;
+        let (object, line) = Object::announced(draft, revision, kind, (pool, &key))?;
         Some(Self { kind, key, object: Arc::new(object), previous, revision, line })
     }
 
     /// The object at the key goes.
     pub(crate) fn deleted(key: Key, previous: Arc<Object>, revision: Revision) -> Self {
         let (object, line) = previous.farewell(revision);
-        Self { kind: EventKind::Deleted, key, object: Arc::new(object), previous: Some(previous), revision, line }
+        Self {
+            kind: EventKind::Deleted,
+            key,
+            object: Arc::new(object),
+            previous: Some(previous),
+            revision,
+            line: Some(line),
+        }
     }
 
-    /// The event as one line of a watch: `{"type":"ADDED","object":{..}}` and a line feed. All watchers share it.
+    /// The event as one line of a watch: `{"type":"ADDED","object":{..}}` and a line feed. Watchers share it, unless the object has a skeleton.
     #[must_use]
-    pub fn line(&self) -> &Bytes {
-        &self.line
+    pub fn line(&self) -> Bytes {
+        self.line.clone().unwrap_or_else(|| self.object.line(self.kind))
     }
 
     /// What the event counts for in the window's limit: its key and its line, once.
     fn bytes(&self) -> usize {
-        self.key.as_bytes().len() + self.line.len()
+        self.key.as_bytes().len() + self.line.as_ref().map_or_else(|| self.object.size(), Bytes::len)
     }
 }
 

@@ -18,6 +18,7 @@ pub mod format;
 pub mod key;
 pub mod object;
 mod piece;
+mod skeleton;
 pub mod txn;
 
 mod content;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::history::EventKind;
+use crate::key::Key;
 use crate::piece::{Body, Pool};
 
 /// Labels as pairs, sorted by key, so that a selector needs no look into the JSON.
@@ -64,13 +65,24 @@ impl Object {
 
     /// As [`Object::new`], and the line that watchers are sent. A small object's bytes are a part of the line's: there is
     /// one copy of them in memory, however many readers and watchers hold it. A large one's are shared with equal objects,
-    /// and the line goes with the window.
-    pub(crate) fn announced(draft: Draft, revision: Revision, kind: EventKind, pool: &Pool) -> Option<(Self, Bytes)> {
+    /// and the line goes with the window. One with a skeleton has no line: it would take what the skeleton saves.
+    pub(crate) fn announced(
+        draft: Draft,
+        revision: Revision,
+        kind: EventKind,
+        (pool, key): (&Pool, &Key),
+    ) -> Option<(Self, Option<Bytes>)> {
         let at = draft.place()?;
         let (line, bytes) = announce(kind, &draft.bytes[..at], revision, &draft.bytes[at..]);
         let Draft { revision_at, labels, deleting, owners, held, .. } = draft;
-        let body = pool.body(bytes);
+        let body = pool.body_at(key, bytes);
+        let line = Some(line).filter(|_| !matches!(body, Body::Filled(..)));
         Some((Self { revision, body, revision_at, labels, deleting, owners, held }, line))
+    }
+
+    /// The line of an event that keeps none.
+    pub(crate) fn line(&self, kind: EventKind) -> Bytes {
+        [LINE_START, kind.as_str().as_bytes(), LINE_MIDDLE, &self.bytes(), LINE_END].concat().into()
     }
 
     /// The same object under another revision, and the line that watchers are sent when it is deleted.
@@ -118,7 +130,7 @@ impl Object {
         self.revision
     }
 
-    /// The JSON object, `resourceVersion` included. Not copied, but for a large object, whose bytes are put together from
+    /// The JSON object, `resourceVersion` included. Not copied, but for a large or repeated object, whose bytes are put together from
     /// what it shares with others: whoever needs them twice keeps them.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
@@ -316,7 +328,10 @@ mod tests {
 
     #[test]
     fn the_watch_line_and_the_object_share_their_bytes() {
-        let (object, line) = Object::announced(draft(), Revision(7), EventKind::Added, &Pool::default()).unwrap();
+        let (object, line) =
+            Object::announced(draft(), Revision(7), EventKind::Added, (&Pool::default(), &super::Key::lowest()))
+                .unwrap();
+        let line = line.unwrap();
         let bytes = object.bytes();
         let text = std::str::from_utf8(&bytes).unwrap();
         assert_eq!(line, format!("{{\"type\":\"ADDED\",\"object\":{text}}}\n"));

@@ -11,6 +11,9 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
+use crate::key::Key;
+use crate::skeleton;
+
 /// Objects of as many bytes are cut. Most are smaller, and cost what they did: one allocation, and no copy when they are
 /// read.
 pub(crate) const CUT_BYTES_MIN: usize = 8 * 1024;
@@ -30,6 +33,8 @@ pub(crate) enum Body {
     Whole(Bytes),
     /// In pieces that others may hold, too.
     Cut(Box<[Arc<Piece>]>),
+    /// A [`skeleton`] that others may hold, too, and its values.
+    Filled(Arc<Piece>, Box<[u8]>),
 }
 
 /// A part of some objects' bytes.
@@ -41,6 +46,7 @@ impl Body {
     pub(crate) fn joined(&self) -> Bytes {
         match self {
             Self::Whole(bytes) => bytes.clone(),
+            Self::Filled(shared, values) => skeleton::join(&shared.0, values).into(),
             Self::Cut(pieces) => {
                 let mut bytes = Vec::with_capacity(self.len());
                 pieces.iter().for_each(|piece| bytes.extend_from_slice(&piece.0));
@@ -52,7 +58,7 @@ impl Body {
     /// The first bytes, at least as many as asked for when there are as many.
     pub(crate) fn start(&self, length: usize) -> Bytes {
         match self {
-            Self::Whole(bytes) => bytes.clone(),
+            Self::Whole(_) | Self::Filled(..) => self.joined(),
             Self::Cut(pieces) => {
                 let mut bytes = Vec::new();
                 for piece in pieces {
@@ -70,6 +76,7 @@ impl Body {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Whole(bytes) => bytes.len(),
+            Self::Filled(shared, values) => skeleton::length(&shared.0, values),
             Self::Cut(pieces) => pieces.iter().map(|piece| piece.0.len()).sum(),
         }
     }
@@ -88,8 +95,19 @@ struct Known {
 }
 
 impl Pool {
-    /// The body of an object: small bytes as they are, large ones in pieces.
-    pub(crate) fn body(&self, bytes: Bytes) -> Body {
+    /// The body of the object at a key.
+    pub(crate) fn body_at(&self, key: &Key, bytes: Bytes) -> Body {
+        let Some((shared, values)) = skeleton::is_repeated(key).then(|| skeleton::split(&bytes)).flatten() else {
+            return self.body(bytes);
+        };
+        let hash = Sha256::digest(&shared).into();
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        known.sweep();
+        Body::Filled(known.piece(hash, &shared), values)
+    }
+
+    /// Small bytes as they are, large ones in pieces.
+    fn body(&self, bytes: Bytes) -> Body {
         if bytes.len() < CUT_BYTES_MIN {
             return Body::Whole(bytes);
         }

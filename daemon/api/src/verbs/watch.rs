@@ -181,7 +181,7 @@ impl Lines {
             return self.farewell(previous, &event.object).await;
         }
         if self.shaper.is_identity() && self.view.passes(&event.object) {
-            return Ok(event.line().clone());
+            return Ok(event.line());
         }
         self.object(event.kind.as_str(), &event.object).await
     }

@@ -1,0 +1,93 @@
+//! Small objects that every workspace has alike: what they have in common, and the few values in which they differ.
+
+use crate::key::Key;
+
+/// Stands for a value in a skeleton, and ends one among the values. JSON has no such byte.
+const HOLE: u8 = 0;
+/// What stands before a text that differs between such objects. Any list is right; a good one saves more.
+const BEFORE_VALUES: [&[u8]; 11] = [
+    b"\"uid",
+    b"\"resourceVersion",
+    b"Timestamp",
+    b"Time",
+    b"\"time",
+    b"cluster",
+    b"/path",
+    b"\"URL",
+    b"\"namespace",
+    b"\"metadata\":{\"name",
+    b"\"workspaces\",\"name",
+];
+
+/// Whether the server makes objects like this one in every workspace, or in every consumer of an export.
+pub(crate) fn is_repeated(key: &Key) -> bool {
+    match key.resource() {
+        "configmaps" => key.name() == "kube-root-ca.crt",
+        "serviceaccounts" => key.name() == "default",
+        "clusterrolebindings.rbac.authorization.k8s.io" => key.name() == "workspace-admin",
+        resource => matches!(resource, "namespaces" | "logicalclusters.core.kcp.io" | "apibindings.apis.kcp.io"),
+    }
+}
+
+/// The skeleton and the values; `None` for bytes that are no JSON.
+pub(crate) fn split(bytes: &[u8]) -> Option<(Vec<u8>, Box<[u8]>)> {
+    if bytes.contains(&HOLE) {
+        return None;
+    }
+    let (mut skeleton, mut values, mut done) = (Vec::with_capacity(bytes.len()), Vec::with_capacity(256), 0);
+    for at in memchr::memchr_iter(b':', bytes) {
+        let key = bytes.get(done..at).and_then(|before| before.strip_suffix(b"\""));
+        if let Some((key, rest)) = key.zip(bytes[at..].strip_prefix(b":\""))
+            && BEFORE_VALUES.iter().any(|end| key.ends_with(end))
+        {
+            let length = memchr::memchr(b'"', rest)?;
+            skeleton.extend_from_slice(&bytes[done..at + 2]);
+            skeleton.push(HOLE);
+            values.extend_from_slice(&rest[..length]);
+            values.push(HOLE);
+            done = at + 2 + length;
+        }
+    }
+    skeleton.extend_from_slice(&bytes[done..]);
+    Some((skeleton, values.as_slice().into()))
+}
+
+/// The opposite of [`split`].
+pub(crate) fn join(skeleton: &[u8], values: &[u8]) -> Vec<u8> {
+    let (mut bytes, mut done) = (Vec::with_capacity(length(skeleton, values)), 0);
+    for (hole, value) in memchr::memchr_iter(HOLE, skeleton).zip(values.split(|byte| *byte == HOLE)) {
+        bytes.extend_from_slice(&skeleton[done..hole]);
+        bytes.extend_from_slice(value);
+        done = hole + 1;
+    }
+    bytes.extend_from_slice(&skeleton[done..]);
+    bytes
+}
+
+/// The length of [`join`].
+pub(crate) fn length(skeleton: &[u8], values: &[u8]) -> usize {
+    skeleton.len() + values.len() - 2 * memchr::memchr_iter(HOLE, values).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{join, length, split};
+
+    proptest::proptest! {
+        #[test]
+        fn any_bytes_come_back(text in r#"("uid":"|Time":"|"|:|\\|a|\x00?){0,12}"#) {
+            if let Some((skeleton, values)) = split(text.as_bytes()) {
+                assert_eq!((join(&skeleton, &values), length(&skeleton, &values)), (text.clone().into_bytes(), text.len()));
+            }
+        }
+    }
+
+    #[test]
+    fn objects_of_two_workspaces_have_one_skeleton() {
+        let of = |id: &str| {
+            split(format!(r#"{{"metadata":{{"uid":"{id}","annotations":{{"kcp.io/cluster":"{id}"}}}}}}"#).as_bytes())
+                .unwrap()
+        };
+        assert_eq!(of("a").0, of("bcd").0);
+    }
+}
