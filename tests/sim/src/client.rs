@@ -9,6 +9,7 @@ use crate::dice::Dice;
 use crate::message::{Answer, Call, Http};
 use crate::wire::{End, Lost, Wire};
 
+pub mod exports;
 pub mod objects;
 pub mod store;
 pub mod watcher;

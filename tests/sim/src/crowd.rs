@@ -9,9 +9,10 @@ use tokio::sync::watch;
 use crate::client::store::{Sent, Told};
 use crate::client::watcher::Stretch;
 use crate::client::workspaces::Made;
-use crate::client::{Seat, objects, store, watcher, workspaces};
+use crate::client::{Seat, exports, objects, store, watcher, workspaces};
 use crate::dice::Dice;
 use crate::history::{Did, History, Operation};
+use crate::invariants::published::Published;
 use crate::invariants::{Broken, linearizable, watch as watched};
 use crate::world::{World, group_of, region_name};
 
@@ -25,13 +26,15 @@ pub struct Crowd {
     objects: Vec<History>,
     stretches: Vec<Arc<Mutex<Vec<Stretch>>>>,
     made: Arc<Mutex<Made>>,
+    published: Arc<Mutex<Published>>,
 }
 
 impl Crowd {
     /// Starts the clients that the plan wants.
     #[must_use]
     pub fn start(world: &World, stop: &watch::Sender<bool>, dice: &mut Dice) -> Self {
-        let mut crowd = Self::default();
+        let published = Published { served: vec![Vec::new(); world.plan.regions.len()], ..Published::default() };
+        let mut crowd = Self { published: Arc::new(published.into()), ..Self::default() };
         for _region in &world.plan.regions {
             crowd.stores.push(History::default());
             crowd.sent.push(Arc::default());
@@ -83,6 +86,19 @@ impl Crowd {
             let made = Arc::clone(&self.made);
             world.client(workspaces::Client { seat: seat(), regions, made }.run());
         }
+        let mut client = || exports::Client { seat: seat(), published: Arc::clone(&self.published) };
+        if plan.exports {
+            world.client(client().consume(region));
+        }
+        if plan.exports && region == 0 {
+            world.client(client().provide());
+        }
+    }
+
+    /// What the provider and his consumers were told.
+    #[must_use]
+    pub fn published(&self) -> Published {
+        self.published.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Everything that was done on objects.

@@ -5,6 +5,7 @@ use std::fmt;
 pub mod linearizable;
 pub mod live;
 pub mod one_leader;
+pub mod published;
 pub mod same_log;
 pub mod same_state;
 pub mod tree;

@@ -44,6 +44,8 @@ pub struct Plan {
     pub watchers: usize,
     /// Clients of each region's API that make and move workspaces.
     pub movers: usize,
+    /// Whether there is an export, with a consumer in each region.
+    pub exports: bool,
     /// Objects that clients write to.
     pub objects: u64,
     /// Longest pause between two operations of a client.
@@ -84,6 +86,7 @@ impl Plan {
             movers: api(1),
             objects: dice.between(1, 8),
             think_ms_max: *dice.pick(&[5, 40, 200]),
+            exports: has_api && dice.happens(700_000),
         }
     }
 }

@@ -42,6 +42,8 @@ pub struct Report {
     pub watched: u64,
     /// Workspaces that were made, and moves of them.
     pub workspaces: (u64, u64),
+    /// Objects that consumers of an export have made.
+    pub served: usize,
 }
 
 /// Runs a seed.
@@ -67,6 +69,7 @@ pub fn run(seed: u64, shape: &Shape, lines_max: usize) -> anyhow::Result<Report>
         faults: simulation.chaos.counts,
         watched: simulation.crowd.watched(),
         workspaces: (made.kept.len() as u64, made.moves),
+        served: simulation.crowd.published().served.concat().len(),
     })
 }
 
@@ -146,7 +149,7 @@ impl Simulation {
         let made = self.crowd.made();
         let mut converged = Ok(());
         for _try in 0..CONVERGENCE_TRIES {
-            converged = trees(&self.world.forests()?, &made);
+            converged = trees(&self.world.forests()?, &made).and_then(|()| self.crowd.published().check());
             if converged.is_ok() {
                 break;
             }

@@ -11,6 +11,7 @@ fn shape() -> Shape {
 
 #[test]
 fn no_seed_breaks_a_promise() {
+    let mut served = 0;
     for seed in 1..=12 {
         let report = run(seed, &shape(), 0).unwrap();
         assert_eq!(
@@ -18,7 +19,9 @@ fn no_seed_breaks_a_promise() {
             "seed {seed}; again: cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6"
         );
         assert!(report.acknowledged > 0, "seed {seed} shows something");
+        served += report.served;
     }
+    assert!(served > 0, "some seed binds an export");
 }
 
 #[test]

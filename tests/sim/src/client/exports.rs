@@ -1,0 +1,92 @@
+//! A provider in `root` who changes his export again and again, and consumers who bind, use and unbind it. Each schema gives new objects its
+//! number as a default, so an object tells which schema has served it.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::client::Seat;
+use crate::client::objects::json_of;
+use crate::invariants::published::Published;
+use crate::world::region_name;
+
+const APIS: &str = "apis/apis.kcp.io/v1alpha1";
+
+/// One client.
+pub struct Client {
+    /// Who and where it is.
+    pub seat: Seat,
+    /// What all of them were told.
+    pub published: Arc<Mutex<Published>>,
+}
+
+impl Client {
+    /// Publishes until it shall stop.
+    pub async fn provide(mut self) {
+        let exports = format!("/clusters/root/{APIS}/apiexports");
+        for number in 1.. {
+            self.pause(1_500).await;
+            let name = format!("v{number}.boats.sea.example.com");
+            let fields = json!({"type": "object", "properties": {"schema": {"type": "integer", "default": number}}});
+            let schema = json!({"metadata": {"name": name}, "spec": {
+                "group": "sea.example.com", "scope": "Cluster", "names": {"plural": "boats", "kind": "Boat"},
+                "versions": [{"name": "v1", "served": true, "storage": true, "schema": fields}],
+            }});
+            let made = self.seat.ask("POST", format!("/clusters/root/{APIS}/apiresourceschemas"), &schema).await;
+            let (method, target, mut export) =
+                match (made, self.seat.ask("GET", format!("{exports}/boats"), &Value::Null).await) {
+                    _ if self.seat.is_over() => return,
+                    (Ok((201, _)), Ok((200, body))) => ("PUT", format!("{exports}/boats"), json_of(&body)),
+                    (Ok((201, _)), Ok((404, _))) => ("POST", exports.clone(), json!({"metadata": {"name": "boats"}})),
+                    _ => continue,
+                };
+            export["spec"]["latestResourceSchemas"] = json!([name]);
+            self.published().sent = number;
+            if matches!(self.seat.ask(method, target, &export).await, Ok((200 | 201, _))) && !self.seat.is_over() {
+                self.published().acknowledged = number;
+            }
+        }
+    }
+
+    /// Works in a workspace of its region, until it shall stop and has seen the last schema.
+    pub async fn consume(mut self, region: usize) {
+        let location = json!({"selector": {"matchLabels": {"region": region_name(region).to_string()}}});
+        let workspace = json!({"metadata": {"generateName": "consumer-"}, "spec": {"location": location}});
+        let binding = json!({"metadata": {"name": "boats"}, "spec": {"reference": {"export": {"path": "root", "name": "boats"}}}});
+        let boat = json!({"apiVersion": "sea.example.com/v1", "kind": "Boat", "metadata": {"generateName": "b"}});
+        let mut place = None;
+        while !self.seat.is_over() || !self.published().has_arrived(region) {
+            self.pause(400).await;
+            let Some(place) = &place else {
+                let made = self
+                    .seat
+                    .ask("POST", "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces".to_owned(), &workspace)
+                    .await;
+                place = made
+                    .ok()
+                    .and_then(|(_, body)| Some(format!("/clusters/{}", json_of(&body)["spec"]["cluster"].as_str()?)));
+                continue;
+            };
+            match self.seat.ask("POST", format!("{place}/apis/sea.example.com/v1/boats"), &boat).await {
+                Ok((201, body)) => {
+                    let sent = self.published().sent;
+                    self.published().served[region].push((json_of(&body)["schema"].as_u64().unwrap_or_default(), sent));
+                }
+                Ok((404, _)) => drop(self.seat.ask("POST", format!("{place}/{APIS}/apibindings"), &binding).await),
+                _ => {}
+            }
+            if self.seat.dice.happens(100_000) {
+                drop(self.seat.ask("DELETE", format!("{place}/{APIS}/apibindings/boats"), &Value::Null).await);
+            }
+        }
+    }
+
+    async fn pause(&mut self, ms_max: u64) {
+        tokio::time::sleep(Duration::from_millis(self.seat.dice.between(10, ms_max))).await;
+    }
+
+    fn published(&self) -> MutexGuard<'_, Published> {
+        self.published.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
