@@ -5,12 +5,16 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use hanse_tests::client::{Access, Client};
 use http::Method;
 use serde_json::json;
 
-use crate::{Bench, CONFIGMAPS, OBJECTS, WORKSPACES};
+use crate::{Bench, CONFIGMAPS, CONNECTIONS, WORKSPACES, micros, ratio};
 
+const TURNS: usize = 200;
+/// Of one connection in one turn.
+const GETS: usize = 100;
 const PATIENCE: Duration = Duration::from_secs(300);
 
 impl Bench {
@@ -35,10 +39,28 @@ impl Bench {
             ensure!(start.elapsed() < PATIENCE, "the token file is not read again");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        for (what, access) in [("get by roles", &reader), ("get as administrator", &own)].repeat(3) {
-            self.access = access.clone();
-            self.load(what, 5 * OBJECTS, 1, move |_| (Method::GET, path(), Bytes::new())).await?;
+        // The machine's speed changes within seconds, so both take many short turns.
+        let mut sides = Vec::new();
+        for access in [reader, own] {
+            self.access = access;
+            sides.push((self.clients(CONNECTIONS)?, Duration::ZERO));
         }
+        for turn in 0..2 * TURNS {
+            let ((clients, used), before) = (&mut sides[turn % 2], self.federation.cpu(self.daemon)?);
+            try_join_all(clients.iter().map(async |client| {
+                for _ in 0..GETS {
+                    ensure!(client.get(&path()).await?.status.is_success());
+                }
+                Ok(())
+            }))
+            .await?;
+            *used += self.federation.cpu(self.daemon)?.saturating_sub(before);
+        }
+        let [reader, own] = [0, 1].map(|side| ratio(micros(sides[side].1), TURNS * GETS * CONNECTIONS));
+        println!(
+            "get by roles, queued fairly  server CPU {reader:.1} us each; as administrator {own:.1}; difference {:.1}",
+            reader - own
+        );
         Ok(())
     }
 

@@ -8,6 +8,7 @@
 
 mod access;
 mod definitions;
+mod exports;
 mod failover;
 mod noisy;
 
@@ -135,6 +136,9 @@ impl Bench {
         }
         if wants("workspaces") {
             self.delete_workspaces().await?;
+        }
+        if wants("exports") {
+            self.exports().await?;
         }
         Ok(())
     }

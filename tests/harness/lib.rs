@@ -6,6 +6,7 @@
 
 pub mod binary;
 pub mod client;
+pub mod export;
 pub mod federation;
 pub mod link;
 pub mod machine;
