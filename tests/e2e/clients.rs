@@ -169,6 +169,16 @@ fn clients_of_go_lose_nothing_under_a_restart() -> Result<()> {
 }
 
 #[test]
+fn a_controller_of_all_consumers_misses_no_event_under_a_restart() -> Result<()> {
+    let Ok(program) = go_program()?.inspect_err(|why| println!("skipped: {why}")) else { return Ok(()) };
+    let mut federation = Federation::up("eu", 1)?;
+    let mut command = Command::new(program);
+    command.args(["-only=provider", "-kubeconfig"]).arg(federation.path().join("kubeconfig"));
+    run(&mut command, &mut federation, &["provider"], 1)?;
+    federation.stop()
+}
+
+#[test]
 fn controllers_of_kube_rs_lose_nothing_under_a_restart() -> Result<()> {
     let program = match kube_program()? {
         Ok(program) => program,

@@ -9,6 +9,7 @@ mod crash;
 mod crds;
 mod door;
 mod encryption;
+mod exports;
 mod fairness;
 mod formats;
 mod host_names;

@@ -13,6 +13,8 @@ use hanse_tests::binary::{binary, project};
 use hanse_tests::federation::Federation;
 use tempfile::TempDir;
 
+const CERT_MANAGER: &str = "../shared/data/crds/cert-manager";
+
 struct Step {
     command: String,
     expected: Vec<String>,
@@ -105,7 +107,8 @@ fn walk_three_regions(page: &str) -> Result<()> {
         return Ok(());
     }
     let mut federation = Federation::up("eu,us,ap", 1)?;
-    let _place = walk(page, &federation, &[])?;
+    let crds = ("cert-manager.crds.yaml".to_owned(), project().join(CERT_MANAGER).display().to_string());
+    let _place = walk(page, &federation, &[crds])?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     federation.stop()
 }
@@ -157,6 +160,15 @@ fn the_tour_of_the_readme_works_line_by_line() -> Result<()> {
 #[test]
 fn the_tour_of_tenants_works_line_by_line() -> Result<()> {
     walk_three_regions("docs/use/tenants.md")
+}
+
+#[test]
+fn the_tour_of_an_offered_api_works_line_by_line() -> Result<()> {
+    if !project().join(CERT_MANAGER).is_dir() {
+        println!("skipped: {CERT_MANAGER} is not there");
+        return Ok(());
+    }
+    walk_three_regions("docs/use/offer.md")
 }
 
 #[test]

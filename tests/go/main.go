@@ -40,6 +40,7 @@ var scenarios = []scenario{
 	{"conflict", conflict},
 	{"webhook", webhooks},
 	{"manager", manager},
+	{"provider", provider},
 }
 
 // stage is what a scenario finds: a fresh workspace and the means to have the daemon restarted.
@@ -149,7 +150,7 @@ func main() {
 	flags := flag.NewFlagSet("clients", flag.ExitOnError)
 	kubeconfig := flags.String("kubeconfig", os.Getenv("KUBECONFIG"), "the kubeconfig of an administrator of root")
 	duration := flags.Duration("duration", 10*time.Second, "how long the scenarios under load run")
-	only := flags.String("only", "", "names of scenarios, with commas; none means all")
+	only := flags.String("only", "typed,dynamic,informers,conflict,webhook,manager", "names of scenarios, with commas; provider needs a fresh daemon")
 	restarts := flags.Bool("restart", true, "ask for restarts of the daemon, and wait for them")
 	accountAt := flags.String("account-at", "", "run as a service account, through the server with this URL")
 	verbose := flags.Bool("verbose", false, "show the logs of the libraries")
@@ -178,7 +179,7 @@ func main() {
 	}
 	failed := 0
 	for _, scenario := range scenarios {
-		if *only != "" && !strings.Contains(","+*only+",", ","+scenario.name+",") {
+		if !strings.Contains(","+*only+",", ","+scenario.name+",") {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), *duration+3*time.Minute)
