@@ -23,6 +23,7 @@ use crate::context::services::Services;
 use crate::http::status::Failure;
 use crate::kinds::binding::{EXPORT_LABEL, hashed};
 use crate::kinds::stored_object::parsed;
+use crate::publication::copy::Origin;
 use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
 /// Labels of a bound definition, which are read without parsing it.
@@ -31,13 +32,15 @@ pub(super) const SCHEMA_UID: &str = "uid";
 pub(super) const STORAGE_VERSIONS: &str = "versions";
 const CONVERSION_REVISION: &str = "conversion";
 /// How long a request waits for the copy of an export that its home has just changed.
-const COPY_PATIENCE: Duration = Duration::from_secs(1);
+const COPY_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Lets a request see an export that was made a moment ago, here or in a region that can be reached.
 pub(crate) async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, name: &str) -> Result<(), Failure> {
     let home = services.federation.local();
     let newest = services.policies.of(cluster, user, Freshness::Newest).await?;
     let Some(newest) = newest.object(EXPORTS, name) else { return Ok(()) };
+    let copy = |state: &State| Some(state.get(&Origin::of(state, cluster).key(EXPORTS, name)?)?.revision());
+    let before = copy(&home.view());
     let copied = async {
         loop {
             let state = home.view();
@@ -45,11 +48,16 @@ pub(crate) async fn catch_up(services: &Services, user: &User, cluster: &Cluster
                 Some(offer) if offer.origin.elsewhere.is_none() || offer.object["spec"] == newest["spec"] => {
                     return offer;
                 }
+                // The home may have changed it once more.
+                Some(offer) if copy(&state) != before => return offer,
                 _ => home.hub().reached(state.revision().next()).await,
             }
         }
     };
-    let Ok(offer) = tokio::time::timeout(COPY_PATIENCE, copied).await else { return Ok(()) };
+    let Ok(offer) = tokio::time::timeout(COPY_PATIENCE, copied).await else {
+        // A successor that is acknowledged must be known as one, or unbinding would delete the objects.
+        return Err(Failure::Unavailable(format!("the export {name} is on its way to this region, please try again")));
+    };
     let state = home.view();
     for resource in offer.resources().filter(|resource| state.get(&resource.key).is_none()) {
         if let Some(definition) = wanted(&state, &offer, &resource) {
