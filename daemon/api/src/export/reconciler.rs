@@ -4,12 +4,13 @@
 //! look does not find again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, select_all};
 use hanse_base::id::{ClusterId, Revision};
-use hanse_schema::export::{BINDINGS, BOUND_DEFINITIONS};
+use hanse_schema::export::{BINDINGS, BOUND_DEFINITIONS, provider_of};
 use hanse_schema::metadata;
 use hanse_store::history::{Event, EventKind};
 use hanse_store::home::HomeError;
@@ -26,13 +27,14 @@ use super::{binding, claims, defaults, definition, endpoints, identity, unbindin
 use crate::context::services::Services;
 use crate::http::status::Failure;
 use crate::kinds::binding::{EXPORT_LABEL, definitions_scope, hashed};
+use crate::kinds::definitions::DEFINITIONS;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::kinds::shard::SHARDS;
 use crate::kinds::workspace_type::WORKSPACE_TYPES;
 use crate::publication::copy::{self, Origin};
 use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
-/// Between two steps, so that a burst of events takes few.
+/// At least between two steps, so that a burst of events takes few. After a longer step the pause is as long, so that requests keep a core.
 const PAUSE: Duration = Duration::from_millis(20);
 /// After a failure, and at least between two looks at a schema that is held back.
 const RETRY: Duration = Duration::from_secs(1);
@@ -57,7 +59,7 @@ pub struct Reconciler {
     /// Logical clusters that are due, each with its refusals in a row; and the last one that had its turn.
     due: BTreeMap<ClusterId, u32>,
     last: Option<ClusterId>,
-    /// Those that any event of their own, or of an export, may help.
+    /// Those that wait for an export, for a name, or for their objects to go.
     waiting: BTreeSet<ClusterId>,
 }
 
@@ -70,7 +72,9 @@ impl Reconciler {
     /// Runs until it is dropped. It has no timer while nothing changes.
     pub async fn run(mut self) {
         loop {
-            match self.step().await {
+            let begun = Instant::now();
+            let (stepped, took) = (self.step().await, begun.elapsed());
+            match stepped {
                 Ok(true) => self.rest().await,
                 Ok(false) => {}
                 Err(failure) => {
@@ -79,7 +83,7 @@ impl Reconciler {
                     tokio::time::sleep(RETRY).await;
                 }
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(took.clamp(PAUSE, RETRY)).await;
         }
     }
 
@@ -98,10 +102,11 @@ impl Reconciler {
         let state = home.view();
         self.note(&state);
         self.spread(&state);
-        let (later, earlier): (Vec<_>, Vec<_>) =
-            self.due.keys().cloned().partition(|cluster| Some(cluster) > self.last.as_ref());
+        let after = self.last.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let in_turn = self.due.range((after, Bound::Unbounded)).chain(&self.due).map(|(cluster, _)| cluster.clone());
+        let in_turn: Vec<ClusterId> = in_turn.take(CLUSTERS_AT_ONCE.min(self.due.len())).collect();
         let mut submissions = Vec::new();
-        for cluster in later.into_iter().chain(earlier).take(CLUSTERS_AT_ONCE) {
+        for cluster in in_turn {
             let refusals = self.due.remove(&cluster).unwrap_or_default();
             if let Some(txn) = self.decide(&state, &cluster, refusals) {
                 submissions.push(((cluster.clone(), refusals), home.submit(txn)));
@@ -196,11 +201,11 @@ impl Reconciler {
             BINDINGS | EXPORTS | SLICES | PARTITION_SETS | PARTITIONS => true,
             LOGICAL_CLUSTERS if event.kind == EventKind::Modified => true,
             "secrets" if state.count(&scope(EXPORTS, Some(&cluster))) > 0 => true,
-            _ if self.waiting.contains(&cluster) => true,
-            _ => {
-                event.kind != EventKind::Deleted
-                    && claims::is_mislabelled(&self.services.definitions.bindings(state, &cluster), key, &event.object)
+            DEFINITIONS if self.waiting.contains(&cluster) => true,
+            storage if event.kind == EventKind::Deleted => {
+                provider_of(storage).is_some() && self.waiting.contains(&cluster)
             }
+            _ => claims::is_mislabelled(&self.services.definitions.bindings(state, &cluster), key, &event.object),
         };
         if is_due {
             self.due.entry(cluster).or_default();
