@@ -323,7 +323,7 @@ async fn field_selectors_select_by_what_the_request_sees() {
 
 /// A webhook that converts CronTabs: v2 calls `address` what v1 calls `host`. It knows only the first version of reviews, and writes
 /// fields in the order of a program in Go.
-async fn converter() -> Hook {
+pub(crate) async fn converter() -> Hook {
     let converted = |object: &Value, version: &str| {
         let (from, to) = if version.ends_with("/v2") { ("host", "address") } else { ("address", "host") };
         let mut spec = object["spec"].as_object().unwrap().clone();

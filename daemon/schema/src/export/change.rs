@@ -31,7 +31,22 @@ pub fn breaks(kinds: &[Arc<Kind>], stored: &Value) -> Option<String> {
     if !causes.is_empty() {
         return Some(aggregate(&causes));
     }
-    kinds.iter().find_map(|kind| custom.rules.convert(&mut read.clone(), &kind.api_version()).err())
+    if custom.conversion.is_some() {
+        return None;
+    }
+    let unreadable = kinds.iter().find_map(|kind| custom.rules.convert(&mut read.clone(), &kind.api_version()).err());
+    // Its next write takes it to the storage version, and a read brings it back.
+    for version in [custom.version(&custom.storage_version)?, version] {
+        if let Err(why) = custom.rules.convert(&mut read, &version.api_version) {
+            return Some(why);
+        }
+        decode::restore(&mut read, &version.schema);
+    }
+    read["metadata"] = stored["metadata"].clone();
+    let unconverted = |field| {
+        format!("{field} would be lost in {}: an APIConversion must move or preserve it", custom.storage_version)
+    };
+    unreadable.or_else(|| lost(stored, &read).map(unconverted))
 }
 
 /// The path of a field that `after` lacks. The decoder has bounded the depth.

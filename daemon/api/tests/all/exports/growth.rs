@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use super::*;
+use crate::definitions::converter;
 use crate::tenants::SHOP;
 
 #[tokio::test(start_paused = true)]
@@ -18,6 +19,8 @@ async fn rules_convert_between_versions_and_preserve_what_one_lacks() {
     );
     (next["spec"]["versions"], next["spec"]["conversion"]) = (json!([v1, v2]), json!({"strategy": "None"}));
     all[0].define(ACME, &next).await;
+    let too_early = all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await;
+    assert!(too_early.failure(422).contains(".spec.port would be lost in sea.example.com/v2"));
     let mut conversion = json!({"metadata": next["metadata"], "spec": {"conversions": [
         {"from": "v1", "to": "v2", "rules": [{"field": ".spec.port", "destination": ".spec.harbour", "transformation": "'port of ' + self"}]},
         {"from": "v2", "to": "v1", "rules": [{"field": ".spec.harbour", "destination": ".spec.port", "transformation": "self.substring(8)"}], "preserve": [".spec.flag"]},
@@ -89,4 +92,30 @@ async fn a_resource_that_leaves_its_export_stays_where_it_has_objects() {
     all[1].delete(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200);
     rest(&all).await;
     all[1].get(&format!("{GLOBEX}{BOATS}")).await.failure(404);
+}
+
+#[tokio::test]
+async fn a_webhook_converts_for_consumers_and_for_the_provider() {
+    let (all, hook) = (bound(&Value::Null).await, converter().await);
+    let mut next = schema("b", "Boat");
+    let of = |name, field: &str| {
+        version(
+            name,
+            name == "v1",
+            &json!({field: {"type": "string"}, "port": {"type": "string"}, "crew": {"type": "integer"}}),
+        )
+    };
+    next["spec"]["versions"] = json!([of("v1", "host"), of("v2", "address")]);
+    next["spec"]["versions"][1]["selectableFields"] = json!([]);
+    next["spec"]["conversion"] = json!({"strategy": "Webhook", "webhook": {"clientConfig": hook.client_config(), "conversionReviewVersions": ["v1beta1"]}});
+    all[0].define(ACME, &next).await;
+    all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await.expect(200);
+    rest(&all).await;
+    all[1].merge(&format!("{GLOBEX}{BOATS}/cog"), &json!({"spec": {"host": "h"}})).await.expect(200);
+    for place in [GLOBEX, &all[1].virtual_workspace("boats").await.0] {
+        assert_eq!(
+            all[1].get(&format!("{place}/apis/sea.example.com/v2/boats")).await.expect(200)["items"][0]["spec"]["address"],
+            "h"
+        );
+    }
 }
