@@ -105,20 +105,19 @@ impl Rule {
     /// Whether it grants the action. The namespace is the binding's matter.
     pub(crate) fn grants(&self, action: &Action<'_>) -> bool {
         let has = |list: &[String], wanted: &str| list.iter().any(|own| own == "*" || own == wanted);
-        if !has(&self.verbs, action.verb) {
-            return false;
-        }
         if let Some(path) = action.path {
             let is_prefix = |own: &str| own.ends_with('*') && path.starts_with(own.trim_end_matches('*'));
-            return self.paths.iter().any(|own| own == path || is_prefix(own));
+            return self.paths.iter().any(|own| own == path || is_prefix(own)) && has(&self.verbs, action.verb);
         }
-        let is_resource = |own: &String| match own.split_once('/') {
-            None => own == "*" || own == action.resource && action.subresource.is_empty(),
-            Some((resource, part)) => {
-                !part.is_empty() && part == action.subresource && (resource == "*" || resource == action.resource)
-            }
+        let is_resource = |own: &String| match action.subresource {
+            _ if own == "*" => true,
+            "" => own == action.resource && !own.contains('/'),
+            wanted => own
+                .split_once('/')
+                .is_some_and(|(resource, part)| part == wanted && (resource == "*" || resource == action.resource)),
         };
         has(&self.groups, action.group)
+            && has(&self.verbs, action.verb)
             && self.resources.iter().any(is_resource)
             && (self.names.is_empty() || self.names.iter().any(|name| name == action.name))
     }

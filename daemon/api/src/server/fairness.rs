@@ -107,7 +107,7 @@ impl Fairness {
                 workspace.charge(cost * 100 / u32::from(self.shares.workspace_cpu_percent.get()));
             }
         };
-        let seats = async {
+        let seats = || async {
             let _user_turn = user.turn.lock().await;
             let of_user = user.seats.acquire().await.ok();
             let _workspace_turn = workspace.turn.lock().await;
@@ -116,12 +116,18 @@ impl Fairness {
             charge(REQUEST_COST);
             [of_user, of_workspace, self.levels[class.level as usize].acquire().await.ok()]
         };
-        let _seats = self.queued(&user, &workspace, seats).await.map_err(|why| self.refuse(why))?;
+        let _seats = match self.at_once(class, &user, &workspace) {
+            Some(seats) => {
+                charge(REQUEST_COST);
+                seats
+            }
+            None => Box::pin(self.queued(&user, &workspace, seats())).await.map_err(|why| self.refuse(why))?,
+        };
         // Each poll is charged at once, so that a client that disconnects has paid.
         let metered = std::future::poll_fn(|context| {
-            let began = Instant::now();
+            let began = is_contended.then(Instant::now);
             let polled = work.poll_unpin(context);
-            charge(began.elapsed());
+            began.into_iter().for_each(|began| charge(began.elapsed()));
             polled
         });
         let answer = metered.await?;
@@ -137,6 +143,21 @@ impl Fairness {
         for (why, counter) in ["queue-full", "timed-out", "watches"].iter().zip(&self.refused) {
             out.sample(&REFUSED, &[why], counter.value());
         }
+    }
+
+    /// The seats, where they are free and nobody of the workspace waits. A semaphore of tokio's gives a freed permit to its waiters first.
+    fn at_once<'a>(
+        &'a self,
+        class: &Class<'_>,
+        user: &'a Flow,
+        workspace: &'a Flow,
+    ) -> Option<[Option<SemaphorePermit<'a>>; 3]> {
+        if workspace.queue.available_permits() < flow::WORKSPACE_QUEUED_MAX || !workspace.debt().is_zero() {
+            return None;
+        }
+        let seats =
+            [&user.seats, &workspace.seats, &self.levels[class.level as usize]].map(|seats| seats.try_acquire().ok());
+        seats.iter().all(Option::is_some).then_some(seats)
     }
 
     /// Bounds how many requests wait for their seats, and how long.

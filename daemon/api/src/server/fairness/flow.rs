@@ -39,9 +39,14 @@ impl Flow {
         *paid_at = (now.max(*paid_at) + time).min(now + DEBT_MAX);
     }
 
+    /// How long until the flow is within its share.
+    pub(super) fn debt(&self) -> Duration {
+        locked(&self.paid_at).saturating_duration_since(Instant::now() + BURST)
+    }
+
     /// Waits until the flow is within its share.
     pub(super) async fn paced(&self) {
-        let wait = locked(&self.paid_at).saturating_duration_since(Instant::now() + BURST);
+        let wait = self.debt();
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
         }
