@@ -7,6 +7,8 @@ use std::time::Duration;
 pub struct Limits {
     /// Streams that a peer may have open on one link. A further one waits at the opener, for at most `open_timeout`.
     pub streams_max: u32,
+    /// Takes the place of `streams_max` once a link has carried many requests. QUIC holds memory for each stream that it allows.
+    pub carried_streams_max: u32,
     /// Bytes of one stream that may be under way or unread. A sender beyond it waits.
     pub stream_window_bytes: u32,
     /// Bytes of all streams of one link that may be under way or unread. Senders beyond it wait.
@@ -46,8 +48,9 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             streams_max: 1024,
+            carried_streams_max: 16_384,
             stream_window_bytes: 1 << 20,
-            link_window_bytes: 64 << 20,
+            link_window_bytes: 512 << 20,
             send_window_bytes: 8 << 20,
             frame_bytes_max: 16 << 20,
             incoming_streams_max: 1024,

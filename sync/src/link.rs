@@ -121,6 +121,14 @@ impl Link {
 
     /// Hands the peer's streams on until the connection ends, at the latest with the certificates; says why it did.
     pub(crate) async fn serve(self: Arc<Self>, peer: PeerId, shared: Arc<Shared>) -> Why {
+        let mut carried = 0_u64;
+        let mut hand_on = |lane, send, receive| {
+            carried += u64::from(lane == Some(Lane::Carry.to_wire()));
+            if carried == u64::from(shared.limits.streams_max / 2) {
+                self.connection.set_max_concurrent_bi_streams(shared.limits.carried_streams_max.into());
+            }
+            shared.hand_on(&peer, lane, send, receive);
+        };
         let mut without_lane = FuturesUnordered::new();
         let mut silence = Silence::default();
         let mut ticks = interval(shared.limits.silence_max / SILENCE_STEPS);
@@ -129,13 +137,13 @@ impl Link {
             tokio::select! {
                 accepted = self.connection.accept_bi() => match accepted {
                     Ok((send, mut receive)) => match lane_byte(&mut receive).now_or_never() {
-                        Some(lane) => shared.hand_on(&peer, lane, send, receive),
+                        Some(lane) => hand_on(lane, send, receive),
                         // As many as the peer may have streams open: QUIC holds it to that.
                         None => without_lane.push(late_lane(send, receive)),
                     },
                     Err(lost) => return Why::from(&lost),
                 },
-                Some((lane, send, receive)) = without_lane.next() => shared.hand_on(&peer, lane, send, receive),
+                Some((lane, send, receive)) = without_lane.next() => hand_on(lane, send, receive),
                 _ = ticks.tick() => if silence.lasts(self.connection.stats().udp_rx.datagrams) {
                     let why = format!("nothing heard for {} ms", shared.limits.silence_max.as_millis());
                     self.close(CLOSE_SILENT, &why);
