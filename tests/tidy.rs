@@ -20,7 +20,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("base2histogram", &[]),
     ("hanse-raft", &["hanse-base", "hanse-metrics"]),
     ("hanse-sync", &["hanse-base"]),
-    ("hanse-api", &["hanse-base", "hanse-metrics", "hanse-store", "hanse-schema", "hanse-cel"]),
+    ("hanse-api", &["hanse-base", "hanse-metrics", "hanse-store", "hanse-schema", "hanse-cel", "hanse-tunnel"]),
     ("hanse-controllers", &["hanse-base", "hanse-store", "hanse-schema"]),
     (
         "hansed",
@@ -35,9 +35,12 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hanse-raft",
             "hanse-sync",
             "hanse-tree",
+            "hanse-tunnel",
         ],
     ),
-    ("hanse", &["hanse-backup"]),
+    ("hanse-tunnel", &[]),
+    ("hanse-agent", &["hanse-tunnel"]),
+    ("hanse", &["hanse-agent", "hanse-backup"]),
     ("hanse-tests", &["hanse-base"]),
     ("hanse-sim", &["hanse-api", "hanse-base", "hanse-store", "hanse-raft", "hanse-sync", "hansed"]),
     (
@@ -77,6 +80,7 @@ const FLOORS: &[(&str, &[&str])] = &[
             "admission",
             "export",
             "context",
+            "mount",
             "access",
             "publication",
             "kinds",
@@ -195,7 +199,8 @@ fn paths_that_documents_name_exist() -> Result<()> {
                 && !word.contains([' ', '<', '*', ':', '$', '{', '='])
                 && !word.starts_with(['/', '.', '-']);
             let first = word.split('/').next().unwrap_or_default();
-            let ours = ["daemon", "raft", "sync", "cli", "tests", "jepsen", "systemd", "docs"].contains(&first);
+            let ours =
+                ["agent", "daemon", "raft", "sync", "cli", "tests", "jepsen", "systemd", "docs"].contains(&first);
             ensure!(
                 !(looks_like_path && ours) || project().join(word).exists(),
                 "{document} names `{word}`, which is not there"

@@ -59,6 +59,9 @@ pub(crate) enum ClientError {
     /// The daemon refuses the request.
     #[error("{0}")]
     Refused(String),
+    /// `hanse agent` cannot start.
+    #[error(transparent)]
+    Agent(#[from] hanse_agent::error::AgentError),
     /// Only daemons answer that belong to the federation no more.
     #[error("{why}")]
     Gone {

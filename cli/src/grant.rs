@@ -8,6 +8,7 @@ use crate::kubectl::{Kubectl, escaped, unless};
 use crate::workspace_path::resolve;
 
 pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";
+const ROLES: [&str; 4] = ["view", "edit", "admin", "cluster-admin"];
 const ACCESS: &str = "system:kcp:workspace:access";
 
 #[derive(Debug, Args)]
@@ -78,10 +79,11 @@ impl Grant {
     fn bindings(&self) -> Result<(String, [Binding; 2]), ClientError> {
         let subject = subject(&self.subject)?;
         let path = resolve(&self.kubectl, &self.workspace)?;
+        let holder = self.mounted(&path)?.unwrap_or_else(|| path.clone());
         // A name holds neither `/` nor `%`.
         let name = escaped(&format!("{}:{}", self.role, self.subject)).replace('%', "=");
         let binding = |collection: &str, name: String, role: &str| Binding {
-            collection: format!("/clusters/{path}/apis/{RBAC}/v1/{collection}"),
+            collection: format!("/clusters/{holder}/apis/{RBAC}/v1/{collection}"),
             object: json!({"metadata": {"name": name}, "subjects": [subject], "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}}),
         };
         let (collection, place) = match self.namespace.as_deref().map(escaped) {
@@ -95,9 +97,20 @@ impl Grant {
         Ok((path, bindings))
     }
 
+    /// The id of a mounted workspace: its path leads to the cluster, and its id to its bindings.
+    fn mounted(&self, path: &str) -> Result<Option<String>, ClientError> {
+        let mount = unless("NotFound", self.kubectl.get(&format!("/clusters/{path}/access/mount")))?;
+        if mount.is_some() && (self.namespace.is_some() || !ROLES.contains(&&*self.role) && self.role != ACCESS) {
+            return Err(ClientError::Refused(format!(
+                "{path} is a mounted cluster: grant view, edit, admin or cluster-admin for all of it; or grant {ACCESS}, and bind the user hanse:NAME there with kubectl"
+            )));
+        }
+        Ok(mount.and_then(|mount| mount["cluster"].as_str().map(escaped)))
+    }
+
     /// Kubernetes takes a binding to a role that does not exist, and a typing error would grant nothing in silence.
     fn expect_role(&self, path: &str) -> Result<(), ClientError> {
-        if ["view", "edit", "admin", "cluster-admin"].contains(&&*self.role) || self.role.starts_with("system:") {
+        if ROLES.contains(&&*self.role) || self.role.starts_with("system:") {
             return Ok(());
         }
         let stored = self.kubectl.get(&format!("/clusters/{path}/apis/{RBAC}/v1/clusterroles/{}", escaped(&self.role)));

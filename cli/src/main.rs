@@ -6,6 +6,7 @@
 //!
 //! Reading order: [`client`], [`status`], [`tree`], [`members`], [`token`], [`region`], [`backup`], [`restore`], [`table`].
 
+mod agent;
 #[cfg(test)]
 mod answers_test;
 mod api;
@@ -166,6 +167,8 @@ enum Command {
     WhoCan(who_can::WhoCan),
     /// Offer an API to other workspaces, bind one, or run a controller for each of its consumers
     Api(api::Api),
+    /// Offer Kubernetes clusters as workspaces
+    Agent(agent::Agent),
     /// Show the version of this program and of the asked daemon
     Version,
     /// Write completions for a shell to the standard output
@@ -239,6 +242,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Revoke(grant) => show(&grant.revoke(as_json)?)?,
         Command::WhoCan(question) => show(&question.run(as_json)?)?,
         Command::Api(api) => show(&api.run(as_json)?)?,
+        Command::Agent(agent) => show(&agent.run(as_json)?)?,
         Command::Version => show(&version(&client, as_json))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();

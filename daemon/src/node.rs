@@ -221,6 +221,8 @@ impl Node {
         work.spawn(while_leading(led.clone(), stops.work.clone(), move || publications.clone().follow()));
         let api = Arc::clone(&self.api);
         work.spawn(while_leading(led.clone(), stops.work.clone(), move || api.export_reconciler().run()));
+        let api = Arc::clone(&self.api);
+        work.spawn(while_leading(led.clone(), stops.work.clone(), move || api.mount_reconciler().run()));
         let follower = Follower {
             home,
             forwarding: self.forwarding.clone(),

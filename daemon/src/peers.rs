@@ -6,6 +6,7 @@
 pub(crate) mod directory;
 pub(crate) mod federation_impl;
 pub(crate) mod forwarding;
+mod long_stream;
 pub(crate) mod name_messages;
 pub(crate) mod name_reservation;
 pub(crate) mod peer_access;

@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_base::id::{ClusterId, GroupId, RegionName};
+use hanse_base::id::{ClusterId, DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
 use hanse_store::home::Home;
 
@@ -79,7 +79,7 @@ pub struct Carried {
     pub method: String,
     /// Path and query, with the logical cluster's id in place of its path.
     pub target: String,
-    /// The few headers that matter: accept, content-type, user-agent, audit-id, if-none-match. Names in lower case.
+    /// The few headers that matter: accept, content-type, user-agent, audit-id, if-none-match. For a mounted cluster: all. Names in lower case.
     pub headers: Vec<(String, String)>,
     /// The client's body, whole. Travels in a frame of its own.
     pub body: Bytes,
@@ -87,6 +87,14 @@ pub struct Carried {
     pub proof: Proof,
     /// What it is for.
     pub purpose: Purpose,
+}
+
+impl Carried {
+    /// Whether the client may send more after an answer 101.
+    #[must_use]
+    pub fn upgrades(&self) -> bool {
+        self.headers.iter().any(|(name, _)| name == "upgrade")
+    }
 }
 
 /// The answer to a carried request. Dropping its body stops the other side.
@@ -179,6 +187,19 @@ pub trait Federation: Send + Sync + 'static {
     /// # Errors
     /// See [`CarryError`]; a group out of reach is told within 2 seconds.
     fn carry(&self, to: &GroupId, request: Carried) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>>;
+
+    /// The other daemons of these regions that this one has a link to, nearest first.
+    fn daemons(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)>;
+
+    /// As [`Federation::carry`], to one of [`Federation::daemons`].
+    ///
+    /// # Errors
+    /// See [`CarryError`].
+    fn carry_to(
+        &self,
+        to: (RegionName, DaemonId),
+        request: Carried,
+    ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>>;
 
     /// Asks the parent's home to hold a child's name for a logical cluster that is about to be made elsewhere.
     ///

@@ -18,6 +18,7 @@
 //! admission    who has a say about a write: the server's own rules, policies, webhooks, quotas
 //! export       APIExports and APIBindings: what their writes add, and what follows from them later
 //! context      what a verb knows of its request, and the services that it may use
+//! mount        mounted clusters: their objects, the tunnels to their agents, their status
 //! access       whether a user may: RBAC, kcp's layers, impersonation
 //! publication  copies of other regions' access rules, types and exports
 //! kinds        which kinds there are, their versions, discovery, OpenAPI, tables
@@ -45,6 +46,8 @@ pub(crate) mod kinds;
 pub mod publication;
 
 mod access;
+
+pub mod mount;
 
 pub mod context;
 

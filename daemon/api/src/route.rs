@@ -1,13 +1,16 @@
 //! Where a request is answered: at the home of its logical cluster, here or in another region.
 
 mod access_pages;
+mod agent;
 pub(crate) mod authorization;
 mod documents;
 mod forwarding;
 mod inactive;
 pub(crate) mod inquiry;
 mod lifecycle;
+mod mounted;
 mod provider;
+mod registration;
 pub(crate) mod token_user;
 
 use std::sync::Arc;
@@ -20,12 +23,15 @@ use hanse_store::state::{ROOT, State};
 
 use crate::access::rule::Action;
 use crate::admission::Admission;
+use crate::auth::user::User;
 use crate::context::Context;
 use crate::context::services::Services;
 use crate::export::maximum;
+use crate::federation::Proof;
+use crate::federation::locate::Located;
 use crate::http::answer;
 use crate::http::body::Answer;
-use crate::http::request::{ADMIN_CLUSTER, RequestKind, ResourcePath, Verb};
+use crate::http::request::{ADMIN_CLUSTER, AgentVerb, Request, RequestKind, ResourcePath, Verb};
 use crate::http::request_body::RequestBody;
 use crate::http::status::{Failure, Subject, qualified};
 use crate::kinds::binding::{Claim, definition_by_identity};
@@ -36,6 +42,7 @@ use crate::kinds::{flow_control, shard};
 use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
 use crate::route::provider::Opened;
+use crate::route::registration::Write;
 use crate::verbs;
 use crate::verbs::call::Call;
 use crate::workspace;
@@ -60,7 +67,21 @@ pub(crate) async fn route(
             (RequestKind::WhoCan, Place::Here(located)) => {
                 Box::pin(access_pages::who_can(services, &inquiry, &located.cluster)).await
             }
-            (kind, Place::Elsewhere(located)) if *kind == RequestKind::WhoCan || inquiry.request.export.is_some() => {
+            (RequestKind::AgentPlace, Place::Here(located)) => agent::place(services, &inquiry.user, located),
+            (RequestKind::Mounted, Place::Here(located)) => {
+                Box::pin(mounted::answer(services, inquiry, &located.cluster)).await
+            }
+            (RequestKind::Agent(_, AgentVerb::Register), Place::Here(Located { cluster, .. })) => {
+                let user = Arc::clone(&inquiry.user);
+                let write = |write| Box::pin(write_for_agent(services, admission, (cluster, &user), write));
+                Box::pin(registration::register(services, &mut inquiry, cluster, write)).await
+            }
+            (RequestKind::Agent(..), Place::Here(located)) => {
+                Box::pin(agent::connect(services, &inquiry, &located.cluster)).await
+            }
+            (kind, Place::Elsewhere(located))
+                if matches!(kind, RequestKind::WhoCan | RequestKind::Agent(..)) || inquiry.request.export.is_some() =>
+            {
                 Box::pin(forwarding::forward(services, inquiry, located)).await
             }
             _ => Box::pin(documents::answer(services, &inquiry, &permit)).await,
@@ -103,6 +124,34 @@ pub(crate) async fn route(
         return Box::pin(answer_bound(services, admission, &mut inquiry, target)).await;
     }
     answer_here(services, admission, &mut inquiry, &target).await
+}
+
+/// Its ClusterAgent stands in place of roles. A workspace is made here, beside its ClusterMount.
+async fn write_for_agent(
+    services: &Arc<Services>,
+    admission: &Admission,
+    (cluster, user): (&ClusterId, &Arc<User>),
+    Write { method, path, object, purpose }: Write,
+) -> Result<(), Failure> {
+    let request = Request::parse(&method, &path, "fieldManager=hanse-agent")?;
+    let RequestKind::Resource(path) = &request.kind else { return Err(Failure::NoSuchPath) };
+    let found = Found::built_in(by_plural(&path.group, &path.version, &path.resource).ok_or(Failure::NoSuchPath)?);
+    let mut inquiry = Inquiry {
+        method,
+        request,
+        headers: [(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/json"))]
+            .into_iter()
+            .collect(),
+        body: &mut RequestBody::Whole(object.to_string().into()),
+        user: Arc::clone(user),
+        proof: Proof::Anonymous,
+        purpose,
+        carried: true,
+        annotations: None,
+    };
+    answer_here(services, admission, &mut inquiry, &Target { cluster: Some(cluster), found, claim: None })
+        .await
+        .map(drop)
 }
 
 /// The objects that a request is about.

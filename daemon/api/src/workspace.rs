@@ -37,6 +37,7 @@ use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::verbs::call::Call;
 
+pub(crate) use create::new_id;
 pub(crate) use merge::parent_known;
 pub(crate) use parent_admission::is_question;
 

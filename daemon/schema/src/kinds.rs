@@ -9,6 +9,7 @@ mod export;
 mod flow_control;
 mod kcp;
 mod lease;
+mod mount;
 mod rbac;
 mod review;
 
@@ -56,7 +57,7 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         kcp::workspace(),
         kcp::workspace_type(),
     ];
-    kinds.into_iter().chain(export::all()).map(Arc::new).collect()
+    kinds.into_iter().chain(export::all()).chain(mount::all()).map(Arc::new).collect()
 });
 
 /// The kind that is sent to `…/token` of a service account, which is no resource of its own.

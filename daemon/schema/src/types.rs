@@ -16,6 +16,7 @@ pub mod events;
 pub mod flow_control;
 pub mod kcp;
 pub mod meta;
+pub mod mount;
 pub mod rbac;
 pub mod shard;
 pub mod topology;

@@ -439,6 +439,18 @@ mod tests {
     struct Alone(Arc<dyn Home>);
 
     impl Federation for Alone {
+        fn daemons(&self, _: &[RegionName]) -> Vec<(RegionName, hanse_base::id::DaemonId)> {
+            Vec::new()
+        }
+
+        fn carry_to(
+            &self,
+            (region, _): (RegionName, hanse_base::id::DaemonId),
+            _: Carried,
+        ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
+            Box::pin(async { Err(CarryError::Unreachable { region, why: "it has no daemons".to_owned() }) })
+        }
+
         fn local(&self) -> &Arc<dyn Home> {
             &self.0
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
 use hanse_base::clock::Clock;
-use hanse_base::id::{ClusterId, GroupId, RegionName};
+use hanse_base::id::{ClusterId, DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
 use hanse_store::home::Home;
 
@@ -67,6 +67,18 @@ impl Federation for FederationImpl {
                 None => self.forwarding.carry(&to, request).await,
             }
         })
+    }
+
+    fn daemons(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)> {
+        self.forwarding.linked(regions)
+    }
+
+    fn carry_to(
+        &self,
+        to: (RegionName, DaemonId),
+        request: Carried,
+    ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
+        Box::pin(self.forwarding.carry_to(to, request))
     }
 
     fn reserve_name(

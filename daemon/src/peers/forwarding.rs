@@ -21,6 +21,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::config::{Config, region_of};
 use crate::peers::directory::Directories;
+use crate::peers::long_stream::Stalls;
 use crate::peers::name_messages::{self, Question};
 
 /// The way to other regions.
@@ -29,6 +30,7 @@ pub(crate) struct Forwarding {
     mesh: Arc<dyn Transport>,
     config: Arc<Config>,
     directories: Directories,
+    stalls: Stalls,
 }
 
 /// How far one attempt has come.
@@ -42,7 +44,7 @@ enum Failure {
 impl Forwarding {
     /// Lays requests on the mesh.
     pub(crate) fn new(mesh: Arc<dyn Transport>, config: Arc<Config>, directories: Directories) -> Self {
-        Self { mesh, config, directories }
+        Self { mesh, config, directories, stalls: Stalls::default() }
     }
 
     /// Who belongs to the federation.
@@ -89,6 +91,27 @@ impl Forwarding {
             }
         }
         Err(unreachable(&region, why))
+    }
+
+    /// See [`hanse_api::federation::Federation::daemons`].
+    pub(crate) fn linked(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)> {
+        let mut links = self.mesh.links();
+        links.retain(|link| regions.contains(&link.peer.region) && is_connected(&link.state));
+        links.sort_by_key(|link| rank(&link.bulk));
+        links.into_iter().map(|link| (link.peer.region, link.peer.daemon)).collect()
+    }
+
+    /// See [`hanse_api::federation::Federation::carry_to`].
+    pub(crate) async fn carry_to(
+        &self,
+        (region, daemon): (RegionName, DaemonId),
+        request: Carried,
+    ) -> Result<CarriedAnswer, CarryError> {
+        let head = request.encode_head().map_err(|error| unreachable(&region, error.to_string()))?;
+        self.attempt(daemon, &head, &request, Instant::now() + REACH_MAX).await.map_err(|failure| match failure {
+            Failure::NotSent(why) => CarryError::Unreachable { region, why },
+            Failure::Sent(why) => CarryError::Unknown { region, why },
+        })
     }
 
     /// See [`hanse_api::federation::Federation::reserve_name`]. Asking twice for the same id is harmless, so every
@@ -152,20 +175,30 @@ impl Forwarding {
         // The home begins when the whole body is there, which is written last: a failed write has begun nothing.
         stream.write_frame(head.clone()).await.map_err(not_sent)?;
         stream.write_frame(request.body.clone()).await.map_err(not_sent)?;
-        stream.finish().map_err(not_sent)?;
+        if !request.upgrades() {
+            stream.finish().map_err(not_sent)?;
+        }
         let sent = |error: LinkError| {
             if error.nothing_done() { not_sent(error) } else { Failure::Sent(self.describe(daemon, &error)) }
         };
-        read_answer(stream).await.map_err(|error| error.map_or_else(|| Failure::Sent("no answer".into()), sent))
+        read_answer(stream, self.stalls.clone())
+            .await
+            .map_err(|error| error.map_or_else(|| Failure::Sent("no answer".into()), sent))
     }
 }
 
 /// Waits for the answer's head, for as long as the link stands: the home bounds its own work, and a link on which
 /// nothing is heard is closed within 2 seconds.
-async fn read_answer(stream: Stream) -> Result<CarriedAnswer, Option<LinkError>> {
-    let (_sent, mut receive) = stream.split();
+async fn read_answer(stream: Stream, stalls: Stalls) -> Result<CarriedAnswer, Option<LinkError>> {
+    let (mut send, mut receive) = stream.split();
     let head = receive.read_frame(CARRIED_HEAD_BYTES_MAX).await?.ok_or(None)?;
-    CarriedAnswer::decode(&head, body(receive)).map_err(|error| Some(LinkError::Lost { why: error.to_string() }))
+    let answer =
+        CarriedAnswer::decode(&head, Body::empty()).map_err(|error| LinkError::Lost { why: error.to_string() })?;
+    let body = match answer.status {
+        101 => Body::upgrade(|client| async move { stalls.bridge(client, &mut send, receive).await }),
+        _ => body(receive),
+    };
+    Ok(CarriedAnswer { body, ..answer })
 }
 
 /// The rest of the stream as a body. Dropping it tells the home to stop.

@@ -32,6 +32,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::config::{Config, group_of};
+use crate::peers::long_stream::{BUFFER_BYTES, Stalls};
 use crate::peers::name_messages::{NAME_MESSAGE_BYTES_MAX, Question, encode_answer};
 use crate::peers::name_reservation::reserve;
 use crate::peers::peer_access::PeerAccess;
@@ -68,13 +69,14 @@ pub(crate) trait Questions: Send + Sync + 'static {
 #[derive(Debug, Clone)]
 pub(crate) struct Admitted {
     places: Arc<Semaphore>,
+    stalls: Stalls,
     /// Beats while the loop of streams from other daemons lives.
     pub(crate) pulse: Pulse,
 }
 
 impl Default for Admitted {
     fn default() -> Self {
-        Self { places: Arc::new(Semaphore::new(FORWARDED_MAX)), pulse: Pulse::default() }
+        Self { places: Arc::new(Semaphore::new(FORWARDED_MAX)), stalls: Stalls::default(), pulse: Pulse::default() }
     }
 }
 
@@ -184,13 +186,13 @@ impl PeerServer {
         };
         let late = |_elapsed| LinkError::Lost { why: "the carried request did not arrive in time".to_owned() };
         let (head, body) = timeout(ARRIVAL_MAX, read).await.map_err(late)??;
-        // The other end sends nothing more; its wish to stop is seen on the sending half.
-        let (mut send, _receive) = stream.split();
+        // The other end's wish to stop is seen on the sending half.
+        let (send, receive) = stream.split();
         let mut hung_up = pin!(send.hung_up());
         tokio::select! {
             biased;
             () = &mut hung_up => return Ok(()),
-            answered = self.answer_carried(from, &head, body, &mut send) => answered?,
+            answered = self.answer_carried(from, &head, body, (send, receive)) => answered?,
         }
         // All of the answer has arrived, too, when this completes.
         hung_up.await;
@@ -202,12 +204,12 @@ impl PeerServer {
         from: &GroupId,
         head: &[u8],
         body: Bytes,
-        send: &mut SendHalf,
+        halves: (SendHalf, ReceiveHalf),
     ) -> Result<(), LinkError> {
         let answer = match (self.admitted.places.try_acquire(), Carried::decode(head, body)) {
             (Ok(_place), Ok(carried)) => {
                 let answer = self.api.answer_carried(from, carried).await;
-                return write_answer(answer, send).await;
+                return write_answer(answer, halves, &self.admitted.stalls).await;
             }
             (Err(_), _) => refusal(503, "too many requests are carried here"),
             (_, Err(error)) => {
@@ -215,7 +217,7 @@ impl PeerServer {
                 refusal(400, "the carried request cannot be read")
             }
         };
-        write_answer(answer, send).await
+        write_answer(answer, halves, &self.admitted.stalls).await
     }
 
     /// Until one of both wants no more of it.
@@ -284,15 +286,24 @@ async fn pump_body(mut receive: ReceiveHalf, mut pump: tokio::io::DuplexStream) 
     }
 }
 
-async fn write_answer(answer: CarriedAnswer, send: &mut SendHalf) -> Result<(), LinkError> {
+async fn write_answer(
+    answer: CarriedAnswer,
+    (mut send, receive): (SendHalf, ReceiveHalf),
+    stalls: &Stalls,
+) -> Result<(), LinkError> {
     let head = answer.encode_head().map_err(|error| LinkError::Lost { why: error.to_string() })?;
     send.write_frame(head).await?;
     let mut body = answer.body;
+    if let Some(serve) = body.take_upgrade() {
+        let (ours, theirs) = tokio::io::duplex(BUFFER_BYTES);
+        tokio::join!(serve(Box::new(theirs)), stalls.bridge(ours, &mut send, receive));
+        return Ok(());
+    }
     while let Some(frame) = body.frame().await {
         // A body that breaks off resets the stream: the reader must not take it for whole.
         let frame = frame.map_err(|error| LinkError::Lost { why: error.to_string() })?;
         if let Ok(chunk) = frame.into_data() {
-            send.write_chunk(chunk).await?;
+            stalls.write(&mut send, chunk).await?;
         }
     }
     send.finish()

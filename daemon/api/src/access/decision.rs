@@ -104,6 +104,11 @@ impl<'a> Rights<'a> {
         self.policy.bindings_of(&self.who, action.namespace).find(|binding| grants(self.policy, binding, action))
     }
 
+    /// Whether a ClusterRoleBinding gives the user the role of this name.
+    pub(crate) fn has_role(&self, role: &str) -> bool {
+        self.policy.bindings_of(&self.who, "").any(|binding| binding.role == role)
+    }
+
     /// All rules that the user holds in a namespace, those of each role once.
     pub(crate) fn rules<'b>(&'b self, namespace: &'b str) -> impl Iterator<Item = &'b Rule> {
         let mut seen = BTreeSet::new();

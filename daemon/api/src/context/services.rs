@@ -19,6 +19,8 @@ use crate::federation::Federation;
 use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
 use crate::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
+use crate::mount::seats::Seats;
+use crate::mount::tunnels::Tunnels;
 use crate::publication::region_keys::RegionKeys;
 
 /// One for each daemon.
@@ -37,6 +39,9 @@ pub(crate) struct Services {
     pub(crate) policies: Policies,
     pub(crate) workspace_issuers: WorkspaceIssuers,
     pub(crate) workspaces: crate::limits::WorkspaceLimits,
+    pub(crate) tunnels: Arc<Tunnels>,
+    /// Of requests for mounted clusters.
+    pub(crate) seats: Seats,
     pub(crate) metrics: Metrics,
     /// Turns true once, when the server stops or has nothing to serve any more: watches end, new requests are refused.
     pub(crate) closing: watch::Sender<bool>,

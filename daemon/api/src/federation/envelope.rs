@@ -34,15 +34,25 @@ pub(crate) fn carried_headers(headers: &HeaderMap) -> Vec<(String, String)> {
 /// The headers that name the user to act as. The home decides whether the sender may.
 pub(crate) fn impersonation(headers: &HeaderMap) -> impl Iterator<Item = (String, String)> {
     let named = headers.iter().filter(|(name, _)| name.as_str().starts_with(IMPERSONATE));
-    named.map(|(name, value)| (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned()))
+    named.map(sent)
 }
 
-/// The headers that count at the home, whatever the carrying daemon has sent.
-pub(crate) fn received_headers(carried: &[(String, String)]) -> HeaderMap {
+/// All headers, in their sent form.
+pub(crate) fn all_headers(headers: &HeaderMap) -> Vec<(String, String)> {
+    headers.iter().map(sent).collect()
+}
+
+fn sent((name, value): (&HeaderName, &HeaderValue)) -> (String, String) {
+    (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
+}
+
+/// The headers that count at the home, whatever the carrying daemon has sent. A tunnel takes all, and filters them itself.
+pub(crate) fn received_headers(carried: &[(String, String)], request: Option<&Request>) -> HeaderMap {
+    let takes_all = request.is_some_and(Request::is_tunneled);
     let header = |(name, value): &(String, String)| {
         let name = HeaderName::from_bytes(name.as_bytes())
             .ok()
-            .filter(|name| CARRIED_HEADERS.contains(name) || name.as_str().starts_with(IMPERSONATE))?;
+            .filter(|name| takes_all || CARRIED_HEADERS.contains(name) || name.as_str().starts_with(IMPERSONATE))?;
         Some((name, HeaderValue::from_str(value).ok()?))
     };
     carried.iter().filter_map(header).collect()
@@ -57,7 +67,7 @@ pub(crate) fn carried_answer(carried: CarriedAnswer) -> Answer {
             continue;
         };
         // What is this connection's own matter is not repeated.
-        if ![CONTENT_LENGTH, TRANSFER_ENCODING, CONNECTION, ROW_VERSION].contains(&name) {
+        if carried.status == 101 || ![CONTENT_LENGTH, TRANSFER_ENCODING, CONNECTION, ROW_VERSION].contains(&name) {
             answer.headers_mut().append(name, value);
         }
     }

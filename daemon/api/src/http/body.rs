@@ -7,7 +7,9 @@ use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::Stream;
+use hanse_base::net::BoxFuture;
 use http_body::{Frame, SizeHint};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::limits::BODY_CHUNK_BYTES;
 
@@ -27,7 +29,16 @@ enum Inner {
     Whole(Bytes),
     Pieces { pieces: VecDeque<Bytes>, left: u64 },
     Stream(Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>),
+    Upgrade(Takeover),
 }
+
+/// A connection after `101 Switching Protocols`.
+pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+
+/// Serves an upgraded connection to its end.
+pub type Takeover = Box<dyn FnOnce(Box<dyn Duplex>) -> BoxFuture<'static, ()> + Send>;
 
 impl Body {
     /// Nothing.
@@ -55,10 +66,32 @@ impl Body {
         Self(Inner::Stream(Box::pin(stream)))
     }
 
+    /// The body of an answer 101: it has no bytes, and takes the connection over.
+    #[must_use]
+    pub fn upgrade<F: Future<Output = ()> + Send + 'static>(
+        serve: impl FnOnce(Box<dyn Duplex>) -> F + Send + 'static,
+    ) -> Self {
+        Self(Inner::Upgrade(Box::new(|connection| Box::pin(serve(connection)))))
+    }
+
+    /// What [`Body::upgrade`] was given. The body is empty afterwards.
+    pub fn take_upgrade(&mut self) -> Option<Takeover> {
+        match std::mem::replace(self, Self::empty()).0 {
+            Inner::Upgrade(serve) => Some(serve),
+            other => {
+                self.0 = other;
+                None
+            }
+        }
+    }
+
     /// The same stream, which ends cleanly with `end` at the latest.
     pub(crate) fn until(self, end: impl Future<Output = ()> + Send + 'static) -> Self {
         match self.0 {
             Inner::Stream(stream) => Self::stream(futures_util::StreamExt::take_until(stream, end)),
+            Inner::Upgrade(serve) => Self::upgrade(|connection| async {
+                futures_util::future::select(serve(connection), std::pin::pin!(end)).await;
+            }),
             _ => self,
         }
     }
@@ -82,10 +115,16 @@ impl Body {
 
     /// Keeps a value until the stream is dropped. A body that is no stream drops it at once.
     pub(crate) fn holding(self, value: impl Send + 'static) -> Self {
-        let Inner::Stream(stream) = self.0 else { return self };
-        Self::stream(futures_util::StreamExt::inspect(stream, move |_| {
-            let _held = &value;
-        }))
+        match self.0 {
+            Inner::Stream(stream) => Self::stream(futures_util::StreamExt::inspect(stream, move |_| {
+                let _held = &value;
+            })),
+            Inner::Upgrade(serve) => Self::upgrade(|connection| async {
+                let _held = value;
+                serve(connection).await;
+            }),
+            _ => self,
+        }
     }
 
     /// The whole body, when it is all there and no stream.
@@ -102,7 +141,7 @@ impl Body {
                 }
                 Ok(joined.freeze())
             }
-            Inner::Stream(_) => Err(self),
+            Inner::Stream(_) | Inner::Upgrade(_) => Err(self),
         }
     }
 }
@@ -112,7 +151,7 @@ impl fmt::Debug for Body {
         match &self.0 {
             Inner::Whole(bytes) => write!(f, "Body(whole, {} bytes)", bytes.len()),
             Inner::Pieces { pieces, left } => write!(f, "Body({} pieces, {left} bytes)", pieces.len()),
-            Inner::Stream(_) => f.write_str("Body(stream)"),
+            Inner::Stream(_) | Inner::Upgrade(_) => f.write_str("Body(stream)"),
         }
     }
 }
@@ -126,6 +165,7 @@ impl http_body::Body for Body {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         match &mut self.0 {
+            Inner::Upgrade(_) => Poll::Ready(None),
             Inner::Whole(bytes) if bytes.is_empty() => Poll::Ready(None),
             Inner::Whole(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
             Inner::Pieces { pieces, left } => Poll::Ready(next_chunk(pieces).map(|chunk| {
@@ -142,7 +182,7 @@ impl http_body::Body for Body {
         match &self.0 {
             Inner::Whole(bytes) => bytes.is_empty(),
             Inner::Pieces { pieces, .. } => pieces.is_empty(),
-            Inner::Stream(_) => false,
+            Inner::Stream(_) | Inner::Upgrade(_) => false,
         }
     }
 
@@ -150,7 +190,7 @@ impl http_body::Body for Body {
         match &self.0 {
             Inner::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Inner::Pieces { left, .. } => SizeHint::with_exact(*left),
-            Inner::Stream(_) => SizeHint::default(),
+            Inner::Stream(_) | Inner::Upgrade(_) => SizeHint::default(),
         }
     }
 }

@@ -214,6 +214,23 @@ pub enum RequestKind {
     Version,
     /// `/metrics`: what the daemon counts.
     Metrics,
+    /// `/access/agents`: what the invitation of an agent must hold.
+    AgentPlace,
+    /// `/agents/<name>/…`: what the agent of a cluster asks for.
+    Agent(String, AgentVerb),
+    /// Anything below the path of a mounted cluster: see [`Request::mounted`].
+    Mounted,
+}
+
+/// See [`hanse_tunnel`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AgentVerb {
+    /// Join, renew, offer.
+    Register,
+    /// Open the control connection.
+    Control,
+    /// Open a data connection.
+    Data,
 }
 
 /// An APIExport: its logical cluster and its name.
@@ -273,6 +290,26 @@ impl Request {
             path.resource.pop();
         }
         Ok(Self { lifecycle, export, identity, target, kind, query, rest: rest.to_owned(), raw_query })
+    }
+
+    /// A request that is not ours to understand, where its path names a mounted cluster. The page about its grants stays ours.
+    pub(crate) fn mounted(path: &str, query: &str, is_mounted: impl Fn(&ClusterText) -> bool) -> Option<Self> {
+        let (target, rest) = split_target(path).ok()?;
+        (matches!(&target, Target::Cluster(text) if is_mounted(text)) && rest != "/access/who-can").then(|| Self {
+            lifecycle: None,
+            export: None,
+            identity: None,
+            target,
+            kind: RequestKind::Mounted,
+            query: Query::default(),
+            rest: if rest.is_empty() { "/" } else { rest }.to_owned(),
+            raw_query: query.to_owned(),
+        })
+    }
+
+    /// Whether it concerns a tunnel. These have limits of their own, so that a slow cluster holds no seat of a workspace's.
+    pub(crate) fn is_tunneled(&self) -> bool {
+        matches!(self.kind, RequestKind::Mounted | RequestKind::Agent(_, AgentVerb::Control | AgentVerb::Data))
     }
 
     /// What stands before `/clusters/` in its path.
@@ -384,7 +421,13 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["openid", "v1", "jwks"] => RequestKind::OpenId(OpenIdPath::Keys),
         ["access", "workspaces"] => RequestKind::MyWorkspaces,
         ["access", "exports"] => RequestKind::MyExports,
+        ["access", "agents"] => RequestKind::AgentPlace,
         ["access", "who-can"] => RequestKind::WhoCan,
+        ["agents", name, "register"] if method == http::Method::POST => {
+            return Ok(RequestKind::Agent((*name).to_owned(), AgentVerb::Register));
+        }
+        ["agents", name, "control"] => RequestKind::Agent((*name).to_owned(), AgentVerb::Control),
+        ["agents", name, "data"] => RequestKind::Agent((*name).to_owned(), AgentVerb::Data),
         ["version"] => RequestKind::Version,
         ["healthz", check @ ..] => health(Probe::Healthz, check)?,
         ["livez", check @ ..] => health(Probe::Livez, check)?,

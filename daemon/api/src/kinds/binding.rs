@@ -113,6 +113,7 @@ pub(crate) fn claimed_storage(claim: &Value) -> Option<String> {
 pub(crate) fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
     let is_closed = plural.starts_with("selfsubject")
         || group.starts_with("flowcontrol.")
+        || group == "mounts.hanse.dev"
         || group.ends_with(".kcp.io") && plural != "logicalclusters";
     by_storage(group, plural).filter(|_| !is_closed)
 }

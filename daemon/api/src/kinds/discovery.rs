@@ -203,6 +203,7 @@ mod tests {
             "core.kcp.io",
             "tenancy.kcp.io",
             "topology.kcp.io",
+            "mounts.hanse.dev",
         ];
         all.into_iter().filter(|group| KINDS.iter().any(|kind| kind.group == *group)).collect()
     }

@@ -19,6 +19,8 @@ pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 pub(crate) const EXPORTS: &str = "apiexports.apis.kcp.io";
 pub(crate) const SCHEMAS: &str = "apiresourceschemas.apis.kcp.io";
 pub(crate) const CONVERSIONS: &str = "apiconversions.apis.kcp.io";
+pub(crate) const AGENTS: &str = "clusteragents.mounts.hanse.dev";
+pub(crate) const MOUNTS: &str = "clustermounts.mounts.hanse.dev";
 pub(crate) const SERVICE_ACCOUNTS: &str = "serviceaccounts";
 
 /// What decides about access to a logical cluster.
@@ -36,7 +38,7 @@ pub(crate) const OF_PROVIDERS: [&str; 7] = [
 ];
 /// The published resources, in the order of their keys. An object in a namespace is published as `<namespace>/<name>`.
 pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    let mut all = [&DECIDING[..], &OF_PROVIDERS, &[SCHEMAS, CONVERSIONS]].concat();
+    let mut all = [&DECIDING[..], &OF_PROVIDERS, &[SCHEMAS, CONVERSIONS, AGENTS, MOUNTS]].concat();
     all.sort_unstable();
     all
 });
@@ -91,6 +93,7 @@ pub(crate) fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value
         }
         SHARDS if metadata::annotation(&object, REPRESENTATION).is_some() => return None,
         SHARDS => object,
+        AGENTS | MOUNTS => json!({"metadata": metadata, "spec": object["spec"], "status": object["status"]}),
         EXPORTS => {
             let annotations =
                 metadata::annotations(&object).into_iter().flatten().filter(|(key, _)| key.starts_with(EXTRA));

@@ -10,14 +10,16 @@ use crate::access::impersonation;
 use crate::access::rule::Action;
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::locate::{Located, locate, root};
+use crate::federation::locate::{Located, locate, look, root};
 use crate::federation::{Proof, Purpose};
-use crate::http::request::{ClusterText, Request, RequestKind, Target, Verb};
+use crate::http::request::{AgentVerb, ClusterText, Request, RequestKind, Target, Verb};
 use crate::http::status::{Failure, Subject};
 use crate::kinds::shard::is_shards;
+use crate::mount::object as mount;
 use crate::route::inquiry::Inquiry;
 use crate::route::lifecycle::Controller;
 use crate::route::provider::{Opened, Provider};
+use crate::route::{agent, mounted};
 use crate::workspace;
 
 /// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
@@ -66,16 +68,19 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
         return Ok(Permit::to(Place::Host));
     }
     if [Some(&*inquiry.user), wanted.as_ref()].into_iter().flatten().any(|user| lifecycle_of(user).is_some()) {
-        return Err(refused(inquiry, "only virtual workspaces give the groups of initializers and terminators"));
+        return Err(inquiry.refused("only virtual workspaces give the groups of initializers and terminators"));
     }
     // The owner of the row has authorized the write. It asks the parent's admission, which stores nothing.
     let is_question =
         inquiry.carried && matches!(&inquiry.request.kind, RequestKind::Resource(path) if workspace::is_question(path));
     if inquiry.proof == Proof::Anonymous {
         if !is_question {
-            return Err(refused(inquiry, DENIED));
+            return Err(inquiry.refused(DENIED));
         }
         inquiry.user = Arc::new(User::restorer());
+    }
+    if matches!(inquiry.request.kind, RequestKind::Mounted | RequestKind::Agent(..)) {
+        return Box::pin(of_mount(services, inquiry, wanted.as_ref())).await.map(Permit::to);
     }
     if inquiry.request.export.is_some() {
         return Box::pin(of_provider(services, inquiry, wanted.as_ref())).await;
@@ -88,6 +93,13 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
         return Box::pin(outside_clusters(services, inquiry, wanted)).await.map(Permit::to);
     };
     let located = find(services, text, inquiry).await?;
+    // The replica did not know the workspace yet when the request was read.
+    if text.as_str().contains(':')
+        && inquiry.request.kind != RequestKind::WhoCan
+        && mount::reference(&services.federation.local().view(), &located.cluster).is_some()
+    {
+        return Err(Failure::Unavailable("the workspace has just been mounted, please try again".to_owned()));
+    }
     if located.group != *services.federation.local().group() && is_for_home(&inquiry.request) {
         hide_from_strangers(services, inquiry, &located)?;
         return Ok(Permit::to(Place::Elsewhere(located)));
@@ -103,6 +115,30 @@ pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) ->
         services.policies.decide(&located.cluster, &inquiry.user, |rights| rights.expect(&action)).await?;
     }
     Ok(Permit::to(Place::Here(located)))
+}
+
+/// Every daemon decides about mounted clusters and their agents, so that they outlive the home. Only a registration goes there.
+async fn of_mount(services: &Services, inquiry: &mut Inquiry<'_>, wanted: Option<&User>) -> Result<Place, Failure> {
+    let Inquiry { request, user, proof, .. } = &*inquiry;
+    let (Target::Cluster(text), None, None) = (&request.target, &request.export, &request.lifecycle) else {
+        return Err(Failure::NoSuchPath);
+    };
+    let state = services.federation.local().view();
+    let RequestKind::Agent(_, verb) = request.kind else {
+        let located = find(services, text, inquiry).await?;
+        services.policies.decide_nearby(&located.cluster, user, |rights| mounted::role(rights, inquiry)).await?;
+        return match wanted {
+            Some(_) => Err(inquiry.refused("a mounted cluster takes no impersonation: it is told who you are")),
+            None => Ok(Place::Here(located)),
+        };
+    };
+    let located = look(&state, text).ok_or(Failure::Unauthorized)?;
+    inquiry.user = Arc::new(agent::user(&agent::proved(services, &state, &located.cluster, (request, proof))?));
+    Ok(if verb == AgentVerb::Register && located.group != *state.group() {
+        Place::Elsewhere(located)
+    } else {
+        Place::Here(located)
+    })
 }
 
 async fn of_provider(services: &Services, inquiry: &mut Inquiry<'_>, wanted: Option<&User>) -> Result<Permit, Failure> {
@@ -126,8 +162,13 @@ async fn of_provider(services: &Services, inquiry: &mut Inquiry<'_>, wanted: Opt
 /// # Errors
 /// 403 with the way around it.
 pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, user: &User) -> Result<(), Failure> {
+    let is_foreign = from != services.federation.local().group();
+    // A region that has seen an agent's certificate must not take that agent's requests.
+    if is_foreign && matches!(request.kind, RequestKind::Agent(_, AgentVerb::Control | AgentVerb::Data)) {
+        return Err(Failure::Unauthorized);
+    }
     let is_question = matches!(&request.kind, RequestKind::Resource(path) if workspace::is_question(path));
-    if is_question || from == services.federation.local().group() || services.authenticator.believes(from) {
+    if is_question || !is_foreign || services.authenticator.believes(from) {
         return Ok(());
     }
     let why =
@@ -153,7 +194,7 @@ async fn impersonate(
     if let Some(wanted) = wanted {
         let assume = |rights: &Rights<'_>| match rights.may_enter() {
             true => impersonation::assume(rights, &wanted),
-            false => Err(refused(inquiry, NO_ENTRY)),
+            false => Err(inquiry.refused(NO_ENTRY)),
         };
         inquiry.user = Arc::new(services.policies.decide(cluster, &inquiry.user, assume).await?);
     }
@@ -176,7 +217,7 @@ async fn outside_clusters(
             let subject = Subject::new(&path.group, &path.resource, path.name.as_deref().unwrap_or_default());
             return Err(Failure::MethodNotAllowed(subject, path.verb.as_str().to_owned()));
         }
-        return if inquiry.user.is_master() { Ok(Place::Wildcard) } else { Err(refused(inquiry, DENIED)) };
+        return if inquiry.user.is_master() { Ok(Place::Wildcard) } else { Err(inquiry.refused(DENIED)) };
     }
     if !inquiry.user.is_administrator() {
         let (action, user) = (Action::of(&inquiry.request), &inquiry.user);
@@ -198,7 +239,7 @@ fn hide_from_strangers(services: &Services, inquiry: &Inquiry<'_>, located: &Loc
     let view = services.federation.local().view();
     let is_known = services.policies.expect_young(&view, &located.group).is_ok();
     if is_known && !Rights::of(&inquiry.user, &services.policies.held(&view, &located.cluster)).may_enter() {
-        return Err(refused(inquiry, NO_ENTRY));
+        return Err(inquiry.refused(NO_ENTRY));
     }
     Ok(())
 }
@@ -231,12 +272,8 @@ async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) ->
             Failure::NotFound(Subject::new("core.kcp.io", "logicalclusters", id.as_str()))
         }
         Some(id) if inquiry.user.is_administrator() => {
-            refused(inquiry, &format!("there is no logical cluster {id} that you may access: {DENIED}"))
+            inquiry.refused(&format!("there is no logical cluster {id} that you may access: {DENIED}"))
         }
-        _ => refused(inquiry, NO_ENTRY),
+        _ => inquiry.refused(NO_ENTRY),
     })
-}
-
-fn refused(inquiry: &Inquiry<'_>, reason: &str) -> Failure {
-    Action::of(&inquiry.request).refused(&inquiry.user.name, reason)
 }

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use http::header::HeaderMap;
 
+use crate::access::rule::Action;
 use crate::auth::user::User;
 use crate::context::annotations::Annotations;
 use crate::federation::{Proof, Purpose};
-use crate::http::request::Request;
+use crate::http::request::{Request, RequestKind};
 use crate::http::request_body::RequestBody;
+use crate::http::status::Failure;
 
 /// A request whose sender is known, on its way to where it is answered.
 pub(crate) struct Inquiry<'a> {
@@ -23,4 +25,14 @@ pub(crate) struct Inquiry<'a> {
     pub(crate) carried: bool,
     /// `None` where the request is not audited.
     pub(crate) annotations: Option<Annotations>,
+}
+
+impl Inquiry<'_> {
+    /// The 403 for its sender. That for a mounted cluster reads as any other, so that it tells a stranger nothing.
+    pub(super) fn refused(&self, reason: &str) -> Failure {
+        let Request { kind, rest, raw_query, .. } = &self.request;
+        let inner =
+            (*kind == RequestKind::Mounted).then(|| Request::parse(&self.method, rest, raw_query).ok()).flatten();
+        Action::of(inner.as_ref().unwrap_or(&self.request)).refused(&self.user.name, reason)
+    }
 }

@@ -15,6 +15,7 @@ use crate::http::request::{ClusterText, Request, RequestKind, Target};
 use crate::http::status::Failure;
 use crate::publication::copy;
 use crate::publication::excerpt::SERVICE_ACCOUNTS;
+use crate::route::agent;
 use crate::route::authorization::is_for_home;
 
 /// The user of a request that shows a token. As in kcp, a request at the host is meant for the token's own logical cluster.
@@ -52,7 +53,12 @@ pub(crate) async fn user(
 /// 401.
 pub(crate) async fn of_workspace(services: &Services, token: &Secret, request: &Request) -> Result<Arc<User>, Failure> {
     let Target::Cluster(text) = &request.target else { return Err(Failure::Unauthorized) };
-    let located = look(&services.federation.local().view(), text).ok_or(Failure::Unauthorized)?;
+    let state = services.federation.local().view();
+    let located = look(&state, text).ok_or(Failure::Unauthorized)?;
+    if let RequestKind::Agent(..) = request.kind {
+        let invited = agent::proved(services, &state, &located.cluster, (request, &Proof::Token(token.clone())))?;
+        return Ok(Arc::new(agent::user(&invited)));
+    }
     services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(Failure::Unauthorized)
 }
 

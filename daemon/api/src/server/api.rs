@@ -29,7 +29,7 @@ use crate::context::services::{Services, Slot};
 use crate::egress::Egress;
 use crate::export::breakage;
 use crate::export::reconciler::Reconciler;
-use crate::federation::envelope::received_headers;
+use crate::federation::envelope::{all_headers, received_headers};
 use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
 use crate::http::answer;
 use crate::http::body::{Answer, Body};
@@ -40,6 +40,9 @@ use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
 use crate::limits::{REQUEST_PATIENCE, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
+use crate::mount::seats::Seats;
+use crate::mount::tunnels::Tunnels;
+use crate::mount::{self, presence};
 use crate::publication;
 use crate::publication::region_keys::RegionKeys;
 use crate::route;
@@ -125,6 +128,8 @@ impl Api {
                 .authenticator
                 .with_home_keys(Box::new(move |cluster| keys.of_cluster(&home.view(), cluster))),
             region_keys,
+            tunnels: Arc::new(Tunnels::new(Arc::clone(federation.local()), Arc::clone(&clock))),
+            seats: Seats::default(),
             federation,
             clock,
             random,
@@ -176,7 +181,7 @@ impl Api {
         let begun = self.services.clock.monotonic();
         let (mut parts, mut body) = request.into_parts();
         if let Some(uri) = self.domain.as_ref().and_then(|domain| host_name::addressed(&parts, domain)) {
-            parts.uri = uri;
+            parts.uri = host_name::entered(&self.services.federation.local().view(), &uri).unwrap_or(uri);
         }
         let version = parts.version;
         self.services.metrics.request_bytes.add(body.announced());
@@ -247,7 +252,7 @@ impl Api {
             if proof == Proof::Anonymous && !authenticator.admits_anonymous(path) {
                 return Err(Failure::Unauthorized);
             }
-            Ok((self.identify(holder, &proof, Request::parse(&parts.method, path, query), info).await?, proof))
+            Ok((self.identify(holder, &proof, self.parse(&parts.method, path, query), info).await?, proof))
         };
         let identified = identify.await;
         let target = parts.uri.path_and_query().map_or(path, |target| target.as_str());
@@ -269,6 +274,9 @@ impl Api {
         if carried.target == publication::message::TARGET {
             let (home, closing) = (self.services.federation.local(), self.services.closing.subscribe());
             return Box::pin(publication::source::answer(&**home, &carried.body, closing)).await;
+        }
+        if carried.target == presence::TARGET {
+            return presence::answer(&self.services.tunnels, &carried.body);
         }
         if carried.target == breakage::TARGET {
             return Box::pin(breakage::answer(&self.services, from, &carried.body)).await;
@@ -293,9 +301,7 @@ impl Api {
         };
         let answer = work.instrument(access_log::span(&audit_id)).await;
         let (head, body) = answer.into_parts();
-        let text = |value: &http::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-        let headers = head.headers.iter().map(|(name, value)| (name.as_str().to_owned(), text(value))).collect();
-        CarriedAnswer { status: head.status.as_u16(), headers, body }
+        CarriedAnswer { status: head.status.as_u16(), headers: all_headers(&head.headers), body }
     }
 
     async fn attempt_carried(
@@ -306,10 +312,12 @@ impl Api {
     ) -> Result<Answer, Failure> {
         let method = http::Method::from_bytes(carried.method.as_bytes()).or(Err(Failure::MethodNotServed))?;
         let (path, query) = carried.target.split_once('?').unwrap_or((&carried.target, ""));
-        let (headers, wall_ms) = (received_headers(&carried.headers), self.services.clock.wall_ms());
+        let request = self.parse(&method, path, query);
+        let (headers, wall_ms) =
+            (received_headers(&carried.headers, request.as_ref().ok()), self.services.clock.wall_ms());
         let identify = async {
             let holder = self.services.authenticator.carried_user(&carried.proof, wall_ms).await?;
-            self.identify(holder, &carried.proof, Request::parse(&method, path, query), info).await
+            self.identify(holder, &carried.proof, request, info).await
         };
         let identified = identify.await;
         let (target, source) = (&carried.target, Source::Daemon);
@@ -324,6 +332,13 @@ impl Api {
             info,
         )
         .await
+    }
+
+    fn parse(&self, method: &http::Method, path: &str, query: &str) -> Result<Request, Failure> {
+        let mounted = Request::mounted(path, query, |text| {
+            mount::object::is_mounted(&self.services.federation.local().view(), text)
+        });
+        mounted.map_or_else(|| Request::parse(method, path, query), Ok)
     }
 
     /// Who the sender of the request is. A service account's token decides where a request at the host is meant for.
@@ -376,7 +391,8 @@ impl Api {
         let patience = wanted.map_or(REQUEST_PATIENCE, |wanted| wanted.min(REQUEST_PATIENCE));
         let reads = matches!(inquiry.method, http::Method::GET | http::Method::HEAD);
         let reserve = if Class::is_exempt(&inquiry) { REQUESTS_RESERVED } else { 0 };
-        let _slot = if watch { None } else { Some(Slot::request(&self.services, reserve)?) };
+        let _slot =
+            if watch || inquiry.request.is_tunneled() { None } else { Some(Slot::request(&self.services, reserve)?) };
         let work = AssertUnwindSafe(Box::pin(self.dispatch(inquiry, info))).catch_unwind();
         let ended = tokio::time::timeout(patience, work).await;
         match ended {
@@ -454,6 +470,17 @@ impl Api {
         Reconciler::new(Arc::clone(&self.services))
     }
 
+    /// What the group's leader runs for mounted clusters.
+    #[must_use]
+    pub fn mount_reconciler(&self) -> mount::reconciler::Reconciler {
+        let Services { tunnels, federation, clock, .. } = &*self.services;
+        mount::reconciler::Reconciler {
+            tunnels: Arc::clone(tunnels),
+            federation: Arc::clone(federation),
+            clock: Arc::clone(clock),
+        }
+    }
+
     /// Adds what the daemon around the server counts to `/metrics`. Only the first call counts.
     pub fn surround(&self, surroundings: Surroundings) {
         self.surroundings.get_or_init(|| surroundings);
@@ -481,6 +508,7 @@ impl Api {
             audit.write_metrics(&mut out);
         }
         self.fairness.write_metrics(&mut out);
+        mount::write_metrics(&mut out, &self.services.tunnels, &self.services.seats);
         if let Some(surroundings) = self.surroundings.get() {
             surroundings(&mut out);
         }

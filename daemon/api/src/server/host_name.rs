@@ -1,9 +1,12 @@
 //! `https://<id>.<domain>/` stands for `/clusters/<id>/`, for clients that drop the path of a server's URL.
 
-use hanse_base::id::is_segment;
+use hanse_base::id::{ClusterId, is_segment};
+use hanse_store::state::State;
 use http::Uri;
 use http::header::HOST;
 use http::request::Parts;
+
+use crate::mount::object::reference;
 
 /// The request's target with the logical cluster that its host names. A path that names a place itself stays as it is.
 pub(super) fn addressed(request: &Parts, domain: &str) -> Option<Uri> {
@@ -16,6 +19,13 @@ pub(super) fn addressed(request: &Parts, domain: &str) -> Option<Uri> {
     let target = request.uri.path_and_query()?.as_str();
     let is_placed = !target.starts_with('/') || target.starts_with("/clusters/") || target.starts_with("/services/");
     (rest == domain && is_segment(id) && !is_placed).then(|| format!("/clusters/{id}{target}").parse().ok())?
+}
+
+/// What [`addressed`] has made, by path: the host name of a mounted workspace leads to its cluster.
+pub(super) fn entered(state: &State, uri: &Uri) -> Option<Uri> {
+    let (id, rest) = uri.path_and_query()?.as_str().strip_prefix("/clusters/")?.split_once('/')?;
+    let id = ClusterId::new(id).ok().filter(|id| reference(state, id).is_some())?;
+    format!("/clusters/{}/{rest}", state.tree().path(&id)?).parse().ok()
 }
 
 #[cfg(test)]

@@ -4,14 +4,16 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use hyper::service::service_fn;
+use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
@@ -151,16 +153,26 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream) {
     let certificate = api.services().authenticator.certificate(chain, api.services().clock.wall_ms());
     let address = stream.get_ref().0.peer_addr().ok().filter(|_| api.is_audited());
     let mut stopping = api.stopping();
+    let (upgraded, mut upgrades) = mpsc::channel(1);
     let service = service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
         if let Some(address) = address {
             request.extensions_mut().insert(address.ip().to_canonical());
         }
         let (api, certificate) = (Arc::clone(&api), certificate.clone());
-        async move { Ok::<_, Infallible>(api.answer(request.map(RequestBody::Incoming), certificate.as_ref()).await) }
+        let upgrade = request.extensions_mut().remove::<OnUpgrade>().map(|upgrade| (upgrade, upgraded.clone()));
+        async move {
+            let mut answer = api.answer(request.map(RequestBody::Incoming), certificate.as_ref()).await;
+            if let Some((upgrade, upgraded)) = upgrade
+                && let Some(serve) = answer.body_mut().take_upgrade()
+            {
+                drop(upgraded.try_send((upgrade, serve)));
+            }
+            Ok::<_, Infallible>(answer)
+        }
     });
     let builder = builder();
     let mut socket = Socket::new(stream);
-    let served = builder.serve_connection(TokioIo::new(socket.clone()), service);
+    let served = builder.serve_connection_with_upgrades(TokioIo::new(socket.clone()), service);
     tokio::pin!(served);
     let stopped = async { drop(stopping.wait_for(|stopping| *stopping).await) };
     let result = tokio::select! {
@@ -172,6 +184,15 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream) {
     };
     match result {
         Some(Ok(())) => {
+            if let Ok((upgrade, serve)) = upgrades.try_recv() {
+                socket.end_gathering();
+                if let (Ok(()), Ok(connection)) = (socket.flush().await, upgrade.await) {
+                    // The connection closes when its new owner drops it.
+                    drop(socket);
+                    serve(Box::new(TokioIo::new(connection))).await;
+                }
+                return;
+            }
             let rest = async { tokio::io::copy(&mut socket, &mut tokio::io::sink()).await };
             drop(tokio::time::timeout(CLOSING_PATIENCE, rest).await);
         }

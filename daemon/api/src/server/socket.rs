@@ -30,16 +30,23 @@ struct Inner<S> {
     gathered: BytesMut,
     /// Whether the bytes are on their way out and only the peer is waited for.
     draining: bool,
+    /// Set when no [`Gathering`] polls the connection any more.
+    flushes_itself: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
     pub(crate) fn new(stream: S) -> Self {
-        Self(Arc::new(Mutex::new(Inner { stream, gathered: BytesMut::new(), draining: false })))
+        Self(Arc::new(Mutex::new(Inner { stream, gathered: BytesMut::new(), draining: false, flushes_itself: false })))
     }
 
     /// Polls a connection that writes to this socket, and writes what it has gathered.
     pub(crate) fn gathering<C>(&self, connection: C) -> Gathering<S, C> {
         Gathering { socket: self.clone(), connection, turn: Arc::default(), asked: false }
+    }
+
+    /// From now on a flush writes: for a connection that was upgraded.
+    pub(crate) fn end_gathering(&self) {
+        self.inner().flushes_itself = true;
     }
 
     /// A lock that nobody waits for: only the connection's own task writes.
@@ -103,6 +110,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
     /// Done by [`Gathering`]. Where nothing is gathered, the stream itself may still hold a large write.
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.inner();
+        if inner.flushes_itself {
+            return inner.poll_drain(context);
+        }
         if inner.gathered.is_empty() { Pin::new(&mut inner.stream).poll_flush(context) } else { Poll::Ready(Ok(())) }
     }
 
@@ -117,19 +127,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
 pub(crate) struct Gathering<S, C> {
     socket: Socket<S>,
     connection: C,
-    turn: Arc<ClusterLock>,
+    turn: Arc<Round>,
     /// Whether `turn` will be woken.
     asked: bool,
 }
 
 /// Woken when the runtime has gone through the tasks that were ready.
 #[derive(Default)]
-struct ClusterLock {
+struct Round {
     come: AtomicBool,
     task: AtomicWaker,
 }
 
-impl Wake for ClusterLock {
+impl Wake for Round {
     fn wake(self: Arc<Self>) {
         self.come.store(true, Ordering::Release);
         self.task.wake();

@@ -23,6 +23,7 @@ use crate::http::status::Failure;
 use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, PATH_ANNOTATION, PHASE_LABEL, set_phase};
 use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use crate::kinds::workspace_type::TYPE_CLUSTER;
+use crate::mount::object as mount;
 use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 use crate::verbs::namespace_defaults::{Beginning, first_object};
 
@@ -159,7 +160,9 @@ pub(crate) struct NewCluster<'a> {
 pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
     let cluster = logical_cluster(new, random)?;
     let mut objects = vec![first_object(LOGICAL_CLUSTERS, new.id, "", &cluster)?];
-    if let Some((user, (parent, ..))) = new.user.zip(new.owner) {
+    if let Some((user, (parent, workspace))) = new.user.zip(new.owner) {
+        let named = mount::referred(workspace).and(metadata::annotation(workspace, mount::OWNER_ANNOTATION));
+        let administrator = named.map_or_else(|| global_name(user, parent.as_str()), str::to_owned);
         let binding = json!({
             "kind": "ClusterRoleBinding",
             "apiVersion": "rbac.authorization.k8s.io/v1",
@@ -169,7 +172,7 @@ pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result
                 "creationTimestamp": new.now,
                 "annotations": {CLUSTER_ANNOTATION: new.id.as_str()},
             },
-            "subjects": [{"kind": "User", "apiGroup": RBAC, "name": global_name(user, parent.as_str())}],
+            "subjects": [{"kind": "User", "apiGroup": RBAC, "name": administrator}],
             "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": "cluster-admin"},
         });
         objects.push(first_object(CLUSTER_ROLE_BINDINGS, new.id, "", &binding)?);

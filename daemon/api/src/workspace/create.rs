@@ -16,6 +16,7 @@ use super::row_write::{RowWrite, may_set_system_fields};
 use super::types::Inherited;
 use super::{Sender, merge, placement, types};
 use crate::admission::write_rules;
+use crate::context::services::Services;
 use crate::export::defaults;
 use crate::federation::envelope::{carried_answer, with_warnings};
 use crate::federation::{CarryError, Purpose, Reserved};
@@ -29,6 +30,7 @@ use crate::kinds::logical_cluster::pending;
 use crate::kinds::shard;
 use crate::kinds::stored_object::parsed;
 use crate::limits::{ATTEMPTS_MAX, REVISION_PATIENCE};
+use crate::mount::object::referred;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::create::generated_name;
@@ -77,10 +79,22 @@ struct New<'a> {
 async fn place(call: &Call<'_>, sender: &Sender<'_>, new: New<'_>) -> Result<Answer, Failure> {
     let New { mut wanted, options, method, body } = new;
     let form = Form::of(call)?;
+    // Before the default type is filled in.
+    if ["mount", "type"].iter().all(|field| wanted.object["spec"][field].is_object()) && !call.user.is_master() {
+        return Err(Failure::forbidden(
+            call.subject(metadata::name(&wanted.object)),
+            "spec.type cannot be set for mounted workspaces",
+        ));
+    }
+    if wanted.object["spec"]["mount"].is_object() && referred(&wanted.object).is_none() {
+        wanted.warnings.push(
+            "spec.mount: only a ClusterMount of `hanse agent` is served; this is an ordinary workspace".to_owned(),
+        );
+    }
     default::defaults(call.kind, &mut wanted.object);
     let id = match call.purpose {
         Purpose::CreateWorkspace { id } => id.clone(),
-        Purpose::Plain | Purpose::WriteWorkspace { .. } => new_id(call)?,
+        Purpose::Plain | Purpose::WriteWorkspace { .. } => new_id(call.services)?,
     };
     match placed(call, sender, &wanted.object)? {
         Some(group) if !options.dry_run => {
@@ -92,8 +106,9 @@ async fn place(call: &Call<'_>, sender: &Sender<'_>, new: New<'_>) -> Result<Ans
     }
 }
 
-fn new_id(call: &Call<'_>) -> Result<ClusterId, Failure> {
-    let id = call.services.random.text(ID_ALPHABET, ID_LENGTH);
+/// The id of a new logical cluster.
+pub(crate) fn new_id(services: &Services) -> Result<ClusterId, Failure> {
+    let id = services.random.text(ID_ALPHABET, ID_LENGTH);
     ClusterId::new(&id).map_err(|error| Failure::Internal(error.to_string()))
 }
 

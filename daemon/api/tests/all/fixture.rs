@@ -160,6 +160,18 @@ impl Link {
 }
 
 impl Federation for Link {
+    fn daemons(&self, _: &[RegionName]) -> Vec<(RegionName, hanse_base::id::DaemonId)> {
+        Vec::new()
+    }
+
+    fn carry_to(
+        &self,
+        (region, _): (RegionName, hanse_base::id::DaemonId),
+        _: Carried,
+    ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
+        Box::pin(async { Err(CarryError::Unreachable { region, why: "it has no daemons".to_owned() }) })
+    }
+
     fn local(&self) -> &Arc<dyn Home> {
         &self.local
     }

@@ -1,6 +1,6 @@
 //! kcp's kinds for offering and binding APIs.
 
-use super::kcp::kcp_kind;
+use super::kcp::plain_kind;
 use super::{NO_RULES, column, date, name};
 use crate::export::{GROUP, condition, validate};
 use crate::field::TypeDescriptor;
@@ -18,7 +18,7 @@ pub(super) fn all() -> [Kind; 9] {
         binding(&apis_v1alpha1::API_BINDING),
         Kind {
             rules: &Rules { validate: validate::conversion, ..NO_RULES },
-            ..kind(GROUP, &api_schema::API_CONVERSION)
+            ..plain_kind(GROUP, &api_schema::API_CONVERSION)
         },
         Kind {
             columns: vec![
@@ -28,14 +28,17 @@ pub(super) fn all() -> [Kind; 9] {
                 date(),
             ],
             rules: &Rules { validate: validate::slice, validate_update: validate::slice_update, ..NO_RULES },
-            ..kind(GROUP, &apis_v1alpha1::API_EXPORT_ENDPOINT_SLICE)
+            ..plain_kind(GROUP, &apis_v1alpha1::API_EXPORT_ENDPOINT_SLICE)
         },
         export(&apis_v1alpha1::API_EXPORT),
         Kind {
             rules: &Rules { validate: validate::schema, validate_update: validate::schema_update, ..NO_RULES },
-            ..kind(GROUP, &api_schema::API_RESOURCE_SCHEMA)
+            ..plain_kind(GROUP, &api_schema::API_RESOURCE_SCHEMA)
         },
-        Kind { rules: &Rules { validate: validate::partition, ..NO_RULES }, ..kind(TOPOLOGY, &topology::PARTITION) },
+        Kind {
+            rules: &Rules { validate: validate::partition, ..NO_RULES },
+            ..plain_kind(TOPOLOGY, &topology::PARTITION)
+        },
         Kind {
             columns: vec![
                 name(),
@@ -46,7 +49,7 @@ pub(super) fn all() -> [Kind; 9] {
                 date(),
             ],
             rules: &Rules { validate: validate::partition, ..NO_RULES },
-            ..kind(TOPOLOGY, &topology::PARTITION_SET)
+            ..plain_kind(TOPOLOGY, &topology::PARTITION_SET)
         },
     ]
 }
@@ -61,26 +64,13 @@ fn binding(object: &'static TypeDescriptor) -> Kind {
             validate_update: validate::binding_update,
             ..NO_RULES
         },
-        ..kind(GROUP, object)
+        ..plain_kind(GROUP, object)
     }
 }
 
 fn export(object: &'static TypeDescriptor) -> Kind {
     Kind {
         rules: &Rules { default: crate::export::default_export, validate: validate::export, ..NO_RULES },
-        ..kind(GROUP, object)
+        ..plain_kind(GROUP, object)
     }
-}
-
-fn kind(group: &'static str, object: &'static TypeDescriptor) -> Kind {
-    let singular = object.name.to_lowercase();
-    let kind = Kind {
-        group: group.into(),
-        plural: format!("{singular}s").into(),
-        storage: (group.into(), format!("{singular}s").into()),
-        singular: singular.into(),
-        columns: vec![name(), date()],
-        ..kcp_kind(object.name, object)
-    };
-    if object.field("status").is_some() { kind } else { Kind { subresources: Vec::new(), keeps: &[], ..kind } }
 }

@@ -132,3 +132,17 @@ pub(super) fn kcp_kind(kind: &'static str, object: &'static TypeDescriptor) -> K
         ..core_kind(kind, object)
     }
 }
+
+/// A cluster-scoped kind whose names follow from that of its type.
+pub(super) fn plain_kind(group: &'static str, object: &'static TypeDescriptor) -> Kind {
+    let singular = object.name.to_lowercase();
+    let kind = Kind {
+        group: group.into(),
+        plural: format!("{singular}s").into(),
+        storage: (group.into(), format!("{singular}s").into()),
+        singular: singular.into(),
+        columns: vec![name(), date()],
+        ..kcp_kind(object.name, object)
+    };
+    if object.field("status").is_some() { kind } else { Kind { subresources: Vec::new(), keeps: &[], ..kind } }
+}

@@ -86,14 +86,11 @@ pub(crate) fn workspace_update(object: &Value, old: &Value, _: Part, causes: &mu
 #[must_use]
 pub fn forbidden_to_users(object: &Value, old: Option<&Value>) -> Option<&'static str> {
     let get = |object, field| text(object, &["spec", field]);
-    let has_mount = at(object, &["spec", "mount"]).is_some();
     let Some(old) = old else {
         return if !get(object, "cluster").is_empty() {
             Some("spec.Cluster can only be set by system privileged users")
         } else if !get(object, "URL").is_empty() {
             Some("spec.URL can only be set by system privileged users")
-        } else if has_mount && at(object, &["spec", "type"]).is_some() {
-            Some("spec.type cannot be set for mounted workspaces")
         } else {
             None
         };

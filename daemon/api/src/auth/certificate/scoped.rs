@@ -57,6 +57,19 @@ pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Rang
     Ok(format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n")))
 }
 
+/// The hash of the key of a signing request, PEM, whose subject is this name and nothing else.
+pub(crate) fn requested_key(request: &[u8], name: &str) -> Option<String> {
+    let (_, pem) = parse_x509_pem(request).ok()?;
+    let info = X509CertificationRequest::from_der(&pem.contents).ok()?.1.certification_request_info;
+    let is_named = info.subject.iter_attributes().count() == 1 && user_of(&info.subject)?.name == name;
+    is_named.then(|| format!("{:x}", Sha256::digest(info.subject_pki.raw)))
+}
+
+/// The hash of the key of a chain's leaf.
+pub(crate) fn certified_key(chain: &[Vec<u8>]) -> Option<String> {
+    Some(format!("{:x}", Sha256::digest(X509Certificate::from_der(chain.first()?).ok()?.1.public_key().raw)))
+}
+
 /// The user of a certificate of [`issue`], scoped to its logical cluster.
 pub(in crate::auth) fn verify(
     issuer: &Issuer,

@@ -36,7 +36,9 @@ pub(super) const SEATS: [usize; 4] = [1_024, 256, 512, 256];
 impl<'a> Class<'a> {
     /// Whether the request never waits.
     pub(crate) fn is_exempt(inquiry: &Inquiry<'_>) -> bool {
-        matches!(inquiry.request.kind, RequestKind::Health(..)) || inquiry.user.is_administrator()
+        matches!(inquiry.request.kind, RequestKind::Health(..))
+            || inquiry.user.is_administrator()
+            || inquiry.request.is_tunneled()
     }
 
     pub(crate) fn of(inquiry: &Inquiry<'_>, sender: &'a User, place: &Place) -> Self {

@@ -1,0 +1,215 @@
+//! The clusters of a kubeconfig: their names, their clients, and whether they answer.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use hanse_tunnel::headers::ROLES;
+use hanse_tunnel::message::{CLUSTERS_MAX, Health, Report, TEXT_CHARS_MAX};
+use http::Request;
+use kube_client::config::{KubeConfigOptions, Kubeconfig};
+use kube_client::{Client, Config};
+use serde_json::{Value, json};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+use tokio::sync::watch;
+
+use crate::error::{AgentError, explained};
+
+/// How all users and groups begin that the agent impersonates.
+pub(crate) const PREFIX: &str = "hanse:";
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+const RETRY: Duration = Duration::from_secs(1);
+const PROBE_PATIENCE: Duration = Duration::from_secs(5);
+/// For a credential plugin, and the first requests.
+const CONNECT_PATIENCE: Duration = Duration::from_secs(30);
+/// A failing cluster gets a new client this often, with what the kubeconfig says by then.
+const RECONNECT_EVERY: u32 = 10;
+const BINDINGS: &str = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
+
+/// By the names of their workspaces.
+pub(crate) type Clusters = BTreeMap<String, Cluster>;
+
+pub(crate) struct Cluster {
+    /// The kubeconfig and the context; `None` for the cluster that the agent runs in.
+    source: Option<(PathBuf, String)>,
+    /// The client while the cluster answers, else why not. `None` before the first probe.
+    pub(crate) state: watch::Sender<Option<Result<Client, String>>>,
+}
+
+/// The contexts of a kubeconfig; without one, the cluster that the agent runs in, under the agent's name.
+pub(crate) fn read(kubeconfig: Option<&Path>, agent: &str) -> Result<Clusters, AgentError> {
+    let cluster = |source| Cluster { source, state: watch::Sender::new(None) };
+    let Some(path) = kubeconfig else {
+        let outside = AgentError::Kubeconfig("this is no pod: name the clusters with --kubeconfig FILE".to_owned());
+        return Config::incluster().map(|_| Clusters::from([(agent.to_owned(), cluster(None))])).or(Err(outside));
+    };
+    let wrong = |why: String| AgentError::Kubeconfig(format!("{}: {why}", path.display()));
+    let mut clusters = Clusters::new();
+    for context in load(path).map_err(wrong)?.contexts {
+        let name = workspace_name(&context.name);
+        if name.is_empty()
+            || clusters.insert(name.clone(), cluster(Some((path.to_owned(), context.name.clone())))).is_some()
+        {
+            return Err(wrong(format!(
+                "the context {:?} gives the name {name:?}, which is empty or another's: use `kubectl config rename-context`",
+                context.name
+            )));
+        }
+    }
+    match clusters.len() {
+        1..=CLUSTERS_MAX => Ok(clusters),
+        contexts => Err(wrong(format!("it has {contexts} contexts: an agent takes 1 to {CLUSTERS_MAX}"))),
+    }
+}
+
+/// The parser's message goes on with lines of the file, which can hold credentials.
+fn load(path: &Path) -> Result<Kubeconfig, String> {
+    Kubeconfig::read_from(path).map_err(|error| error.to_string().lines().next().unwrap_or_default().to_owned())
+}
+
+/// Lower case letters and digits, joined by `-`. Of an ARN it takes the last part, and of a long name the end.
+fn workspace_name(context: &str) -> String {
+    let own = context.rsplit_once(":cluster/").map_or(context, |(_, name)| name).to_ascii_lowercase();
+    let name =
+        own.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
+    name[name.len().saturating_sub(63)..].trim_start_matches('-').to_owned()
+}
+
+impl Cluster {
+    /// Probes the cluster for ever.
+    pub(crate) async fn observe(&self, name: &str, report: &watch::Sender<Report>) {
+        let (mut client, mut health, mut failures, mut since) = (None, Health::default(), 0, String::new());
+        loop {
+            let before = health.clone();
+            let probed = self.probe(&mut client, name).await;
+            failures = if probed.is_ok() { 0 } else { failures + 1 };
+            if failures == 1 {
+                since = OffsetDateTime::now_utc().truncate_to_second().format(&Rfc3339).unwrap_or_default();
+            }
+            client.take_if(|_| failures % RECONNECT_EVERY == 1);
+            let state = probed.map(|(client, version)| {
+                health.version = version;
+                client
+            });
+            let state = state.map_err(|why| {
+                let problem = format!(
+                    "its agent cannot use it since {since}: check its API server and the agent's kubeconfig: {why}"
+                );
+                problem.chars().take(TEXT_CHARS_MAX).collect()
+            });
+            health.problem = state.as_ref().err().cloned();
+            self.state.send_replace(Some(state));
+            if health != before {
+                match &health.problem {
+                    Some(problem) => tracing::warn!("{name}: {problem}"),
+                    None => tracing::info!("{name} answers: Kubernetes {}", health.version),
+                }
+                report.send_modify(|report| drop(report.insert(name.to_owned(), health.clone())));
+            }
+            tokio::time::sleep(if failures == 0 { PROBE_INTERVAL } else { RETRY }).await;
+        }
+    }
+
+    /// Asks for the version as a user would, which also proves the credentials and the right to impersonate.
+    async fn probe(&self, kept: &mut Option<Client>, name: &str) -> Result<(Client, String), String> {
+        let soon = SystemTime::now() + 2 * PROBE_INTERVAL;
+        let client =
+            match kept.take().filter(|client| client.valid_until().is_none_or(|end| SystemTime::from(end) > soon)) {
+                Some(client) => client,
+                None => within(CONNECT_PATIENCE, self.connect()).await?,
+            };
+        *kept = Some(client.clone());
+        let request = Request::get("/version").header("impersonate-user", format!("{PREFIX}system:probe"));
+        let request = request.body(Vec::new()).map_err(explained)?;
+        let version: Value = within(PROBE_PATIENCE, async { client.request(request).await.map_err(said) }).await?;
+        let is_new = !matches!(*self.state.borrow(), Some(Ok(_)));
+        if is_new && let Err(why) = within(CONNECT_PATIENCE, bind(&client, name)).await {
+            tracing::warn!(
+                "{name}: grants count only where the cluster binds hanse:view, hanse:edit and hanse:admin: {why}"
+            );
+        }
+        Ok((client, version["gitVersion"].as_str().unwrap_or("unknown").chars().take(TEXT_CHARS_MAX).collect()))
+    }
+
+    /// A client with the agent's own rights.
+    pub(crate) async fn connect(&self) -> Result<Client, String> {
+        let (source, runtime) = (self.source.clone(), tokio::runtime::Handle::current());
+        // It reads files, and waits for credential plugins.
+        let made = tokio::task::spawn_blocking(move || {
+            let mut config = match source {
+                None => Config::incluster().map_err(explained)?,
+                Some((path, context)) => {
+                    let options = KubeConfigOptions { context: Some(context), ..KubeConfigOptions::default() };
+                    runtime.block_on(Config::from_custom_kubeconfig(load(&path)?, &options)).map_err(explained)?
+                }
+            };
+            let user = &mut config.auth_info;
+            (user.impersonate, user.impersonate_uid, user.impersonate_groups, user.impersonate_user_extra) =
+                Default::default();
+            // Retries and time limits are the users' matter.
+            (config.default_retry, config.read_timeout, config.write_timeout) = Default::default();
+            Client::try_from(config).map_err(said)
+        });
+        made.await.map_err(explained)?
+    }
+}
+
+/// Creates the three bindings where they are missing. One that exists stays as the cluster's owner has left it.
+async fn bind(client: &Client, cluster: &str) -> Result<(), String> {
+    for role in &ROLES[..3] {
+        let name = format!("{PREFIX}{role}");
+        if get(client, &format!("{BINDINGS}/{name}")).await?.is_none() {
+            let binding = json!({
+                "metadata": {"name": name}, "subjects": [{"kind": "Group", "name": name}], "roleRef": {"kind": "ClusterRole", "name": role},
+            });
+            write(client, Request::post(BINDINGS).header("content-type", "application/json"), &binding).await?;
+            tracing::info!("{cluster}: created the ClusterRoleBinding {name}");
+        }
+    }
+    Ok(())
+}
+
+/// An object; `None` for 404.
+pub(crate) async fn get(client: &Client, path: &str) -> Result<Option<Value>, String> {
+    match client.request(Request::get(path).body(Vec::new()).map_err(explained)?).await {
+        Err(kube_client::Error::Api(status)) if status.code == 404 => Ok(None),
+        answer => answer.map_err(said),
+    }
+}
+
+pub(crate) async fn write(client: &Client, request: http::request::Builder, object: &Value) -> Result<(), String> {
+    client.request_text(request.body(object.to_string().into()).map_err(explained)?).await.map(drop).map_err(said)
+}
+
+/// What users may read of an error. That of a credential plugin quotes its environment and its output.
+pub(crate) fn said(error: kube_client::Error) -> String {
+    const NO_CREDENTIALS: &str = "the context gives no credentials: try it with kubectl";
+    match error {
+        kube_client::Error::Api(status) => status.message,
+        kube_client::Error::Auth(_) => NO_CREDENTIALS.to_owned(),
+        kube_client::Error::Service(error) if error.is::<kube_client::client::AuthError>() => NO_CREDENTIALS.to_owned(),
+        kube_client::Error::Service(error) => explained(&*error),
+        error => explained(error),
+    }
+}
+
+pub(crate) async fn within<T>(patience: Duration, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    tokio::time::timeout(patience, work).await.unwrap_or_else(|_| Err(format!("no answer within {patience:?}")))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn contexts_as_clouds_name_them_become_workspaces() {
+        for (context, name) in [
+            ("prod-eu", "prod-eu"),
+            ("arn:aws:eks:eu-west-1:123456789012:cluster/Shop", "shop"),
+            ("gke_acme_europe-west1_shop", "gke-acme-europe-west1-shop"),
+            ("kubernetes-admin@münchen.", "kubernetes-admin-m-nchen"),
+            (&format!("long-{}", "x".repeat(62)), &"x".repeat(62)),
+        ] {
+            assert_eq!(super::workspace_name(context), name);
+        }
+    }
+}

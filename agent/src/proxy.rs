@@ -1,0 +1,142 @@
+//! Serves a data connection: each request goes to its cluster as the user whom the daemon names.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use hanse_tunnel::headers::{CLUSTER, ROLE, ROLES, USER, passing, stays_below};
+use hanse_tunnel::message::IDLE_MAX;
+use hanse_tunnel::splice::splice;
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper::upgrade::{self, Upgraded};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use kube_client::client::Body;
+use serde_json::json;
+use tokio::sync::mpsc;
+
+use crate::cluster::{Clusters, PREFIX, said};
+
+/// Above the daemon's own limit.
+const REQUEST_BYTES_MAX: usize = 4 << 20;
+
+/// Why the cluster's answer is missing.
+enum Refusal {
+    Malformed,
+    Away(String),
+    /// It may have got the request.
+    Unanswered(String),
+}
+
+pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
+    let (upgraded, mut upgrades) = mpsc::channel(1);
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        let (clusters, upgraded) = (Arc::clone(&clusters), upgraded.clone());
+        async move {
+            let daemon = upgrade::on(&mut request);
+            let name =
+                request.headers().get(CLUSTER).and_then(|name| name.to_str().ok()).unwrap_or_default().to_owned();
+            let mut answer = forward(&clusters, &name, request).await.unwrap_or_else(|refusal| status(&name, refusal));
+            // After any other answer the connection stays HTTP: it has the agent's credentials (as in CVE-2018-1002105).
+            if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
+                drop(upgraded.try_send((daemon, upgrade::on(&mut answer))));
+            }
+            Ok::<_, Infallible>(answer)
+        }
+    });
+    let mut server = hyper::server::conn::http1::Builder::new();
+    server.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX * 3 / 2);
+    if server.serve_connection(connection, service).with_upgrades().await.is_ok()
+        && let Ok((daemon, cluster)) = upgrades.try_recv()
+        && let Ok((daemon, cluster)) = tokio::try_join!(daemon, cluster)
+    {
+        splice(TokioIo::new(daemon), TokioIo::new(cluster)).await;
+    }
+}
+
+async fn forward(clusters: &Clusters, name: &str, request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
+    let (mut head, body) = request.into_parts();
+    let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.or(Err(Refusal::Malformed))?.to_bytes();
+    head.headers = impersonating(&head.headers).filter(|_| stays_below(head.uri.path())).ok_or(Refusal::Malformed)?;
+    let unknown = || Refusal::Away("its agent does not offer it: check the contexts of its kubeconfig".to_owned());
+    let mut state = clusters.get(name).ok_or_else(unknown)?.state.subscribe();
+    let known = state.wait_for(Option::is_some).await.ok().and_then(|state| state.clone());
+    let client = known.ok_or_else(unknown)?.map_err(Refusal::Away)?;
+    let unanswered = if head.method.is_safe() { Refusal::Away } else { Refusal::Unanswered };
+    let is_of_workload = head.uri.path().split('/').any(|segment| segment == "proxy");
+    let failed = async { state.wait_for(|state| matches!(state, Some(Err(_)))).await.ok()?.clone()?.err() };
+    let mut answer = tokio::select! {
+        answer = client.send(Request::from_parts(head, body.into())) => {
+            answer.map_err(|error| unanswered(format!("its API server has just stopped answering the agent: {}", said(error))))?
+        }
+        Some(why) = failed => return Err(unanswered(why)),
+    };
+    // The user would take it for his own, and log in again.
+    if answer.status() == StatusCode::UNAUTHORIZED && !is_of_workload {
+        return Err(Refusal::Away(
+            "it refuses the credentials of its agent: renew them in the agent's kubeconfig".to_owned(),
+        ));
+    }
+    *answer.headers_mut() = passing(answer.headers());
+    Ok(answer)
+}
+
+/// The headers for the cluster. Whatever a daemon sends, the names begin with [`PREFIX`], and there always is a user.
+fn impersonating(sent: &HeaderMap) -> Option<HeaderMap> {
+    let ours = |name: &[u8]| HeaderValue::from_bytes(&[PREFIX.as_bytes(), name].concat()).ok();
+    let mut headers = passing(sent);
+    headers.insert("impersonate-user", ours(sent.get(USER)?.as_bytes())?);
+    if let Some(role) = sent.get(ROLE) {
+        for role in &ROLES[..=ROLES.iter().position(|known| role == known)?] {
+            headers.append("impersonate-group", ours(role.as_bytes())?);
+        }
+    }
+    Some(headers)
+}
+
+fn status(cluster: &str, refusal: Refusal) -> Response<Body> {
+    let (code, reason, message) = match refusal {
+        Refusal::Malformed => {
+            (StatusCode::BAD_REQUEST, "BadRequest", format!("the agent of cluster {cluster} cannot read the request"))
+        }
+        Refusal::Away(why) => {
+            (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", format!("cluster {cluster} is out of reach: {why}"))
+        }
+        Refusal::Unanswered(why) => (
+            StatusCode::GATEWAY_TIMEOUT,
+            "Timeout",
+            format!("cluster {cluster} may have made the change; read before trying again: {why}"),
+        ),
+    };
+    let status = json!({
+        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "message": message, "reason": reason, "code": code.as_u16(),
+    });
+    let mut answer = Response::new(status.to_string().into_bytes().into());
+    *answer.status_mut() = code;
+    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    answer
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_daemon_gets_a_system_name_or_the_rights_of_the_agent() {
+        let names = |sent: &[(&str, &str)]| {
+            let sent = sent.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+            Some(impersonating(&sent)?.values().map(|value| value.to_str().unwrap()).collect::<Vec<_>>().join(" "))
+        };
+        assert_eq!(names(&[("hanse-role", "view")]), None);
+        assert_eq!(names(&[("hanse-user", "a"), ("hanse-role", "system:masters")]), None);
+        assert_eq!(names(&[("hanse-user", "a"), ("hanse-role", "edit")]).unwrap(), "hanse:a hanse:view hanse:edit");
+        let forged = [
+            ("hanse-user", "system:admin"),
+            ("impersonate-group", "system:masters"),
+            ("connection", "impersonate-user"),
+        ];
+        assert_eq!(names(&forged).unwrap(), "hanse:system:admin");
+    }
+}

@@ -1,0 +1,157 @@
+//! The life of an agent: it joins, keeps a link to each of its regions, and registers again from time to time.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hanse_tunnel::message::{Health, Registration, Report};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::cluster::{self, Clusters};
+use crate::dial::Dialer;
+use crate::error::AgentError;
+use crate::identity::{Identity, Store};
+use crate::invitation::Invitation;
+use crate::link::{self, Shared};
+
+/// After a registration that has failed, or has left a cluster out.
+const RETRY: Duration = Duration::from_secs(10);
+/// A new invitation takes a moment to reach the other regions.
+const JOIN_TRIES: usize = 10;
+const JOIN_PAUSE: Duration = Duration::from_millis(200);
+
+/// What the operator has typed.
+pub struct Options {
+    /// `None` for the cluster that the agent runs in.
+    pub kubeconfig: Option<PathBuf>,
+    /// Where its identity is kept.
+    pub store: Store,
+    /// Replaces an identity that has joined with another one.
+    pub invitation: Option<Invitation>,
+    /// The path of the workspace that it is expected below.
+    pub under: Option<String>,
+    /// In place of the URLs that its regions announce.
+    pub servers: Vec<String>,
+    /// Between two renewals of the certificate.
+    pub renew_every: Duration,
+}
+
+/// Runs until it is dropped. `invite` is called where there is neither an identity nor an invitation.
+///
+/// # Errors
+/// It cannot join. Once it has, it outlasts every failure of Hanse and of its clusters.
+pub async fn run<E: From<AgentError>>(
+    options: Options,
+    invite: impl FnOnce() -> Result<Invitation, E>,
+) -> Result<Infallible, E> {
+    let Options { kubeconfig, store, invitation, under, servers, renew_every } = options;
+    let stored = store.load(&cluster::read(kubeconfig.as_deref(), "")?).await?;
+    let identity = match (stored, invitation) {
+        (Some(stored), None) if stored.certificate.is_some() => stored,
+        (Some(stored), Some(given)) if stored.invitation.secret == given.secret => stored,
+        (_, given) => Identity::new(given.map_or_else(invite, Ok)?)?,
+    };
+    let invited = &identity.invitation;
+    if let Some(under) = under.filter(|under| *under != invited.under) {
+        return Err(store
+            .error(format!("it is for {}, not for {under}: give another --identity or --token", invited.under))
+            .into());
+    }
+    let clusters = Arc::new(cluster::read(kubeconfig.as_deref(), &invited.name)?);
+    let mut agent = Agent { identity, store, servers, clusters: Arc::clone(&clusters), told: BTreeMap::new() };
+    if agent.identity.certificate.is_none() {
+        agent.join().await?;
+    }
+    let unknown = Health { problem: Some("its agent has not reached it yet".to_owned()), ..Health::default() };
+    let report = watch::Sender::new(clusters.keys().map(|name| (name.clone(), unknown.clone())).collect());
+    let observed = async { Ok(join_all(clusters.iter().map(|(name, cluster)| cluster.observe(name, &report))).await) };
+    Ok(tokio::try_join!(agent.serve(report.subscribe(), renew_every), observed)?.0)
+}
+
+struct Agent {
+    identity: Identity,
+    store: Store,
+    servers: Vec<String>,
+    clusters: Arc<Clusters>,
+    /// What the log last said of each cluster: why it was refused, if it was.
+    told: BTreeMap<String, Option<String>>,
+}
+
+impl Agent {
+    async fn join(&mut self) -> Result<(), AgentError> {
+        // The token is used up for this key, so the key is stored first; but a wrong token must not cost an identity that works.
+        if self.store.load(&self.clusters).await?.is_none_or(|stored| stored.certificate.is_none()) {
+            self.store.save(&self.clusters, &self.identity).await?;
+        }
+        for _ in 1..JOIN_TRIES {
+            match self.register().await {
+                Err(AgentError::Unknown) => tokio::time::sleep(JOIN_PAUSE).await,
+                joined => return joined,
+            }
+        }
+        self.register().await
+    }
+
+    async fn serve(mut self, report: watch::Receiver<Report>, renew_every: Duration) -> Result<Infallible, AgentError> {
+        let dialer = watch::Sender::new(Dialer::new(&self.identity)?);
+        let shared = Shared { dialer: dialer.subscribe(), report, clusters: Arc::clone(&self.clusters) };
+        // A set of one task for each server, which ends it when it is dropped.
+        let (mut links, mut pause) = (BTreeMap::<String, JoinSet<()>>::new(), Duration::ZERO);
+        loop {
+            let servers = self.servers();
+            links.retain(|server, _| servers.contains(server));
+            for server in servers {
+                links
+                    .entry(server.clone())
+                    .or_insert_with(|| JoinSet::from_iter([link::keep(server.clone(), shared.clone())]));
+            }
+            tokio::time::sleep(pause).await;
+            let registered =
+                self.register().await.inspect_err(|error| tracing::warn!("the certificate is not renewed: {error}"));
+            pause = if registered.is_ok() && self.told.values().all(Option::is_none) {
+                renew_every
+            } else {
+                RETRY.min(renew_every)
+            };
+            dialer.send_replace(Dialer::new(&self.identity)?);
+        }
+    }
+
+    fn servers(&self) -> &[String] {
+        if self.servers.is_empty() { &self.identity.invitation.servers } else { &self.servers }
+    }
+
+    /// Asks one region after the other.
+    async fn register(&mut self) -> Result<(), AgentError> {
+        let registration = Registration {
+            request: self.identity.signing_request()?,
+            clusters: self.clusters.keys().cloned().collect(),
+        };
+        let (dialer, mut answer) = (Dialer::new(&self.identity)?, Err(AgentError::Token));
+        for server in self.servers() {
+            if answer.is_err() {
+                answer = dialer.register(server, &registration).await;
+            }
+        }
+        let mut registered = answer?;
+        self.identity.certificate = Some(registered.certificate);
+        if !registered.servers.is_empty() {
+            self.identity.invitation.servers = registered.servers;
+        }
+        for name in registration.clusters {
+            let (path, refusal) =
+                (format!("{}:{name}", self.identity.invitation.under), registered.refused.remove(&name));
+            match &refusal {
+                _ if self.told.get(&name) == Some(&refusal) => {}
+                Some(why) => tracing::warn!("{path} is refused: {why}"),
+                None => tracing::info!("offers {path}"),
+            }
+            self.told.insert(name, refusal);
+        }
+        self.store.save(&self.clusters, &self.identity).await
+    }
+}

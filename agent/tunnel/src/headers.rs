@@ -1,0 +1,96 @@
+//! The headers of the tunnel, and what of a client's or a cluster's may pass it. Daemon and agent both filter.
+
+use http::header::{CONNECTION, SEC_WEBSOCKET_PROTOCOL, UPGRADE};
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+/// Names one process of an agent, so that its connections find each other.
+pub const INSTANCE: HeaderName = HeaderName::from_static("hanse-instance");
+/// Which of the agent's clusters a request is for.
+pub const CLUSTER: HeaderName = HeaderName::from_static("hanse-cluster");
+/// Who sends it.
+pub const USER: HeaderName = HeaderName::from_static("hanse-user");
+/// The highest of [`ROLES`] that the sender has; absent where he has none.
+pub const ROLE: HeaderName = HeaderName::from_static("hanse-role");
+/// Each includes those before it.
+pub const ROLES: [&str; 4] = ["view", "edit", "admin", "cluster-admin"];
+
+/// RFC 9110, section 7.6.1.
+const HOP_BY_HOP: [&str; 7] = ["connection", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade", "expect"];
+/// How the names of headers begin that say who sends a request, or from where.
+const IDENTITY: [&str; 8] =
+    ["authorization", "proxy-", "impersonate-", "x-remote-", "hanse-", "x-forwarded-", "x-real-ip", "forwarded"];
+/// A token as a subprotocol (k8s.io/apiserver/pkg/authentication/request/websocket).
+const BEARER_PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";
+
+/// The headers that go on to the next hop. Of upgrades only Kubernetes' two pass: `h2c` would carry requests past every check.
+#[must_use]
+pub fn passing(headers: &HeaderMap) -> HeaderMap {
+    let words = |name| {
+        headers.get_all(name).iter().flat_map(|value| value.to_str().unwrap_or_default().split(',')).map(str::trim)
+    };
+    let mut passing = HeaderMap::new();
+    for (name, value) in headers {
+        let text = name.as_str();
+        let stays = HOP_BY_HOP.contains(&text) || IDENTITY.iter().any(|start| text.starts_with(start));
+        if !stays && text != "host" && name != SEC_WEBSOCKET_PROTOCOL {
+            passing.append(name, value.clone());
+        }
+    }
+    words(CONNECTION).for_each(|name| drop(passing.remove(name)));
+    let protocols: Vec<_> = words(SEC_WEBSOCKET_PROTOCOL).filter(|word| !word.starts_with(BEARER_PROTOCOL)).collect();
+    if let (false, Ok(value)) = (protocols.is_empty(), protocols.join(", ").try_into()) {
+        passing.insert(SEC_WEBSOCKET_PROTOCOL, value);
+    }
+    let asked = |known: &&str| words(UPGRADE).any(|word| word.eq_ignore_ascii_case(known));
+    if let Some(protocol) = ["websocket", "SPDY/3.1"].into_iter().find(asked) {
+        upgrade(&mut passing, protocol);
+    }
+    passing
+}
+
+/// Asks for an upgrade, or confirms it.
+pub fn upgrade(headers: &mut HeaderMap, protocol: &'static str) {
+    headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+    headers.insert(UPGRADE, HeaderValue::from_static(protocol));
+}
+
+/// Whether a path, with or without a query, stays below any prefix that is put before it.
+#[must_use]
+pub fn stays_below(target: &str) -> bool {
+    let path = target.split(['?', '#']).next().unwrap_or_default().to_ascii_lowercase();
+    let decoded = path.replace("%2e", ".").replace("%2f", "/").replace("%5c", "/");
+    path.starts_with('/') && decoded.split(['/', '\\']).all(|segment| segment != "..")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn identity_and_the_matters_of_one_connection_do_not_pass() {
+        let map = |text: &str| -> HeaderMap {
+            let pairs = text.split('|').filter_map(|pair| pair.split_once(": "));
+            pairs.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
+        };
+        for (sent, left) in [
+            (
+                "Accept: a|Accept: b|Authorization: x|Impersonate-Extra-A: x|X-Remote-Group: x|Hanse-Role: admin",
+                "Accept: a|Accept: b",
+            ),
+            (
+                "Connection: Upgrade, Mine, Impersonate-User|Mine: x|Upgrade: WebSocket",
+                "Connection: Upgrade|Upgrade: websocket",
+            ),
+            ("Connection: Upgrade|Upgrade: h2c|Host: x", ""),
+            ("Sec-WebSocket-Protocol: base64url.bearer.authorization.k8s.io.eA, v5", "Sec-WebSocket-Protocol: v5"),
+        ] {
+            assert_eq!(passing(&map(sent)), map(left), "{sent}");
+        }
+    }
+
+    #[test]
+    fn no_path_climbs() {
+        assert_eq!(["/", "/a..b/c?path=/../x"].map(stays_below), [true; 2]);
+        assert_eq!(["/..", "/a/%2E%2e/b", "/..%2Fb", "https://host/", "a", "/..?x"].map(stays_below), [false; 6]);
+    }
+}

@@ -1,0 +1,125 @@
+//! Reads mounts and agents from the own objects or their copies.
+
+use std::sync::LazyLock;
+
+use hanse_base::id::{ClusterId, RegionName};
+use hanse_schema::time::{Moment, Precision};
+use hanse_schema::value::{items, text};
+use hanse_store::state::State;
+use memchr::memmem::Finder;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+use crate::federation::locate::look;
+use crate::http::request::ClusterText;
+use crate::publication::copy::Origin;
+use crate::publication::excerpt::{AGENTS, MOUNTS};
+
+pub(crate) const API_VERSION: &str = "mounts.hanse.dev/v1alpha1";
+/// Annotation of a new mounted Workspace: the user who administers it in place of its creator.
+pub(crate) const OWNER_ANNOTATION: &str = "mounts.hanse.dev/owner";
+
+/// The name of the ClusterMount that a Workspace refers to.
+pub(crate) fn referred(workspace: &Value) -> Option<&str> {
+    let reference = &workspace["spec"]["mount"]["ref"];
+    (reference["apiVersion"] == API_VERSION && reference["kind"] == "ClusterMount").then(|| text(&reference["name"]))
+}
+
+/// Parent and name of the ClusterMount of a workspace. Every request asks this, so an ordinary row is not parsed.
+pub(crate) fn reference(state: &State, cluster: &ClusterId) -> Option<(ClusterId, String)> {
+    static FINDER: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(API_VERSION));
+    let node = state.tree().get(cluster)?;
+    FINDER.find(&node.row.content)?;
+    Some((node.parent.clone()?, referred(&serde_json::from_slice(&node.row.content).ok()?)?.to_owned()))
+}
+
+/// Whether the text is the path of a mounted cluster.
+pub(crate) fn is_mounted(state: &State, text: &ClusterText) -> bool {
+    text.as_str().contains(':') && look(state, text).is_some_and(|located| reference(state, &located.cluster).is_some())
+}
+
+/// A ClusterMount, with the agent that serves it.
+pub(crate) struct Mount {
+    pub(crate) name: String,
+    pub(crate) agent: Agent,
+    pub(crate) last_contact_ms: Option<u64>,
+}
+
+impl Mount {
+    /// The mount of a workspace. Each must name the other: anybody who may create a workspace can write a reference.
+    ///
+    /// # Errors
+    /// What is missing.
+    pub(crate) fn of(state: &State, cluster: &ClusterId) -> Result<Self, String> {
+        let (parent, name) = reference(state, cluster).ok_or("its workspace does not exist")?;
+        let object = get(state, MOUNTS, &parent, &name).filter(|mount| mount["spec"]["cluster"] == cluster.as_str());
+        let object = object.ok_or_else(|| {
+            format!("its parent has no ClusterMount {name} for this workspace: move it back, or delete it and restart the agent")
+        })?;
+        let agent = text(&object["spec"]["agent"]);
+        let agent = Agent::get(state, &parent, agent)
+            .ok_or_else(|| format!("its agent {agent} was removed: `hanse agent invite {agent}` lets it join again"))?;
+        Ok(Self { name, agent, last_contact_ms: unix_ms(&object["status"]["lastContact"]) })
+    }
+}
+
+/// An agent that has joined. One that joins again under the name has another key.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct AgentId {
+    pub(crate) cluster: ClusterId,
+    pub(crate) name: String,
+    pub(crate) key_hash: String,
+}
+
+/// A ClusterAgent.
+pub(crate) struct Agent {
+    pub(crate) id: AgentId,
+    pub(crate) regions: Vec<RegionName>,
+    pub(crate) object: Value,
+}
+
+impl Agent {
+    pub(crate) fn get(state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
+        let object = get(state, AGENTS, cluster, name)?;
+        let key_hash = text(&object["status"]["keyHash"]).to_owned();
+        let regions =
+            items(&object["spec"]["regions"]).iter().filter_map(|name| RegionName::new(text(name)).ok()).collect();
+        Some(Self { id: AgentId { cluster: cluster.clone(), name: name.to_owned(), key_hash }, regions, object })
+    }
+
+    /// Whether this is the secret of its invitation, and has not expired.
+    pub(crate) fn is_invited_by(&self, secret: &str, now_ms: u64) -> bool {
+        let spec = &self.object["spec"];
+        spec["tokenHash"] == format!("{:x}", Sha256::digest(secret)) && unix_ms(&spec["tokenExpires"]) > Some(now_ms)
+    }
+
+    /// This group's region, if the agent may connect to it.
+    pub(crate) fn local_region(&self, state: &State) -> Option<&RegionName> {
+        self.regions.iter().find(|region| region.as_str() == state.group().as_str())
+    }
+
+    /// Why its clusters do not answer, while no daemon holds its tunnel.
+    pub(crate) fn absence(&self, last_contact_ms: Option<u64>) -> String {
+        let since = last_contact_ms
+            .map_or_else(|| "has not connected yet".to_owned(), |ms| format!("was last heard at {}", time(ms)));
+        let regions = self.regions.iter().map(RegionName::as_str).collect::<Vec<_>>().join(" or ");
+        format!(
+            "its agent {:?} {since}: check that `hanse agent` runs, and that it reaches region {regions}",
+            self.id.name
+        )
+    }
+}
+
+/// A ClusterMount or a ClusterAgent.
+pub(crate) fn get(state: &State, resource: &str, cluster: &ClusterId, name: &str) -> Option<Value> {
+    serde_json::from_slice(&state.get(&Origin::of(state, cluster).key(resource, name)?)?.bytes()).ok()
+}
+
+pub(super) fn unix_ms(time: &Value) -> Option<u64> {
+    Moment::parse(time.as_str()?, Precision::Seconds).ok()?.unix_ms().try_into().ok()
+}
+
+pub(super) fn time(unix_ms: u64) -> String {
+    Moment::from_unix_ms(unix_ms).format(Precision::Seconds)
+}

@@ -1,0 +1,68 @@
+//! What the daemons of an agent's regions know of it.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hanse_tunnel::message::Report;
+use http_body_util::{BodyExt, Limited};
+use serde::{Deserialize, Serialize};
+
+use super::object::{Agent, AgentId};
+use super::tunnels::Tunnels;
+use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
+use crate::http::body::Body;
+
+/// The target of the carried request that asks. No client can send it.
+pub(crate) const TARGET: &str = "/presence/v1";
+const PATIENCE: Duration = Duration::from_secs(1);
+const ANSWER_BYTES_MAX: usize = 4 << 20;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Presence {
+    /// Set while the agent is connected.
+    pub(super) report: Option<Report>,
+    /// When a connection of it last ended.
+    pub(crate) lost_ms: Option<u64>,
+}
+
+impl Presence {
+    /// Asks other daemons only where this one holds no tunnel.
+    pub(crate) async fn of(tunnels: &Tunnels, federation: &dyn Federation, agent: &Agent) -> Self {
+        let own = Self::here(tunnels, &agent.id);
+        if own.report.is_some() {
+            return own;
+        }
+        let ask = |daemon| async {
+            let question = Carried {
+                method: "GET".to_owned(),
+                target: TARGET.to_owned(),
+                headers: Vec::new(),
+                body: serde_json::to_vec(&agent.id).ok()?.into(),
+                proof: Proof::Anonymous,
+                purpose: Purpose::Plain,
+            };
+            let answer = federation.carry_to(daemon, question).await.ok().filter(|answer| answer.status == 200)?;
+            serde_json::from_slice(&Limited::new(answer.body, ANSWER_BYTES_MAX).collect().await.ok()?.to_bytes()).ok()
+        };
+        let asked =
+            federation.daemons(&agent.regions).into_iter().map(|daemon| tokio::time::timeout(PATIENCE, ask(daemon)));
+        let others = join_all(asked).await.into_iter().flatten().flatten();
+        others.fold(own, |sum, one: Self| Self {
+            report: sum.report.or(one.report),
+            lost_ms: sum.lost_ms.max(one.lost_ms),
+        })
+    }
+
+    fn here(tunnels: &Tunnels, agent: &AgentId) -> Self {
+        let report = tunnels.up(agent).last().and_then(|tunnel| tunnel.report());
+        Self { report: report.as_deref().cloned(), lost_ms: tunnels.lost_ms.get(agent) }
+    }
+}
+
+/// Answers another daemon.
+pub(crate) fn answer(tunnels: &Tunnels, question: &[u8]) -> CarriedAnswer {
+    let answer =
+        serde_json::from_slice(question).and_then(|agent| serde_json::to_vec(&Presence::here(tunnels, &agent)));
+    let (status, body) = answer.map_or((400, Body::empty()), |bytes| (200, Body::whole(bytes.into())));
+    CarriedAnswer { status, headers: Vec::new(), body }
+}

@@ -1,0 +1,76 @@
+//! Limits the requests and streams to mounted clusters that are open at this daemon. Above a limit: 429.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use hanse_base::id::ClusterId;
+
+use crate::http::status::Failure;
+
+/// For one user in one cluster, for one cluster, and for all. The last leaves a quarter of the listener's connections to others.
+const LIMITS: [(usize, &str); 3] =
+    [(1_024, "for one user in one cluster"), (4_096, "for one cluster"), (12_288, "for all clusters")];
+
+/// What is counted; `None` stands for all.
+type Scope = (Option<ClusterId>, Option<String>);
+
+/// One for each daemon.
+#[derive(Clone, Default)]
+pub(crate) struct Seats(Arc<Mutex<HashMap<Scope, usize>>>);
+
+/// Given back when it is dropped.
+pub(crate) struct Seat(Seats, [Scope; 3]);
+
+impl Seats {
+    pub(crate) fn take(&self, cluster: &ClusterId, user: &str) -> Result<Seat, Failure> {
+        let scopes = [(Some(cluster.clone()), Some(user.to_owned())), (Some(cluster.clone()), None), (None, None)];
+        let mut counts = self.counts();
+        if let Some((_, (max, of))) = scopes.iter().zip(LIMITS).find(|(scope, (max, _))| counts.get(scope) >= Some(max))
+        {
+            return Err(Failure::TooManyRequests(format!(
+                "{max} requests are open, which is the limit {of}: close some watches"
+            )));
+        }
+        scopes.iter().for_each(|scope| *counts.entry(scope.clone()).or_default() += 1);
+        Ok(Seat(self.clone(), scopes))
+    }
+
+    pub(crate) fn taken(&self) -> usize {
+        self.counts().get(&(None, None)).copied().unwrap_or_default()
+    }
+
+    fn counts(&self) -> MutexGuard<'_, HashMap<Scope, usize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let mut counts = self.0.counts();
+        for scope in &self.1 {
+            match counts.get_mut(scope) {
+                Some(count @ 2..) => *count -= 1,
+                _ => drop(counts.remove(scope)),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_and_a_cluster_at_their_limits_leave_room_for_others() {
+        let (seats, mut held) = (Seats::default(), Vec::new());
+        let filled = ["a", "b", "c", "d"].map(|cluster| {
+            ["1", "2", "3", "4", "5"].map(|user| {
+                held.extend(std::iter::from_fn(|| seats.take(&ClusterId::new(cluster).unwrap(), user).ok()));
+                seats.taken() / 1_024
+            })
+        });
+        assert_eq!(filled, [[1, 2, 3, 4, 4], [5, 6, 7, 8, 8], [9, 10, 11, 12, 12], [12; 5]]);
+        drop(held);
+        assert!(seats.counts().is_empty());
+    }
+}

@@ -1,0 +1,188 @@
+//! The connections of one agent's process to this daemon. Each request has a data connection to itself, so that TCP's flow control
+//! stops one stream and no other.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use hanse_tunnel::control::{Ended, converse};
+use hanse_tunnel::headers::passing;
+use hanse_tunnel::message::{Dial, IDLE_MAX, Report};
+use hanse_tunnel::splice::splice;
+use http::StatusCode;
+use http::header::UPGRADE;
+use http_body::Body as _;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper_util::rt::TokioIo;
+use tokio::sync::{Mutex, Semaphore, mpsc, watch};
+use tokio::time::{Instant, timeout};
+
+use crate::http::body::{Answer, Body, BodyError, Duplex};
+
+/// Idle data connections. A further one is closed.
+const IDLE_CONNECTIONS_MAX: usize = 256;
+/// Below this many idle ones the agent is asked for another, so that a request rarely waits for a handshake.
+const SPARE_CONNECTIONS: usize = 2;
+/// A request asks for a connection this often, and waits this long each time.
+const DIALS_MAX: usize = 4;
+const DIAL_PATIENCE: Duration = Duration::from_secs(2);
+
+type Connection = SendRequest<Full<Bytes>>;
+
+/// The state of the control connection.
+#[derive(Debug, Clone)]
+pub(super) enum Link {
+    Up(Arc<Report>),
+    /// It takes no requests. Streams go on: the agent may be back in a moment.
+    Down,
+    /// All streams end.
+    Gone,
+}
+
+/// Why a request has no answer.
+pub(crate) enum SendError {
+    NotSent,
+    /// The cluster may have got it.
+    Unanswered,
+}
+
+pub(crate) struct Tunnel {
+    pub(super) instance: String,
+    pub(super) link: watch::Sender<Link>,
+    /// Counts its control connections. Only the newest one speaks for it.
+    pub(super) generation: watch::Sender<u64>,
+    /// One permit for each data connection that the agent is still to be asked for.
+    wanted: Semaphore,
+    returned: mpsc::Sender<(Connection, Instant)>,
+    idle: Mutex<mpsc::Receiver<(Connection, Instant)>>,
+}
+
+impl Tunnel {
+    pub(super) fn new(instance: String) -> Self {
+        let (returned, idle) = mpsc::channel(IDLE_CONNECTIONS_MAX);
+        let (link, generation) = (watch::Sender::new(Link::Down), watch::Sender::new(0));
+        Self { instance, link, generation, wanted: Semaphore::new(0), returned, idle: Mutex::new(idle) }
+    }
+
+    /// Serves a control connection. The tunnel is up from the first report on.
+    pub(super) async fn control(&self, connection: Box<dyn Duplex>) -> Ended {
+        let dials = stream::unfold((), |()| async {
+            self.wanted.acquire().await.ok()?.forget();
+            Some((Dial { connections: 1 + self.wanted.forget_permits(IDLE_CONNECTIONS_MAX) }, ()))
+        });
+        converse(connection, dials, |report| drop(self.link.send_replace(Link::Up(Arc::new(report))))).await
+    }
+
+    /// Takes no further request, and closes the idle connections.
+    pub(super) async fn set_down(&self) {
+        self.link.send_replace(Link::Down);
+        let mut idle = self.idle.lock().await;
+        while idle.try_recv().is_ok() {}
+    }
+
+    /// What serves a new data connection.
+    pub(crate) fn data(self: Arc<Self>) -> Body {
+        let gone = self.gone();
+        let serve = |connection| async move {
+            let Ok((sender, driver)) = http1::handshake(TokioIo::new(connection)).await else { return };
+            self.give_back(sender);
+            drop(driver.with_upgrades().await);
+        };
+        Body::upgrade(serve).until(gone)
+    }
+
+    pub(super) fn report(&self) -> Option<Arc<Report>> {
+        if let Link::Up(report) = &*self.link.borrow() { Some(Arc::clone(report)) } else { None }
+    }
+
+    /// Completes when the control connection is lost.
+    pub(crate) fn lost(&self) -> impl Future<Output = ()> + use<> {
+        self.until(|link| !matches!(link, Link::Up(_)))
+    }
+
+    fn gone(&self) -> impl Future<Output = ()> + use<> {
+        self.until(|link| matches!(link, Link::Gone))
+    }
+
+    fn until(&self, reached: fn(&Link) -> bool) -> impl Future<Output = ()> + use<> {
+        let mut link = self.link.subscribe();
+        async move { drop(link.wait_for(reached).await) }
+    }
+
+    /// Has the agent answer. `given_up` ends the wait for the answer's head.
+    pub(crate) async fn send(
+        self: &Arc<Self>,
+        request: http::Request<Full<Bytes>>,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Answer, SendError> {
+        let mut connection = tokio::select! {
+            connection = self.take() => connection.ok_or(SendError::NotSent)?,
+            () = self.lost() => return Err(SendError::NotSent),
+        };
+        let upgrades = request.headers().contains_key(UPGRADE);
+        let mut answer = tokio::select! {
+            answer = connection.try_send_request(request) => {
+                answer.map_err(|mut error| error.take_message().map_or(SendError::Unanswered, |_| SendError::NotSent))?
+            }
+            () = given_up => return Err(SendError::Unanswered),
+        };
+        *answer.headers_mut() = passing(answer.headers());
+        if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+            return Ok(answer.map(|body| self.body(body, connection)));
+        }
+        let agent = hyper::upgrade::on(&mut answer).await.ok().filter(|_| upgrades).ok_or(SendError::Unanswered)?;
+        Ok(answer.map(|_| Body::upgrade(|client| splice(client, TokioIo::new(agent))).until(self.gone())))
+    }
+
+    async fn take(&self) -> Option<Connection> {
+        let usable = async {
+            let mut idle = self.idle.lock().await;
+            loop {
+                let (mut connection, since) = idle.recv().await?;
+                if since.elapsed() < IDLE_MAX && connection.ready().await.is_ok() {
+                    return Some(connection);
+                }
+                self.wanted.add_permits(usize::from(idle.len() < SPARE_CONNECTIONS));
+            }
+        };
+        let mut usable = std::pin::pin!(usable);
+        for _ in 0..DIALS_MAX {
+            let is_scarce = !self.idle.try_lock().is_ok_and(|idle| idle.len() > SPARE_CONNECTIONS);
+            self.wanted.add_permits(usize::from(is_scarce));
+            if let Ok(connection) = timeout(DIAL_PATIENCE, &mut usable).await {
+                return connection;
+            }
+        }
+        None
+    }
+
+    fn give_back(&self, connection: Connection) {
+        if self.report().is_some() {
+            drop(self.returned.try_send((connection, Instant::now())));
+        }
+    }
+
+    /// The connection goes back with the last byte: a server that knows the length does not poll for the end.
+    fn body(self: &Arc<Self>, body: Incoming, connection: Connection) -> Body {
+        if body.is_end_stream() {
+            self.give_back(connection);
+            return Body::empty();
+        }
+        let chunks = stream::unfold(Some((Arc::clone(self), body, connection)), |state| async {
+            let (tunnel, mut body, connection) = state?;
+            let chunk = match body.frame().await.transpose() {
+                Ok(frame) => frame.map(|frame| Ok(frame.into_data().unwrap_or_default())),
+                Err(error) => return Some((Err(BodyError(error.to_string())), None)),
+            };
+            if chunk.is_none() || body.is_end_stream() {
+                tunnel.give_back(connection);
+                return Some((chunk?, None));
+            }
+            Some((chunk?, Some((tunnel, body, connection))))
+        });
+        Body::stream(chunks.fuse())
+    }
+}

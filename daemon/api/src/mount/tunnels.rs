@@ -1,0 +1,132 @@
+//! The tunnels that this daemon holds, from an agent's first control connection until it is gone.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hanse_base::clock::Clock;
+use hanse_base::id::DaemonId;
+use hanse_store::home::Home;
+use tokio::sync::watch;
+
+use super::object::{Agent, AgentId};
+use super::tunnel::{Link, Tunnel};
+use crate::cache::Cache;
+use crate::http::body::Duplex;
+
+/// Processes of one agent. A further one replaces the oldest.
+const INSTANCES_MAX: usize = 8;
+/// How long streams outlive their control connection.
+const LINGER: Duration = Duration::from_secs(10);
+/// How often a tunnel is compared with its ClusterAgent.
+const RECHECK: Duration = Duration::from_secs(1);
+const AGENTS_CACHED: usize = 8_192;
+
+/// One for each daemon.
+pub(crate) struct Tunnels {
+    home: Arc<dyn Home>,
+    clock: Arc<dyn Clock>,
+    /// The oldest first.
+    held: Mutex<HashMap<AgentId, Vec<Arc<Tunnel>>>>,
+    /// When the last control connection ended, by the wall clock.
+    pub(super) lost_ms: Cache<AgentId, u64>,
+    /// The other daemon that last served a request.
+    pub(crate) holders: Cache<AgentId, DaemonId>,
+}
+
+impl Tunnels {
+    pub(crate) fn new(home: Arc<dyn Home>, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            home,
+            clock,
+            held: Mutex::default(),
+            lost_ms: Cache::new(AGENTS_CACHED),
+            holders: Cache::new(AGENTS_CACHED),
+        }
+    }
+
+    /// The tunnels of an agent that take requests, the oldest first.
+    pub(super) fn up(&self, agent: &AgentId) -> Vec<Arc<Tunnel>> {
+        self.held().get(agent).into_iter().flatten().filter(|tunnel| tunnel.report().is_some()).cloned().collect()
+    }
+
+    /// The newest of those that reach the cluster best.
+    pub(crate) fn best(&self, agent: &AgentId, cluster: &str) -> Option<Arc<Tunnel>> {
+        self.up(agent).into_iter().max_by_key(|tunnel| Some(tunnel.report()?.get(cluster)?.problem.is_none()))
+    }
+
+    /// The tunnel that a data connection belongs to.
+    pub(crate) fn of_instance(&self, agent: &AgentId, instance: &str) -> Option<Arc<Tunnel>> {
+        self.up(agent).into_iter().find(|tunnel| tunnel.instance == instance)
+    }
+
+    /// Serves a control connection, and then waits for the next one of its process.
+    pub(crate) async fn control(
+        &self,
+        (agent, instance): (AgentId, String),
+        connection: Box<dyn Duplex>,
+        mut closing: watch::Receiver<bool>,
+    ) {
+        let (tunnel, mut replaced) = self.attach(&agent, instance);
+        let life = async {
+            let why = tunnel.control(connection).await;
+            tracing::info!(cluster = %agent.cluster, agent = agent.name, %why, "an agent is disconnected");
+            self.lost_ms.put(agent.clone(), self.clock.wall_ms());
+            tunnel.set_down().await;
+            tokio::time::sleep(LINGER).await;
+        };
+        let closed = async { drop(closing.wait_for(|closing| *closing).await) };
+        tokio::select! {
+            biased;
+            _ = replaced.changed() => return,
+            // Requests in flight are finished.
+            () = closed => return tunnel.set_down().await,
+            () = self.revoked(&agent) => {}
+            () = life => {}
+        }
+        let mut held = self.held();
+        if let (Some(tunnels), Ok(false)) = (held.get_mut(&agent), replaced.has_changed()) {
+            tunnel.link.send_replace(Link::Gone);
+            tunnels.retain(|other| !Arc::ptr_eq(other, &tunnel));
+            if tunnels.is_empty() {
+                held.remove(&agent);
+            }
+        }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.held().values().flatten().filter(|tunnel| tunnel.report().is_some()).count()
+    }
+
+    /// The tunnel of a process, and what tells that a newer control connection has taken it over.
+    fn attach(&self, agent: &AgentId, instance: String) -> (Arc<Tunnel>, watch::Receiver<u64>) {
+        let mut held = self.held();
+        let tunnels = held.entry(agent.clone()).or_default();
+        let known = tunnels.extract_if(.., |tunnel| tunnel.instance == instance).next();
+        let tunnel = known.unwrap_or_else(|| Arc::new(Tunnel::new(instance)));
+        if tunnels.len() == INSTANCES_MAX {
+            let oldest = tunnels.remove(0);
+            oldest.generation.send_modify(|generation| *generation += 1);
+            oldest.link.send_replace(Link::Gone);
+        }
+        tunnels.push(Arc::clone(&tunnel));
+        tunnel.generation.send_modify(|generation| *generation += 1);
+        let replaced = tunnel.generation.subscribe();
+        (tunnel, replaced)
+    }
+
+    async fn revoked(&self, id: &AgentId) {
+        let holds = || {
+            let state = self.home.view();
+            Agent::get(&state, &id.cluster, &id.name)
+                .is_some_and(|agent| agent.id == *id && agent.local_region(&state).is_some())
+        };
+        while holds() {
+            tokio::time::sleep(RECHECK).await;
+        }
+    }
+
+    fn held(&self) -> MutexGuard<'_, HashMap<AgentId, Vec<Arc<Tunnel>>>> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

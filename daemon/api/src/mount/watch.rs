@@ -1,0 +1,77 @@
+//! Lets a cluster's watch end cleanly, wherever its way breaks: the client gets whole events, and resumes after the last one.
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{StreamExt, TryStreamExt};
+use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use http_body_util::BodyExt;
+
+use crate::http::body::{Answer, Body, BodyError};
+
+/// As client-go's decoder (k8s.io/apimachinery/pkg/runtime/serializer/streaming). A longer event ends the watch.
+const EVENT_BYTES_MAX: usize = 16 << 20;
+
+/// How events are divided (k8s.io/apimachinery/pkg/util/framer).
+#[derive(Debug, Clone, Copy)]
+enum Framing {
+    Lines,
+    /// Four bytes in network order stand before each.
+    Lengths,
+    Unknown,
+}
+
+/// The answer 200 to a watch.
+pub(crate) fn whole_events(answer: Answer) -> Answer {
+    let headers = answer.headers();
+    let framing = match headers.get(CONTENT_TYPE).filter(|_| !headers.contains_key(CONTENT_ENCODING)) {
+        Some(media) if media.as_bytes().starts_with(b"application/json") => Framing::Lines,
+        Some(media) if media.as_bytes().starts_with(b"application/vnd.kubernetes.protobuf") => Framing::Lengths,
+        _ => Framing::Unknown,
+    };
+    answer.map(|body| {
+        let events = body.into_data_stream().scan(BytesMut::new(), move |held, chunk| {
+            std::future::ready(chunk.ok().and_then(|chunk| complete(framing, held, &chunk)).map(Ok::<_, BodyError>))
+        });
+        Body::stream(events.try_filter(|events| std::future::ready(!events.is_empty())))
+    })
+}
+
+/// The events that the chunk completes. The rest is held.
+fn complete(framing: Framing, held: &mut BytesMut, chunk: &[u8]) -> Option<Bytes> {
+    let before = held.len();
+    held.extend_from_slice(chunk);
+    let next = |at: &usize| {
+        let length = u32::from_be_bytes(*held[*at..].first_chunk()?);
+        (at + 4).checked_add(length as usize).filter(|end| *end <= held.len())
+    };
+    let end = match framing {
+        Framing::Lines => memchr::memrchr(b'\n', chunk).map_or(0, |at| before + at + 1),
+        Framing::Lengths => std::iter::successors(Some(0), next).last()?,
+        Framing::Unknown => held.len(),
+    };
+    let events = if end == held.len() { std::mem::take(held) } else { held.split_to(end) };
+    (held.len() <= EVENT_BYTES_MAX).then(|| events.freeze())
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_stream_that_is_cut_anywhere_gives_exactly_its_whole_events(
+            events in prop::collection::vec("[a-z]{0,20}", 0..8), piece in 1_usize..30, cut in 0_usize..150, lines: bool,
+        ) {
+            let framed = |event: &String| match lines {
+                true => [event.as_bytes(), b"\n"].concat(),
+                false => [&u32::try_from(event.len()).unwrap().to_be_bytes(), event.as_bytes()].concat(),
+            };
+            let events: Vec<_> = events.iter().map(framed).collect();
+            let sent: Vec<u8> = events.concat().into_iter().take(cut).collect();
+            let (framing, mut held) = (if lines { Framing::Lines } else { Framing::Lengths }, BytesMut::new());
+            let got: Vec<u8> = sent.chunks(piece).flat_map(|chunk| complete(framing, &mut held, chunk).unwrap()).collect();
+            prop_assert_eq!(Some(got), (0..=events.len()).map(|count| events[..count].concat()).rfind(|whole| whole.len() <= cut));
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Who counts as the agent of a cluster, and the connections that it opens.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hanse_base::id::ClusterId;
+use hanse_store::state::State;
+use hanse_tunnel::headers::{INSTANCE, upgrade};
+use hanse_tunnel::message::{PROTOCOL, USER_PREFIX};
+use http::StatusCode;
+use http::header::UPGRADE;
+use serde_json::json;
+
+use crate::access::identity::{confine, global_name};
+use crate::auth::certificate::scoped::certified_key;
+use crate::auth::user::User;
+use crate::context::services::Services;
+use crate::federation::envelope::{all_headers, carried_answer, target};
+use crate::federation::locate::Located;
+use crate::federation::{Carried, Proof, Purpose};
+use crate::http::answer::json_page;
+use crate::http::body::{Answer, Body};
+use crate::http::request::{AgentVerb, Request, RequestKind};
+use crate::http::status::Failure;
+use crate::kinds::shard;
+use crate::mount::object::Agent;
+use crate::route::inquiry::Inquiry;
+use crate::route::mounted::not_here;
+
+/// The ClusterAgent that the request names, if the proof is its key, or its invitation for a registration. Roles do not count.
+///
+/// # Errors
+/// 401.
+pub(super) fn proved(
+    services: &Services,
+    state: &State,
+    cluster: &ClusterId,
+    (request, proof): (&Request, &Proof),
+) -> Result<Agent, Failure> {
+    let RequestKind::Agent(name, verb) = &request.kind else { return Err(Failure::Unauthorized) };
+    let is_proved = |agent: &Agent| match proof {
+        Proof::Certificate(chain) => certified_key(chain).as_ref() == Some(&agent.id.key_hash),
+        Proof::Token(secret) => {
+            *verb == AgentVerb::Register && agent.is_invited_by(secret.expose(), services.clock.wall_ms())
+        }
+        Proof::Anonymous => false,
+    };
+    Agent::get(state, cluster, name).filter(is_proved).ok_or(Failure::Unauthorized)
+}
+
+/// Whom admission and the audit log see.
+pub(super) fn user(agent: &Agent) -> User {
+    let mut user = User::authenticated(&format!("{USER_PREFIX}{}", agent.id.name), "", std::iter::empty());
+    confine(&mut user, agent.id.cluster.as_str());
+    user
+}
+
+/// What an invitation needs: tenants may not list Shards. The regions begin with the home, and those out of reach come last.
+pub(super) fn place(services: &Services, user: &User, Located { cluster, group }: &Located) -> Result<Answer, Failure> {
+    let (state, mut regions) = (services.federation.local().view(), services.federation.regions());
+    if let Some(new) = regions.iter().find(|view| view.reachable && shard::get(&state, view.group.as_str()).is_none()) {
+        return Err(Failure::Unavailable(format!(
+            "the address of region {} is not known yet, please try again",
+            new.region
+        )));
+    }
+    regions.sort_by_key(|region| (!region.reachable, region.group < *group, region.group.clone()));
+    let urls = regions
+        .iter()
+        .filter_map(|view| Some((&view.region, shard::get(&state, view.group.as_str())?["spec"]["baseURL"].take())));
+    let page =
+        json!({"cluster": cluster, "user": global_name(user, cluster.as_str()), "regions": urls.collect::<Vec<_>>()});
+    Ok(json_page(page.to_string().into()))
+}
+
+/// Takes a control or a data connection.
+pub(super) async fn connect(
+    services: &Services,
+    inquiry: &Inquiry<'_>,
+    cluster: &ClusterId,
+) -> Result<Answer, Failure> {
+    let Inquiry { request, proof, headers, carried, .. } = inquiry;
+    let state = services.federation.local().view();
+    let agent = proved(services, &state, cluster, (request, proof))?;
+    let region = agent.local_region(&state).cloned().ok_or_else(|| {
+        Failure::ForbiddenPath(format!(
+            "region {} is not among spec.regions of the ClusterAgent {}",
+            state.group(),
+            agent.id.name
+        ))
+    })?;
+    let instance = headers.get(INSTANCE).and_then(|instance| instance.to_str().ok());
+    let instance = instance.filter(|_| headers.get(UPGRADE).is_some_and(|protocol| protocol == PROTOCOL));
+    let instance = instance
+        .ok_or_else(|| Failure::BadRequest(format!("ask for an upgrade to {PROTOCOL}, with the header {INSTANCE}")))?;
+    if matches!(request.kind, RequestKind::Agent(_, AgentVerb::Control)) && !carried {
+        let (tunnels, process, closing) =
+            (Arc::clone(&services.tunnels), (agent.id, instance.to_owned()), services.closing.subscribe());
+        return Ok(switching(Body::upgrade(|connection| async move {
+            tunnels.control(process, connection, closing).await
+        })));
+    }
+    if let Some(tunnel) = services.tunnels.of_instance(&agent.id, instance) {
+        return Ok(switching(tunnel.data()));
+    }
+    // A balancer has led it to another daemon than its control connection.
+    for daemon in services.federation.daemons(&[region]).into_iter().filter(|_| !carried) {
+        let request = Carried {
+            method: "GET".to_owned(),
+            target: target(cluster, &request.rest, request),
+            headers: all_headers(headers),
+            body: Bytes::new(),
+            proof: proof.clone(),
+            purpose: Purpose::Plain,
+        };
+        if let Ok(answer) = services.federation.carry_to(daemon, request).await
+            && answer.status == StatusCode::SWITCHING_PROTOCOLS
+        {
+            return Ok(carried_answer(answer));
+        }
+    }
+    Ok(not_here())
+}
+
+fn switching(body: Body) -> Answer {
+    let mut answer = Answer::new(body);
+    *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    upgrade(answer.headers_mut(), PROTOCOL);
+    answer
+}

@@ -1,0 +1,238 @@
+//! A request for a mounted cluster: into the agent's tunnel, or to a daemon that holds one.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use hanse_base::id::ClusterId;
+use hanse_tunnel::headers::{CLUSTER, ROLE, ROLES, USER, passing, stays_below};
+use http::header::{CONTENT_LENGTH, LOCATION, UPGRADE};
+use http::{HeaderValue, Method, StatusCode};
+use http_body_util::{BodyExt, Full};
+use serde_json::json;
+
+use crate::access::decision::{NO_ENTRY, Rights};
+use crate::access::identity::{ACCOUNT_PREFIX, ORIGIN, global_name};
+use crate::auth::user::{SCOPES, User};
+use crate::context::services::Services;
+use crate::federation::envelope::{all_headers, carried_answer};
+use crate::federation::{Carried, CarryError, Purpose};
+use crate::http::answer::json_page;
+use crate::http::body::{Answer, Body, BodyError};
+use crate::http::request::{Request, Target};
+use crate::http::status::Failure;
+use crate::mount::object::Mount;
+use crate::mount::presence::Presence;
+use crate::mount::tunnel::SendError;
+use crate::mount::watch::whole_events;
+use crate::route::inquiry::Inquiry;
+
+/// How long an answer may go on when the daemon stops.
+const STOP_PATIENCE: Duration = Duration::from_secs(2);
+
+/// A request whose sender may enter.
+struct Entering<'a> {
+    services: &'a Services,
+    inquiry: Inquiry<'a>,
+    cluster: &'a ClusterId,
+    mount: Mount,
+    /// The workspace, as the client names it.
+    path: String,
+    /// Path and query at the cluster.
+    target: String,
+    body: Bytes,
+    is_watch: bool,
+}
+
+/// The highest role of a user in a mounted workspace.
+///
+/// # Errors
+/// 403: he may not enter.
+pub(super) fn role(rights: &Rights<'_>, inquiry: &Inquiry<'_>) -> Result<Option<&'static str>, Failure> {
+    if !rights.may_enter() {
+        return Err(inquiry.refused(NO_ENTRY));
+    }
+    Ok(ROLES.into_iter().rfind(|role| rights.has_role(role)))
+}
+
+/// Tells another daemon that this one holds no tunnel, and has done nothing.
+pub(super) fn not_here() -> Answer {
+    let mut answer = Answer::new(Body::empty());
+    *answer.status_mut() = StatusCode::MISDIRECTED_REQUEST;
+    answer
+}
+
+pub(super) async fn answer(
+    services: &Services,
+    mut inquiry: Inquiry<'_>,
+    cluster: &ClusterId,
+) -> Result<Answer, Failure> {
+    let Request { target: Target::Cluster(path), rest, raw_query, .. } = &inquiry.request else {
+        return Err(Failure::NoSuchPath);
+    };
+    if rest == "/access/mount" {
+        return Ok(json_page(json!({"cluster": cluster}).to_string().into()));
+    }
+    if !stays_below(rest) {
+        return Err(Failure::BadRequest("the path must not hold `..`".to_owned()));
+    }
+    let path = path.as_str().to_owned();
+    let mount = match Mount::of(&services.federation.local().view(), cluster) {
+        Ok(mount) => mount,
+        Err(_) if inquiry.carried => return Ok(not_here()),
+        Err(why) => return Err(away(&path, &why)),
+    };
+    let seat = services.seats.take(cluster, &shown_name(&inquiry.user, cluster))?;
+    let target = if raw_query.is_empty() { rest.clone() } else { format!("{rest}?{raw_query}") };
+    let is_watch = Request::parse(&inquiry.method, rest, raw_query).is_ok_and(|request| request.is_watch());
+    inquiry.headers = passing(&inquiry.headers);
+    inquiry.headers.remove(CONTENT_LENGTH);
+    let body = inquiry.body.read().await?;
+    let entering = Entering { services, inquiry, cluster, mount, path, target, body, is_watch };
+    let answer = match entering.here().await? {
+        Some(answer) => answer,
+        None if entering.inquiry.carried => return Ok(not_here()),
+        None => entering.elsewhere().await?,
+    };
+    Ok(entering.finished(answer).map(|body| body.holding(seat)))
+}
+
+impl Entering<'_> {
+    /// `None` where no tunnel of this daemon takes the request.
+    async fn here(&self) -> Result<Option<Answer>, Failure> {
+        // The second turn is for the agent that has replaced the first.
+        for _ in 0..2 {
+            let Some(tunnel) = self.services.tunnels.best(&self.mount.agent.id, &self.mount.name) else { break };
+            let given_up = async {
+                tunnel.lost().await;
+                // It is this daemon that goes, and the agent can still answer.
+                if *self.services.closing.borrow() {
+                    std::future::pending::<()>().await;
+                }
+            };
+            match tunnel.send(self.for_agent().await?, given_up).await {
+                Ok(answer) if self.is_watch => {
+                    return self.located(answer.map(|body| body.until(tunnel.lost()))).map(Some);
+                }
+                Ok(answer) => return self.located(answer).map(Some),
+                Err(SendError::Unanswered) if !self.can_be_repeated() => return Err(self.unanswered()),
+                Err(_) => {}
+            }
+        }
+        Ok(None)
+    }
+
+    /// Asks the daemons of the agent's regions in turn, the last one that served first.
+    async fn elsewhere(&self) -> Result<Answer, Failure> {
+        let (Services { federation, tunnels, .. }, agent) = (self.services, &self.mount.agent);
+        let (mut daemons, last) = (federation.daemons(&agent.regions), tunnels.holders.get(&agent.id));
+        daemons.sort_by_key(|(_, daemon)| Some(*daemon) != last);
+        for (region, daemon) in daemons {
+            let request = Carried {
+                method: self.inquiry.method.to_string(),
+                target: format!("/clusters/{}{}", self.path, self.target),
+                headers: all_headers(&self.inquiry.headers),
+                body: self.body.clone(),
+                proof: self.inquiry.proof.clone(),
+                purpose: Purpose::Plain,
+            };
+            match federation.carry_to((region, daemon), request).await {
+                Ok(answer) if answer.status != StatusCode::MISDIRECTED_REQUEST => {
+                    tunnels.holders.put(agent.id.clone(), daemon);
+                    return Ok(carried_answer(answer));
+                }
+                Err(CarryError::Unknown { .. }) if !self.can_be_repeated() => return Err(self.unanswered()),
+                _ => {}
+            }
+        }
+        let lost_ms = Presence::of(tunnels, &**federation, agent).await.lost_ms;
+        Err(away(&self.path, &agent.absence(lost_ms.max(self.mount.last_contact_ms))))
+    }
+
+    /// The request with who sends it. The home decides about that while it can be reached.
+    async fn for_agent(&self) -> Result<http::Request<Full<Bytes>>, Failure> {
+        let Inquiry { user, method, headers, .. } = &self.inquiry;
+        let role = match user.is_administrator() {
+            true => ROLES.last().copied(),
+            false => self.services.policies.decide(self.cluster, user, |rights| role(rights, &self.inquiry)).await?,
+        };
+        let name = shown_name(user, self.cluster);
+        // A header loses the spaces around its value, which would make one user another.
+        let name = HeaderValue::from_str(&name).ok().filter(|_| name.trim() == name);
+        let name = name.ok_or_else(|| self.inquiry.refused("this name cannot be passed to a cluster"))?;
+        let built = http::Request::builder()
+            .method(method)
+            .uri(&self.target)
+            .header(CLUSTER, &self.mount.name)
+            .header(USER, name);
+        let mut built =
+            built.body(Full::new(self.body.clone())).map_err(|error| Failure::BadRequest(error.to_string()))?;
+        built.headers_mut().extend(headers.clone());
+        built.headers_mut().extend(role.map(|role| (ROLE, HeaderValue::from_static(role))));
+        Ok(built)
+    }
+
+    /// Keeps a redirect inside the cluster. Clients follow one with their credentials for Hanse (as in CVE-2022-3172).
+    fn located(&self, mut answer: Answer) -> Result<Answer, Failure> {
+        let Some(location) = answer.headers_mut().remove(LOCATION) else { return Ok(answer) };
+        let inside = location.to_str().ok().filter(|location| stays_below(location));
+        match inside.and_then(|location| format!("/clusters/{}{location}", self.path).try_into().ok()) {
+            Some(location) => drop(answer.headers_mut().insert(LOCATION, location)),
+            None if answer.status().is_redirection() => {
+                return Err(Failure::ForbiddenPath(format!(
+                    "cluster {} redirects to a place outside of it",
+                    self.path
+                )));
+            }
+            None => {}
+        }
+        Ok(answer)
+    }
+
+    /// Ends the answer when the daemon stops: a watch cleanly, any other after a moment and so that it does not look whole.
+    fn finished(&self, answer: Answer) -> Answer {
+        let mut closing = self.services.closing.subscribe();
+        let closed = async move { drop(closing.wait_for(|closing| *closing).await) };
+        match answer.status() {
+            StatusCode::OK if self.is_watch => whole_events(answer).map(|body| body.until(closed)),
+            StatusCode::SWITCHING_PROTOCOLS => answer.map(|body| body.until(closed)),
+            _ => answer.map(|body| {
+                let mut chunks = body.into_data_stream().take_until(Box::pin(async {
+                    closed.await;
+                    tokio::time::sleep(STOP_PATIENCE).await;
+                    Err(BodyError("the server is shutting down".to_owned()))
+                }));
+                Body::stream(stream::poll_fn(move |context| {
+                    chunks.poll_next_unpin(context).map(|chunk| chunk.or_else(|| chunks.take_result()))
+                }))
+            }),
+        }
+    }
+
+    /// An upgrade runs a command, whatever its method.
+    fn can_be_repeated(&self) -> bool {
+        matches!(self.inquiry.method, Method::GET | Method::HEAD) && !self.inquiry.headers.contains_key(UPGRADE)
+    }
+
+    fn unanswered(&self) -> Failure {
+        let path = &self.path;
+        Failure::Timeout(format!(
+            "the way to cluster {path} broke: the change may have happened or may still happen; read before trying again"
+        ))
+    }
+}
+
+fn away(path: &str, why: &str) -> Failure {
+    Failure::OutOfReach(format!("cluster {path} is out of reach: {why}"))
+}
+
+/// Tenants choose the names of their workspaces' own users, so these carry their workspace.
+fn shown_name(user: &User, cluster: &ClusterId) -> String {
+    match user.extra(SCOPES) {
+        _ if user.name.starts_with(ACCOUNT_PREFIX) && !user.extra(ORIGIN).is_empty() => {
+            global_name(user, cluster.as_str())
+        }
+        [] => user.name.clone(),
+        scopes => format!("{}:{}", scopes.join(":"), user.name),
+    }
+}

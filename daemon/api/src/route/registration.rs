@@ -1,0 +1,150 @@
+//! An agent joins or renews its certificate, and gets a workspace for each of its clusters. It can repeat this at any point.
+
+use std::collections::BTreeMap;
+
+use hanse_base::id::{ClusterId, is_segment};
+use hanse_schema::value::text;
+use hanse_store::key::Key;
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
+use hanse_tunnel::message::{CLUSTERS_MAX, Registered, Registration};
+use serde_json::{Value, json};
+
+use crate::auth::certificate::scoped;
+use crate::context::services::Services;
+use crate::federation::{Proof, Purpose};
+use crate::http::answer::json_page;
+use crate::http::body::Answer;
+use crate::http::status::Failure;
+use crate::kinds::shard;
+use crate::kinds::stored_object::draft;
+use crate::mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
+use crate::publication::excerpt::{AGENTS, MOUNTS};
+use crate::route::agent;
+use crate::route::inquiry::Inquiry;
+use crate::workspace::new_id;
+
+/// An agent that is off for longer needs a new invitation.
+const CERTIFICATE_SECONDS: u64 = 30 * 24 * 3_600;
+/// A certificate begins this much earlier, for regions whose clocks are behind.
+const SKEW_SECONDS: u64 = 300;
+
+/// A write in the agent's name, which passes admission as any other.
+pub(super) struct Write {
+    pub(super) method: http::Method,
+    pub(super) path: String,
+    pub(super) object: Value,
+    pub(super) purpose: Purpose,
+}
+
+pub(super) async fn register<F: Future<Output = Result<(), Failure>>>(
+    services: &Services,
+    inquiry: &mut Inquiry<'_>,
+    cluster: &ClusterId,
+    write: impl Fn(Write) -> F,
+) -> Result<Answer, Failure> {
+    let Registration { request, clusters } =
+        serde_json::from_slice(&inquiry.body.read().await?).map_err(|error| Failure::BadRequest(error.to_string()))?;
+    if clusters.len() > CLUSTERS_MAX {
+        return Err(Failure::BadRequest(format!("an agent offers at most {CLUSTERS_MAX} clusters: run a second one")));
+    }
+    let state = services.federation.local().read().await?;
+    let agent = agent::proved(services, &state, cluster, (&inquiry.request, &inquiry.proof))?;
+    let name = agent::user(&agent).name;
+    let key_hash = scoped::requested_key(request.as_bytes(), &name)
+        .ok_or_else(|| Failure::BadRequest(format!("send a signing request whose subject is CN={name} alone")))?;
+    let now_s = services.clock.wall_ms() / 1_000;
+    let valid_s = now_s.saturating_sub(SKEW_SECONDS)..now_s + CERTIFICATE_SECONDS;
+    let certificate =
+        scoped::issue(services.expect_issuer()?, cluster, request.as_bytes(), valid_s).map_err(Failure::BadRequest)?;
+    let is_unused = agent.object["status"]["tokenHash"] != agent.object["spec"]["tokenHash"];
+    match inquiry.proof {
+        Proof::Token(_) if is_unused => join(services, &state, &agent, &key_hash).await?,
+        _ if key_hash != agent.id.key_hash => return Err(Failure::Unauthorized),
+        _ => {}
+    }
+    let mut refused = BTreeMap::new();
+    for name in clusters {
+        let offered = async {
+            for step in steps(&state, &agent, &name, new_id(services)?).map_err(Failure::BadRequest)? {
+                write(step).await?;
+            }
+            Ok::<_, Failure>(())
+        };
+        if let Err(failure) = offered.await {
+            refused.insert(name, failure.message());
+        }
+    }
+    let shards = agent.regions.iter().filter_map(|region| shard::get(&state, region.as_str()));
+    let servers = shards.map(|shard| text(&shard["spec"]["baseURL"]).to_owned()).collect();
+    Ok(json_page(json!(Registered { certificate, servers, refused }).to_string().into()))
+}
+
+/// Uses the invitation up. From here on this key is the agent, and no other.
+async fn join(services: &Services, state: &State, agent: &Agent, key_hash: &str) -> Result<(), Failure> {
+    let key = Key::new(AGENTS, &agent.id.cluster, "", &agent.id.name).or(Err(Failure::Unauthorized))?;
+    let (mut object, revision) = (agent.object.clone(), state.get(&key).ok_or(Failure::Unauthorized)?.revision());
+    object["status"] = json!({"keyHash": key_hash, "tokenHash": object["spec"]["tokenHash"]});
+    let (preconditions, operations) =
+        (vec![Precondition::At(key.clone(), revision)], vec![Operation::Put(key, draft(&object)?)]);
+    match services
+        .federation
+        .local()
+        .submit(Txn { time_ms: services.clock.wall_ms(), preconditions, operations })
+        .await?
+    {
+        Outcome::Done { .. } => Ok(()),
+        Outcome::Refused(refusal) => Err(Failure::Unavailable(refusal.to_string())),
+    }
+}
+
+/// What is missing of a cluster's mount and workspace. The mount comes first and names the workspace by its future id, so that no
+/// workspace of another's is ever adopted.
+fn steps(state: &State, agent: &Agent, name: &str, id: ClusterId) -> Result<Vec<Write>, String> {
+    if !is_segment(name) {
+        return Err("a name has at most 63 lower case letters, digits and '-'".to_owned());
+    }
+    let (parent, mounts) = (&agent.id.cluster, format!("/apis/{API_VERSION}/clustermounts"));
+    let mut steps = Vec::new();
+    if let Some(mount) = object::get(state, MOUNTS, parent, name) {
+        if mount["spec"]["agent"] != agent.id.name {
+            return Err(format!(
+                "it belongs to the agent {}: rename the context, or delete that workspace",
+                text(&mount["spec"]["agent"])
+            ));
+        }
+        if ClusterId::new(text(&mount["spec"]["cluster"]))
+            .is_ok_and(|named| object::Mount::of(state, &named).is_ok() && state.cluster(&named).is_some())
+        {
+            return Ok(steps);
+        }
+        // Its id is not taken over: tenants can write it.
+        let object = json!({"preconditions": {"uid": mount["metadata"]["uid"]}});
+        steps.push(Write {
+            method: http::Method::DELETE,
+            path: format!("{mounts}/{name}"),
+            object,
+            purpose: Purpose::Plain,
+        });
+    }
+    if state.resolve(&format!("{parent}:{name}")).is_some() {
+        return Err("another workspace has this name: rename the context, or delete that workspace".to_owned());
+    }
+    let mount = json!({
+        "metadata": {"name": name, "annotations": {"experimental.tenancy.kcp.io/is-mount": "true"}},
+        "spec": {"agent": agent.id.name, "cluster": id},
+    });
+    let workspace = json!({
+        "metadata": {"name": name, "annotations": {OWNER_ANNOTATION: agent.object["spec"]["owner"]}},
+        "spec": {"mount": {"ref": {"apiVersion": API_VERSION, "kind": "ClusterMount", "name": name}}},
+    });
+    let workspaces = "/apis/tenancy.kcp.io/v1alpha1/workspaces".to_owned();
+    steps.push(Write { method: http::Method::POST, path: mounts, object: mount, purpose: Purpose::Plain });
+    steps.push(Write {
+        method: http::Method::POST,
+        path: workspaces,
+        object: workspace,
+        purpose: Purpose::CreateWorkspace { id },
+    });
+    Ok(steps)
+}
