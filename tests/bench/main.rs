@@ -10,6 +10,7 @@ mod access;
 mod definitions;
 mod exports;
 mod failover;
+mod mounts;
 mod noisy;
 
 use std::sync::Arc;
@@ -47,6 +48,9 @@ fn main() -> Result<()> {
     runtime.block_on(bench.parts())?;
     // One federation at a time: this ends the first.
     drop(bench);
+    if wants("mounts") {
+        runtime.block_on(mounts::mounts())?;
+    }
     if wants("failover") { runtime.block_on(failover::failover()) } else { Ok(()) }
 }
 

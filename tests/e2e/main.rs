@@ -21,6 +21,7 @@ mod lineage;
 mod load;
 mod malformed;
 mod members;
+mod mounts;
 mod names;
 mod objects;
 mod observe;

@@ -70,7 +70,7 @@ fn walk(page: &str, federation: &Federation, places: &[(String, String)]) -> Res
             command = command.replace(there, here);
         }
         let output = Command::new("timeout")
-            .args(["90", "bash", "-c", &format!("{variables}{command}")])
+            .args(["180", "bash", "-c", &format!("{variables}{command}")])
             .current_dir(place.path())
             .env("HOME", home.path())
             .env_remove("KUBECONFIG")
@@ -169,6 +169,29 @@ fn the_tour_of_an_offered_api_works_line_by_line() -> Result<()> {
         return Ok(());
     }
     walk_three_regions("docs/use/offer.md")
+}
+
+#[test]
+fn the_tour_of_mounted_clusters_works_line_by_line() -> Result<()> {
+    let usual = || std::env::home_dir().unwrap_or_default().join(".cache/hanse/bin");
+    let programs = std::env::var_os("HANSE_CLUSTER_PROGRAMS").map_or_else(usual, Into::into);
+    if !["helm", "kwok"].iter().all(|name| programs.join(name).exists()) {
+        println!("skipped: docs/tour/programs has not run");
+        return Ok(());
+    }
+    let federation = Federation::up("eu,us,ap", 1)?;
+    let walked = walk(
+        "docs/use/clusters.md",
+        &federation,
+        &[("$(docs/tour/programs)".to_owned(), programs.display().to_string())],
+    );
+    let rest = Command::new("sh")
+        .args(["-c", "kill $(cat agent.pid clusters.pid); cat agent.log clusters.log"])
+        .current_dir(federation.path())
+        .output()?;
+    walked.with_context(|| String::from_utf8_lossy(&rest.stdout).into_owned())?;
+    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    Ok(())
 }
 
 #[test]

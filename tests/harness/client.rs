@@ -274,6 +274,12 @@ impl Watch {
         }
     }
 
+    /// Whether no part of an event is left over.
+    #[must_use]
+    pub fn is_between_events(&self) -> bool {
+        self.buffer.is_empty()
+    }
+
     /// The next event within the time.
     ///
     /// # Errors

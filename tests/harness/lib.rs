@@ -4,10 +4,13 @@
 //! It knows only what a user knows: the executables, the files of `hansed up`, HTTP. Reading order: [`binary`],
 //! [`federation`], [`client`], [`link`], [`machine`].
 
+pub mod agent;
 pub mod binary;
 pub mod client;
+pub mod cluster;
 pub mod export;
 pub mod federation;
 pub mod link;
 pub mod machine;
+pub mod relay;
 pub mod tenant;

@@ -1,0 +1,12 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ .Release.Name }}
+spec:
+  selector:
+    matchLabels: {app: {{ .Release.Name | quote }}}
+  template:
+    metadata:
+      labels: {app: {{ .Release.Name | quote }}}
+    spec:
+      containers: [{name: shop, image: example.com/shop}]
