@@ -48,8 +48,8 @@ fn main() -> Result<()> {
     runtime.block_on(bench.parts())?;
     // One federation at a time: this ends the first.
     drop(bench);
-    if wants("mounts") {
-        runtime.block_on(mounts::mounts())?;
+    for (_, pace) in [("mounts", ""), ("quiet-mounts", "&quiet")].into_iter().filter(|(part, _)| wants(part)) {
+        runtime.block_on(mounts::mounts(pace))?;
     }
     if wants("failover") { runtime.block_on(failover::failover()) } else { Ok(()) }
 }

@@ -18,7 +18,8 @@ const TURN: Duration = Duration::from_secs(3);
 /// Until all buffers of an unread log are full.
 const SETTLE: Duration = Duration::from_secs(3);
 
-pub(crate) async fn mounts() -> Result<()> {
+/// `pace` is added to the streams' queries: see [`hanse_tests::cluster`].
+pub(crate) async fn mounts(pace: &str) -> Result<()> {
     let (federation, clusters) = (Federation::up("eu,us,ap", 1)?, Clusters::start()?);
     let names: Vec<_> = (0..CLUSTERS).map(|number| format!("c{number}")).collect();
     let agent = Agent::start(
@@ -36,8 +37,8 @@ pub(crate) async fn mounts() -> Result<()> {
             let (mut read, mut unread) = (JoinSet::new(), Vec::new());
             let users = (0..10).map(|_| federation.client(daemon)).collect::<Result<Vec<_>>>()?;
             for (number, user) in (0..1_040).zip(users.iter().cycle()) {
-                let mut stream =
-                    user.watch(&path(number, if number < 1_000 { "?watch" } else { "/a/log?follow" })).await?;
+                let kind = if number < 1_000 { "?watch" } else { "/a/log?follow" };
+                let mut stream = user.watch(&(path(number, kind) + pace)).await?;
                 read.spawn(async move { while let Ok(Some(_)) = stream.next().await {} });
             }
             times[1].extend(latencies(&client).await?);

@@ -1,6 +1,7 @@
 //! A stand-in for many clusters, where a test needs to see headers, or more streams than a real one bears on a small machine.
 //!
 //! A watch sends an event each second, in two pieces. A log sends a line each 100 ms, or with `?flood` as much as is taken.
+//! With `&quiet` they send an event a minute and a line a second.
 //! `?location=` redirects. Everything else is answered with the request's path and headers.
 
 use std::convert::Infallible;
@@ -79,6 +80,8 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>> {
     Ok(answer.body(match query {
         "watch" => endless(&[b"{\"type\":", b"\"BOOKMARK\"}\n"], 500),
         "follow" => endless(&[b"\"a line\"\n"], 100),
+        "watch&quiet" => endless(&[b"{\"type\":\"BOOKMARK\"}\n"], 60_000),
+        "follow&quiet" => endless(&[b"\"a line\"\n"], 1_000),
         "flood" => endless(&[&[b'x'; 16 << 10]], 1),
         _ => Either::Left(
             json!({"gitVersion": "v1.2.3", "path": head.uri.path(), "headers": headers}).to_string().into(),
