@@ -36,11 +36,13 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hanse-sync",
             "hanse-tree",
             "hanse-tunnel",
+            "hanse-usage",
         ],
     ),
     ("hanse-tunnel", &[]),
     ("hanse-agent", &["hanse-tunnel"]),
-    ("hanse", &["hanse-agent", "hanse-backup"]),
+    ("hanse-usage", &[]),
+    ("hanse", &["hanse-agent", "hanse-backup", "hanse-usage"]),
     ("hanse-tests", &["hanse-base"]),
     ("hanse-sim", &["hanse-api", "hanse-base", "hanse-store", "hanse-raft", "hanse-sync", "hansed"]),
     (
@@ -199,11 +201,33 @@ fn paths_that_documents_name_exist() -> Result<()> {
                 && !word.contains([' ', '<', '*', ':', '$', '{', '='])
                 && !word.starts_with(['/', '.', '-']);
             let first = word.split('/').next().unwrap_or_default();
-            let ours =
-                ["agent", "daemon", "raft", "sync", "cli", "tests", "jepsen", "systemd", "docs"].contains(&first);
+            let ours = ["agent", "daemon", "raft", "sync", "cli", "tests", "jepsen", "systemd", "packaging", "docs"]
+                .contains(&first);
             ensure!(
                 !(looks_like_path && ours) || project().join(word).exists(),
                 "{document} names `{word}`, which is not there"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn links_of_the_manual_lead_to_files_and_the_readme_links_every_page() -> Result<()> {
+    let readme = fs::read_to_string(project().join("README.md"))?;
+    let mut pages = vec!["README.md".to_owned(), "CHANGELOG.md".to_owned()];
+    for part in ["docs/use", "docs/operate", "docs/reference"] {
+        for entry in fs::read_dir(project().join(part))? {
+            pages.push(format!("{part}/{}", entry?.file_name().display()));
+        }
+    }
+    for page in pages.iter().filter(|page| page.ends_with(".md")) {
+        ensure!(page == "README.md" || readme.contains(&format!("({page})")), "README.md does not link {page}");
+        let path = project().join(page);
+        for link in fs::read_to_string(&path)?.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next()) {
+            ensure!(
+                link.contains("://") || path.with_file_name(link).exists(),
+                "{page} links {link}, which is not there"
             );
         }
     }

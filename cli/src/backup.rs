@@ -15,7 +15,7 @@ use hanse_backup::reader::verify;
 use serde_json::{Value, json};
 
 use crate::client::{Client, ClientError};
-use crate::printable;
+use crate::output::{Form, printable};
 use crate::table::{bytes, moment};
 use crate::tree::Tree;
 
@@ -66,20 +66,22 @@ pub(crate) enum BackupCommand {
 }
 
 impl BackupCommand {
-    /// Carries the command out; what is to be shown.
+    /// Carries the command out; what is to be shown. Without a form it is quiet.
     ///
     /// # Errors
     /// See [`ClientError`].
-    pub(crate) fn run(&self, client: &Client, as_json: bool) -> Result<String, ClientError> {
+    pub(crate) fn run(&self, client: &Client, form: Option<Form>) -> Result<String, ClientError> {
+        let told = |file: &Path, (head, whole): (Head, Whole), first: &str| match form {
+            None => String::new(),
+            Some(form) if form.is_data() => pretty(&described(file, &head, &whole)),
+            Some(_) => format!("{first}{}", shown(&head, &whole)),
+        };
         let (file, region, request) = match self {
             Self::Region { to, region } => (to, region, json!({"request": "backup"})),
             Self::Workspace { path, to, recursive, region } => {
                 (to, region, json!({"request": "backup", "workspace": path, "recursive": recursive}))
             }
-            Self::Show { file } => {
-                let (head, whole) = check(file)?;
-                return Ok(if as_json { pretty(&described(file, &head, &whole)) } else { shown(&head, &whole) });
-            }
+            Self::Show { file } => return Ok(told(file, check(file)?, "")),
         };
         let client = &match (client.of_region(region.as_deref()), self) {
             (Err(ClientError::Regions { .. }), Self::Workspace { path, .. }) => {
@@ -87,7 +89,7 @@ impl BackupCommand {
             }
             (chosen, _) => chosen?,
         };
-        let (head, whole) = fetch(client, &request, file)?;
+        let (head, whole) = fetch(client, &request, file, form)?;
         if let Self::Workspace { path, recursive: true, .. } = self {
             let told = match Tree::fetch(client, path) {
                 Ok(tree) => left_out(&tree.elsewhere(&head.region)),
@@ -96,10 +98,7 @@ impl BackupCommand {
             // Nobody is left to tell when this fails.
             drop(io::stderr().write_all(printable(&told).as_bytes()));
         }
-        if as_json {
-            return Ok(pretty(&described(file, &head, &whole)));
-        }
-        Ok(format!("wrote {}\n\n{}", file.display(), shown(&head, &whole)))
+        Ok(told(file, (head, whole), &format!("wrote {}\n\n", file.display())))
     }
 }
 
@@ -135,15 +134,20 @@ pub(crate) fn check(path: &Path) -> Result<(Head, Whole), ClientError> {
 }
 
 /// Has a daemon write a backup, and puts it into the file.
-fn fetch(client: &Client, request: &Value, to: &Path) -> Result<(Head, Whole), ClientError> {
+fn fetch(client: &Client, request: &Value, to: &Path, form: Option<Form>) -> Result<(Head, Whole), ClientError> {
     let wrong = |source| ClientError::File { path: to.to_owned(), source };
+    if to == Path::new("-") {
+        return Err(ClientError::Refused(
+            "a backup is read back and verified, so it needs a file: give --to FILE".to_owned(),
+        ));
+    }
     if to.exists() {
         return Err(wrong(io::Error::new(io::ErrorKind::AlreadyExists, "it is there already, give another name")));
     }
     let (answer, mut stream) = client.open(request)?;
     let objects = answer.pointer("/head/objects").and_then(Value::as_u64).unwrap_or_default();
     let part = Part::new(to).map_err(wrong)?;
-    let mut progress = Progress::new(&format!("a backup of {objects} objects"));
+    let mut progress = form.map(|_| Progress::new(&format!("a backup of {objects} objects")));
     let mut piece = Vec::new();
     loop {
         let length = length(&mut stream)?;
@@ -153,9 +157,9 @@ fn fetch(client: &Client, request: &Value, to: &Path) -> Result<(Head, Whole), C
         piece.resize(length, 0);
         stream.read_exact(&mut piece).map_err(ClientError::Broken)?;
         (&part.file).write_all(&piece).map_err(wrong)?;
-        progress.add(length);
+        progress.iter_mut().for_each(|progress| progress.add(length));
     }
-    progress.end();
+    progress.iter().for_each(Progress::end);
     crate::client::answer(&mut stream)?;
     part.file.sync_all().map_err(wrong)?;
     let checked = check(&part.path)?;
@@ -369,18 +373,23 @@ mod tests {
         let pieces: Vec<Vec<u8>> = file().chunks(700).map(<[u8]>::to_vec).collect();
         let served = daemon(&socket, pieces, "{\"done\":true}\n");
         let client = Client::new(Some(socket), directory.path().to_owned());
-        let shown = BackupCommand::Region { to: to.clone(), region: None }.run(&client, false).unwrap();
+        let shown =
+            BackupCommand::Region { to: to.clone(), region: None }.run(&client, Some(super::Form::Table)).unwrap();
         assert_eq!(served.join().unwrap(), "{\"request\":\"backup\"}\n");
         assert!(shown.contains("region eu") && shown.contains("2023-11-14T22:13:20Z"), "{shown}");
         assert_eq!(fs::read(&to).unwrap(), file());
         assert_eq!(fs::metadata(&to).unwrap().permissions().mode() & 0o777, 0o600);
         assert!(!directory.path().join("eu.backup.part").exists());
-        let json = BackupCommand::Show { file: to.clone() }.run(&client, true).unwrap();
+        let json = BackupCommand::Show { file: to.clone() }.run(&client, Some(super::Form::Json)).unwrap();
         let json: Value = serde_json::from_str(&json).unwrap();
         assert_eq!((&json["kind"], &json["revision"]), (&Value::from("region"), &Value::from(42)));
         // What is there is not replaced.
         assert!(
-            BackupCommand::Region { to, region: None }.run(&client, false).unwrap_err().to_string().contains("already")
+            BackupCommand::Region { to, region: None }
+                .run(&client, Some(super::Form::Table))
+                .unwrap_err()
+                .to_string()
+                .contains("already")
         );
     }
 
@@ -409,7 +418,7 @@ mod tests {
             let client = Client::new(Some(socket), directory.path().to_owned());
             let error = {
                 let to = directory.path().join("f");
-                BackupCommand::Region { to, region: None }.run(&client, false).unwrap_err()
+                BackupCommand::Region { to, region: None }.run(&client, Some(super::Form::Table)).unwrap_err()
             };
             assert!(error.to_string().contains(why), "{error}");
             served.join().unwrap();

@@ -29,8 +29,11 @@ pub(crate) enum ClientError {
         /// The directory.
         path: PathBuf,
     },
+    /// The socket is for root and the daemon's user.
+    #[error("permission denied for {}: use sudo", .0.display())]
+    Denied(PathBuf),
     /// No socket is answered.
-    #[error("no daemon answers at {path}: {source}: start it with `hansed up` or `hansed run --config FILE`, or ask another one with --socket PATH", path = path.display())]
+    #[error("no daemon answers at {path}: {source}: start it with `systemctl start hansed`, `hansed up` or `hansed run --config FILE`, or ask another one with --socket PATH", path = path.display())]
     NoAnswer {
         /// The last socket that was tried.
         path: PathBuf,
@@ -143,7 +146,7 @@ impl Client {
     pub(crate) fn ask(&self, request: &Value) -> Result<Value, ClientError> {
         let mut failure = ClientError::NoSocket { path: self.data_dir.clone() };
         let mut left = Vec::new();
-        for path in self.sockets() {
+        for path in self.sockets()? {
             match put(&path, request) {
                 Ok(line) => {
                     let answer: Value = serde_json::from_str(&line)?;
@@ -192,7 +195,7 @@ impl Client {
             return Ok(socket.clone());
         }
         let mut failure = ClientError::NoSocket { path: self.data_dir.clone() };
-        for path in self.sockets() {
+        for path in self.sockets()? {
             match exchange(&path, &version()) {
                 Ok((line, _)) => match judged(&line) {
                     Ok(answer) => match gone(&answer) {
@@ -218,7 +221,7 @@ impl Client {
     /// # Errors
     /// None of them is of the region.
     pub(crate) fn in_region(&self, region: &str) -> Result<Self, ClientError> {
-        for path in self.sockets() {
+        for path in self.sockets()? {
             let answer = exchange(&path, &version()).ok().and_then(|(line, _)| judged(&line).ok());
             let is_of = |answer: &Value| answer.get("region").and_then(Value::as_str) == Some(region);
             if answer.is_some_and(|answer| is_of(&answer) && gone(&answer).is_none()) {
@@ -243,7 +246,7 @@ impl Client {
         }
         let version = |path: &PathBuf| exchange(path, &version()).ok().and_then(|(line, _)| judged(&line).ok());
         let answers =
-            self.sockets().iter().filter_map(version).filter(|answer| gone(answer).is_none()).collect::<Vec<_>>();
+            self.sockets()?.iter().filter_map(version).filter(|answer| gone(answer).is_none()).collect::<Vec<_>>();
         let mut regions: BTreeSet<String> =
             answers.iter().filter_map(|answer| Some(answer["region"].as_str()?.to_owned())).collect();
         if regions.len() == 1 {
@@ -264,13 +267,19 @@ impl Client {
         here.filter_map(|region| Some(region["region"].as_str()?.to_owned())).collect()
     }
 
-    fn sockets(&self) -> Vec<PathBuf> {
-        match &self.socket {
+    /// The sockets to try, in order.
+    fn sockets(&self) -> Result<Vec<PathBuf>, ClientError> {
+        let sockets: Vec<_> = match &self.socket {
             Some(socket) => vec![socket.clone()],
             None => {
                 let others = sockets_in(&self.data_dir).into_iter().filter(|path| !self.first.contains(path));
                 self.first.iter().cloned().chain(others).collect()
             }
+        };
+        let first = sockets.first().cloned().unwrap_or_else(|| self.data_dir.join(SOCKET));
+        match rustix::fs::access(&first, rustix::fs::Access::WRITE_OK) {
+            Err(rustix::io::Errno::ACCESS) if sockets.len() < 2 => Err(ClientError::Denied(first)),
+            _ => Ok(sockets),
         }
     }
 }
@@ -433,7 +442,7 @@ mod tests {
         assert!(matches!(&failure, ClientError::Unknown { path, .. } if *path == socket("eu-2")), "{failure}");
         assert!(!silent.join().unwrap()[0].contains("remove"));
         assert!(stuck.join().unwrap()[1].contains("remove"));
-        assert_eq!(client.of_daemons(&["eu-2"]).sockets(), ["eu-2", "eu-1", "eu-3"].map(socket));
+        assert_eq!(client.of_daemons(&["eu-2"]).sockets().unwrap(), ["eu-2", "eu-1", "eu-3"].map(socket));
     }
 
     #[test]

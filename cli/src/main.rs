@@ -12,6 +12,7 @@ mod answers_test;
 mod api;
 mod backup;
 mod client;
+mod completion;
 mod grant;
 mod kubectl;
 mod members;
@@ -28,34 +29,41 @@ mod ws;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::parser::ValueSource;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
+use hanse_usage::STATE_DIRECTORY;
 use serde_json::{Value, json};
 
 use crate::backup::BackupCommand;
 use crate::client::{Client, ClientError};
-use crate::output::{printable, show};
+use crate::output::{Form, printable};
 use crate::restore::RestoreCommand;
 use crate::status::Status;
 use crate::tree::Tree;
 
 /// Looks at a Hanse federation (regions, daemons, leaders, the workspace tree), backs it up, and lets people into workspaces.
 #[derive(Debug, Parser)]
-#[command(name = "hanse", version, after_help = EXAMPLES, arg_required_else_help = true)]
+#[command(name = "hanse", version = hanse_usage::VERSION, max_term_width = 100, after_help = EXAMPLES, arg_required_else_help = true)]
 struct Arguments {
     /// Admin socket of the daemon to ask
-    #[arg(long, global = true, value_name = "PATH", env = "HANSE_SOCKET")]
+    #[arg(long, global = true, help_heading = "Global options", value_name = "PATH", env = "HANSE_SOCKET")]
     socket: Option<PathBuf>,
-    /// Directory of `hansed up`, or of one daemon: the first daemon in it that answers is asked. Typed here, it goes before
-    /// HANSE_SOCKET
-    #[arg(long, global = true, value_name = "DIR", env = "HANSE_DATA_DIR", default_value = "hanse-data")]
+    /// Directory of `hansed up`, or of one daemon: the first daemon in it that answers is asked. Overrides HANSE_SOCKET. Without ./hanse-data, the installed daemon is asked
+    #[arg(
+        long,
+        global = true,
+        help_heading = "Global options",
+        value_name = "DIR",
+        env = "HANSE_DATA_DIR",
+        default_value = "hanse-data"
+    )]
     data_dir: PathBuf,
     /// Form of the answer
-    #[arg(short, long, global = true, value_enum, default_value_t = Form::Table)]
+    #[arg(short, long, global = true, help_heading = "Global options", value_enum, default_value_t = Form::Table)]
     output: Form,
     #[command(subcommand)]
     command: Command,
@@ -69,6 +77,10 @@ impl Arguments {
         let is_typed = |name: &str| matches.value_source(name) == Some(ValueSource::CommandLine);
         if is_typed("data_dir") && !is_typed("socket") {
             arguments.socket = None;
+        }
+        let is_default = matches.value_source("data_dir") == Some(ValueSource::DefaultValue);
+        if is_default && !arguments.data_dir.exists() && Path::new(STATE_DIRECTORY).exists() {
+            arguments.data_dir = STATE_DIRECTORY.into();
         }
         Ok(arguments)
     }
@@ -97,7 +109,7 @@ enum Command {
     /// Show the daemons of the federation, and change those of a region: promote, demote, remove, transfer-leader
     ///
     /// A member's ROLE is what it is wanted to be; its STATE is what it is. The region's leader brings them together, one
-    /// safe step after another, whatever happens meanwhile: a command decides, and then looks on.
+    /// safe step after another, whatever happens meanwhile: a command records the change, and waits for it.
     #[command(after_help = "Examples:
   hanse members
   hanse members promote eu-2
@@ -118,7 +130,7 @@ enum Command {
         #[command(subcommand)]
         verb: Option<region::Verb>,
     },
-    /// Spare a daemon for maintenance: it gives leadership and its vote away, and then nothing depends on it
+    /// Drain a daemon for maintenance: it gives up leadership and its vote
     ///
     /// It goes on following, and serves requests. `--undo` gives its vote back. Refused when the voters that are left and
     /// alive would be no majority.
@@ -128,7 +140,7 @@ enum Command {
     Drain {
         /// The daemon
         name: String,
-        /// End the sparing
+        /// Undrain it: give its vote back
         #[arg(long)]
         undo: bool,
         #[command(flatten)]
@@ -145,6 +157,9 @@ enum Command {
     Backup {
         #[command(subcommand)]
         command: BackupCommand,
+        /// Print errors only
+        #[arg(short, long, global = true)]
+        quiet: bool,
     },
     /// Restore a workspace from a backup. (A region is restored by `hansed restore`.)
     Restore {
@@ -171,6 +186,11 @@ enum Command {
     Agent(agent::Agent),
     /// Show the version of this program and of the asked daemon
     Version,
+    #[command(hide = true)]
+    Manual(hanse_usage::Manual),
+    /// The names that the last word of a line can become, for shells
+    #[command(hide = true)]
+    Complete { line: String },
     /// Write completions for a shell to the standard output
     #[command(after_help = "Example:\n  source <(hanse completions bash)")]
     Completions {
@@ -179,13 +199,9 @@ enum Command {
     },
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Form {
-    /// For people
-    Table,
-    /// For programs: the daemon's answer
-    Json,
-}
+/// What users of kubectl type.
+const SYNONYMS: [(&str, &[&str]); 3] =
+    [("create", &["ws create", "token create"]), ("get", &["tree", "members"]), ("ls", &["tree", "members"])];
 
 const EXAMPLES: &str = "Examples:
   hanse status                     of the federation in ./hanse-data
@@ -202,7 +218,8 @@ enum End {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::read(Arguments::command(), std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let arguments = Arguments::read(Arguments::command(), std::env::args_os())
+        .unwrap_or_else(|error| hanse_usage::advise(error, &SYNONYMS).exit());
     match run(&arguments) {
         Ok(End::Done) => ExitCode::SUCCESS,
         Ok(End::Degraded) => ExitCode::from(3),
@@ -216,38 +233,41 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<End, ClientError> {
     let client = Client::new(arguments.socket.clone(), arguments.data_dir.clone());
-    let as_json = arguments.output == Form::Json;
+    let form = arguments.output;
+    let (as_json, show) = (form.is_data(), |text: &str| output::show(&form.rewritten(text)));
     match &arguments.command {
         Command::Status => {
             let answer = client.ask(&json!({"request": "status"}))?;
             let status: Status = client::read(&answer)?;
-            show(&if as_json { pretty(&answer) } else { status.table() })?;
+            show(&if as_json { pretty(&answer) } else { status.table(form) })?;
             return Ok(if status.is_degraded() { End::Degraded } else { End::Done });
         }
         Command::Tree { path } => {
             let tree = Tree::fetch(&client, path)?;
-            show(&if as_json { pretty(&tree.json()) } else { tree.table() })?;
+            show(&if as_json { pretty(&tree.json()) } else { tree.table(form) })?;
         }
-        Command::Members { verb } => show(&members::run(&client, verb.as_ref(), as_json)?)?,
+        Command::Members { verb } => show(&members::run(&client, verb.as_ref(), form)?)?,
         Command::Token { verb } => show(&token::run(&client, verb, as_json)?)?,
         Command::Region { verb } => show(&region::run(&client, verb.as_ref(), as_json)?)?,
         Command::Drain { name, undo, patience } => {
             show(&members::drain(&client, name, *undo, patience, as_json)?)?;
         }
         Command::Debug => show(&pretty(&client.ask(&json!({"request": "debug"}))?))?,
-        Command::Backup { command } => show(&command.run(&client, as_json)?)?,
+        Command::Backup { command, quiet } => show(&command.run(&client, (!quiet).then_some(form))?)?,
         Command::Restore { command } => show(&command.run(&client, as_json)?)?,
         Command::Ws(ws) => show(&ws.run(as_json)?)?,
         Command::Grant(grant) => show(&grant.grant(as_json)?)?,
         Command::Revoke(grant) => show(&grant.revoke(as_json)?)?,
-        Command::WhoCan(question) => show(&question.run(as_json)?)?,
+        Command::WhoCan(question) => show(&question.run(form)?)?,
         Command::Api(api) => show(&api.run(as_json)?)?,
         Command::Agent(agent) => show(&agent.run(as_json)?)?,
+        Command::Manual(manual) => show(&manual.run(Arguments::command()).map_err(ClientError::Output)?)?,
+        Command::Complete { line } => show(&completion::names(client, line)?)?,
         Command::Version => show(&version(&client, as_json))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(*shell, &mut Arguments::command(), "hanse", &mut script);
-            show(&(String::from_utf8_lossy(&script) + ws::completion(*shell)))?;
+            show(&(String::from_utf8_lossy(&script) + completion::script(*shell)))?;
         }
     }
     Ok(End::Done)
@@ -267,7 +287,7 @@ fn version(client: &Client, as_json: bool) -> String {
         }
         Err(error) => format!("unknown: {error}"),
     };
-    format!("client  {own}\ndaemon  {daemon}\n")
+    format!("client  {}\ndaemon  {daemon}\n", hanse_usage::VERSION)
 }
 
 fn pretty(value: &Value) -> String {

@@ -9,8 +9,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::client::{self, Client, ClientError};
+use crate::output::Form;
 use crate::printable;
-use crate::table::{age, render};
+use crate::table::{age, fitted};
 
 /// What `hanse members` can do.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
@@ -19,7 +20,7 @@ pub(crate) enum Verb {
     List,
     /// Give a member a vote, once it has caught up
     ///
-    /// One that is drained is not spared any longer.
+    /// It also undrains the member.
     #[command(after_help = "Example:\n  hanse members promote eu-4")]
     Promote {
         /// The member
@@ -64,13 +65,13 @@ Replace a machine that is lost:
     },
 }
 
-/// How long a verb looks on.
+/// How long a verb waits.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub(crate) struct Patience {
     /// Return as soon as the change is decided, while the region still carries it out
     #[arg(long)]
     no_wait: bool,
-    /// How long to look on: the change goes on afterwards
+    /// How long to wait; the change goes on afterwards
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration)]
     timeout: Duration,
 }
@@ -138,7 +139,7 @@ impl Members {
         own.or_else(|| self.members.iter().find(|member| member.name == name))
     }
 
-    fn table(&self) -> String {
+    fn table(&self, form: Form) -> String {
         let mut rows: Vec<Vec<String>> = self.members.iter().map(|member| member.row(self.now_ms)).collect();
         let dash = || "-".to_owned();
         rows.extend(self.leaving.iter().map(|leaving| {
@@ -152,7 +153,8 @@ impl Members {
                 dash(),
             ]
         }));
-        let mut text = render(&["NAME", "REGION", "ROLE", "STATE", "LAG", "ADDRESS", "CERTIFICATE"], &rows);
+        let mut text =
+            fitted(form, &["NAME", "REGION", "ROLE", "STATE", "LAG", "ADDRESS", "CERTIFICATE"], &["ADDRESS"], &rows);
         if let Some(why) = &self.waits {
             text.push_str(&format!("\nregion {} waits: {why}\n", self.region));
         }
@@ -210,11 +212,12 @@ impl Member {
 ///
 /// # Errors
 /// See [`ClientError`].
-pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result<String, ClientError> {
+pub(crate) fn run(client: &Client, verb: Option<&Verb>, form: Form) -> Result<String, ClientError> {
+    let as_json = form.is_data();
     let (request, name, goal, patience) = match verb {
         None | Some(Verb::List) => {
             let (answer, members) = Members::fetch(client)?;
-            return Ok(if as_json { format!("{answer:#}\n") } else { members.table() });
+            return Ok(if as_json { format!("{answer:#}\n") } else { members.table(form) });
         }
         Some(Verb::TransferLeader { name, region }) => {
             let client = match name {
@@ -397,7 +400,7 @@ mod tests {
 
     #[test]
     fn the_table_shows_what_is_wanted_and_what_is() {
-        let table = members().table();
+        let table = members().table(super::Form::Wide);
         let lines: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
         assert_eq!(lines[0], ["NAME", "REGION", "ROLE", "STATE", "LAG", "ADDRESS", "CERTIFICATE"]);
         assert_eq!(lines[1], ["eu-1", "eu", "voter", "leader", "0", "127.0.0.1:1", "-"]);
@@ -447,7 +450,7 @@ mod tests {
         let client = Client::new(Some(socket), directory.path().to_owned());
         let remove = |name: &str| {
             let patience = Patience { no_wait: false, timeout: Duration::MAX };
-            run(&client, Some(&Verb::Remove { name: name.to_owned(), patience }), false)
+            run(&client, Some(&Verb::Remove { name: name.to_owned(), patience }), super::Form::Table)
         };
         for _ in 0..2 {
             assert!(remove("eu-2").unwrap().contains("eu-2 has left, as far as it can tell itself"));

@@ -5,6 +5,28 @@ use std::io::{self, Write};
 
 use crate::client::ClientError;
 
+/// `--output`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Form {
+    Table,
+    Wide,
+    Json,
+    Yaml,
+}
+
+impl Form {
+    /// Whether a command answers with JSON.
+    pub(crate) fn is_data(self) -> bool {
+        matches!(self, Self::Json | Self::Yaml)
+    }
+
+    /// That JSON as YAML, where it is asked for.
+    pub(crate) fn rewritten(self, text: &str) -> Cow<'_, str> {
+        let value = (self == Self::Yaml).then(|| serde_json::from_str::<serde_json::Value>(text).ok()).flatten();
+        value.and_then(|value| serde_saphyr::to_string(&value).ok()).map_or(text.into(), Cow::from)
+    }
+}
+
 pub(crate) fn show(text: &str) -> Result<(), ClientError> {
     write(&mut io::stdout().lock(), text)
 }

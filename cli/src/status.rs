@@ -2,7 +2,8 @@
 
 use serde::Deserialize;
 
-use crate::table::{age, render};
+use crate::output::Form;
+use crate::table::{age, fitted};
 
 /// The answer to `{"request":"status"}`. Fields that a newer daemon adds are passed over; fields that an unreachable
 /// daemon lacks are shown as `-`.
@@ -104,7 +105,7 @@ impl Status {
     }
 
     /// For people.
-    pub(crate) fn table(&self) -> String {
+    pub(crate) fn table(&self, form: Form) -> String {
         let regions: Vec<Vec<String>> = self.regions.iter().map(Region::row).collect();
         let daemons: Vec<Vec<String>> =
             self.regions.iter().flat_map(|region| region.daemons.iter().map(Daemon::row)).collect();
@@ -112,9 +113,9 @@ impl Status {
         if let Some(warning) = &self.warning {
             text.push_str(&format!("{warning}\n\n"));
         }
-        text.push_str(&render(&REGION_HEADERS, &regions));
+        text.push_str(&fitted(form, &REGION_HEADERS, &["GROUP"], &regions));
         text.push('\n');
-        text.push_str(&render(&DAEMON_HEADERS, &daemons));
+        text.push_str(&fitted(form, &DAEMON_HEADERS, &DETAILS, &daemons));
         // A daemon of before says nothing of findings, but what it could not reach.
         let errors: Vec<String> = self.regions.iter().flat_map(Region::errors).collect();
         let findings: Vec<String> = self.findings.iter().map(Finding::show).collect();
@@ -127,6 +128,7 @@ impl Status {
 }
 
 const REGION_HEADERS: [&str; 8] = ["REGION", "GROUP", "STATE", "DAEMONS", "LEADER", "WORKSPACES", "FOUNDER", "WRITES"];
+const DETAILS: [&str; 7] = ["LOG", "COMMITTED", "SNAPSHOT", "REVISION", "TREE", "TREE-SIZE", "BEHIND"];
 const DAEMON_HEADERS: [&str; 15] = [
     "DAEMON",
     "ROLE",
@@ -273,7 +275,8 @@ mod tests {
                 "daemons": [{"name": "ap-1", "daemon": 3, "reachable": false, "error": "no answer within 1 s"}]},
         ]));
         assert!(status.is_degraded());
-        assert_eq!(status.table(), EXPECTED);
+        assert_eq!(status.table(super::Form::Wide), EXPECTED);
+        assert!(status.table(super::Form::Table).lines().all(|line| line.len() <= 80));
     }
 
     #[test]
@@ -282,14 +285,14 @@ mod tests {
         let missing = json!({"name": "eu-2", "daemon": 2, "reachable": false});
         let whole = status(region(json!([daemon("eu-1", 1, Some(1)), daemon("eu-2", 2, Some(1))])));
         assert!(
-            !whole.is_degraded() && whole.table().contains("eu       eu      ok      2/2       eu-1"),
+            !whole.is_degraded() && whole.table(super::Form::Wide).contains("eu       eu      ok      2/2       eu-1"),
             "{}",
-            whole.table()
+            whole.table(super::Form::Wide)
         );
         let leaderless = status(region(json!([daemon("eu-1", 1, None)])));
-        assert!(leaderless.is_degraded() && leaderless.table().contains("no leader"));
+        assert!(leaderless.is_degraded() && leaderless.table(super::Form::Wide).contains("no leader"));
         let partial = status(region(json!([daemon("eu-1", 1, Some(1)), missing])));
-        assert!(partial.is_degraded() && partial.table().contains("degraded"));
+        assert!(partial.is_degraded() && partial.table(super::Form::Wide).contains("degraded"));
     }
 
     const EXPECTED: &str = "\

@@ -1,5 +1,26 @@
 //! Tables as kubectl prints them: upper-case headers, columns aligned with three spaces between.
 
+use crate::output::Form;
+
+const WIDTH: usize = 80;
+
+/// As [`render`]. A table that is wider than a terminal loses the `optional` columns, unless the form is wide.
+pub(crate) fn fitted(form: Form, headers: &[&str], optional: &[&str], rows: &[Vec<String>]) -> String {
+    fn kept<T: Clone>(cells: &[T], headers: &[&str], optional: &[&str]) -> Vec<T> {
+        cells
+            .iter()
+            .zip(headers)
+            .filter(|(_, header)| !optional.contains(header))
+            .map(|(cell, _)| cell.clone())
+            .collect()
+    }
+    let whole = render(headers, rows);
+    if form == Form::Wide || whole.lines().all(|line| line.chars().count() <= WIDTH) {
+        return whole;
+    }
+    render(&kept(headers, headers, optional), &rows.iter().map(|row| kept(row, headers, optional)).collect::<Vec<_>>())
+}
+
 /// Lays rows out under their headers. The last column is not padded.
 pub(crate) fn render(headers: &[&str], rows: &[Vec<String>]) -> String {
     let width = |column: usize| {

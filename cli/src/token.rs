@@ -25,7 +25,7 @@ pub(crate) enum Verb {
   hanse token create --new-region ap           the first daemon of a new region
 
 On the new machine:
-  hansed join --token TOKEN --name eu-2 --data-dir DIR --api-listen HOST:PORT --peers-listen HOST:PORT")]
+  hansed join --token TOKEN --address eu-2.example.net")]
     Create {
         /// What the daemon becomes: a learner by default, and always a voter when it founds a region
         #[arg(long, value_enum)]

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::client::{Client, ClientError, read};
-use crate::table::render;
+use crate::output::Form;
+use crate::table::fitted;
 
 /// A part of the tree in depth-first order.
 #[derive(Debug)]
@@ -79,7 +80,7 @@ impl Tree {
     }
 
     /// For people.
-    pub(crate) fn table(&self) -> String {
+    pub(crate) fn table(&self, form: Form) -> String {
         let drawn = self.drawing();
         let rows: Vec<Vec<String>> = self
             .nodes
@@ -96,7 +97,7 @@ impl Tree {
                 ]
             })
             .collect();
-        render(&["WORKSPACE", "HOME", "PHASE", "CLUSTER", "CONFLICT"], &rows)
+        fitted(form, &["WORKSPACE", "HOME", "PHASE", "CLUSTER", "CONFLICT"], &["CLUSTER"], &rows)
     }
 
     /// The branches before each name. Walks from the end, where it is known whether a node has a later sibling.
@@ -159,11 +160,11 @@ mod tests {
                 node("root:b", "ap", false),
             ],
         };
-        assert_eq!(tree.table(), EXPECTED);
+        assert_eq!(tree.table(super::Form::Wide), EXPECTED);
         assert_eq!(tree.elsewhere("eu"), ["root:a:x", "root:a:y", "root:b"]);
         let part = Tree { nodes: vec![node("root:a", "eu", false), node("root:a:x", "us", false)] };
         assert_eq!(part.drawing(), ["", "└─ "]);
-        assert!(Tree { nodes: Vec::new() }.table().starts_with("WORKSPACE"));
+        assert!(Tree { nodes: Vec::new() }.table(super::Form::Wide).starts_with("WORKSPACE"));
     }
 
     const EXPECTED: &str = "\

@@ -4,6 +4,7 @@ use clap::Args;
 
 use crate::client::ClientError;
 use crate::kubectl::{Kubectl, escaped};
+use crate::output::Form;
 use crate::table;
 use crate::workspace_path::resolve;
 
@@ -27,7 +28,7 @@ pub(crate) struct WhoCan {
 }
 
 impl WhoCan {
-    pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
+    pub(crate) fn run(&self, form: Form) -> Result<String, ClientError> {
         let path = resolve(&self.kubectl, &self.workspace)?;
         let mut query = vec![("verb", self.verb.clone()), ("namespace", self.namespace.clone().unwrap_or_default())];
         let mut is_namespaced = false;
@@ -45,7 +46,7 @@ impl WhoCan {
         if let Some(items) = answer.get_mut("items").and_then(|items| items.as_array_mut()) {
             items.retain(|item| is_namespaced || item["namespace"] == "");
         }
-        if as_json {
+        if form.is_data() {
             return Ok(format!("{answer:#}\n"));
         }
         let items = answer["items"].as_array().into_iter().flatten();
@@ -55,7 +56,7 @@ impl WhoCan {
             .collect();
         let note =
             if answer["complete"] == true { "" } else { "ClusterRoleBindings are missing: you may not list them\n" };
-        Ok(table::render(&["KIND", "NAME", "NAMESPACE", "BINDING"], &rows) + note)
+        Ok(table::fitted(form, &["KIND", "NAME", "NAMESPACE", "BINDING"], &["BINDING"], &rows) + note)
     }
 
     /// Plural and group of a resource that is named by plural, short name or kind, and whether RoleBindings can grant it.

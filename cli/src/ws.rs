@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
-use clap_complete::Shell;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -192,7 +191,7 @@ fn below<'a>(path: &'a str, parent: &str) -> Option<&'a str> {
 }
 
 /// The word with its last segment completed, once for each way.
-fn complete(kubectl: &Kubectl, word: &str) -> Result<String, ClientError> {
+pub(crate) fn complete(kubectl: &Kubectl, word: &str) -> Result<String, ClientError> {
     let (done, begun) = word.split_at(word.rfind(':').map_or(0, |colon| colon + 1));
     if done == ":" {
         return Ok(if "root".starts_with(begun) { ":root\n".to_owned() } else { String::new() });
@@ -203,16 +202,4 @@ fn complete(kubectl: &Kubectl, word: &str) -> Result<String, ClientError> {
     let names: BTreeSet<&str> =
         mine.items.iter().filter_map(|entry| below(&entry.path, &parent)?.split(':').next()).collect();
     Ok(names.iter().filter(|name| name.starts_with(begun)).map(|name| format!("{done}{name}\n")).collect())
-}
-
-/// What a shell's completions need beyond the static ones, to complete the names of workspaces.
-pub(crate) fn completion(shell: Shell) -> &'static str {
-    match shell {
-        Shell::Bash => include_str!("completion/ws.bash"),
-        Shell::Zsh => include_str!("completion/ws.zsh"),
-        Shell::Fish => {
-            "complete -c hanse -n '__fish_seen_subcommand_from ws' -f -a '(hanse ws complete -- (commandline -ct) 2>/dev/null)'\n"
-        }
-        _ => "",
-    }
 }

@@ -9,6 +9,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use hanse_base::clock::SystemClock;
 use hanse_base::random::SystemRandom;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing_subscriber::EnvFilter;
 
 use crate::config::{Config, LogFormat};
@@ -17,13 +18,15 @@ use crate::replica::recover::RecoverArgs;
 use crate::replica::restore::RestoreArgs;
 use crate::replica::{recover, restore};
 use crate::run;
+use crate::setup::init::{InitArgs, init};
 use crate::setup::join::{AuthorityArgs, JoinArgs};
+use crate::setup::machine::INSTALLED;
 use crate::setup::up::UpArgs;
 use crate::setup::{join, up};
 
 /// Hanse's daemon: a Kubernetes-style control plane of regions that need no centre.
 #[derive(Debug, Parser)]
-#[command(name = "hansed", version, arg_required_else_help = true, after_help = EXAMPLES)]
+#[command(name = "hansed", version = hanse_usage::VERSION, max_term_width = 100, arg_required_else_help = true, after_help = EXAMPLES)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -35,7 +38,15 @@ enum Command {
     Up(UpArgs),
     /// Run one daemon in the foreground: what systemd runs
     Run(RunArgs),
-    /// Join a federation by a token of `hanse token create`: writes a configuration that `hansed run` runs
+    /// Test a configuration and the files that it names, without a start
+    Check {
+        /// The configuration
+        #[arg(default_value = INSTALLED)]
+        file: PathBuf,
+    },
+    /// Found a federation: make keys and a configuration, and start its first daemon on this machine
+    Init(InitArgs),
+    /// Join a federation by a token of `hanse token create`, and start the daemon on this machine
     Join(JoinArgs),
     /// Make the authority of a new region, with the federation's root
     Authority(AuthorityArgs),
@@ -45,6 +56,8 @@ enum Command {
     Recover(RecoverArgs),
     /// Show the version
     Version,
+    #[command(hide = true)]
+    Manual(hanse_usage::Manual),
     /// Write completions for a shell to the standard output
     Completions {
         /// The shell
@@ -65,9 +78,8 @@ struct RunArgs {
 }
 
 const EXAMPLES: &str = "Examples:
-  hansed up                                         three regions on this machine
-  hansed up --regions local                         one region, one daemon
-  hansed run --config hanse-data/us-1/hansed.toml   one daemon by hand
+  hansed up                      three regions on this machine
+  hansed init --region eu --address eu-1.example.net
   source <(hansed completions bash)
 
 Exit codes: 0 stopped by a signal, 1 failed with a reason, 2 wrong usage.
@@ -77,13 +89,15 @@ const RUN_EXAMPLES: &str = "Examples:
   hansed run --config hanse-data/eu-1/hansed.toml
   HANSE_LOG=debug hansed run --config /etc/hanse/hansed.toml
 
-The daemon logs to the standard error, holds hansed.pid beside its configuration while it runs, and stops in order on
-SIGTERM or SIGINT.";
+The daemon logs to the standard error. It stops in order on SIGTERM or SIGINT.";
 
 /// Carries out the command line of `hansed`, and says with which code the process ends.
 #[must_use]
 pub fn main() -> ExitCode {
-    match start(Arguments::parse().command) {
+    let synonyms: [(_, &[_]); 4] =
+        [("serve", &["run", "up"]), ("server", &["run", "up"]), ("start", &["run", "up"]), ("validate", &["check"])];
+    let arguments = Arguments::try_parse().unwrap_or_else(|error| hanse_usage::advise(error, &synonyms).exit());
+    match start(arguments.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // Nobody is left to tell when even this fails.
@@ -103,6 +117,9 @@ fn start(command: Command) -> anyhow::Result<()> {
             // With huge pages, an allocator's many half-used pages become 2 MiB each: twice the memory of an idle daemon.
             // Where the system does not know the flag, nothing is lost but memory.
             rustix::thread::disable_transparent_huge_pages(true).unwrap_or_default();
+            // Each watch of a mounted cluster is a socket, and a shell allows 1,024.
+            let maximum = getrlimit(Resource::Nofile).maximum;
+            setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap_or_default();
             let config = Config::load(&args.config)?;
             start_log(config.log_format)?;
             let runtime = threads::runtime(workers())?;
@@ -115,6 +132,9 @@ fn start(command: Command) -> anyhow::Result<()> {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(join::join(args))?;
         }
+        Command::Init(args) => init(args)?,
+        Command::Check { file } => writeln!(io::stdout(), "{}", run::check::check(&Config::load(&file)?)?)?,
+        Command::Manual(manual) => write!(io::stdout(), "{}", manual.run(Arguments::command())?)?,
         Command::Authority(args) => join::authority(&args)?,
         Command::Restore(args) => {
             let config = Config::load(&args.config)?;
@@ -128,7 +148,7 @@ fn start(command: Command) -> anyhow::Result<()> {
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
             runtime.block_on(recover::recover(&args, &config, &SystemClock::default(), &SystemRandom))?;
         }
-        Command::Version => writeln!(io::stdout(), "hansed {}", env!("CARGO_PKG_VERSION"))?,
+        Command::Version => writeln!(io::stdout(), "hansed {}", hanse_usage::VERSION)?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), "hansed", &mut script);

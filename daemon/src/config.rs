@@ -2,7 +2,9 @@
 //!
 //! Unknown fields are refused, and every error names the file, the line and what to write instead.
 
+pub(crate) mod address;
 pub(crate) mod audit;
+pub(crate) mod names;
 mod place;
 mod timing;
 mod workspaces;
@@ -23,6 +25,7 @@ use hanse_base::id::{DaemonId, GroupId, RegionName, is_segment};
 use serde::Deserialize;
 use toml::Spanned;
 
+use crate::config::address::{Lookup, socket};
 use crate::config::place::Place;
 use crate::config::timing::{FileTiming, Timing, check_timing};
 use crate::config::workspaces::FileWorkspaces;
@@ -183,18 +186,26 @@ impl Config {
         let unreadable = |error: io::Error| ConfigError {
             path: path.to_owned(),
             line: None,
-            why: format!("cannot be read: {error}: give the path of a hansed.toml with --config"),
+            why: format!("cannot be read: {error}: give the path of a hansed.toml"),
         };
         // Absolute, so that no path in it depends on the working directory.
         let path = std::path::absolute(path).map_err(unreadable)?;
-        Self::parse(&fs::read_to_string(&path).map_err(unreadable)?, &path)
+        let Ok(text) = String::from_utf8(fs::read(&path).map_err(unreadable)?) else {
+            return Err(ConfigError { path, line: None, why: "it is not UTF-8: save it in that encoding".to_owned() });
+        };
+        Self::parse_with(&text, &path, address::SYSTEM)
     }
 
-    /// Checks a text as if it stood in the file at `path`.
+    /// Checks a text as if it stood in the file at `path`, without any I/O.
     ///
     /// # Errors
     /// As for [`Config::load`].
     pub(crate) fn parse(text: &str, path: &Path) -> Result<Self, ConfigError> {
+        Self::parse_with(text, path, |_| Ok(Vec::new()))
+    }
+
+    /// As [`Config::parse`], for a text with names of hosts.
+    pub(crate) fn parse_with(text: &str, path: &Path, lookup: Lookup) -> Result<Self, ConfigError> {
         let at = |span: Option<Range<usize>>, why: String| ConfigError {
             path: path.to_owned(),
             line: span.map(|span| 1 + text.get(..span.start).unwrap_or(text).matches('\n').count()),
@@ -202,10 +213,13 @@ impl Config {
         };
         let file: File = toml::from_str(text).map_err(|error| {
             // The parser's words may take several lines; a message of this program takes one.
-            at(error.span(), error.message().lines().map(str::trim).collect::<Vec<_>>().join(", "))
+            let why = error.message().lines().map(str::trim).collect::<Vec<_>>().join(", ");
+            let is_bare =
+                ["invalid boolean", "invalid float", "invalid integer"].iter().any(|words| why.starts_with(words));
+            at(error.span(), if is_bare { format!("{why}: if it is a text, put it in double quotes") } else { why })
         })?;
         let directory = path.parent().unwrap_or(Path::new(""));
-        file.check(directory)
+        file.check(directory, lookup)
             .map(|config| Self { path: path.to_owned(), ..config })
             .map_err(|(span, why)| at(span, why))
     }
@@ -255,7 +269,7 @@ pub(crate) const DAEMON_ID_MAX: u64 = (1 << 53) - 1;
 /// The most daemons of one federation; more would need another way to tell them of each other.
 pub(crate) const MEMBERS_MAX: usize = 256;
 /// A certificate that somebody has got hold of is of no use to them for long.
-const CERTIFICATE_LIFE: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const CERTIFICATE_LIFE: Duration = Duration::from_secs(24 * 3600);
 /// Shorter, and a busy machine would not get round to renewing it.
 const CERTIFICATE_LIFE_MIN: Duration = Duration::from_secs(5);
 const CERTIFICATE_LIFE_MAX: Duration = Duration::from_secs(400 * 24 * 3600);
@@ -337,7 +351,7 @@ impl FileEgress {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FileApi {
-    listen: SocketAddr,
+    listen: Spanned<String>,
     url: Spanned<String>,
     domain: Option<Spanned<String>>,
     certificate: Place,
@@ -356,9 +370,9 @@ struct FileApi {
 }
 
 impl FileApi {
-    fn check(self, directory: &Path, federation: &str) -> Result<Api, Wrong> {
+    fn check(self, directory: &Path, federation: &str, lookup: Lookup) -> Result<Api, Wrong> {
         Ok(Api {
-            listen: self.listen,
+            listen: socket(&self.listen, lookup)?,
             url: check_url(&self.url)?,
             domain: self.domain.map(|domain| workspaces::check_domain(domain, self.url.as_ref())).transpose()?,
             certificate: directory.join(self.certificate),
@@ -381,7 +395,7 @@ impl FileApi {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FilePeers {
-    listen: SocketAddr,
+    listen: Spanned<String>,
     certificate: Place,
     key: Place,
     ca: Place,
@@ -394,7 +408,7 @@ struct FilePeers {
 }
 
 impl FilePeers {
-    fn check(self, directory: &Path) -> Result<Peers, Wrong> {
+    fn check(self, directory: &Path, lookup: Lookup) -> Result<Peers, Wrong> {
         let authority = match (self.authority_certificate, self.authority_key) {
             (Some(certificate), Some(key)) => Some(AuthorityFiles {
                 certificate: directory.join(certificate.into_inner()),
@@ -407,7 +421,7 @@ impl FilePeers {
             }
         };
         Ok(Peers {
-            listen: self.listen,
+            listen: socket(&self.listen, lookup)?,
             certificate: directory.join(self.certificate),
             key: directory.join(self.key),
             ca: directory.join(self.ca),
@@ -423,7 +437,7 @@ struct FileMember {
     daemon: u64,
     region: RegionName,
     name: String,
-    peers: SocketAddr,
+    peers: Spanned<String>,
     api: String,
 }
 
@@ -443,15 +457,15 @@ fn default_pid_file() -> Place {
 type Wrong = (Option<Range<usize>>, String);
 
 impl File {
-    fn check(self, directory: &Path) -> Result<Config, Wrong> {
+    fn check(self, directory: &Path, lookup: Lookup) -> Result<Config, Wrong> {
         if !is_segment(self.federation.as_ref()) {
             let why = format!("federation {:?}: write lower case letters, digits and '-'", self.federation.as_ref());
             return Err((Some(self.federation.span()), why));
         }
         let daemon = *self.daemon.as_ref();
         let daemon_span = self.daemon.span();
-        let api = self.api.check(directory, self.federation.as_ref())?;
-        let members = check_members(self.member)?;
+        let api = self.api.check(directory, self.federation.as_ref(), lookup)?;
+        let members = check_members(self.member, lookup)?;
         let egress = self.egress.rules()?;
         let raft = match self.raft {
             Some(timing) => check_timing(timing)?,
@@ -488,7 +502,7 @@ impl File {
             pid_file: directory.join(self.pid_file),
             log_format: self.log_format,
             api,
-            peers: self.peers.check(directory)?,
+            peers: self.peers.check(directory, lookup)?,
             members,
             egress,
             fairness: self.fairness,
@@ -531,7 +545,7 @@ fn check_issuer(issuer: &Spanned<String>) -> Result<String, Wrong> {
     Ok(text.to_owned())
 }
 
-fn check_members(entries: Vec<Spanned<FileMember>>) -> Result<Vec<Member>, Wrong> {
+fn check_members(entries: Vec<Spanned<FileMember>>, lookup: Lookup) -> Result<Vec<Member>, Wrong> {
     if entries.len() > MEMBERS_MAX {
         let why = format!("{} members are more than {MEMBERS_MAX}: remove some", entries.len());
         return Err((entries.last().map(Spanned::span), why));
@@ -547,7 +561,8 @@ fn check_members(entries: Vec<Spanned<FileMember>>) -> Result<Vec<Member>, Wrong
         if !is_segment(&entry.name) {
             return wrong(format!("member name {:?}: write lower case letters, digits and '-'", entry.name));
         }
-        if entry.peers.port() == 0 {
+        let peers = socket(&entry.peers, lookup)?;
+        if peers.port() == 0 {
             return wrong(format!("member {}: peers has port 0: write the port that others reach", entry.name));
         }
         for other in &members {
@@ -555,8 +570,8 @@ fn check_members(entries: Vec<Spanned<FileMember>>) -> Result<Vec<Member>, Wrong
                 format!("daemon = {}", entry.daemon)
             } else if other.name == entry.name {
                 format!("name = {:?}", entry.name)
-            } else if other.peers == entry.peers {
-                format!("peers = \"{}\"", entry.peers)
+            } else if other.peers == peers {
+                format!("peers = \"{peers}\"")
             } else {
                 continue;
             };
@@ -569,12 +584,15 @@ fn check_members(entries: Vec<Spanned<FileMember>>) -> Result<Vec<Member>, Wrong
             daemon: DaemonId(entry.daemon),
             region: entry.region,
             name: entry.name,
-            peers: entry.peers,
+            peers,
             api: entry.api,
         });
     }
     Ok(members)
 }
+
+#[cfg(test)]
+mod reference_test;
 
 #[cfg(test)]
 mod tests {

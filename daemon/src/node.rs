@@ -135,6 +135,7 @@ impl Node {
             Arc::clone(&clock),
         ));
         let api_config = ApiConfig {
+            commit: hanse_usage::COMMIT,
             url: config.api.url.clone(),
             domain: config.api.domain.clone(),
             workspaces: config.workspaces,

@@ -4,6 +4,7 @@
 //! work ends, then the group, while Raft is still heard, and the links last.
 
 mod audit_log;
+pub(crate) mod check;
 
 use std::io::{self, Read};
 use std::net::SocketAddr;

@@ -1,7 +1,11 @@
-//! How a daemon gets its place: `hansed up`, `hansed join`, and the processes that `hansed up` looks after.
+//! How a daemon gets its place: `hansed up`, `hansed init`, `hansed join`, and the processes that `hansed up` looks after.
 
+mod balancer;
+mod config_text;
+pub(crate) mod init;
 pub(crate) mod join;
 pub(crate) mod kubeconfig;
+pub(crate) mod machine;
 pub(crate) mod prepare;
 pub(crate) mod probe;
 pub(crate) mod supervise;

@@ -1,58 +1,42 @@
-//! The page about installing is typed as it stands, on machines that are booted for it, with the accidents that an installed
-//! daemon has to bear.
+//! The package is built, and the page about installing is typed as it stands, on machines with networks of their own. Then come the
+//! accidents that an installed daemon has to bear.
 
-use std::path::Path;
+use std::collections::BTreeMap;
 use std::process::Command;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use hanse_tests::binary::{binary, project};
+use hanse_tests::federation::Federation;
 use hanse_tests::machine::{Machine, hindrance};
 
-/// The page's lines for a shell, by section and block, as they are to be typed here.
-struct Page {
-    text: String,
-}
+/// In the order of their names.
+const HOSTS: &str = "192.0.2.1 eu-1.example.net\n192.0.2.2 eu-2.example.net\n192.0.2.3 eu-3.example.net\n192.0.2.5 us-1.example.net us.example.net
+192.0.2.1 eu.example.net\n192.0.2.2 eu.example.net\n192.0.2.3 eu.example.net";
 
-impl Page {
-    fn read(programs: &Path) -> Result<Self> {
-        let text = std::fs::read_to_string(project().join("docs/operate/install.md"))?;
-        // The programs are built already, and the machines have no others' addresses.
-        let text = text.replace("cargo build", ": cargo build").replace("192.0.2.", "127.0.0.");
-        Ok(Self { text: text.replace("target/release", &programs.display().to_string()) })
+struct Site(BTreeMap<&'static str, Machine>);
+
+impl Site {
+    /// Types a line at a machine. `ssh eu-1 COMMAND` in it stands for what the command prints there.
+    fn types(&self, name: &str, line: &str) -> Result<String> {
+        let mut line = line.to_owned();
+        if let Some((before, rest)) = line.split_once("ssh eu-1 ") {
+            let (command, after) = rest.split_at(rest.find([')', '>']).context("the command ends")?);
+            line = format!("{before}echo '{}' {after}", self.types("eu-1", command.trim_matches([' ', '\'']))?.trim());
+        }
+        let bounded = format!("cd\nread -rd '' line <<'END' || true\n{line}\nEND\ntimeout 120 bash -ec \"$line\"");
+        self.0[name].types(&bounded).with_context(|| format!("at {name}"))
     }
 
-    fn blocks(&self, section: u32) -> Result<Vec<&str>> {
-        let (_, rest) = self.text.split_once(&format!("\n## {section}. ")).context("the page has the section")?;
-        let section = rest.split("\n## ").next().unwrap_or_default();
-        let blocks: Vec<&str> =
-            section.split("```sh\n").skip(1).filter_map(|block| block.split("```").next()).collect();
-        ensure!(!blocks.is_empty(), "the section has lines to type: {section}");
-        Ok(blocks)
-    }
-
-    fn follow(&self, machine: &Machine, section: u32) -> Result<()> {
-        for block in self.blocks(section)? {
-            types(machine, block).with_context(|| format!("section {section}"))?;
+    /// Types the lines `NAME# COMMAND` of a page.
+    fn follow(&self, page: &str, mut after: impl FnMut(&str, String) -> Result<()>) -> Result<()> {
+        for (at, line) in
+            std::fs::read_to_string(project().join(page))?.lines().filter_map(|line| line.split_once("# "))
+        {
+            for name in self.0.keys().filter(|name| **name == at || at == "all") {
+                after(line, self.types(name, line)?)?;
+            }
         }
         Ok(())
-    }
-}
-
-fn types(machine: &Machine, lines: &str) -> Result<String> {
-    machine.types(&format!("cd {}\n{lines}", project().display()))
-}
-
-fn until(machine: &Machine, command: &str, shown: &str) -> Result<()> {
-    let begin = Instant::now();
-    loop {
-        let output = types(machine, command);
-        if output.as_ref().is_ok_and(|output| output.contains(shown)) {
-            return Ok(());
-        }
-        ensure!(begin.elapsed() < PATIENCE, "`{command}` does not show {shown}: {output:?}");
-        sleep(Duration::from_millis(200));
     }
 }
 
@@ -76,56 +60,82 @@ fn the_installation_works_line_by_line_and_survives_accidents() -> Result<()> {
         println!("skipped: {why}");
         return Ok(());
     }
-    let programs = binary("hansed")?;
-    let programs = programs.parent().context("an executable has a directory")?;
-    let page = Page::read(programs)?;
-    let project = project();
-    let directories = [project.as_path(), programs];
-    let first = Machine::boot(&directories, None)?;
-    for section in 1..=6 {
-        page.follow(&first, section)?;
-    }
-    let modes = types(&first, "stat -c '%a %U %n' /etc/hanse/credentials/* /etc/hanse/hansed.toml /var/lib/hanse")?;
-    ensure!(modes.matches("600 root /etc/hanse/credentials/").count() == 5, "{modes}");
-    ensure!(modes.contains("640 root /etc/hanse/hansed.toml\n700 hanse /var/lib/hanse"), "{modes}");
-    types(&first, &format!("{KUBECTL} create configmap before --from-literal=a=b"))?;
-    lose_the_disk(&first)?;
-    begin_anew(&first)?;
-    let token = types(&first, page.blocks(7)?[0])?;
-    let second = Machine::boot(&directories, Some(&first))?;
-    for section in 1..=2 {
-        page.follow(&second, section)?;
-    }
-    types(&second, &format!("TOKEN={}\n{}", token.trim(), page.blocks(7)?[1]))?;
-    until(&first, "hanse --data-dir /var/lib/hanse members", "eu-2")?;
-    until(&second, "hanse --data-dir /var/lib/hanse region", "2/2")?;
-    page.follow(&second, 9)?;
-    for section in 9..=10 {
-        page.follow(&first, section)?;
+    let (_turn, packages) = (Federation::turn(), tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?);
+    let mut build = Command::new(project().join("packaging/deb"));
+    let built = build
+        .env("PROGRAMS", binary("")?)
+        .env("OUT", packages.path())
+        .env("DPKG_DEB_COMPRESSOR_TYPE", "none")
+        .output()?;
+    ensure!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let boot = |name| {
+        let machine = Machine::boot(&[packages.path()])?;
+        // An image for containers forbids packages to touch services.
+        machine.types(&format!(
+            "rm -f /usr/sbin/policy-rc.d; echo '{HOSTS}' >>/etc/hosts; ln -s {}/*.deb /root",
+            packages.path().display()
+        ))?;
+        Ok((name, machine))
+    };
+    let site = Site(["eu-1", "eu-2", "eu-3", "laptop", "us-1"].into_iter().map(boot).collect::<Result<_>>()?);
+    Machine::connect(&site.0.values().collect::<Vec<_>>())?;
+    site.follow("docs/operate/install.md", |line, printed| {
+        if line.starts_with("hansed init") {
+            println!("{printed}");
+            ensure!(printed.contains("hansed join --address HOST --token A"));
+            site.types("eu-1", &format!("find /etc/hanse -type f | xargs sha256sum >sums; {line}; sha256sum -c sums"))?;
+            site.types("eu-1", ACCIDENTS)?;
+        }
+        Ok(())
+    })?;
+    site.follow("docs/operate/service.md", |_, _| Ok(()))?;
+    for (name, line, shown) in [
+        ("laptop", "systemctl start hansed; systemctl is-active hansed || true", "inactive"),
+        (
+            "laptop",
+            "kubectl --kubeconfig hanse.yaml -s https://eu-3.example.net:6443/clusters/root get configmap before",
+            "before",
+        ),
+        (
+            "eu-1",
+            "stat -c '%a %U' /etc/hanse/{admin,region.key,tokens.csv} /var/lib/hanse",
+            "700 root\n600 hanse\n600 hanse\n700 hanse",
+        ),
+        (
+            "eu-1",
+            "setpriv --reuid nobody hanse status 2>&1 || true",
+            "permission denied for /var/lib/hanse/admin.sock: use sudo",
+        ),
+        ("eu-2", CREDENTIALS, "active"),
+        (
+            "eu-1",
+            "dpkg --purge hanse; ls /etc/hanse/hansed.toml /var/lib/hanse/data/log; systemctl is-active hansed || true",
+            "inactive",
+        ),
+        ("laptop", "kubectl --kubeconfig hanse.yaml get configmap before", "before"),
+    ] {
+        let printed = site.types(name, line)?;
+        ensure!(printed.contains(shown), "{name}# {line}\n{printed}");
     }
     Ok(())
 }
 
-/// A region's only daemon finds no data: there is nobody whom it could ask, and it must not begin the region anew.
-fn lose_the_disk(machine: &Machine) -> Result<()> {
-    types(machine, "systemctl stop hansed\nmv /var/lib/hanse/data /root/data")?;
-    ensure!(types(machine, "systemctl start hansed").is_err(), "it starts without its data");
-    until(machine, "journalctl --no-pager -u hansed", "it has lost its disk")?;
-    types(machine, "systemctl stop hansed\nmv /root/data /var/lib/hanse/data\nsystemctl start hansed")?;
-    types(machine, &format!("{KUBECTL} get configmap before"))?;
-    Ok(())
-}
+/// A region's only daemon loses its disk, and must not begin the region anew. Root types the commands for emergencies, and the daemon
+/// can use what they make.
+const ACCIDENTS: &str = "export KUBECONFIG=/etc/hanse/admin/kubeconfig
+kubectl create configmap before; hanse backup region --to eu.backup
+systemctl stop hansed; mv /var/lib/hanse/data .
+if systemctl start hansed; then exit 1; fi
+until journalctl -u hansed | grep 'it has lost its disk'; do sleep 0.2; done
+systemctl stop hansed; mv data /var/lib/hanse
+hansed recover --config /etc/hanse/hansed.toml --force; systemctl start hansed; kubectl get configmap before
+systemctl stop hansed; rm -r /var/lib/hanse/*
+hansed restore --from eu.backup --config /etc/hanse/hansed.toml; systemctl start hansed; kubectl get configmap before";
 
-/// Root types the commands for emergencies, and the daemon can use what they make.
-fn begin_anew(machine: &Machine) -> Result<()> {
-    types(machine, "hanse --data-dir /var/lib/hanse backup region --to /root/eu.backup\nsystemctl stop hansed")?;
-    types(machine, "hansed recover --config /etc/hanse/hansed.toml --force\nsystemctl start hansed")?;
-    types(machine, &format!("{KUBECTL} get configmap before"))?;
-    types(machine, "systemctl stop hansed\nrm -rf /var/lib/hanse/data")?;
-    types(machine, "hansed restore --from /root/eu.backup --config /etc/hanse/hansed.toml\nsystemctl start hansed")?;
-    types(machine, &format!("{KUBECTL} get configmap before"))?;
-    Ok(())
-}
+/// Keys as root's files, which systemd hands to the daemon: the layout of `systemd/hansed.toml`.
+const CREDENTIALS: &str = r##"cd /etc/hanse; mv *.key tokens.csv credentials; chown root credentials/*
+sed -Ei 's#"([a-z-]*\.key|tokens.csv)"#"/run/credentials/hansed.service/\1"#' hansed.toml
+systemctl restart hansed; hansed check; until hanse status; do sleep 1; done; systemctl is-active hansed"##;
 
 #[test]
 fn the_unit_is_hardened() -> Result<()> {
@@ -143,6 +153,3 @@ fn the_unit_is_hardened() -> Result<()> {
     ensure!(output.status.success(), "more exposed than 1.5:\n{shown}");
     Ok(())
 }
-
-const KUBECTL: &str = "kubectl --kubeconfig /root/keys/kubeconfig";
-const PATIENCE: Duration = Duration::from_secs(60);

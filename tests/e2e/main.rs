@@ -2,6 +2,7 @@
 
 #![allow(clippy::print_stdout, reason = "a test tells what it saw, and what it skipped")]
 
+mod address;
 mod audit;
 mod backup;
 mod clients;
@@ -31,6 +32,7 @@ mod renewal;
 mod replica;
 mod shell;
 mod tour;
+mod usage;
 mod watch;
 
 use std::time::{Duration, Instant};

@@ -59,7 +59,7 @@ fn checkout(federation: &Federation) -> Result<TempDir> {
 fn walk(page: &str, federation: &Federation, places: &[(String, String)]) -> Result<TempDir> {
     let page = fs::read_to_string(project().join(page))?;
     let steps = steps(&page)?;
-    ensure!(steps.len() >= 10, "the tour has {} steps", steps.len());
+    ensure!(steps.len() >= 3, "the tour has {} steps", steps.len());
     let (home, place) = (tempfile::tempdir()?, checkout(federation)?);
     // Lines that set variables hold for all that come after them.
     let mut variables = String::new();
@@ -155,6 +155,11 @@ fn the_first_commands_of_the_readme_leave_both_programs_ready() -> Result<()> {
 #[test]
 fn the_tour_of_the_readme_works_line_by_line() -> Result<()> {
     walk_three_regions("README.md")
+}
+
+#[test]
+fn the_tour_of_five_minutes_works_line_by_line() -> Result<()> {
+    walk_three_regions("docs/use/tour.md")
 }
 
 #[test]

@@ -58,12 +58,17 @@ impl Federation {
         Self::up_logging(regions, daemons, None)
     }
 
+    /// Waits until no federation of another test runs, and keeps it so.
+    pub fn turn() -> MutexGuard<'static, ()> {
+        ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// As [`Federation::up`], with what the daemons are to log (`HANSE_LOG`).
     ///
     /// # Errors
     /// As for [`Federation::up`].
     pub fn up_logging(regions: &str, daemons: usize, logging: Option<&'static str>) -> Result<Self> {
-        let turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+        let turn = Self::turn();
         let mut federation = Self {
             directory: tempfile::tempdir()?,
             up: None,
@@ -89,7 +94,7 @@ impl Federation {
     /// # Errors
     /// It is no such directory, or not ready in time.
     pub fn open(kept: &Path, change: impl FnOnce(&Path) -> Result<()>) -> Result<Self> {
-        let turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+        let turn = Self::turn();
         let directory = tempfile::tempdir()?;
         let copied = Command::new("cp").arg("-r").arg(kept.join(".")).arg(directory.path()).status()?;
         ensure!(copied.success(), "{} cannot be copied", kept.display());

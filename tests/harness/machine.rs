@@ -32,15 +32,13 @@ pub fn hindrance() -> Option<&'static str> {
 }
 
 impl Machine {
-    /// Boots a machine that sees these directories, on a network of its own, or on that of another one.
+    /// Boots a machine that sees these directories, on a network of its own.
     ///
     /// # Errors
     /// It does not come up.
-    pub fn boot(directories: &[&Path], beside: Option<&Self>) -> Result<Self> {
-        let network = beside.map(|other| format!("/proc/{}/ns/net", other.first)).unwrap_or_default();
+    pub fn boot(directories: &[&Path]) -> Result<Self> {
         let mut keeper = Command::new("unshare")
             .args(["--mount", "--propagation=private", "bash", "-c", include_str!("machine.sh"), "machine"])
-            .arg(network)
             .args(directories)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -61,6 +59,26 @@ impl Machine {
                 _ => sleep(Duration::from_millis(100)),
             }
         }
+    }
+
+    /// Joins the machines by a switch in the first one. They have the addresses 192.0.2.1, 192.0.2.2 and so on.
+    ///
+    /// # Errors
+    /// The system refuses.
+    pub fn connect(machines: &[&Self]) -> Result<()> {
+        let switch = machines.first().context("a network has machines")?;
+        switch.types("ip link add switch up type bridge")?;
+        for (number, machine) in (1..).zip(machines) {
+            let pair = format!(
+                "link add port{number} netns {} type veth peer name wire netns {}",
+                switch.first, machine.first
+            );
+            ensure!(Command::new("ip").args(pair.split(' ')).status()?.success(), "ip {pair} fails");
+            switch.types(&format!("ip link set port{number} master switch up"))?;
+            machine.types(&format!("ip address add 192.0.2.{number}/24 dev wire; ip link set wire up"))?;
+        }
+        // The first one's address is on its wire, as any other's.
+        switch.types("ip link set switch arp off").map(drop)
     }
 
     /// A command of root's there, in the words of bash.

@@ -1,8 +1,7 @@
 # Boots systemd as process 1 of a machine of its own: this machine's files, with changes that stay in memory, and processes,
 # control groups and mounts of its own. Prints the id that process 1 has outside, and lives until the standard input ends. Then
 # nothing of it is left. To be started in a mount namespace of its own.
-#   $1     network namespace to be in (a path); a new one when it is empty
-#   $2...  directories to be seen there, read-only
+# Arguments: directories to be seen there, read-only
 set -eu
 state=$(mktemp -d)
 mount -t tmpfs -o size=2g tmpfs "$state"
@@ -11,15 +10,13 @@ mkdir "$state/changes" "$state/work" "$root" "$state/groups"
 mount -t overlay -o "lowerdir=/,upperdir=$state/changes,workdir=$state/work" overlay "$root"
 mount -t cgroup2 cgroup2 "$state/groups"
 mkdir "$group"
-for directory in "${@:2}"; do
+for directory in "$@"; do
     mkdir -p "$root$directory"
     mount --bind -o ro "$directory" "$root$directory"
 done
-network=(unshare --net)
-[ -z "$1" ] || network=(nsenter "--net=$1")
 (
     echo "$BASHPID" >"$group/cgroup.procs"
-    exec "${network[@]}" unshare --fork --kill-child --pid --mount --uts --ipc --cgroup \
+    exec unshare --net --fork --kill-child --pid --mount --uts --ipc --cgroup \
         env -i container=hanse-test PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin bash -euc '
             cd "$0"
             mount -t proc proc proc

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use hanse_store::format;
 
+use crate::config::names::with_names;
 use crate::status::{DaemonStatus, Finding, RegionStatus, Severity, TreeStatus};
 
 /// What is wrong, the worst first.
@@ -15,7 +16,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
     for region in regions {
         found.region(region);
         for daemon in &region.daemons {
-            found.daemon(daemon);
+            found.daemon(daemon, region);
         }
         found.tree(region, regions);
         found.formats(region);
@@ -156,7 +157,7 @@ impl Found {
         }
     }
 
-    fn daemon(&mut self, daemon: &DaemonStatus) {
+    fn daemon(&mut self, daemon: &DaemonStatus, region: &RegionStatus) {
         let about = format!("daemon {}", daemon.name);
         if !daemon.reachable {
             let why = daemon.error.clone().unwrap_or_else(|| "it gives no answer".to_owned());
@@ -195,7 +196,9 @@ impl Found {
         for follower in daemon.followers.iter().filter(|follower| follower.lag > LAG_ENTRIES) {
             self.warning(
                 about.clone(),
-                format!("daemon {} lags {} entries behind it", follower.daemon, follower.lag),
+                with_names(&format!("daemon {} lags {} entries behind it", follower.daemon, follower.lag), |id| {
+                    Some(&region.daemons.iter().find(|other| other.daemon == id.0)?.name)
+                }),
                 "it catches up by itself; if the number grows, look at that daemon's disk and link",
             );
         }

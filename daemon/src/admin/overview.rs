@@ -446,7 +446,9 @@ impl Overview {
                 let skew_ms = status.now_ms.and_then(|theirs| skew(theirs, asked_ms, answered_ms));
                 DaemonStatus { name, daemon, reachable: true, error: None, skew_ms, ..status }
             }
-            Err(error) => DaemonStatus { name, daemon, error: Some(error), ..DaemonStatus::default() },
+            Err(error) => {
+                DaemonStatus { name, daemon, error: Some(self.forwarding.named(&error)), ..DaemonStatus::default() }
+            }
         }
     }
 
@@ -464,7 +466,9 @@ impl Overview {
             Request::Version {} => {
                 let (own, region) = (self.config.own(), self.config.region.as_str());
                 let gone = self.removed().map(|_why| &own.name);
-                Ok(json!({"version": VERSION, "name": own.name, "region": region, "gone": gone}))
+                Ok(
+                    json!({"version": VERSION, "commit": hanse_usage::COMMIT.0, "name": own.name, "region": region, "gone": gone}),
+                )
             }
             Request::Backup { .. } | Request::Restore { .. } => return Err("this daemon gives no files".to_owned()),
             other => return self.change_members(other).await,
@@ -481,7 +485,7 @@ impl Questions for Overview {
 
 impl Administration for Overview {
     fn answer(&self, request: Request) -> BoxFuture<'_, Result<Value, String>> {
-        Box::pin(self.respond(request))
+        Box::pin(async { self.respond(request).await.map_err(|why| self.forwarding.named(&why)) })
     }
 }
 

@@ -483,6 +483,7 @@ mod tests {
         let (federation, clock): (Arc<dyn Federation>, Arc<dyn Clock>) =
             (Arc::new(Alone(home)), Arc::new(SystemClock::default()));
         let config = ApiConfig {
+            commit: ("", ""),
             url: url.clone(),
             domain: None,
             workspaces: hanse_api::limits::WorkspaceLimits::default(),

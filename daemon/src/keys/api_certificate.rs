@@ -10,7 +10,7 @@ use rcgen::KeyPair;
 use rustls::client::verify_server_name;
 use rustls::server::ParsedCertificate;
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, ServerName};
+use rustls_pki_types::{CertificateDer, DnsName, ServerName};
 use x509_parser::parse_x509_certificate;
 
 use crate::config::Config;
@@ -23,14 +23,16 @@ use crate::keys::pki::{MADE_HERE, PUBLIC, PkiError, SECRET, SERVER_LIFE, exists,
 /// # Errors
 /// See [`PkiError`].
 pub(crate) fn take_own(config: &Config) -> Result<Option<String>, PkiError> {
-    let given = if exists(&config.api.certificate)? { read_file(&config.api.certificate)? } else { String::new() };
-    let Some(address) = unnamed_address(config, &given) else { return Ok(None) };
+    let given = kept(config)?;
+    let unnamed = unnamed_address(config, &given);
+    if unnamed.is_none() && (names_all(config, &given) || !is_made_here(&given)) {
+        return Ok(None);
+    }
     let Some(authority) = trusted_authority(config)? else {
-        return Ok(Some(format!(
+        let (certificate, key) = (config.api.certificate.display(), config.api.key.display());
+        return Ok(unnamed.map(|address| format!(
             "the API's certificate does not name {address}, and clients refuse it there: put one that names it, and its key, in the \
-             places of {} and {}",
-            config.api.certificate.display(),
-            config.api.key.display()
+             places of {certificate} and {key}"
         )));
     };
     let key = KeyPair::generate().map_err(|source| make(&config.own().name, source))?.serialize_pem();
@@ -38,37 +40,43 @@ pub(crate) fn take_own(config: &Config) -> Result<Option<String>, PkiError> {
     sign(config, &authority, &key).map(|()| None)
 }
 
-/// Signs a new certificate by the same key, where the one that is there was made by Hanse, and ends soon or does not name this
+/// Signs a new certificate by the same key, where there is none, or the one that is there was made by Hanse, and ends soon or does not name this
 /// daemon's address. Tells whether it did.
 ///
 /// # Errors
 /// See [`PkiError`].
 pub(crate) fn renew(config: &Config) -> Result<bool, PkiError> {
-    let kept = read_file(&config.api.certificate)?;
-    let is_good = time_left(&kept) > SERVER_LIFE / 3
-        && !begins_later(&kept)
-        && unnamed_address(config, &kept).is_none()
-        && names_workspaces(config, &kept);
-    if is_good || !is_made_here(&kept) {
+    let kept = kept(config)?;
+    let is_good = time_left(&kept) > SERVER_LIFE / 3 && !begins_later(&kept) && names_all(config, &kept);
+    if is_good || !kept.is_empty() && !is_made_here(&kept) {
         return Ok(false);
     }
     let Some(authority) = trusted_authority(config)? else { return Ok(false) };
     sign(config, &authority, &read_file(&config.api.key)?).map(|()| true)
 }
 
-/// The address at which clients reach this daemon and which the certificate, PEM, does not name. Nothing where it does, or where
-/// it names the region by a name of its own: then clients come by that.
-pub(crate) fn unnamed_address(config: &Config, certificate_pem: &str) -> Option<IpAddr> {
-    let own = address(config);
-    let names = |name: &ServerName<'_>| is_for(certificate_pem, name);
-    let is_named = names(&ServerName::from(own)) || shared_name(config).is_some_and(|name| names(&name));
-    (!is_named).then_some(own)
+/// The host at which clients come, and which the certificate, PEM, does not name: the region's, or else this daemon's own.
+pub(crate) fn unnamed_address(config: &Config, certificate_pem: &str) -> Option<String> {
+    let host = shared_name(config).or_else(|| own_name(config)).unwrap_or_else(|| address(config).into());
+    (!is_for(certificate_pem, &host)).then(|| host.to_str().into_owned())
 }
 
-/// Whether the certificate holds for the host names of workspaces, where they have any.
-fn names_workspaces(config: &Config, certificate_pem: &str) -> bool {
-    let name = config.api.domain.as_ref().and_then(|domain| ServerName::try_from(format!("root.{domain}")).ok());
-    name.is_none_or(|name| is_for(certificate_pem, &name))
+/// All that a certificate of Hanse's names, beside loopback and workspaces.
+fn hosts(config: &Config) -> impl Iterator<Item = ServerName<'static>> {
+    [Some(address(config).into()), own_name(config), shared_name(config)].into_iter().flatten()
+}
+
+fn names_all(config: &Config, certificate_pem: &str) -> bool {
+    let workspace = config.api.domain.as_ref().and_then(|domain| ServerName::try_from(format!("root.{domain}")).ok());
+    hosts(config).chain(workspace).all(|host| is_for(certificate_pem, &host))
+}
+
+fn own_name(config: &Config) -> Option<ServerName<'static>> {
+    DnsName::try_from(host_of(&config.own().api).to_owned()).ok().map(ServerName::DnsName)
+}
+
+fn kept(config: &Config) -> Result<String, PkiError> {
+    if exists(&config.api.certificate)? { read_file(&config.api.certificate) } else { Ok(String::new()) }
 }
 
 fn is_for(certificate_pem: &str, name: &ServerName<'_>) -> bool {
@@ -79,12 +87,13 @@ fn is_for(certificate_pem: &str, name: &ServerName<'_>) -> bool {
 }
 
 fn sign(config: &Config, authority: &RegionAuthority, key_pem: &str) -> Result<(), PkiError> {
-    let mut addresses = vec![address(config), IpAddr::from([127, 0, 0, 1]), IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1])];
+    let mut addresses = vec![IpAddr::from([127, 0, 0, 1]), IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1])];
     let mut names = vec!["localhost".to_owned()];
-    match shared_name(config) {
-        Some(ServerName::IpAddress(shared)) => addresses.push(shared.into()),
-        Some(ServerName::DnsName(shared)) => names.push(shared.as_ref().to_owned()),
-        _ => {}
+    for host in hosts(config) {
+        match host {
+            ServerName::IpAddress(address) => addresses.push(address.into()),
+            name => names.push(name.to_str().into_owned()),
+        }
     }
     names.extend(config.api.domain.iter().map(|domain| format!("*.{domain}")));
     addresses.sort_unstable();
@@ -119,7 +128,7 @@ fn shared_name(config: &Config) -> Option<ServerName<'static>> {
 }
 
 /// The host of an URL, without the brackets of an IPv6 address.
-fn host_of(url: &str) -> &str {
+pub(crate) fn host_of(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let authority = rest.split('/').next().unwrap_or(rest);
     match authority.strip_prefix('[') {
@@ -190,7 +199,7 @@ mod tests {
         assert!(renew(&config).unwrap() && unnamed_address(&config, &shown(&config)).is_none());
         // All daemons of the region answer to one name.
         config.api.url = "https://eu.example.com:6443".to_owned();
-        config.api.listen = "192.0.2.4:6443".parse().unwrap();
+        assert_eq!(unnamed_address(&config, &shown(&config)).as_deref(), Some("eu.example.com"));
         assert!(renew(&config).unwrap() && unnamed_address(&config, &shown(&config)).is_none());
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use hanse_api::auth::authenticate::Authenticator;
 use hanse_api::auth::token::Issuer;
 use hanse_api::auth::token_file::TokenTable;
-use hanse_sync::identity::Identity;
+use hanse_sync::identity::{Identity, peer_of_chain};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -28,6 +28,14 @@ pub(crate) enum KeyError {
         /// What the disk says.
         source: io::Error,
     },
+    /// The configuration names another daemon than its certificate.
+    #[error("{path} is not our own certificate: {why}: correct federation, region and daemon in the configuration", path = path.display())]
+    Foreign {
+        /// The certificate.
+        path: PathBuf,
+        /// Whom it names.
+        why: String,
+    },
     /// It does not hold what it should.
     #[error("{path} cannot be used: {why}: replace it", path = path.display())]
     Content {
@@ -44,8 +52,15 @@ pub(crate) enum KeyError {
 /// See [`KeyError`].
 pub(crate) fn peer_identity(config: &Config) -> Result<Identity, KeyError> {
     let der = |certificates: Vec<CertificateDer<'static>>| certificates.iter().map(|der| der.to_vec()).collect();
+    let (path, chain) = (&config.peers.certificate, certificates(&config.peers.certificate)?);
+    match peer_of_chain(&chain, &config.federation) {
+        Ok(peer) if (peer.daemon, &peer.region) == (config.daemon, &config.region) => Ok(()),
+        Ok(peer) => Err(format!("it is of daemon {} in region {}", peer.daemon, peer.region)),
+        Err(error) => Err(error.to_string()),
+    }
+    .map_err(|why| KeyError::Foreign { path: path.clone(), why })?;
     Ok(Identity {
-        certificates: der(certificates(&config.peers.certificate)?),
+        certificates: der(chain),
         key: key(&config.peers.key)?.secret_der().to_vec(),
         roots: der(certificates(&config.peers.ca)?),
     })

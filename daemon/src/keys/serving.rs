@@ -124,7 +124,7 @@ fn read(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<Read, K
     let tls = key_files::api_tls(config, clients)?;
     let (not_before_ms, not_after_ms) = key_files::validity(&config.api.certificate).unwrap_or_default();
     let kept = read_file(&config.api.certificate).unwrap_or_default();
-    let unnamed = api_certificate::unnamed_address(config, &kept).map(|address| address.to_string());
+    let unnamed = api_certificate::unnamed_address(config, &kept);
     Ok((tls, CertificateStatus { purpose: "api".to_owned(), not_before_ms, not_after_ms, error: None, unnamed }))
 }
 

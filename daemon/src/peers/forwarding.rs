@@ -19,6 +19,7 @@ use hanse_sync::stream::{ReceiveHalf, Stream};
 use hanse_sync::transport::Transport;
 use tokio::time::{Instant, timeout_at};
 
+use crate::config::names::with_names;
 use crate::config::{Config, region_of};
 use crate::peers::directory::Directories;
 use crate::peers::long_stream::Stalls;
@@ -145,13 +146,19 @@ impl Forwarding {
         directory.member(daemon).map_or_else(|| "a daemon".to_owned(), |member| member.name.clone())
     }
 
+    /// See [`with_names`].
+    pub(crate) fn named(&self, text: &str) -> String {
+        let directory = self.directories.now();
+        with_names(text, |daemon| Some(&directory.member(daemon)?.name))
+    }
+
     /// A failure in words for people, who know daemons by their names.
     fn describe(&self, daemon: DaemonId, error: &LinkError) -> String {
         let name = self.name(daemon);
         match error {
             LinkError::Unreachable { why, .. } | LinkError::Unanswered { why, .. } => format!("{name}: {why}"),
             LinkError::Refused { why, .. } => format!("{name}: {why}"),
-            other => format!("{name}: {other}"),
+            other => self.named(&format!("{name}: {other}")),
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -21,6 +21,14 @@ use crate::process::owner;
 #[derive(Debug)]
 pub(crate) struct ProcessLock {
     _file: File,
+    path: PathBuf,
+}
+
+impl Drop for ProcessLock {
+    /// A number that stayed could be another process's one day.
+    fn drop(&mut self) {
+        drop(std::fs::remove_file(&self.path));
+    }
 }
 
 /// Why the lock cannot be had.
@@ -53,10 +61,11 @@ impl ProcessLock {
     pub(crate) fn take(path: &Path) -> Result<Self, LockError> {
         let disk = |source: io::Error| LockError::Disk { path: path.to_owned(), source };
         let mut file = open(path).map_err(disk)?;
-        owner::give_file(&file, path).map_err(disk)?;
         let begin = Instant::now();
         loop {
             match rustix::fs::fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
+                // Its last holder has removed the file that this process waited at.
+                Ok(()) if file.metadata().map_err(disk)?.nlink() == 0 => file = open(path).map_err(disk)?,
                 Ok(()) => break,
                 Err(Errno::AGAIN | Errno::ACCESS) if begin.elapsed() < GOING_MAX => sleep(LOOK_EVERY),
                 Err(Errno::AGAIN | Errno::ACCESS) => {
@@ -66,9 +75,10 @@ impl ProcessLock {
                 Err(error) => return Err(disk(error.into())),
             }
         }
+        owner::give_file(&file, path).map_err(disk)?;
         file.set_len(0).map_err(disk)?;
         writeln!(file, "{}", std::process::id()).map_err(disk)?;
-        Ok(Self { _file: file })
+        Ok(Self { _file: file, path: path.to_owned() })
     }
 
     /// The process that holds the lock at the path, if any.

@@ -22,9 +22,7 @@ use rustix::process::{Gid, Uid};
 /// # Errors
 /// The system refuses.
 pub(crate) fn give_to_owner_of_directory(path: &Path) -> io::Result<()> {
-    let Some(owner) = owner_of_directory(path)? else { return Ok(()) };
-    let path = std::ffi::CString::new(path.as_os_str().as_bytes())?;
-    Ok(give(CWD, &path, owner)?)
+    give_to_owner_of(parent(path), path)
 }
 
 /// The same for a file that was made at the path and is open.
@@ -32,27 +30,32 @@ pub(crate) fn give_to_owner_of_directory(path: &Path) -> io::Result<()> {
 /// # Errors
 /// As above.
 pub(crate) fn give_file(file: &File, path: &Path) -> io::Result<()> {
-    match owner_of_directory(path)? {
+    match owner_of(parent(path))? {
         Some((user, group)) => Ok(fchown(file, Some(user), Some(group))?),
         None => Ok(()),
     }
 }
 
-/// The same for each thing that is in the directory.
+/// As [`give_to_owner_of_directory`], to the owner of another directory.
 ///
 /// # Errors
 /// As above.
-pub(crate) fn give_contents_to_owner(directory: &Path) -> io::Result<()> {
-    fs::read_dir(directory)?.try_for_each(|entry| give_to_owner_of_directory(&entry?.path()))
+pub(crate) fn give_to_owner_of(directory: &Path, path: &Path) -> io::Result<()> {
+    let Some(owner) = owner_of(directory)? else { return Ok(()) };
+    let path = std::ffi::CString::new(path.as_os_str().as_bytes())?;
+    Ok(give(CWD, &path, owner)?)
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Nobody for those who cannot give anything away.
-fn owner_of_directory(path: &Path) -> io::Result<Option<(Uid, Gid)>> {
+fn owner_of(directory: &Path) -> io::Result<Option<(Uid, Gid)>> {
     if !rustix::process::geteuid().is_root() {
         return Ok(None);
     }
-    let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
-    let directory = fs::metadata(directory.unwrap_or(Path::new(".")))?;
+    let directory = fs::metadata(directory)?;
     Ok(Some((Uid::from_raw(directory.uid()), Gid::from_raw(directory.gid()))))
 }
 

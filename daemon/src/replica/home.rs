@@ -17,6 +17,7 @@ use hanse_store::state::State;
 use hanse_store::txn::{Outcome, Txn};
 use tokio::time::timeout;
 
+use crate::config::names::with_names;
 use crate::process::disk_space::{Room, Space};
 
 /// The store's state machine, as a group drives it.
@@ -72,7 +73,12 @@ impl GroupHome {
     }
 
     fn unavailable(&self, error: &dyn std::fmt::Display) -> HomeError {
-        HomeError::Unavailable { group: self.id.clone(), why: error.to_string() }
+        HomeError::Unavailable { group: self.id.clone(), why: self.named(&error.to_string()) }
+    }
+
+    fn named(&self, text: &str) -> String {
+        let view = self.hub.view();
+        with_names(text, |daemon| Some(&view.membership().roster()?.member(daemon)?.name))
     }
 
     fn full(&self, why: String) -> HomeError {
@@ -84,7 +90,7 @@ impl GroupHome {
             let free = self.space.bytes().map_or(0, |(free, _)| free >> 20);
             return Err(self.full(format!("the disk of its log has {free} MiB left, less than the reserve")));
         }
-        let unknown = |why: String| HomeError::Unknown { group: self.id.clone(), why };
+        let unknown = |why: String| HomeError::Unknown { group: self.id.clone(), why: self.named(&why) };
         match self.group.propose(txn.encode()).await {
             Ok(proposed) => Outcome::decode(&proposed.outcome).map_err(|error| unknown(error.to_string())),
             Err(ProposeError::TooLarge { bytes, bytes_max }) => Err(HomeError::TooLarge { bytes, bytes_max }),

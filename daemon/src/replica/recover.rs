@@ -13,6 +13,7 @@ use hanse_raft::config::GroupConfig;
 use hanse_raft::restore::{Remains, salvage};
 use hanse_store::machine::Machine;
 use hanse_store::state::State;
+use hanse_usage::quoted;
 
 use crate::config::{Config, group_of};
 use crate::process::lock::ProcessLock;
@@ -150,7 +151,7 @@ fn ask(config: &Config) -> io::Result<()> {
         out,
         "what others have acknowledged and this disk does not hold would be lost for good; if they do not come back, type: hansed \
          recover --config {} --force",
-        config.path.display()
+        quoted(&config.path)
     )
 }
 

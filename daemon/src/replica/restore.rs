@@ -20,6 +20,7 @@ use hanse_store::roster::{Member, MemberRole};
 use hanse_store::snapshot::{self, SnapshotError};
 use hanse_store::state::State;
 use hanse_sync::join::{Target, root};
+use hanse_usage::quoted;
 
 use crate::config::{Config, group_of};
 use crate::keys::key_files::{self, KeyError};
@@ -342,7 +343,7 @@ fn tell(config: &Config, head: &Head, begun: Revision) -> io::Result<()> {
 
 /// How a region that has begun anew goes on.
 pub(crate) fn what_next(config: &Config, out: &mut dyn Write) -> io::Result<()> {
-    writeln!(out, "next: hansed run --config {}", config.path.display())?;
+    writeln!(out, "next: hansed run --config {}", quoted(&config.path))?;
     writeln!(
         out,
         "then let other daemons join it anew, in new directories (hanse token create, hansed join): who was a member is none any more"

@@ -22,6 +22,7 @@ use crate::keys::pki::{
     make_signing_key, read_file, write_file,
 };
 use crate::process::lock::{LockError, ProcessLock};
+use crate::setup::balancer;
 use crate::setup::kubeconfig::Kubeconfig;
 
 /// What the command line asks for; what it leaves out is taken from the directory, or else from the defaults.
@@ -174,7 +175,11 @@ pub(crate) fn prepare(directory: &Path, wish: &Wish) -> Result<Prepared, Prepare
     let record = Record::load_or_make(&directory, wish)?;
     let pki = Pki::load_or_make(&directory)?;
     let mut daemons = Vec::with_capacity(record.ids.len());
-    for plan in record.plans() {
+    for mut plan in record.plans() {
+        // Daemons that are only prepared run without `hansed up`, and so without its balancer.
+        if wish.starts && record.daemons > 1 {
+            plan.shared.set_port(plan.shared.port() + balancer::PORT_OFFSET);
+        }
         let calls_here = wish.starts && record.address().is_loopback();
         daemons.push(make_daemon(&directory, (&record, &plan, calls_here), &pki)?);
     }
@@ -206,7 +211,8 @@ struct Plan {
     daemon: DaemonId,
     api: SocketAddr,
     peers: SocketAddr,
-    url: String,
+    /// The region's address.
+    shared: SocketAddr,
 }
 
 struct Pki {
@@ -324,8 +330,7 @@ impl Record {
                 daemon: DaemonId(*id),
                 api: port(position, 0),
                 peers: port(position, 1),
-                // Without a balancer in front, the region's address is that of its first daemon.
-                url: format!("https://{}", port(position - number, 0)),
+                shared: port(position - number, 0),
             })
             .collect()
     }
@@ -453,7 +458,7 @@ fn make_kubeconfig(directory: &Path, record: &Record, daemons: &[Config], pki: &
 
 /// The configuration file of a daemon, written for a reader.
 fn render(record: &Record, plan: &Plan, calls_here: bool) -> String {
-    let Plan { name, region, daemon, api, peers, url } = plan;
+    let Plan { name, region, daemon, api, peers, shared } = plan;
     let federation = &record.federation;
     let founder = record.regions.first().map_or("", RegionName::as_str);
     let authority = authority_lines(region);
@@ -469,7 +474,7 @@ admin_socket = "admin.sock"
 
 [api]
 listen = "{api}"
-url = "{url}"
+url = "https://{shared}"
 certificate = "api.crt"
 key = "api.key"
 client_ca = "../pki/client-ca.crt"

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use hanse_usage::quoted;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc;
@@ -134,7 +135,7 @@ impl Daemons {
             text.push_str(&format!("  last lines of {}:\n", log.display()));
             lines.iter().for_each(|line| text.push_str(&format!("    {line}\n")));
         }
-        let (executable, config) = (self.executable.display(), daemon.config.path.display());
+        let (executable, config) = (quoted(&self.executable), quoted(&daemon.config.path));
         text.push_str(&format!("  it is not restarted; start it again with:\n    {executable} run --config {config}"));
         text
     }

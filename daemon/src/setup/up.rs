@@ -1,5 +1,6 @@
 //! `hansed up`: a whole federation on one machine, for trying, developing and testing.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -8,11 +9,14 @@ use std::time::Duration;
 
 use clap::Args;
 use hanse_base::id::RegionName;
+use hanse_usage::quoted;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use crate::setup::prepare::{DEFAULT_PORT_BASE, PrepareError, Prepared, Wish, check_regions, prepare};
+use crate::setup::balancer;
+use crate::setup::machine::parse_host;
+use crate::setup::prepare::{CONFIG_FILE, DEFAULT_PORT_BASE, PrepareError, Prepared, Wish, check_regions, prepare};
 use crate::setup::probe::Probe;
 use crate::setup::supervise::Daemons;
 
@@ -29,11 +33,11 @@ pub(crate) struct UpArgs {
     /// Where keys, configuration, logs and data are kept; run again on the same directory, everything is still there
     #[arg(long, value_name = "DIR", default_value = "hanse-data", env = "HANSE_DATA_DIR")]
     data_dir: PathBuf,
-    /// Daemon i listens on P + 10 i (Kubernetes API, TCP) and P + 10 i + 1 (peers, UDP) [default: 6443]
+    /// Daemon i listens on P + 10 i (Kubernetes API, TCP) and P + 10 i + 1 (peers, UDP). A region of several has one address, two ports above its first [default: 6443]
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1..))]
     port_base: Option<u16>,
     /// This machine's address, for daemons that clients and daemons on other machines are to reach [default: 127.0.0.1]
-    #[arg(long, value_name = "IP", value_parser = parse_address)]
+    #[arg(long, value_name = "HOST", value_parser = parse_address)]
     address: Option<IpAddr>,
     /// Make or complete the directory and stop: daemons are then started with `hansed run`
     #[arg(long)]
@@ -41,10 +45,10 @@ pub(crate) struct UpArgs {
 }
 
 const EXAMPLES: &str = "Examples:
-  hansed up                                   three regions (eu, us, ap) of one daemon each
-  hansed up --regions local                   one region, one daemon: a Kubernetes-style API on a laptop
-  hansed up --daemons 3                       three regions of three daemons each
-  hansed up --data-dir /tmp/b --port-base 7443   a second federation beside the first
+  hansed up                      three regions (eu, us, ap) of one daemon each
+  hansed up --regions local      one region, one daemon
+  hansed up --daemons 3          three regions of three daemons each
+  hansed up --data-dir b --port-base 7443      a second federation
 
 When it says `ready`:
   export KUBECONFIG=$PWD/hanse-data/kubeconfig
@@ -104,11 +108,13 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
         let config = prepared.daemons.first().map_or_else(|| Path::new(""), |config| config.path.as_path());
         say(format_args!(
             "prepared; start each daemon with its own file, for example:\n  hansed run --config {}",
-            config.display()
+            quoted(config.as_ref())
         ));
         return Ok(());
     }
     let probe = Probe::new(&std::fs::read(prepared.directory.join("pki/api-ca.crt"))?)?;
+    let _balancers = balancer::start(&prepared.daemons, &probe).await?;
+    joined(&prepared).iter().for_each(say);
     let mut stops = Stops::new()?;
     let mut daemons = Daemons::start(&std::env::current_exe()?, prepared.daemons.clone())?;
     let started = tokio::select! {
@@ -124,6 +130,22 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
         say("all daemons have ended");
     }
     started.map(|_| ())
+}
+
+/// What to say where daemons have joined in the directory: a region may have no majority without them.
+fn joined(prepared: &Prepared) -> Option<String> {
+    let configs = std::fs::read_dir(&prepared.directory).ok()?.flatten().map(|entry| entry.path().join(CONFIG_FILE));
+    let others = configs.filter(|path| path.is_file() && !prepared.daemons.iter().any(|own| own.path == *path));
+    let commands: BTreeSet<_> =
+        others.map(|path| format!("  hansed run --config {}\n", quoted(path.as_ref()))).collect();
+    (!commands.is_empty()).then(|| {
+        format!(
+            "these daemons have joined, and `hansed up` does not start them; start those that are still members:\n{}\
+             if a first daemon was removed, start all with `hansed run`; to begin afresh, delete {}",
+            String::from_iter(commands),
+            prepared.directory.display()
+        )
+    })
 }
 
 /// Waits until every daemon answers, and until every daemon knows the way to `root`.
@@ -181,7 +203,10 @@ async fn answers(
         let asked = tokio::task::spawn_blocking(move || probe.get(address, path, token.as_deref())).await;
         let why = match asked {
             Ok(Ok((200, _))) => return Ok(()),
-            Ok(Ok((status, line))) => format!("{path} answers {status} {}", line.chars().take(200).collect::<String>()),
+            Ok(Ok((status, line))) => {
+                let refusal: serde_json::Value = serde_json::from_str(&line).unwrap_or_default();
+                format!("{path} answers {status} {:.200}", refusal["message"].as_str().unwrap_or(&line))
+            }
             Ok(Err(error)) => format!("{path}: {error}"),
             Err(error) => format!("{path}: {error}"),
         };
@@ -246,8 +271,8 @@ fn next_steps(prepared: &Prepared) -> String {
     };
     format!(
         "  export KUBECONFIG={}\n  kubectl get workspaces\n{other}  hanse --data-dir {} status\n\nCtrl-C ends all daemons; the data stays.",
-        prepared.kubeconfig.display(),
-        prepared.directory.display()
+        quoted(&prepared.kubeconfig),
+        quoted(&prepared.directory)
     )
 }
 
@@ -260,7 +285,7 @@ pub(crate) fn parse_region(text: &str) -> Result<RegionName, String> {
 }
 
 fn parse_address(text: &str) -> Result<IpAddr, String> {
-    let address: IpAddr = text.parse().map_err(|error| format!("{error}: write one like 192.0.2.1"))?;
+    let address = parse_host(text)?.socket.ip();
     if address.is_unspecified() { Err("others need an address that they reach".to_owned()) } else { Ok(address) }
 }
 

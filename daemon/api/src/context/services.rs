@@ -29,6 +29,7 @@ pub(crate) struct Services {
     pub(crate) url: String,
     /// The certificates with which clients verify this API, PEM; empty when they are not known.
     pub(crate) root_ca: String,
+    pub(crate) commit: (&'static str, &'static str),
     pub(crate) egress: Arc<dyn Egress>,
     pub(crate) authenticator: Authenticator,
     pub(crate) region_keys: Arc<RegionKeys>,

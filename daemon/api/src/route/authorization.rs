@@ -265,6 +265,10 @@ async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) ->
         return Ok(located);
     }
     Err(match text.id() {
+        // kcp's plugin says "not found" after a 403 of discovery, and gives up on a 404.
+        None if inquiry.user.is_administrator() && matches!(&*inquiry.request.rest, "/api" | "/apis") => {
+            inquiry.refused(&format!("there is no workspace {}", text.as_str()))
+        }
         None if inquiry.user.is_administrator() => {
             Failure::NotFound(Subject::new("tenancy.kcp.io", "workspaces", text.as_str()))
         }

@@ -63,6 +63,8 @@ pub struct ApiConfig {
     /// The certificates with which clients verify this API, PEM, for the ConfigMap `kube-root-ca.crt` of each namespace;
     /// empty when they are not known.
     pub root_ca: String,
+    /// The commit of the program and its time, for `/version`.
+    pub commit: (&'static str, &'static str),
     /// Each workspace has the host name `<id>.<domain>`.
     pub domain: Option<String>,
     /// What the owner has set for workspaces.
@@ -122,6 +124,7 @@ impl Api {
             workspaces: config.workspaces,
             workspace_issuers: WorkspaceIssuers::new(Arc::clone(&config.egress)),
             url: config.url,
+            commit: config.commit,
             root_ca: config.root_ca,
             egress: config.egress,
             authenticator: config

@@ -27,7 +27,7 @@ pub(crate) fn has(kind: &RequestKind) -> bool {
 /// There is no such page, or check.
 pub(crate) fn page(services: &Services, request: &Request, place: &Place) -> Result<Answer, Failure> {
     match &request.kind {
-        RequestKind::Version => Ok(json_page(version())),
+        RequestKind::Version => Ok(json_page(version(services.commit))),
         RequestKind::OpenId(path) => {
             let issuer = services.issuer().ok_or(Failure::NoSuchPath)?;
             let state = services.federation.local().view();

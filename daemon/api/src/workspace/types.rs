@@ -149,7 +149,14 @@ impl<'a> Resolver<'a> {
             let above = self.state.tree().get(&cluster).and_then(|node| node.parent.clone());
             next = (path.is_empty() && cluster.as_str() != ROOT).then(|| above.unwrap_or_else(root));
         }
-        Err(self.unusable(&format!("{}:{name}", if path.is_empty() { ROOT } else { path })))
+        let path = if path.is_empty() { ROOT } else { path };
+        Err(match self.unusable(&format!("{path}:{name}")) {
+            // kcp's words hide from tenants which types there are.
+            Failure::Forbidden(_, why, _) if self.call.user.is_administrator() => self.forbidden(format!(
+                "there is no type {name}; `kubectl get workspacetypes` in {path} lists them ({why})"
+            )),
+            hidden => hidden,
+        })
     }
 
     /// The type and all that it extends, each once, bases first.

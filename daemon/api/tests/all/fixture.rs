@@ -310,6 +310,7 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
     }
     let egress = Arc::new(HttpsEgress::new(AddressRules::default().with_loopback()));
     let config = ApiConfig {
+        commit: ("", ""),
         url,
         domain: None,
         workspaces: WorkspaceLimits::default(),

@@ -1,0 +1,26 @@
+//! Raft and the links know daemons by their numbers; people know their names.
+
+use hanse_base::id::DaemonId;
+
+/// The text with a name in place of each `daemon <number>` that has one.
+pub(crate) fn with_names<'a>(text: &str, name_of: impl Fn(DaemonId) -> Option<&'a str>) -> String {
+    let mut pieces = text.split("daemon ");
+    let first = pieces.next().unwrap_or_default().to_owned();
+    pieces.fold(first, |named, piece| {
+        let (digits, rest) = piece.split_at(piece.find(|c: char| !c.is_ascii_digit()).unwrap_or(piece.len()));
+        match digits.parse().ok().and_then(|number| name_of(DaemonId(number))) {
+            Some(name) => named + name + rest,
+            None => named + "daemon " + piece,
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn whole_numbers_of_known_daemons_are_replaced() {
+        let named =
+            super::with_names("daemon 7: ask daemon 78, the daemon of daemon 7", |id| (id.0 == 7).then_some("eu-1"));
+        assert_eq!(named, "eu-1: ask daemon 78, the daemon of eu-1");
+    }
+}

@@ -1,0 +1,43 @@
+//! `hansed check`: reads all that a start reads, and changes nothing. The daemon may run meanwhile.
+
+use std::sync::Arc;
+
+use super::{RunError, audit_log};
+use crate::config::Config;
+use crate::config::audit::Audit;
+use crate::keys::authority::RegionAuthority;
+use crate::keys::credentials::{Credentials, CredentialsState};
+use crate::keys::pki::read_file;
+use crate::keys::{api_certificate, key_files};
+use crate::replica::encrypted_disk::EncryptedDisk;
+
+/// What to print of a configuration that can start.
+///
+/// # Errors
+/// The first file that cannot be used.
+pub(crate) fn check(config: &Config) -> Result<String, RunError> {
+    let clients = key_files::client_verifier(config)?;
+    key_files::root_ca(config)?;
+    Credentials::load(config, &key_files::authenticator(config, Arc::clone(&clients))?, CredentialsState::default())?;
+    key_files::api_tls(config, clients)?;
+    key_files::peer_identity(config)?;
+    if let Some(files) = &config.peers.authority {
+        RegionAuthority::load(&files.certificate, &files.key, &config.federation, &config.region)?;
+    }
+    // Opening the log would create it, as whoever types this.
+    config.audit.clone().map(|audit| audit_log::open(&Audit { file: None, ..audit })).transpose()?;
+    EncryptedDisk::of(config)?;
+    let warning = api_certificate::unnamed_address(config, &read_file(&config.api.certificate)?).map(|host| {
+        format!(
+            "warning: {} does not name {host}: replace it, unless Hanse has signed it\n",
+            config.api.certificate.display()
+        )
+    });
+    let (path, name) = (config.path.display(), &config.own().name);
+    Ok(format!(
+        "{}{path} is valid: {name} of region {} at {}",
+        warning.unwrap_or_default(),
+        config.region,
+        config.api.url
+    ))
+}

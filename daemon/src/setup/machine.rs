@@ -1,0 +1,218 @@
+//! Where a new daemon lives: its name, its addresses and its directories, for `hansed init` and `hansed join`.
+
+use std::fs;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use clap::Args;
+use hanse_base::id::is_segment;
+use hanse_usage::STATE_DIRECTORY;
+use hanse_usage::quoted;
+use rustls_pki_types::ServerName;
+
+use crate::config::address::Address;
+use crate::keys::api_certificate::host_of;
+use crate::process::owner;
+use crate::replica::lineage;
+use crate::setup::prepare::{CONFIG_FILE, DEFAULT_PORT_BASE};
+
+/// The configuration of an installed daemon.
+pub(crate) const INSTALLED: &str = "/etc/hanse/hansed.toml";
+/// Beside the first daemon's configuration: what is the administrator's, and not the daemon's.
+pub(super) const ADMIN: &str = "admin";
+/// What Debian's `/etc/hosts` gives the machine's own name.
+const OWN_NAME: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct MachineArgs {
+    /// Where clients and other daemons reach this machine: a name or an IP address. It uses TCP port 6443 and the next one for UDP
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = parse_host, required_unless_present = "api_listen")]
+    address: Option<Address>,
+    /// The name that leads to all daemons of the region [default: the address of its first daemon]
+    #[arg(long, value_name = "HOST[:PORT]", alias = "api-url", value_parser = parse_url)]
+    region_address: Option<String>,
+    /// The daemon's name [default: the first part of --address]
+    #[arg(long)]
+    name: Option<String>,
+    /// Keep everything in this directory, and start nothing [default: /etc/hanse and /var/lib/hanse]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Do not enable and start hansed.service
+    #[arg(long)]
+    no_start: bool,
+    /// Where the API listens
+    #[arg(long, value_name = "HOST:PORT", help_heading = "Other ports")]
+    api_listen: Option<Address>,
+    /// Where it listens for other daemons (UDP)
+    #[arg(long, value_name = "HOST:PORT", help_heading = "Other ports")]
+    peers_listen: Option<Address>,
+    /// Where others reach that port
+    #[arg(long, value_name = "HOST:PORT", help_heading = "Other ports")]
+    advertise_peers: Option<Address>,
+}
+
+pub(super) struct Machine {
+    pub(super) name: String,
+    /// Its own URL, and its region's where that was given.
+    pub(super) api: String,
+    pub(super) url: Option<String>,
+    pub(super) peers: Address,
+    pub(super) api_listen: SocketAddr,
+    pub(super) peers_listen: SocketAddr,
+    /// Keys lie beside it.
+    pub(super) config: PathBuf,
+    /// The directory of what the daemon writes.
+    pub(super) state: PathBuf,
+    starts: bool,
+}
+
+impl MachineArgs {
+    /// Fills in the defaults. `unnamed` names a daemon that has an IP address only.
+    pub(super) fn machine(self, unnamed: impl FnOnce(IpAddr) -> String) -> Result<Machine> {
+        let api = self.address.clone().or_else(|| self.api_listen.clone()).context("give --address")?;
+        let (host, _) = api.text.rsplit_once(':').unwrap_or_default();
+        let port = self.peers_listen.as_ref().map(|own| own.socket.port()).or(api.socket.port().checked_add(1));
+        let port = port.context("the next port is for other daemons: give a lower one")?;
+        let peers = self.advertise_peers.or_else(|| self.peers_listen.clone().filter(|_| self.address.is_none()));
+        let peers =
+            peers.unwrap_or_else(|| Address { text: format!("{host}:{port}"), socket: (api.socket.ip(), port).into() });
+        let (text, socket) = (&peers.text, peers.socket);
+        ensure!(
+            !socket.ip().is_unspecified() && socket.port() != 0,
+            "others cannot reach {text}: say where they do with --address HOST or --advertise-peers HOST:PORT"
+        );
+        let is_name = |address: &Address| address.text.parse::<SocketAddr>().is_err();
+        ensure!(
+            !is_name(&peers) || socket.ip() != OWN_NAME,
+            "{text} is {OWN_NAME} here, which others cannot reach: give the name its real address in /etc/hosts"
+        );
+        let label = host.split('.').next().filter(|_| is_name(&api)).map(str::to_ascii_lowercase);
+        let name = self.name.or(label).unwrap_or_else(|| unnamed(socket.ip()));
+        ensure!(is_segment(&name), "name {name:?}: write lower case letters, digits and '-' with --name");
+        // A name can get another address, and one behind NAT is not the machine's own.
+        let api_listen = self.api_listen.map_or_else(
+            || match api.socket.ip() {
+                own if own.is_loopback() || !is_name(&api) && UdpSocket::bind((own, 0)).is_ok() => api.socket,
+                IpAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, api.socket.port()).into(),
+                IpAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, api.socket.port()).into(),
+            },
+            |given| given.socket,
+        );
+        let directory = self.data_dir.map(std::path::absolute).transpose()?;
+        Ok(Machine {
+            name,
+            api: format!("https://{}", api.text),
+            url: self.region_address,
+            peers,
+            api_listen,
+            peers_listen: self.peers_listen.map_or_else(|| (api_listen.ip(), port).into(), |given| given.socket),
+            config: directory.as_ref().map_or_else(|| INSTALLED.into(), |directory| directory.join(CONFIG_FILE)),
+            // As sd_booted(3).
+            starts: directory.is_none() && !self.no_start && Path::new("/run/systemd/system").is_dir(),
+            state: directory.unwrap_or_else(|| STATE_DIRECTORY.into()),
+        })
+    }
+}
+
+impl Machine {
+    /// The directory of the configuration and the keys.
+    pub(super) fn keys(&self) -> &Path {
+        self.config.parent().unwrap_or(&self.state)
+    }
+
+    /// The URL of a region that this daemon founds.
+    pub(super) fn founding_url(&self) -> Result<&str> {
+        let url = self.url.as_ref().unwrap_or(&self.api);
+        let is_any = host_of(url).parse().is_ok_and(|address: IpAddr| address.is_unspecified());
+        ensure!(
+            !is_any,
+            "clients cannot reach {}: say where they do with --address HOST or --api-url https://HOST:PORT",
+            self.api_listen
+        );
+        Ok(url)
+    }
+
+    /// Makes the directories, unless another daemon has lived there.
+    pub(super) fn prepare(&self) -> Result<()> {
+        for directory in [self.keys(), &self.state] {
+            let is_new = !directory.exists();
+            let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
+            made.and_then(|()| Ok(rustix::fs::access(directory, rustix::fs::Access::WRITE_OK)?)).map_err(|error| {
+                anyhow!("{} cannot be written: {error}: use sudo, or give another --data-dir", directory.display())
+            })?;
+            if is_new {
+                owner::give_to_owner_of_directory(directory)?;
+            }
+        }
+        let data = self.state.join("data");
+        // An attempt that was interrupted may have left the lineage there.
+        let is_harmless = |entry: fs::DirEntry| {
+            [lineage::FILE, "lost+found"].iter().any(|name| entry.file_name().to_string_lossy().starts_with(name))
+        };
+        let is_free = match fs::read_dir(&data) {
+            Ok(mut entries) => entries.all(|entry| entry.is_ok_and(is_harmless)),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        };
+        ensure!(is_free, "{} is the data of another daemon: move it away first", data.display());
+        Ok(())
+    }
+
+    /// Gives the files to the daemon's user, who owns the directory of the state.
+    pub(super) fn hand_over(&self) -> io::Result<()> {
+        for entry in fs::read_dir(self.keys())?.chain(fs::read_dir(&self.state)?) {
+            let path = entry?.path();
+            // systemd reads `credentials` as root.
+            if ![ADMIN, "credentials"].iter().any(|name| path.ends_with(name)) {
+                owner::give_to_owner_of(&self.state, &path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the service. Where it does not, it returns the command that starts the daemon.
+    pub(super) fn start(&self) -> Result<Option<String>> {
+        if !self.starts {
+            let by_hand = format!("hansed run --config {}", quoted(&self.config));
+            let is_installed = self.config == Path::new(INSTALLED);
+            return Ok(Some(if is_installed {
+                format!("systemctl enable --now hansed    # or: runuser -u hanse -- {by_hand}")
+            } else {
+                by_hand
+            }));
+        }
+        let status = Command::new("systemctl").args(["enable", "--quiet", "--now", "hansed"]).status();
+        ensure!(
+            status.is_ok_and(|status| status.success()),
+            "hansed.service does not start: see `journalctl -u hansed`"
+        );
+        Ok(None)
+    }
+}
+
+fn with_port(text: &str) -> String {
+    match text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(address) => SocketAddr::from((address, DEFAULT_PORT_BASE)).to_string(),
+        Err(_) if text.contains(':') => text.to_owned(),
+        Err(_) => format!("{text}:{DEFAULT_PORT_BASE}"),
+    }
+}
+
+/// A host, with or without a port.
+pub(super) fn parse_host(text: &str) -> Result<Address, String> {
+    with_port(text).parse()
+}
+
+/// The name need not be in DNS yet.
+fn parse_url(text: &str) -> Result<String, String> {
+    let authority =
+        text.strip_prefix("https://").map_or_else(|| with_port(text), |rest| rest.trim_end_matches('/').to_owned());
+    let is_plain = !authority.contains('@') && authority.parse::<http::uri::Authority>().is_ok();
+    let is_valid = is_plain && ServerName::try_from(host_of(&authority)).is_ok();
+    is_valid
+        .then(|| format!("https://{authority}"))
+        .ok_or_else(|| "write a host such as eu.example.net, or https://HOST:PORT".to_owned())
+}
