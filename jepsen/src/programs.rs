@@ -22,6 +22,12 @@ pub fn build() -> Result<Programs> {
     let project = project.map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(".."), PathBuf::from);
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(project).args(["build", "--quiet", "--bin", "hansed", "--bin", "hanse"]);
+    // Cargo sets these for what it runs, and ring's build script watches them: all that uses ring would be compiled again.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|start| name.to_string_lossy().starts_with(start)) {
+            cargo.env_remove(name);
+        }
+    }
     // As the README's commands have built them, `cargo run --release --bin hansed` and `cargo test --workspace`: another
     // selection has other features, and compiles all dependencies again.
     cargo.arg(if directory.ends_with("release") { "--release" } else { "--workspace" });

@@ -36,6 +36,12 @@ fn build() -> Result<PathBuf> {
     }
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(project()).args(["build", "--quiet", "--bin", "hansed", "--bin", "hanse"]);
+    // Cargo sets these for what it runs, and ring's build script watches them: all that uses ring would be compiled again.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|start| name.to_string_lossy().starts_with(start)) {
+            cargo.env_remove(name);
+        }
+    }
     // As the README's commands have built them, `cargo test --workspace` and `cargo run --release --bin hansed`: another
     // selection has other features, and compiles all dependencies again.
     cargo.arg(if cfg!(debug_assertions) { "--workspace" } else { "--release" });
