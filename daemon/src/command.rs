@@ -13,7 +13,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing_subscriber::EnvFilter;
 
 use crate::config::{Config, LogFormat};
-use crate::process::threads;
+use crate::process::{privacy, threads};
 use crate::replica::recover::RecoverArgs;
 use crate::replica::restore::RestoreArgs;
 use crate::replica::{recover, restore};
@@ -108,6 +108,9 @@ pub fn main() -> ExitCode {
 }
 
 fn start(command: Command) -> anyhow::Result<()> {
+    if matches!(command, Command::Run(_) | Command::Restore(_) | Command::Recover(_)) {
+        privacy::restrict_new_files();
+    }
     match command {
         Command::Up(args) => {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -51,6 +51,7 @@ use crate::node::{Ground, Node, Stops, Tasks};
 use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::notify::{Progress, notify};
+use crate::process::privacy;
 use crate::process::watchdog::{BEAT_EVERY, Watchdog, Watched};
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{self, FoundingError};
@@ -126,6 +127,7 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     let config = Arc::new(config);
     let mut stops = Signals::new(stop_with_stdin)?;
     let _lock = ProcessLock::take(&config.pid_file)?;
+    privacy::repair(&config);
     let mut daemon = tokio::select! {
         started = starting(Daemon::start(config)) => started?,
         // It may wait for others, or for room on its disk, as long as it likes: nobody depends on it yet.

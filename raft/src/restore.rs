@@ -17,6 +17,7 @@ use crate::log::Log;
 use crate::machine::{Machine, Snapshot};
 use crate::segment::Identity;
 use crate::snapshots::Snapshots;
+pub use crate::snapshots::snapshot_directory;
 use crate::work::work;
 
 /// Where the log of a restored group begins.

@@ -77,6 +77,12 @@ impl Drop for Unfinished {
     }
 }
 
+/// Where a group keeps its snapshots.
+#[must_use]
+pub fn snapshot_directory(group_directory: &Path) -> PathBuf {
+    group_directory.join("snapshot")
+}
+
 impl Snapshots {
     /// Finds the current snapshot, and lets the machine restore it. Blocks.
     pub(crate) fn open(
@@ -85,7 +91,7 @@ impl Snapshots {
         machine: &mut dyn Machine,
     ) -> Result<Self, StartError> {
         let group_directory = &config.directory;
-        let directory = group_directory.join("snapshot");
+        let directory = snapshot_directory(group_directory);
         disk.create_directory(&directory).map_err(|error| StartError::disk("create", &directory, error))?;
         disk.sync_directory(group_directory).map_err(|error| StartError::disk("sync", group_directory, error))?;
         let mut paths = disk.list(&directory).map_err(|error| StartError::disk("list", &directory, error))?;
@@ -109,7 +115,7 @@ impl Snapshots {
     /// The files of a group that has no snapshot yet. Blocks.
     pub(crate) fn fresh(disk: Arc<dyn Disk>, config: &GroupConfig) -> Result<Self, StartError> {
         let group_directory = &config.directory;
-        let directory = group_directory.join("snapshot");
+        let directory = snapshot_directory(group_directory);
         disk.create_directory(&directory).map_err(|error| StartError::disk("create", &directory, error))?;
         disk.sync_directory(group_directory).map_err(|error| StartError::disk("sync", group_directory, error))?;
         let found = disk.list(&directory).map_err(|error| StartError::disk("list", &directory, error))?;

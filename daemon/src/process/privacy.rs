@@ -1,0 +1,43 @@
+//! Data and keys are for their owner only, whatever the umask is or was.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::Path;
+
+use hanse_raft::restore::{log_directory, snapshot_directory};
+use rustix::fs::Mode;
+use rustix::process::{geteuid, umask};
+
+use crate::config::Config;
+
+const OTHERS: u32 = 0o077;
+
+/// From now on this process creates files, directories and sockets for its own user only.
+pub(crate) fn restrict_new_files() {
+    umask(Mode::from_raw_mode(OTHERS));
+}
+
+/// Takes the rights of others from the data and the keys, with a line in the log for each. Blocks.
+pub(crate) fn repair(config: &Config) {
+    let Config { data, api, peers, .. } = config;
+    let authority = peers.authority.as_ref().map(|files| &files.key);
+    let optional = api.service_account_key.iter().chain(&config.encryption_keys).chain(authority);
+    [data, &api.key, &api.tokens, &peers.key].into_iter().chain(optional).for_each(|path| restrict(path));
+    for directory in [log_directory(data), snapshot_directory(data)] {
+        restrict(&directory);
+        fs::read_dir(directory).into_iter().flatten().flatten().for_each(|entry| restrict(&entry.path()));
+    }
+}
+
+/// Another user's file stays as it is: its mode may be what lets this daemon read it.
+fn restrict(path: &Path) {
+    let own =
+        fs::metadata(path).ok().filter(|file| file.uid() == geteuid().as_raw() && (file.is_file() || file.is_dir()));
+    let Some(mode) = own.map(|file| file.mode()).filter(|mode| mode & OTHERS != 0) else { return };
+    match fs::set_permissions(path, Permissions::from_mode(mode & !OTHERS)) {
+        Ok(()) => tracing::warn!(path = %path.display(), "others had access: it is for its owner only now"),
+        Err(error) => {
+            tracing::warn!(path = %path.display(), %error, "others have access: correct that with `chmod go=`")
+        }
+    }
+}
