@@ -50,7 +50,7 @@ use crate::members::reconciler::Follow;
 use crate::node::{Ground, Node, Stops, Tasks};
 use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
-use crate::process::notify::{Progress, notify};
+use crate::process::notify::{Progress, notify, ready};
 use crate::process::privacy;
 use crate::process::watchdog::{BEAT_EVERY, Watchdog, Watched};
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
@@ -138,7 +138,8 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
         }
     };
     let watchdog = Watchdog::start(std::mem::take(&mut daemon.watched))?;
-    notify(Progress::Ready);
+    let mut telling = JoinSet::new();
+    telling.spawn(ready());
     let mut failure = daemon.group.failure();
     let ended = tokio::select! {
         reason = stops.next() => Ok(reason),
@@ -155,6 +156,7 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
         }
     };
     tracing::info!(reason, "stopping");
+    telling.shutdown().await;
     notify(Progress::Stopping);
     // Loops end now, each in its turn; what does not end in time is cut off below.
     drop(watchdog);

@@ -10,6 +10,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
+const RETRY: Duration = Duration::from_millis(100);
+
 /// What is told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Progress<'a> {
@@ -30,6 +32,23 @@ pub(crate) fn notify(progress: Progress<'_>) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
     if let Err(error) = send(&socket, progress) {
         tracing::warn!(?socket, %error, "the service manager cannot be told");
+    }
+}
+
+/// Tells the manager that the daemon is ready, until its queue has room: without this message it would end the daemon.
+pub(crate) async fn ready() {
+    let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
+    if let Err(error) = send_ready(&socket).await {
+        tracing::warn!(?socket, %error, "the service manager cannot be told");
+    }
+}
+
+async fn send_ready(socket: &OsStr) -> io::Result<()> {
+    loop {
+        match send(socket, Progress::Ready) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => tokio::time::sleep(RETRY).await,
+            sent => return sent,
+        }
     }
 }
 
@@ -104,5 +123,20 @@ mod tests {
             (interval(None, None, 7), interval(Some("0"), None, 7), interval(Some("x"), None, 7)),
             (None, None, None)
         );
+    }
+
+    #[tokio::test]
+    async fn ready_waits_for_a_manager_whose_queue_is_full() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("notify");
+        let (manager, mut text) = (UnixDatagram::bind(&path).unwrap(), [0; 7]);
+        manager.set_nonblocking(true).unwrap();
+        while send(path.as_os_str(), Progress::Alive).is_ok() {}
+        let mut ready = std::pin::pin!(super::send_ready(path.as_os_str()));
+        assert!(tokio::time::timeout(Duration::ZERO, &mut ready).await.is_err());
+        while manager.recv(&mut text).is_ok() {}
+        ready.await.unwrap();
+        manager.recv(&mut text).unwrap();
+        assert_eq!(&text, b"READY=1");
     }
 }
