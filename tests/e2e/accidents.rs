@@ -32,3 +32,30 @@ fn data_and_keys_are_for_their_owner_only_and_a_start_repairs_them() -> Result<(
     ensure!(fs::read_to_string(federation.path().join("eu-1/hansed.log"))?.contains("for its owner only now"));
     Ok(())
 }
+
+#[test]
+fn restore_and_recover_work_on_a_mount_point_that_is_short_of_room_and_inodes() -> Result<()> {
+    let mut federation = Federation::up("eu", 1)?;
+    let own_mounts = "unshare --map-root-user --mount";
+    if typed(&federation, own_mounts, "kubectl version --client; mount -t tmpfs none pki").is_err() {
+        println!("skipped: no kubectl, or no right to mount");
+        return Ok(());
+    }
+    typed(&federation, "", "kubectl --kubeconfig kubeconfig create cm kept; hanse --data-dir . backup region --to b")?;
+    federation.stop()?;
+    let lines = r#"export KUBECONFIG=$PWD/kubeconfig; cd eu-1; trap 'kill $(jobs -p) || true' EXIT
+        serves() { until kubectl get cm kept; do sleep 0.2; done; kill $!; wait; }
+        mount -t tmpfs -o size=1m,nr_inodes=100 none data; mkdir data/lost+found
+        hansed restore --from ../b --config hansed.toml && exit 1
+        [ "$(ls data)" = lost+found ]
+        mount -o remount,size=4g data
+        hansed restore --from ../b --config hansed.toml
+        hansed run --config hansed.toml & serves
+        hansed recover --config hansed.toml --force | grep data/before-
+        ls data/before-*/log/* data/lost+found
+        touch data/junk{1..100} 2>/dev/null || true
+        hansed run --config hansed.toml >said 2>&1 &
+        until grep 'waits for room' said; do sleep 0.2; done
+        rm data/junk*; serves"#;
+    typed(&federation, own_mounts, lines).map(drop)
+}

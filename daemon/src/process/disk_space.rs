@@ -17,6 +17,8 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use hanse_raft::group::Group;
+use rustix::fs::{FallocateFlags, Mode, OFlags};
+use rustix::io::Errno;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -94,11 +96,20 @@ pub(crate) fn floor_bytes(reserve: u64) -> u64 {
     reserve / FLOOR_SHARE
 }
 
-/// Free bytes, for those without privileges, and all bytes of a directory's file system. Blocks.
+/// Free bytes, for those without privileges, and all bytes of a directory's file system. Without inodes nothing is free.
+/// Blocks.
 fn measure(directory: &Path) -> Option<(u64, u64)> {
     let existing = directory.ancestors().find(|directory| directory.exists())?;
     let found = rustix::fs::statvfs(existing).ok()?;
-    Some((found.f_bavail.saturating_mul(found.f_frsize), found.f_blocks.saturating_mul(found.f_frsize)))
+    // A file system without a fixed number of inodes, such as btrfs, says that it has none.
+    let blocks = if found.f_files > 0 && found.f_favail < INODES_MIN { 0 } else { found.f_bavail };
+    Some((blocks.saturating_mul(found.f_frsize), found.f_blocks.saturating_mul(found.f_frsize)))
+}
+
+/// Whether the user's quota refuses a small file: statvfs(3) does not show it. The file has no name, and is never synced. Blocks.
+fn is_over_quota(directory: &Path) -> bool {
+    let file = rustix::fs::open(directory, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty());
+    file.and_then(|file| rustix::fs::fallocate(file, FallocateFlags::empty(), 0, PROBE_BYTES)) == Err(Errno::DQUOT)
 }
 
 /// Waits until the disk has room for a start. Says so when it has to.
@@ -106,14 +117,16 @@ pub(crate) async fn wait_for_room(space: &Space, reserve: &Reserve) {
     let mut waits = 0_u64;
     loop {
         let directory = reserve.directory.clone();
-        let measured = tokio::task::spawn_blocking(move || measure(&directory)).await.ok().flatten();
+        let look =
+            move || measure(&directory).map(|(free, total)| (if is_over_quota(&directory) { 0 } else { free }, total));
+        let measured = tokio::task::spawn_blocking(look).await.ok().flatten();
         let Some(bytes) = measured else { return };
         if space.note(bytes, reserve.bytes) != Room::None {
             return;
         }
         if waits.is_multiple_of(SAY_EVERY) {
             let (path, free, needed) = (reserve.directory.display(), bytes.0, floor_bytes(reserve.bytes));
-            tracing::error!(%path, free, needed, "the disk is full: the daemon waits for room before it starts; delete what is not needed there");
+            tracing::error!(%path, free, needed, "the disk is full: the daemon waits for room before it starts; delete what is not needed there, and look at inodes and quotas");
         }
         waits += 1;
         notify(Progress::Starting(LOOK_EVERY * 10, "waiting: the disk is full"));
@@ -152,6 +165,9 @@ pub(crate) async fn watch(space: Space, reserve: Reserve, group: Group, mut stop
     }
 }
 
+/// For the next segments, a snapshot, and the files beside them.
+const INODES_MIN: u64 = 16;
+const PROBE_BYTES: u64 = 1 << 20;
 /// Between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// One of how many parts of the reserve that is.

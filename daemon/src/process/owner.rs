@@ -25,6 +25,16 @@ pub(crate) fn give_to_owner_of_directory(path: &Path) -> io::Result<()> {
     give_to_owner_of(parent(path), path)
 }
 
+/// The same for a directory alone, if it is still root's: one that was just made, or the root of a new file system.
+///
+/// # Errors
+/// As above.
+pub(crate) fn give_new_directory(path: &Path) -> io::Result<()> {
+    let is_roots = fs::symlink_metadata(path)?.uid() == 0;
+    let Some((user, group)) = owner_of(parent(path))?.filter(|_| is_roots) else { return Ok(()) };
+    Ok(chownat(CWD, path, Some(user), Some(group), AtFlags::SYMLINK_NOFOLLOW)?)
+}
+
 /// The same for a file that was made at the path and is open.
 ///
 /// # Errors

@@ -191,7 +191,7 @@ pub(crate) fn mark(config: &Config) -> PathBuf {
 
 /// Whether the directory holds a log. Everything else may stand in an empty one: what a file system has in its root, what
 /// snapshots of storage systems leave, and a joiner's note of whom it joins.
-fn holds_log(data: &Path) -> Result<bool, FoundingError> {
+pub(super) fn holds_log(data: &Path) -> Result<bool, FoundingError> {
     let log = hanse_raft::restore::log_directory(data);
     match fs::read_dir(&log) {
         Ok(mut entries) => Ok(entries.next().is_some()),

@@ -1,7 +1,6 @@
 //! `hansed recover`: a region that has lost the majority of its voters for good begins anew from what one stopped daemon has on
 //! its disk. What is different from a restore is where the state comes from.
 
-use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,10 +17,11 @@ use hanse_usage::quoted;
 use crate::config::{Config, group_of};
 use crate::process::lock::ProcessLock;
 use crate::replica::encrypted_disk::EncryptedDisk;
+use crate::replica::first_start::holds_log;
 use crate::replica::home::StoreMachine;
 use crate::replica::lineage;
 use crate::replica::log_position;
-use crate::replica::restore::{Anew, End, RestoreError, begin, disk, is_occupied, sync_directory, what_next};
+use crate::replica::restore::{Anew, End, RestoreError, begin, disk, what_next};
 
 /// Flags of `hansed recover`.
 #[derive(Debug, clap::Args)]
@@ -70,12 +70,8 @@ pub(crate) async fn recover(
     }
     let end = End { term: remains.term, index, above: Revision(args.above) };
     let anew = begin(config, state, end, (clock, random)).await?;
-    let aside = aside(place, &anew);
     log_position::forget(place).map_err(disk(place))?;
-    fs::rename(place, &aside).map_err(disk(place))?;
-    // The old is durable under its other name before the new takes its place.
-    sync_directory(place.parent().unwrap_or(Path::new("."))).map_err(disk(place))?;
-    anew.take_place(place).map_err(disk(place))?;
+    let aside = anew.take_place(place).map_err(disk(place))?;
     tell_done(config, &anew, &aside).map_err(output())
 }
 
@@ -92,7 +88,7 @@ struct Left {
 async fn left(config: &Config) -> Result<Left, RestoreError> {
     let place = &config.data;
     let nothing = || RestoreError::Nothing { path: place.clone() };
-    if !is_occupied(place).map_err(disk(place))? {
+    if !holds_log(place)? {
         return Err(nothing());
     }
     let lineage = lineage::read(config)?;
@@ -108,13 +104,6 @@ async fn left(config: &Config) -> Result<Left, RestoreError> {
     // A log without a region's description is that of a group that has never begun, or of a joiner that has heard nothing.
     let last = remains.last.filter(|_last| state.region().is_some()).ok_or_else(nothing)?;
     Ok(Left { lineage, remains, last, state })
-}
-
-/// Where the old data is kept.
-fn aside(place: &Path, anew: &Anew) -> PathBuf {
-    let mut name = place.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".before-{}", anew.lineage));
-    place.with_file_name(name)
 }
 
 fn tell(

@@ -14,7 +14,7 @@ use hanse_base::id::{GroupId, LogIndex, Revision, Term};
 use hanse_base::random::Random;
 use hanse_raft::config::GroupConfig;
 use hanse_raft::error::StartError;
-use hanse_raft::restore::Origin;
+use hanse_raft::restore::{Origin, log_directory, snapshot_directory};
 use hanse_store::history::HistoryLimits;
 use hanse_store::roster::{Member, MemberRole};
 use hanse_store::snapshot::{self, SnapshotError};
@@ -26,8 +26,9 @@ use crate::config::{Config, group_of};
 use crate::keys::key_files::{self, KeyError};
 use crate::keys::pki::PkiError;
 use crate::process::lock::{LockError, ProcessLock};
-use crate::process::owner;
+use crate::process::{disk_space, owner};
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
+use crate::replica::first_start::{FoundingError, holds_log};
 use crate::replica::home::Picture;
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position;
@@ -65,6 +66,9 @@ pub(crate) enum RestoreError {
     /// The daemon runs, or it cannot be told whether it does.
     #[error(transparent)]
     Lock(#[from] LockError),
+    /// The data directory cannot be read.
+    #[error(transparent)]
+    Unreadable(#[from] FoundingError),
     /// The keys of the disk cannot be read, or do not open a file.
     #[error(transparent)]
     Encryption(#[from] EncryptionError),
@@ -106,7 +110,7 @@ pub(crate) enum RestoreError {
     /// There is nothing to recover.
     #[error(
         "{path} holds nothing of the region: give the configuration of a daemon whose disk is whole; where an attempt was \
-         interrupted, the directory stands beside it as {path}.before-..., and is to be moved back; where none is left, \
+         interrupted, move the contents of {path}/before-... back over what is there; where none is left, \
          restore a backup with `hansed restore`",
         path = path.display()
     )]
@@ -163,14 +167,13 @@ pub(crate) async fn restore(
 ) -> Result<(), RestoreError> {
     let _lock = ProcessLock::take(&config.pid_file)?;
     let place = &config.data;
-    if is_occupied(place).map_err(disk(place))? {
+    if holds_log(place)? {
         return Err(RestoreError::NotEmpty { path: place.clone() });
     }
     let (head, state) = read(&args.from, config, &group_of(&config.region))?;
     let end = End { term: Term(head.term), index: LogIndex(head.index.max(1)), above: Revision(args.above) };
     let anew = begin(config, state, end, (clock, random)).await?;
     log_position::forget(place).map_err(disk(place))?;
-    // An empty directory may stand there; one that is not empty refuses.
     anew.take_place(place).map_err(disk(place))?;
     tell(config, &head, anew.revision).map_err(disk(Path::new("the standard output")))
 }
@@ -185,9 +188,9 @@ pub(crate) struct End {
     pub(crate) above: Revision,
 }
 
-/// A data directory that is made beside its place.
+/// New data that waits inside the data directory. That may be a mount point, which rename(2) neither replaces nor crosses.
 pub(crate) struct Anew {
-    beside: PathBuf,
+    staged: PathBuf,
     /// The Raft group of the new lineage.
     pub(crate) lineage: GroupId,
     /// The revision that it begins with.
@@ -195,11 +198,30 @@ pub(crate) struct Anew {
 }
 
 impl Anew {
-    /// Gives the directory its name, durably, and to whom the daemon runs as.
-    pub(crate) fn take_place(&self, place: &Path) -> io::Result<()> {
-        owner::give_to_owner_of_directory(&self.beside)?;
-        fs::rename(&self.beside, place)?;
-        sync_directory(place.parent().unwrap_or(Path::new(".")))
+    /// Puts the new data in place, durably, for the daemon's user. Gives the directory that keeps what was there.
+    ///
+    /// The old log leaves first and the new one comes last: in between the daemon does not start.
+    pub(crate) fn take_place(&self, place: &Path) -> io::Result<PathBuf> {
+        owner::give_new_directory(place)?;
+        owner::give_to_owner_of_directory(&self.staged)?;
+        let parts =
+            |directory: &Path| [log_directory(directory), snapshot_directory(directory), directory.join(lineage::FILE)];
+        let before = format!("before-{}", self.lineage);
+        let aside = place.join(&before);
+        fs::create_dir(&aside)?;
+        let leaving = parts(place).into_iter().zip(parts(&aside)).filter(|(old, _)| old.exists());
+        for (from, to) in leaving.chain(parts(&self.staged).into_iter().zip(parts(place)).rev()) {
+            fs::rename(from, to)?;
+            sync_directory(&aside)?;
+            sync_directory(place)?;
+        }
+        fs::remove_dir(&self.staged)?;
+        let mut name = place.file_name().unwrap_or_default().to_owned();
+        name.push(format!(".{before}"));
+        let beside = place.with_file_name(name);
+        let is_moved = fs::remove_dir(&aside).is_err() && fs::rename(&aside, &beside).is_ok();
+        sync_directory(place.parent().unwrap_or(Path::new(".")))?;
+        Ok(if is_moved { beside } else { aside })
     }
 }
 
@@ -224,18 +246,21 @@ pub(crate) async fn begin(
     let lineage = lineage::begin(&config.region, &before, lineage_ms, random.number());
     state.revive(now_ms, end.above, member(config));
     let revision = state.revision();
-    let beside = beside(&config.data);
-    clear(&beside).map_err(disk(&beside))?;
+    let staged = config.data.join("restoring");
+    clear(&staged).map_err(disk(&staged))?;
     let voters = std::iter::once(config.daemon).collect();
-    let group = GroupConfig::new(lineage.clone(), config.daemon, beside.clone(), voters);
+    let mut group = GroupConfig::new(lineage.clone(), config.daemon, staged.clone(), voters);
+    // With less room left the daemon would not start.
+    group.limits.free_bytes_min = disk_space::floor_bytes(config.disk_reserve_bytes);
     let salt = u32::try_from(random.number() >> 32).unwrap_or_default();
     // Seconds since 1970: no group holds as many elections.
     let term = Term(end.term.0.saturating_add(TERM_MARGIN).max(now_ms / 1000));
     let origin = Origin { term, index: end.index, salt };
     hanse_raft::restore::restore(&group, Arc::new(EncryptedDisk::of(config)?), origin, Box::new(Picture(state)))
-        .await?;
-    lineage::write(&beside, &lineage)?;
-    Ok(Anew { beside, lineage, revision })
+        .await
+        .inspect_err(|_| drop(clear(&staged)))?;
+    lineage::write(&staged, &lineage)?;
+    Ok(Anew { staged, lineage, revision })
 }
 
 /// Refuses while another daemon of the region answers, as far as the state names them: what they acknowledge from now on
@@ -302,24 +327,8 @@ fn member(config: &Config) -> Member {
     Member { daemon: own.daemon, name, role: MemberRole::Voter, drained: false, peers, api }
 }
 
-/// Whether there is anything in the directory.
-pub(crate) fn is_occupied(path: &Path) -> io::Result<bool> {
-    match fs::read_dir(path) {
-        Ok(mut entries) => Ok(entries.next().is_some()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
-pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
+fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path).and_then(|directory| directory.sync_all())
-}
-
-/// Where the directory is made before it gets its name.
-fn beside(place: &Path) -> PathBuf {
-    let mut name = place.file_name().unwrap_or_default().to_owned();
-    name.push(".restoring");
-    place.with_file_name(name)
 }
 
 /// Clears away what an attempt that was interrupted has left.
