@@ -300,6 +300,7 @@ impl Daemon {
         work.spawn(join_server.run(mesh.take_joins(), stop.clone()));
         work.spawn(disk_space::watch(space, reserve, group.clone(), stop.clone()));
         work.spawn(log_position::follow(Arc::clone(config), group.clone(), stop.clone()));
+        work.spawn(lineage::announce(config.region.clone(), group.clone(), mesh.clone(), stop.clone()));
         let mut beats = JoinSet::new();
         let watched = watched(&mut beats, group, api, overview);
         work.spawn(socket::serve(

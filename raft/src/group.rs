@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 use crate::config::GroupConfig;
 use crate::consensus::{Entry, Kind, LogId, Membership, Payload, Runtime, log_id};
 use crate::error::{Failure, ProposeError, ReadError, StartError};
+use crate::frame::Request;
 use crate::log::{Log, lock};
 use crate::machine::Machine;
 use crate::network::Links;
@@ -111,7 +112,7 @@ impl Group {
             disk: watch::Sender::new(DiskCondition::default()),
             heard: std::sync::Mutex::default(),
             full: AtomicBool::new(false),
-            retired: AtomicBool::new(false),
+            successor: OnceLock::new(),
             astray: AtomicUsize::new(0),
             pulse: Pulse::default(),
             closing: watch::Sender::new(false),
@@ -288,12 +289,23 @@ impl Group {
     /// Neither writes nor reads any more, for nobody, until the daemon is started again, and tells so everybody who asks: another
     /// group has taken the place of this one, and what this one acknowledged would be lost. False when it has retired before.
     #[must_use]
-    pub fn retire(&self) -> bool {
+    pub fn retire(&self, successor: GroupId) -> bool {
         let replica = &self.inner.replica;
         let settings = replica.raft.runtime_config();
         settings.elect(false);
         settings.heartbeat(false);
-        !replica.retired.swap(true, Ordering::Relaxed)
+        replica.successor.set(successor).is_ok()
+    }
+
+    /// The group that this one has retired for.
+    #[must_use]
+    pub fn successor(&self) -> Option<GroupId> {
+        self.inner.replica.successor.get().cloned()
+    }
+
+    /// Tells a daemon which group this is. Where it belongs to another, both learn it: see [`Group::other_group`].
+    pub async fn introduce(&self, to: DaemonId, wait: Duration) {
+        drop(self.inner.replica.links.ask(to, &Request::Ping, wait).await);
     }
 
     /// Whether somebody leads a majority of the group now, as far as this replica can tell. [`Group::leadership`] names the last

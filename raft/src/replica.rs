@@ -47,7 +47,7 @@ pub(crate) struct Replica {
     /// Whether it was said to be full.
     pub(crate) full: AtomicBool,
     /// Whether it neither writes nor reads for anybody any more.
-    pub(crate) retired: AtomicBool,
+    pub(crate) successor: std::sync::OnceLock<hanse_base::id::GroupId>,
     /// Tries that went to a replica which does not lead, while this one cannot know who does.
     pub(crate) astray: AtomicUsize,
     /// Beats while the loop beside the disk lives.
@@ -109,7 +109,7 @@ impl Replica {
     }
 
     pub(crate) fn is_retired(&self) -> bool {
-        self.retired.load(Ordering::Relaxed)
+        self.successor.get().is_some()
     }
 
     /// Notes that the last route led to nobody who could help.

@@ -46,7 +46,7 @@ fn here(replica: &Replica) -> Address {
 fn admitted(replica: &Replica, from: DaemonId, request: Bytes) -> Result<Request, Refused> {
     let request = Request::decode(request, &here(replica), from)?;
     not_ourselves(replica, from)?;
-    if let Some(other) = replica.links.other_group.borrow().as_ref().filter(|_other| replica.is_retired()) {
+    if let Some(other) = replica.successor.get() {
         // So those hear of it who have not met the other group themselves.
         return Err((Refusal::Group, other.to_string()));
     }

@@ -95,6 +95,27 @@ fn a_restored_region_is_not_taken_over_by_one_that_joined_after_the_backup_and_c
     federation.stop()
 }
 
+#[test]
+fn of_daemons_that_were_each_restored_all_but_one_make_way() -> Result<()> {
+    let mut federation = Federation::up("eu", 3)?;
+    hanse(&federation, "backup region --to eu.backup")?;
+    federation.kill_all()?;
+    let mut names = ["eu-1", "eu-2", "eu-3"];
+    for name in names {
+        fs::remove_dir_all(data(&federation, name))?;
+        hansed(&federation, &format!("restore --from eu.backup --config {name}/hansed.toml"))?;
+    }
+    names.sort_by_key(|name| fs::read(data(&federation, name).join("lineage")).ok());
+    names.iter().try_for_each(|name| federation.start(name))?;
+    runtime()?.block_on(async {
+        federation.ready(names[2]).await?;
+        for name in &names[..2] {
+            says_that_it_is_stale(&federation, name).await?;
+        }
+        goes_on(&federation, names[2], &names[2..], "alone").await
+    })
+}
+
 /// A lineage that was lost, or is another's, is noticed.
 async fn swapped(federation: &mut Federation, name: &str) -> Result<()> {
     federation.kill(name)?;

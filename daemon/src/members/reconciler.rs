@@ -124,7 +124,7 @@ impl Follow {
             other_group.borrow_and_update();
             // What it acknowledged from now on would be lost.
             if let Some(successor) = lineage::successor(&self.config, &self.group)
-                && self.group.retire()
+                && self.group.retire(successor.clone())
             {
                 tracing::error!("{}", lineage::replaced(&self.config, &successor));
                 self.api.retire();

@@ -10,9 +10,13 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use hanse_base::id::{GroupId, RegionName};
 use hanse_raft::group::Group;
+use hanse_sync::mesh::{LinkState, Mesh};
+use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::config::{Config, group_of};
 use crate::keys::pki::{PkiError, SECRET, write_file};
@@ -73,8 +77,21 @@ pub(crate) fn begin(region: &RegionName, before: &GroupId, now_ms: u64, random: 
 
 /// The lineage that has taken the place of the one that this daemon belongs to, if the daemon has heard of one.
 pub(crate) fn successor(config: &Config, group: &Group) -> Option<GroupId> {
-    let other = group.other_group().borrow().clone()?;
+    let other = group.successor().or_else(|| group.other_group().borrow().clone())?;
     is_later(&config.region, &other, &group.status().group).then_some(other)
+}
+
+/// Tells the linked daemons of the region that are no members which lineage this is, until `stop` is set. Daemons that were each
+/// restored are sole voters, which Raft never lets speak to each other.
+pub(crate) async fn announce(region: RegionName, group: Group, mesh: Mesh, mut stop: watch::Receiver<bool>) {
+    let is_first = group.status().group == group_of(&region);
+    while !is_first && timeout(ANNOUNCE_EVERY, stop.wait_for(|stop| *stop)).await.is_err() {
+        for link in mesh.links().into_iter().filter(|link| matches!(link.state, LinkState::Connected { .. })) {
+            if link.peer.region == region && !group.names(link.peer.daemon) {
+                group.introduce(link.peer.daemon, ANNOUNCE_EVERY).await;
+            }
+        }
+    }
 }
 
 /// What is to be said of a daemon whose region goes on without it.
@@ -113,6 +130,7 @@ fn stem(region: &RegionName) -> String {
 
 /// In the data directory.
 pub(crate) const FILE: &str = "lineage";
+const ANNOUNCE_EVERY: Duration = Duration::from_millis(500);
 const DIGITS: usize = 16;
 /// A group's name has 63 characters.
 const STEM_BYTES_MAX: usize = 63 - 1 - DIGITS;
