@@ -3,6 +3,7 @@
 //! Reading order: [`socket`], [`overview`], [`diagnosis`], [`metrics`], [`debug`]; for files [`frames`], [`files`], [`backup`],
 //! [`restore_workspace`].
 
+pub(crate) mod agreement;
 pub(crate) mod backup;
 pub(crate) mod debug;
 pub(crate) mod diagnosis;

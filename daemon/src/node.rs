@@ -22,6 +22,7 @@ use hanse_sync::transport::Transport;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use crate::admin::agreement::Agreement;
 use crate::admin::backup::Backups;
 use crate::admin::files::Files;
 use crate::admin::metrics::Sources;
@@ -122,6 +123,7 @@ impl Node {
             renewal: ground.renewal,
             serving: ground.serving,
             credentials: ground.credentials,
+            agreement: Arc::new(Agreement::new(group.clone())),
             space: ground.space,
         };
         let egress = Arc::new(HttpsEgress::new(config.egress.clone()));

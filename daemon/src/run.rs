@@ -301,6 +301,7 @@ impl Daemon {
         work.spawn(disk_space::watch(space, reserve, group.clone(), stop.clone()));
         work.spawn(log_position::follow(Arc::clone(config), group.clone(), stop.clone()));
         work.spawn(lineage::announce(config.region.clone(), group.clone(), mesh.clone(), stop.clone()));
+        work.spawn(Arc::clone(&overview.agreement).run(node.forwarding.clone(), stop.clone()));
         let mut beats = JoinSet::new();
         let watched = watched(&mut beats, group, api, overview);
         work.spawn(socket::serve(

@@ -155,6 +155,20 @@ pub(crate) struct DaemonStatus {
     /// The ids of its keys of service accounts, that of the signing key first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) service_account_keys: Vec<String>,
+    /// Whether its region's replicas agree; told by a leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) comparison: Option<Comparison>,
+}
+
+/// What came of comparing the states of a region's replicas.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Comparison {
+    /// The last entry that they held.
+    pub(crate) index: u64,
+    /// The daemons that answered for this index.
+    pub(crate) compared: Vec<u64>,
+    /// Those whose state no majority of them shares.
+    pub(crate) differing: Vec<u64>,
 }
 
 /// When a certificate ends.
@@ -281,6 +295,11 @@ pub(crate) enum Question {
     },
     /// The newest format that this daemon reads.
     Format {},
+    /// The digest of this replica's state.
+    Digest {
+        /// At which entry, if that comes soon.
+        index: u64,
+    },
     /// That the leader lets another voter lead; any when none is named.
     Transfer {
         /// The other.

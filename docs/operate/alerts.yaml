@@ -7,6 +7,10 @@ groups:
     for: 10s
     labels: {severity: critical}
     annotations: {summary: 'Region {{ $labels.group }} cannot write. `hanse status` says which daemons are missing.'}
+  - alert: HanseReplicasDiffer
+    expr: hanse_replicas_differing > 0
+    labels: {severity: critical}
+    annotations: {summary: 'The daemons of region {{ $labels.group }} hold different data. `hanse status` names them and the way out.'}
   - alert: HanseDaemonDown
     expr: up{job="hanse"} == 0
     for: 1m

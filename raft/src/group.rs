@@ -27,7 +27,7 @@ use crate::consensus::{Entry, Kind, LogId, Membership, Payload, Runtime, log_id}
 use crate::error::{Failure, ProposeError, ReadError, StartError};
 use crate::frame::Request;
 use crate::log::{Log, lock};
-use crate::machine::Machine;
+use crate::machine::{Machine, Picture};
 use crate::network::Links;
 use crate::propose::{self, Proposal, Proposed};
 use crate::read::{self, Waiter};
@@ -277,6 +277,20 @@ impl Group {
     /// Returns when the consensus engine has answered a question. An engine that waits for its disk does not.
     pub async fn engine_answers(&self) -> bool {
         self.inner.replica.raft.with_raft_state(|_state| ()).await.is_ok()
+    }
+
+    /// The state when this replica has applied the index, or as it is after the wait. Nothing when the group stops, or another
+    /// caller comes meanwhile.
+    pub async fn picture_at(&self, index: LogIndex, wait: Duration) -> Option<Picture> {
+        let (raft, (waiter, mut picture)) = (&self.inner.replica.raft, oneshot::channel());
+        raft.with_state_machine(move |state| Box::pin(async move { state.wanted = Some((index, waiter)) }))
+            .await
+            .ok()?;
+        if let Ok(picture) = tokio::time::timeout(wait, &mut picture).await {
+            return picture.ok();
+        }
+        raft.with_state_machine(|state| Box::pin(async { state.give_picture() })).await.ok()?;
+        picture.await.ok()
     }
 
     /// Another group that a daemon has spoken of which this replica has asked, or which has asked it: the one that was heard

@@ -32,6 +32,9 @@ pub trait Machine: Send + 'static {
     fn restore(&mut self, reader: &mut dyn io::Read) -> Result<(), MachineError>;
 }
 
+/// The index of the last entry that a state holds, and that state.
+pub type Picture = (LogIndex, Box<dyn Snapshot>);
+
 /// A picture of the state at one index.
 pub trait Snapshot: Send {
     /// Writes everything that [`Machine::restore`] needs.

@@ -8,12 +8,12 @@ use futures_util::{Stream, StreamExt};
 use hanse_base::id::LogIndex;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{OptionalSend, Snapshot as RaftSnapshot};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use crate::consensus::{CommittedLeaderId, Entry, Kind, LogId, Outcomes, Payload, SnapshotMeta, StoredMembership};
 use crate::error::Failure;
 use crate::log::lock;
-use crate::machine::{Machine, Snapshot};
+use crate::machine::{Machine, Picture, Snapshot};
 use crate::snapshots::{SnapshotData, Snapshots, restore};
 use crate::work::work;
 
@@ -32,6 +32,8 @@ pub(crate) struct StateMachine {
     published: watch::Sender<Option<LogId>>,
     failure: watch::Sender<Option<Failure>>,
     run: Vec<(Option<ApplyResponder<Kind>>, Outcomes)>,
+    /// Who waits for the picture at which index.
+    pub(crate) wanted: Option<(LogIndex, oneshot::Sender<Picture>)>,
 }
 
 impl StateMachine {
@@ -52,6 +54,7 @@ impl StateMachine {
             published,
             failure,
             run: Vec::new(),
+            wanted: None,
         }
     }
 
@@ -77,7 +80,17 @@ impl StateMachine {
         };
         self.last_applied = Some(entry.log_id);
         self.run.push((responder, Outcomes(outcomes)));
+        if self.wanted.as_ref().is_some_and(|(index, _)| index.0 <= entry.log_id.index) {
+            self.give_picture();
+        }
         Ok(())
+    }
+
+    /// Gives the state as it is now to whoever waits for it.
+    pub(crate) fn give_picture(&mut self) {
+        if let Some(((_, waiter), applied)) = self.wanted.take().zip(self.last_applied) {
+            drop(waiter.send((LogIndex(applied.index), lock(&self.machine).snapshot())));
+        }
     }
 
     /// Lets readers see what was applied, then tells the callers.

@@ -7,7 +7,9 @@ use anyhow::{Result, ensure};
 use hanse_tests::binary::binary;
 use hanse_tests::federation::Federation;
 
-use crate::runtime;
+use crate::load::Load;
+use crate::members::until;
+use crate::{CONFIGMAPS, configmap, runtime};
 
 /// Types lines in the federation's directory, behind a command such as `unshare`; gives what they print.
 fn typed(federation: &Federation, before: &str, lines: &str) -> Result<String> {
@@ -58,4 +60,34 @@ fn restore_and_recover_work_on_a_mount_point_that_is_short_of_room_and_inodes() 
         until grep 'waits for room' said; do sleep 0.2; done
         rm data/junk*; serves"#;
     typed(&federation, own_mounts, lines).map(drop)
+}
+
+#[test]
+fn status_names_the_replica_whose_state_differs() -> Result<()> {
+    let mut federation = Federation::up("eu", 3)?;
+    runtime()?.block_on(async {
+        let client = federation.client("eu-3")?;
+        client.post(CONFIGMAPS, &configmap("word", "plumless")).await?.ok()?;
+        client.get(CONFIGMAPS).await?.ok()?;
+        federation.terminate("eu-3")?;
+        // The two words have the same CRC-32, so the log's checksums still hold.
+        typed(&federation, "", "LC_ALL=C sed -i s/plumless/buckeroo/ eu-3/data/log/*")?;
+        federation.start("eu-3")?;
+        federation.ready("eu-3").await?;
+        let load = Load::start(&federation, &["eu-1"], "load")?;
+        let mut shown = String::new();
+        let mut found = || {
+            until("a replica is found to differ", || {
+                shown = typed(&federation, "", "hanse --data-dir . status || echo exit $?")?;
+                Ok(shown.contains("hanse members remove eu-3"))
+            })
+        };
+        // Under load, a round can meet the replicas at different indexes.
+        let under_load = found();
+        load.end().await?;
+        println!("under load: {under_load:?}");
+        found()?;
+        ensure!(shown.matches("its state differs").count() == 1 && shown.contains("exit 3"), "{shown}");
+        Ok(())
+    })
 }

@@ -20,6 +20,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
         }
         found.tree(region, regions);
         found.formats(region);
+        found.states(region);
     }
     found.links(regions);
     found.versions(regions);
@@ -139,6 +140,26 @@ impl Found {
             format!("it has {voters} voters: {bears}"),
             "give it one more: `hanse drain NAME --undo`, `hanse members promote NAME`, or `hanse token create` for another daemon",
         );
+    }
+
+    /// What the leader's comparison of the replicas has found.
+    fn states(&mut self, region: &RegionStatus) {
+        let comparisons = region.daemons.iter().filter_map(|daemon| daemon.comparison.as_ref());
+        let Some(last) = comparisons.max_by_key(|comparison| comparison.index) else { return };
+        let has_majority = last.compared.iter().any(|daemon| !last.differing.contains(daemon));
+        for DaemonStatus { name, .. } in region.daemons.iter().filter(|daemon| last.differing.contains(&daemon.daemon))
+        {
+            let remedy = if has_majority {
+                format!("stop it and keep its directory, type `hanse members remove {name}`, and let it join anew")
+            } else {
+                "no majority agrees: start the missing daemons, or back each one up, compare them, and remove the wrong one".to_owned()
+            };
+            self.error(
+                format!("daemon {name}"),
+                "its state differs from that of the other replicas".to_owned(),
+                &remedy,
+            );
+        }
     }
 
     /// Replicas that hold the same changes must show the same tree.

@@ -16,6 +16,7 @@ use hanse_raft::group::Group;
 use hanse_store::home::Home;
 use hanse_sync::mesh::LinkState;
 
+use crate::admin::agreement::Agreement;
 use crate::admin::overview::Views;
 use crate::keys::credentials::CredentialsState;
 use crate::keys::renewal::RenewalState;
@@ -35,6 +36,7 @@ pub(crate) struct Sources {
     pub(crate) egress: Arc<HttpsEgress>,
     pub(crate) tally: Arc<Tally>,
     pub(crate) space: Space,
+    agreement: Arc<Agreement>,
     renewal: RenewalState,
     serving: ServingState,
     credentials: CredentialsState,
@@ -54,6 +56,7 @@ impl Sources {
             egress,
             tally: Arc::default(),
             space: views.space.clone(),
+            agreement: Arc::clone(&views.agreement),
             renewal: views.renewal.clone(),
             serving: views.serving.clone(),
             credentials: Arc::clone(&views.credentials),
@@ -95,6 +98,7 @@ impl Sources {
         }
         let group = self.home.group().as_str();
         out.sample(&REVISION, &[group], view.revision().0);
+        out.sample(&DIFFERING, &[group], self.agreement.last().map_or(0, |last| last.differing.len()) as u64);
         out.sample(&OBJECTS, &[group], view.object_count() as u64);
         out.sample(&CLUSTERS, &[group], view.cluster_count() as u64);
         out.sample(&WINDOW_EVENTS, &[group], view.revision().0.saturating_sub(view.oldest().0));
@@ -169,6 +173,11 @@ impl Sources {
 const REVISION: Metric =
     Metric::gauge("hanse_store_revision", &["group"], "The newest revision that this replica shows");
 const OBJECTS: Metric = Metric::gauge("hanse_store_objects", &["group"], "Objects kept here, of all workspaces");
+const DIFFERING: Metric = Metric::gauge(
+    "hanse_replicas_differing",
+    &["group"],
+    "Replicas whose state differed from the majority at the last comparison; told by the leader",
+);
 const CLUSTERS: Metric =
     Metric::gauge("hanse_store_workspaces", &["group"], "Logical clusters at home in the group, `root` included");
 const WINDOW_EVENTS: Metric = Metric::gauge(

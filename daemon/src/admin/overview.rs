@@ -22,6 +22,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
+use crate::admin::agreement::Agreement;
 use crate::admin::debug::debug;
 use crate::admin::diagnosis::{findings, outsider};
 use crate::admin::metrics::Sources;
@@ -51,6 +52,7 @@ use crate::status::{
 /// Collects what can be told.
 pub(crate) struct Overview {
     config: Arc<Config>,
+    pub(crate) agreement: Arc<Agreement>,
     group: Group,
     home: Arc<dyn Home>,
     forwarding: Forwarding,
@@ -98,6 +100,8 @@ pub(crate) struct Views {
     pub(crate) serving: ServingState,
     /// Which files of credentials cannot be reloaded.
     pub(crate) credentials: CredentialsState,
+    /// Whether the replicas agree.
+    pub(crate) agreement: Arc<Agreement>,
     /// Room on the disk.
     pub(crate) space: Space,
 }
@@ -105,7 +109,8 @@ pub(crate) struct Views {
 impl Overview {
     /// Begins to count the uptime.
     pub(crate) fn new(config: Arc<Config>, views: Views, clock: Arc<dyn Clock>, random: Arc<dyn Random>) -> Self {
-        let Views { group, home, forwarding, contacts, admitted, renewal, serving, credentials, space } = views;
+        let Views { group, home, forwarding, contacts, admitted, renewal, serving, credentials, agreement, space } =
+            views;
         let verbs = Arc::new(Verbs {
             config: Arc::clone(&config),
             group: group.clone(),
@@ -115,6 +120,7 @@ impl Overview {
         });
         Self {
             config,
+            agreement,
             group,
             home,
             forwarding,
@@ -203,6 +209,7 @@ impl Overview {
             failure,
             engine_answers: Some(engine_answers),
             certificates: self.certificates().await,
+            comparison: self.agreement.last(),
             credential_errors: self.credentials.load().to_vec(),
             service_account_keys: self.service_account_keys().unwrap_or_default(),
         }
@@ -275,6 +282,7 @@ impl Overview {
             (Ok(Question::Founding { group }), PeerAccess::Foreign) => {
                 Ok(json!(Founding { known: self.knows_group(&group) }))
             }
+            (Ok(Question::Digest { index }), PeerAccess::Member) => Ok(json!(self.agreement.digest(index).await)),
             (Ok(question), PeerAccess::Member) => self.verbs.answer(question).await,
             (Ok(_), PeerAccess::Foreign) => Err("a daemon of another region asks for a change".to_owned()),
             (Err(error), _) => Err(format!("the question is not understood: {error}")),

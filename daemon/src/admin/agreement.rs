@@ -1,0 +1,139 @@
+//! Whether the replicas of a region hold the same state. The leader asks each for the SHA-256 of its snapshot at one index.
+//!
+//! It names an index that lies a little ahead. In a busy region all replicas pass it. In a quiet one none does, and all answer for
+//! the last entry. Digests of different indexes are not compared.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use futures_util::future::join_all;
+use hanse_base::id::{DaemonId, LogIndex};
+use hanse_raft::group::Group;
+use hanse_raft::status::Role;
+use hanse_sync::lane::Lane;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, sleep};
+
+use crate::peers::forwarding::Forwarding;
+use crate::status::{Comparison, Question};
+
+/// Entries that may be applied before a replica has the question.
+const AHEAD: u64 = 256;
+const INDEX_PATIENCE: Duration = Duration::from_secs(1);
+const DIGEST_PATIENCE: Duration = Duration::from_secs(300);
+const PAUSE_MIN: Duration = Duration::from_secs(10);
+/// The pause is this many times what the own digest took, so that comparing costs under 1 % of one core.
+const PAUSE_FACTOR: u32 = 100;
+
+/// The answer to [`Question::Digest`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StateDigest {
+    index: u64,
+    sha256: [u8; 32],
+    #[serde(skip)]
+    took: Duration,
+}
+
+pub(crate) struct Agreement {
+    group: Group,
+    /// Held while a digest is made.
+    turn: Mutex<()>,
+    last: ArcSwapOption<Comparison>,
+}
+
+impl Agreement {
+    pub(crate) fn new(group: Group) -> Self {
+        Self { group, turn: Mutex::default(), last: ArcSwapOption::empty() }
+    }
+
+    /// The last comparison, while this daemon leads.
+    pub(crate) fn last(&self) -> Option<Comparison> {
+        self.last.load().as_deref().cloned()
+    }
+
+    /// Of this replica. Nothing while another is made.
+    pub(crate) async fn digest(&self, index: u64) -> Option<StateDigest> {
+        let _turn = self.turn.try_lock().ok()?;
+        let (LogIndex(index), state) = self.group.picture_at(LogIndex(index), INDEX_PATIENCE).await?;
+        let hashed = tokio::task::spawn_blocking(move || {
+            let (begun, mut hash) = (Instant::now(), Sha256::new());
+            state.write(&mut hash).ok()?;
+            Some(StateDigest { index, sha256: hash.finalize().into(), took: begun.elapsed() })
+        });
+        hashed.await.ok()?
+    }
+
+    /// Compares again and again, until `stop` is set.
+    pub(crate) async fn run(self: Arc<Self>, peers: Forwarding, mut stop: watch::Receiver<bool>) {
+        let rounds = async {
+            loop {
+                sleep(PAUSE_MIN).await;
+                sleep(self.round(&peers).await.unwrap_or_default() * PAUSE_FACTOR).await;
+            }
+        };
+        tokio::select! {
+            _ = stop.wait_for(|stop| *stop) => {}
+            () = rounds => {}
+        }
+    }
+
+    /// Gives the time that the own digest took.
+    async fn round(&self, peers: &Forwarding) -> Option<Duration> {
+        let status = self.group.status();
+        let members: Vec<DaemonId> = status.voters.union(&status.learners).copied().collect();
+        if status.role != Role::Leader || members.len() < 2 {
+            self.last.store(None);
+            return None;
+        }
+        let index = status.last_log?.0 + AHEAD;
+        let ask = |daemon: DaemonId| async move {
+            if daemon == status.daemon {
+                return Some((daemon.0, self.digest(index).await?));
+            }
+            let question = serde_json::to_vec(&Question::Digest { index }).ok()?;
+            let answer = peers.mesh().call(daemon, Lane::Status, question.into(), DIGEST_PATIENCE).await.ok()?;
+            Some((daemon.0, serde_json::from_slice(&answer).ok()?))
+        };
+        let digests: BTreeMap<u64, StateDigest> =
+            join_all(members.into_iter().map(ask)).await.into_iter().flatten().collect();
+        let own = digests.get(&status.daemon.0)?;
+        let mut comparison = compare(own.index, &digests);
+        // One that differed stays under suspicion until it is compared again, or removed.
+        let suspects = self.last().into_iter().flat_map(|last| last.differing);
+        let unheard = |daemon: &u64| !comparison.compared.contains(daemon) && self.group.names(DaemonId(*daemon));
+        comparison.differing.extend(suspects.filter(unheard));
+        if !comparison.differing.is_empty() {
+            tracing::error!(index = own.index, daemons = ?comparison.differing, "replicas hold different states: see `hanse status`");
+        }
+        self.last.store(Some(Arc::new(comparison)));
+        Some(own.took)
+    }
+}
+
+fn compare(index: u64, digests: &BTreeMap<u64, StateDigest>) -> Comparison {
+    let all =
+        || digests.iter().filter(|(_, digest)| digest.index == index).map(|(daemon, digest)| (*daemon, digest.sha256));
+    let is_outvoted = |own: &[u8; 32]| 2 * all().filter(|(_, other)| other == own).count() <= all().count();
+    let differing = all().filter(|(_, own)| is_outvoted(own)).map(|(daemon, _)| daemon).collect();
+    Comparison { index, compared: all().map(|(daemon, _)| daemon).collect(), differing }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn those_differ_that_no_majority_of_the_same_index_agrees_with() {
+        let differing = |answers: &[(u64, u8)]| {
+            let digest = |&(index, byte)| StateDigest { index, sha256: [byte; 32], took: Duration::ZERO };
+            compare(7, &(0..).zip(answers.iter().map(digest)).collect()).differing
+        };
+        assert!(differing(&[(7, 1), (7, 1), (6, 2)]).is_empty());
+        assert_eq!(differing(&[(7, 2), (7, 1), (7, 1)]), [0]);
+        assert_eq!(differing(&[(7, 2), (7, 1), (8, 1)]), [0, 1]);
+    }
+}
