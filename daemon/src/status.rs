@@ -79,6 +79,9 @@ pub(crate) struct DaemonStatus {
     /// The format that its region writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) writes_format: Option<u8>,
+    /// Whether it keeps its region from writing a newer one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) holds_upgrade: bool,
     /// Whether it has answered.
     pub(crate) reachable: bool,
     /// Why it has not.

@@ -52,6 +52,16 @@ pub struct Programs {
     pub hansed: PathBuf,
     /// `hanse`.
     pub hanse: PathBuf,
+    /// An older `hansed`, for upgrades.
+    pub previous: Option<PathBuf>,
+}
+
+impl Programs {
+    /// The daemon that a cluster begins with.
+    #[must_use]
+    pub fn first(&self) -> &PathBuf {
+        self.previous.as_ref().unwrap_or(&self.hansed)
+    }
 }
 
 /// A running cluster; its processes are killed and its disks unmounted when this is dropped.
@@ -320,7 +330,7 @@ fn settle(plan: &Plan, switch: Option<&Switch>, place: Place) -> Result<Member> 
         DiskKind::Directory => None,
     };
     let clock = plan.clocks.then(|| WallClock::new(&place.directory)).transpose()?;
-    Ok(Member::new(place, ground, disk, plan.programs.hansed.clone()).with_clock(clock))
+    Ok(Member::new(place, ground, disk, plan.programs.first().clone()).with_clock(clock))
 }
 
 fn ground(switch: Option<&Switch>, name: &str, address: Ipv4Addr) -> Result<Arc<Ground>> {

@@ -68,6 +68,9 @@ struct GroundArgs {
     /// The admin client that belongs to it
     #[arg(long, requires = "hansed")]
     hanse: Option<PathBuf>,
+    /// An older daemon, which the cluster begins with: for the nemesis `upgrade`
+    #[arg(long)]
+    previous: Option<PathBuf>,
 }
 
 #[derive(Args)]
@@ -226,9 +229,12 @@ impl GroundArgs {
         let diagnosis = (self.net.is_none() || self.disk.is_none()).then(Diagnosis::make);
         let net = self.net.or(diagnosis.as_ref().map(Diagnosis::net)).unwrap_or(NetKind::Loopback);
         let disk = self.disk.or(diagnosis.as_ref().map(Diagnosis::disk)).unwrap_or(DiskKind::Directory);
+        let previous = self.previous.map(|path| path.canonicalize()).transpose()?;
         let programs = match (self.hansed, self.hanse) {
-            (Some(hansed), Some(hanse)) => Programs { hansed: hansed.canonicalize()?, hanse: hanse.canonicalize()? },
-            _ => crate::programs::build()?,
+            (Some(hansed), Some(hanse)) => {
+                Programs { hansed: hansed.canonicalize()?, hanse: hanse.canonicalize()?, previous }
+            }
+            _ => Programs { previous, ..crate::programs::build()? },
         };
         let seed = self.seed.unwrap_or_else(|| u64::from(std::process::id()) ^ entropy());
         let out = self.out.join(out);

@@ -116,6 +116,13 @@ pub const ALL: &[Entry] = &[
         make: || Box::new(process::Restart::default()),
     },
     Entry {
+        name: "upgrade",
+        about: "one daemon after the other gets the new version, then that of --previous again",
+        needs: Need::Nothing,
+        ends_daemons: false,
+        make: || Box::new(process::Upgrade::default()),
+    },
+    Entry {
         name: "pause",
         about: "SIGSTOP of a leader or of any daemon, SIGCONT some seconds later",
         needs: Need::Nothing,

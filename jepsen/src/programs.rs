@@ -35,5 +35,5 @@ pub fn build() -> Result<Programs> {
         cargo.status().context("cargo can be started")?.success(),
         "cargo build of hansed and hanse fails; or give --hansed and --hanse"
     );
-    Ok(Programs { hansed: directory.join("hansed"), hanse: directory.join("hanse") })
+    Ok(Programs { hansed: directory.join("hansed"), hanse: directory.join("hanse"), previous: None })
 }

@@ -441,7 +441,7 @@ mod tests {
             net: NetKind::Switch,
             disk: DiskKind::Fuse,
             out: PathBuf::new(),
-            programs: Programs { hansed: PathBuf::new(), hanse: PathBuf::new() },
+            programs: Programs { hansed: PathBuf::new(), hanse: PathBuf::new(), previous: None },
         }
     }
 

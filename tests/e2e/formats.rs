@@ -114,3 +114,17 @@ fn the_backups_of_every_released_format_are_restored() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn a_region_keeps_its_format_until_the_upgrade_is_finalized() -> Result<()> {
+    let hold = "eu-1/hold-upgrade";
+    let federation =
+        Federation::open(&released()?[0].join("federation"), |directory| Ok(fs::write(directory.join(hold), "")?))?;
+    let is_raised = |region: usize| {
+        Ok(federation.status("eu-1")?["regions"][region]["daemons"][0]["writes_format"].as_u64() > Some(1))
+    };
+    crate::members::until("us writes the new format", || is_raised(1))?;
+    ensure!(!is_raised(0)? && federation.status("eu-1")?.to_string().contains("it holds the upgrade"));
+    fs::remove_file(federation.path().join(hold))?;
+    crate::members::until("eu writes the new format", || is_raised(0))
+}

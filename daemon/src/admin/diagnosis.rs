@@ -397,6 +397,13 @@ impl Found {
 
     /// A region writes no newer format than all of its members read.
     fn formats(&mut self, region: &RegionStatus) {
+        for daemon in region.daemons.iter().filter(|daemon| daemon.holds_upgrade) {
+            self.warning(
+                format!("daemon {}", daemon.name),
+                "it holds the upgrade: its region keeps the old format".to_owned(),
+                "to finalize, remove `hold-upgrade` beside its configuration",
+            );
+        }
         let answering = region.daemons.iter().filter(|daemon| daemon.reachable);
         let reads: Vec<(u8, &str)> =
             answering.map(|daemon| (daemon.reads_format.unwrap_or(format::FIRST), &*daemon.name)).collect();

@@ -32,6 +32,7 @@ use crate::keys::credentials::CredentialsState;
 use crate::keys::key_files;
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
+use crate::members::format::{allowed, is_held};
 use crate::members::join_token::Grant;
 use crate::members::step::{Scene, Step};
 use crate::members::verbs::{Verbs, Wish, leader_of};
@@ -175,6 +176,7 @@ impl Overview {
             version: Some(VERSION.to_owned()),
             reads_format: Some(format::NEWEST),
             writes_format: Some(view.format()),
+            holds_upgrade: view.format() < format::NEWEST && is_held(&self.config),
             reachable: true,
             error: None,
             role: Some(role.to_owned()),
@@ -275,7 +277,7 @@ impl Overview {
             (Ok(Question::Status {}), _) => {
                 serde_json::to_value(self.own_status().await).map_err(|error| error.to_string())
             }
-            (Ok(Question::Format {}), _) => Ok(json!({"reads_format": format::NEWEST})),
+            (Ok(Question::Format {}), _) => Ok(json!({"reads_format": allowed(&self.config)})),
             // Whether it has been there before cannot be told either: this daemon's state may be too old.
             (Ok(_), PeerAccess::Guest | PeerAccess::Stranger) => Err("this daemon does not know the asker".to_owned()),
             (Ok(Question::Founding { .. }), PeerAccess::Member) => Ok(json!(Founding { known: self.knows(by) })),

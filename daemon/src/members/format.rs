@@ -18,6 +18,16 @@ use tokio::time::sleep;
 use crate::config::Config;
 use crate::peers::forwarding::Forwarding;
 
+/// Whether the owner keeps the way back open, by a file beside the configuration. A key in it would be refused by the older version.
+pub(crate) fn is_held(config: &Config) -> bool {
+    config.path.with_file_name("hold-upgrade").exists()
+}
+
+/// The newest format that this daemon lets its region write.
+pub(crate) fn allowed(config: &Config) -> u8 {
+    if is_held(config) { format::FIRST } else { format::NEWEST }
+}
+
 /// The region whose format is raised.
 pub(crate) struct FormatRaiser {
     /// This daemon.
@@ -54,7 +64,8 @@ impl FormatRaiser {
         let others = roster.members.iter().map(|member| member.daemon).filter(|daemon| *daemon != self.config.daemon);
         let answers = join_all(others.map(|daemon| self.read_by(daemon))).await;
         // One who does not answer may be an old one that comes back.
-        let Some(common) = answers.into_iter().try_fold(format::NEWEST, |common, reads| Some(common.min(reads?)))
+        let Some(common) =
+            answers.into_iter().try_fold(allowed(&self.config), |common, reads| Some(common.min(reads?)))
         else {
             return Ok(());
         };

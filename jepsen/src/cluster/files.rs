@@ -149,14 +149,14 @@ impl Layout {
 }
 
 fn prepare(plan: &Plan, ports: u16) -> Result<()> {
-    let output = Command::new(&plan.programs.hansed)
+    let output = Command::new(plan.programs.first())
         .args(["up", "--prepare-only", "--regions", &plan.regions.join(",")])
         .args(["--daemons", &plan.daemons.to_string(), "--port-base", &ports.to_string()])
         .arg("--data-dir")
         .arg(&plan.directory)
         .stdin(Stdio::null())
         .output()
-        .with_context(|| format!("{} cannot be run", plan.programs.hansed.display()))?;
+        .with_context(|| format!("{} cannot be run", plan.programs.first().display()))?;
     ensure!(output.status.success(), "hansed up --prepare-only: {}", String::from_utf8_lossy(&output.stderr).trim());
     Ok(())
 }

@@ -38,6 +38,8 @@ struct Process {
     stopping: bool,
     /// It is never started again.
     retired: bool,
+    /// The version that was installed over its first one.
+    installed: Option<PathBuf>,
 }
 
 impl Process {
@@ -69,6 +71,11 @@ impl Member {
             .with_clock(self.clock.clone())
     }
 
+    /// Its next start runs this program.
+    pub fn install(&self, program: PathBuf) {
+        self.process().installed = Some(program);
+    }
+
     fn process(&self) -> MutexGuard<'_, Process> {
         self.process.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -90,7 +97,7 @@ impl Member {
         let log = OpenOptions::new().create(true).append(true).open(self.log_path())?;
         // It must not outlive the harness, even one that is killed.
         let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL"]).arg(&self.program);
+        command.args(["--pdeathsig", "KILL"]).arg(process.installed.as_ref().unwrap_or(&self.program));
         command.arg("run").arg("--config").arg(self.place.directory.join("hansed.toml"));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         // In a group of its own: when the shell ends that the harness was started from, the system hangs up on all of a group in

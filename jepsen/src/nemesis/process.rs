@@ -71,6 +71,39 @@ impl Nemesis for Restart {
     }
 }
 
+/// A rolling upgrade that is never finalized, and the way back, in turns.
+#[derive(Default)]
+pub struct Upgrade {
+    steps: usize,
+}
+
+impl Nemesis for Upgrade {
+    fn install<'a>(&'a mut self, arena: &'a mut Arena) -> BoxFuture<'a, Result<Landing>> {
+        Box::pin(async move {
+            let (programs, members) = (&arena.cluster.plan.programs, arena.cluster.members());
+            let Some(previous) = &programs.previous else {
+                return Ok(Landing::Skipped { why: "it takes --previous".to_owned() });
+            };
+            let member = &members[self.steps % members.len()];
+            let (fault, program) =
+                [("upgrade", &programs.hansed), ("downgrade", previous)][self.steps / members.len() % 2];
+            self.steps += 1;
+            std::fs::write(member.place.directory.join("hold-upgrade"), "")?;
+            member.install(program.clone());
+            let leads =
+                arena.cluster.leader(&member.place.region).await.is_some_and(|leader| Arc::ptr_eq(&leader, member));
+            let stopping = Arc::clone(member);
+            tokio::task::spawn_blocking(move || stopping.stop(STOP_MAX)).await??;
+            member.start()?;
+            Ok(installed(fault, member, leads && has_heirs(&arena.cluster, member)))
+        })
+    }
+
+    fn heal<'a>(&'a mut self, _arena: &'a mut Arena) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
 /// SIGSTOP.
 #[derive(Default)]
 pub struct Pause(Option<Arc<Member>>);
