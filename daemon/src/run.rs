@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api::audit::Audit;
-use hanse_api::limits::SHUTDOWN_PATIENCE;
+use hanse_api::limits::{ConnectionLimits, SHUTDOWN_PATIENCE};
 use hanse_api::server::api::Api;
 use hanse_base::clock::{Clock, SystemClock};
 use hanse_base::id::GroupId;
@@ -291,7 +291,7 @@ impl Daemon {
             peers.spawn(audit.run(peers_stop.clone()));
         }
         peers.spawn(follow.run(peers_stop));
-        work.spawn(Arc::clone(api).serve(sockets.api, sockets.tls, stop.clone()));
+        work.spawn(Arc::clone(api).serve(sockets.api, sockets.tls, ConnectionLimits::default(), stop.clone()));
         work.spawn(serving.run(stop.clone()));
         work.spawn(credentials.run(Arc::clone(api), stop.clone()));
         let own_address = OwnAddress { config: Arc::clone(config), verbs: Arc::clone(overview.verbs()) };

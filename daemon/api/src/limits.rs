@@ -19,8 +19,28 @@ impl Default for WorkspaceLimits {
     }
 }
 
-/// Connections of one listener. At the limit no further one is accepted: they wait in the kernel's queue.
-pub const CONNECTIONS_MAX: usize = 16_384;
+/// The limits of one listener.
+#[derive(Debug, Clone, Copy)]
+pub struct ConnectionLimits {
+    /// Connections. At the limit idle ones are closed.
+    pub max: usize,
+    /// Further ones, on which all but health probes and administrators get 503. Above them clients wait in the kernel's queue.
+    pub reserved: usize,
+    /// A connection without a request for this long is asked to close, as by kube-apiserver (`IdleTimeout` in
+    /// `pkg/server/secure_serving.go`), and cut after as long again.
+    pub idle: Duration,
+    /// The same while the listener is at its limit, and the life of a reserved connection.
+    pub crowded: Duration,
+}
+
+impl Default for ConnectionLimits {
+    fn default() -> Self {
+        Self { max: 16_384, reserved: 512, idle: Duration::from_secs(90), crowded: Duration::from_secs(2) }
+    }
+}
+
+/// Before and between TCP's probes of a silent peer.
+pub const KEEPALIVE: Duration = Duration::from_secs(30);
 /// Requests at work at once, watches apart. Above it: 429 with Retry-After.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 4_096;
 /// Further places, for health probes and administrators.

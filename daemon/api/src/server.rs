@@ -3,6 +3,7 @@
 //! Reading order: [`listener`], [`api`], `pages`.
 
 mod access_log;
+mod activity;
 pub mod api;
 pub mod fairness;
 pub mod health;

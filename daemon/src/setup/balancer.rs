@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use hanse_api::limits::{ACCEPT_PAUSE, CONNECTIONS_MAX};
+use hanse_api::limits::{ACCEPT_PAUSE, ConnectionLimits};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
@@ -34,7 +34,7 @@ async fn serve(listener: TcpListener, daemons: Vec<SocketAddr>, probe: Probe) {
     loop {
         tokio::select! {
             Some(_) = connections.join_next() => {}
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+            accepted = listener.accept(), if connections.len() < ConnectionLimits::default().max => match accepted {
                 Ok((client, _)) => drop(connections.spawn(pass(client, daemons.clone(), probe.clone()))),
                 Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
             },

@@ -108,7 +108,7 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
         let config = prepared.daemons.first().map_or_else(|| Path::new(""), |config| config.path.as_path());
         say(format_args!(
             "prepared; start each daemon with its own file, for example:\n  hansed run --config {}",
-            quoted(config.as_ref())
+            quoted(config)
         ));
         return Ok(());
     }

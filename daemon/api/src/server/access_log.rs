@@ -20,6 +20,8 @@ use crate::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
 
 /// What is known of a request while it is answered.
 pub(crate) struct RequestInfo {
+    /// Whether its connection is one of the reserved.
+    pub(crate) is_reserved: bool,
     pub(crate) counted: Counted,
     /// Who it is from, once that is known.
     pub(crate) user: Option<Arc<User>>,
@@ -28,7 +30,7 @@ pub(crate) struct RequestInfo {
 }
 
 impl RequestInfo {
-    pub(crate) const NOTHING: Self = Self { counted: Counted::NONE, user: None, record: None };
+    pub(crate) const NOTHING: Self = Self { is_reserved: false, counted: Counted::NONE, user: None, record: None };
 
     /// Completes the audit event.
     pub(crate) fn audited(&mut self, answer: Result<Answer, Failure>) -> Result<Answer, Failure> {

@@ -56,6 +56,10 @@ use crate::server::host_name;
 use crate::server::pages;
 use crate::workspace::arrival;
 
+/// Marks a request whose connection has one of the places for health probes and administrators.
+#[derive(Clone, Copy)]
+pub(super) struct Reserved;
+
 /// What the server is told when it is made.
 pub struct ApiConfig {
     /// Scheme, host and port that clients of this region use, without a slash at the end.
@@ -193,6 +197,7 @@ impl Api {
         let (method, uri, span) = (parts.method.clone(), parts.uri.clone(), access_log::span(&audit_id));
         let work = async {
             let mut info = RequestInfo::NOTHING;
+            info.is_reserved = parts.extensions.get::<Reserved>().is_some();
             let answer = self.answer_client(parts, &mut body, certificate, &mut info).await;
             let (code, took) = (answer.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             self.services.metrics.sized(http_body::Body::size_hint(answer.body()).exact());
@@ -394,6 +399,9 @@ impl Api {
         let patience = wanted.map_or(REQUEST_PATIENCE, |wanted| wanted.min(REQUEST_PATIENCE));
         let reads = matches!(inquiry.method, http::Method::GET | http::Method::HEAD);
         let reserve = if Class::is_exempt(&inquiry) { REQUESTS_RESERVED } else { 0 };
+        if info.is_reserved && reserve == 0 {
+            return Err(Failure::Unavailable("the server has too many connections, please try again".to_owned()));
+        }
         let _slot =
             if watch || inquiry.request.is_tunneled() { None } else { Some(Slot::request(&self.services, reserve)?) };
         let work = AssertUnwindSafe(Box::pin(self.dispatch(inquiry, info))).catch_unwind();

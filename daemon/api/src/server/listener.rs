@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use hyper::service::service_fn;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -11,20 +12,23 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
 use crate::auth::certificate::KeyPossession;
 use crate::http::request_body::RequestBody;
 use crate::limits::{
-    ACCEPT_PAUSE, CLOSING_PATIENCE, CONNECTIONS_MAX, HANDSHAKE_PATIENCE, HEADER_BYTES_MAX, HEADER_PATIENCE,
-    HEADERS_MAX, PING_INTERVAL, PING_PATIENCE, PULSE_INTERVAL, SHUTDOWN_PATIENCE, STREAM_BUFFER_BYTES_MAX,
+    ACCEPT_PAUSE, CLOSING_PATIENCE, ConnectionLimits, HANDSHAKE_PATIENCE, HEADER_BYTES_MAX, HEADER_PATIENCE,
+    HEADERS_MAX, KEEPALIVE, PING_INTERVAL, PING_PATIENCE, PULSE_INTERVAL, SHUTDOWN_PATIENCE, STREAM_BUFFER_BYTES_MAX,
     STREAMS_PER_CONNECTION_MAX,
 };
-use crate::server::api::Api;
+use crate::server::activity::Activity;
+use crate::server::api::{Api, Reserved};
 use crate::server::socket::Socket;
 
 /// Certificates or keys that cannot be used.
@@ -84,10 +88,14 @@ impl Api {
         self: Arc<Self>,
         listener: TcpListener,
         tls: watch::Receiver<Arc<ServerConfig>>,
+        limits: ConnectionLimits,
         mut shutdown: watch::Receiver<bool>,
     ) {
-        let mut connections = JoinSet::new();
+        let (mut connections, crowded) = (JoinSet::new(), watch::Sender::new(false));
         loop {
+            // Each change wakes all connections, so the crowd ends only well below the limit.
+            let is_crowded = connections.len() >= limits.max - if *crowded.borrow() { limits.max / 16 } else { 0 };
+            crowded.send_if_modified(|crowded| std::mem::replace(crowded, is_crowded) != is_crowded);
             self.services().metrics.connections_are(connections.len());
             self.pulse().beat();
             tokio::select! {
@@ -95,11 +103,12 @@ impl Api {
                 () = async { drop(shutdown.wait_for(|stop| *stop).await) } => break,
                 Some(ended) = connections.join_next() => log_panic(ended),
                 () = tokio::time::sleep(PULSE_INTERVAL) => {}
-                accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                accepted = listener.accept(), if connections.len() < limits.max + limits.reserved => match accepted {
                     Ok((stream, _)) => {
                         self.services().metrics.connections_accepted.count();
                         let acceptor = TlsAcceptor::from(Arc::clone(&tls.borrow()));
-                        connections.spawn(connection(Arc::clone(&self), acceptor, stream));
+                        let place = Place { limits, crowded: crowded.subscribe(), is_reserved: connections.len() >= limits.max };
+                        connections.spawn(connection(Arc::clone(&self), acceptor, stream, place));
                     }
                     Err(error) => {
                         tracing::warn!(%error, "a connection could not be accepted");
@@ -131,22 +140,31 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
     }
 }
 
-/// One connection from its handshake to its end.
-async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream) {
+/// A connection's place at the listener.
+struct Place {
+    limits: ConnectionLimits,
+    crowded: watch::Receiver<bool>,
+    is_reserved: bool,
+}
+
+async fn handshake(acceptor: TlsAcceptor, stream: TcpStream) -> std::io::Result<TlsStream<TcpStream>> {
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
+    SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
     // Answers are written whole: waiting for more would only delay them.
-    if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%error, "TCP_NODELAY is not set");
-    }
-    let stream = match tokio::time::timeout(HANDSHAKE_PATIENCE, acceptor.accept(stream)).await {
-        Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => {
-            api.services().metrics.handshakes_failed.count();
-            return tracing::debug!(%error, "a TLS handshake failed");
-        }
-        Err(_) => {
-            api.services().metrics.handshakes_failed.count();
-            return tracing::debug!("a TLS handshake took too long");
-        }
+    stream.set_nodelay(true)?;
+    tokio::time::timeout(HANDSHAKE_PATIENCE, acceptor.accept(stream)).await?
+}
+
+/// One connection from its handshake to its end.
+async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, place: Place) {
+    let activity = &Arc::new(Activity::default());
+    let idle = || activity.idle(&place.limits, place.crowded.clone());
+    let stream = tokio::select! {
+        stream = handshake(acceptor, stream) => stream,
+        () = idle() => Err(std::io::ErrorKind::TimedOut.into()),
+    };
+    let Ok(stream) = stream.inspect_err(|error| tracing::debug!(%error, "a TLS handshake failed")) else {
+        return api.services().metrics.handshakes_failed.count();
     };
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let chain: Vec<Vec<u8>> = chain.iter().map(|certificate| certificate.to_vec()).collect();
@@ -158,7 +176,10 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream) {
         if let Some(address) = address {
             request.extensions_mut().insert(address.ip().to_canonical());
         }
-        let (api, certificate) = (Arc::clone(&api), certificate.clone());
+        if place.is_reserved {
+            request.extensions_mut().insert(Reserved);
+        }
+        let (api, certificate, busy) = (Arc::clone(&api), certificate.clone(), activity.begin());
         let upgrade = request.extensions_mut().remove::<OnUpgrade>().map(|upgrade| (upgrade, upgraded.clone()));
         async move {
             let mut answer = api.answer(request.map(RequestBody::Incoming), certificate.as_ref()).await;
@@ -167,22 +188,26 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream) {
             {
                 drop(upgraded.try_send((upgrade, serve)));
             }
-            Ok::<_, Infallible>(answer)
+            Ok::<_, Infallible>(answer.map(|body| body.holding(busy)))
         }
     });
     let builder = builder();
     let mut socket = Socket::new(stream);
     let served = builder.serve_connection_with_upgrades(TokioIo::new(socket.clone()), service);
     tokio::pin!(served);
-    let stopped = async { drop(stopping.wait_for(|stopping| *stopping).await) };
-    let result = tokio::select! {
-        result = socket.gathering(served.as_mut()) => result,
-        () = stopped => {
-            served.as_mut().graceful_shutdown();
-            socket.gathering(served.as_mut()).await
+    let stopped = async {
+        tokio::select! {
+            _ = stopping.wait_for(|stopping| *stopping) => {}
+            () = idle() => {}
+            () = tokio::time::sleep(place.limits.crowded), if place.is_reserved => {}
         }
     };
-    match result {
+    let mut result = until(socket.gathering(served.as_mut()), stopped).await;
+    if result.is_none() {
+        served.as_mut().graceful_shutdown();
+        result = until(socket.gathering(served.as_mut()), idle()).await;
+    }
+    match result.flatten() {
         Some(Ok(())) => {
             if let Ok((upgrade, serve)) = upgrades.try_recv() {
                 socket.end_gathering();
@@ -198,6 +223,15 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream) {
         }
         Some(Err(error)) => tracing::debug!(%error, "a connection ended with an error"),
         None => {}
+    }
+}
+
+async fn until<T>(work: impl Future<Output = T>, end: impl Future<Output = ()>) -> Option<T> {
+    // This set polls the end only when it was woken, and not with every frame of the connection.
+    let mut end = FuturesUnordered::from_iter([end]);
+    tokio::select! {
+        done = work => Some(done),
+        _ = end.next() => None,
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use hanse_api::limits::ConnectionLimits;
 use hanse_api::server::listener::{client_verifier, tls_config};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -39,6 +40,10 @@ pub(crate) fn clients() -> Arc<dyn rustls::server::danger::ClientCertVerifier> {
 const CLIENT_ENDS_MS: u64 = 32_503_680_000_000;
 
 async fn serve() -> Server {
+    serve_within(ConnectionLimits::default()).await
+}
+
+async fn serve_within(limits: ConnectionLimits) -> Server {
     let signed = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
     let root = signed.cert.der().clone();
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(signed.signing_key.serialize_der()));
@@ -49,7 +54,7 @@ async fn serve() -> Server {
     let region = region();
     let api = Arc::clone(&region.api);
     let mut tasks = tokio::task::JoinSet::new();
-    tasks.spawn(api.serve(listener, watch::Sender::new(tls).subscribe(), stopped));
+    tasks.spawn(api.serve(listener, watch::Sender::new(tls).subscribe(), limits, stopped));
     #[expect(clippy::disallowed_methods, reason = "the test awaits it")]
     let task = tokio::spawn(async move { while tasks.join_next().await.is_some() {} });
     Server { region, address, stop, task, root }
@@ -344,4 +349,43 @@ async fn junk_on_the_socket_harms_nobody() {
     assert_eq!(read.status(), 200);
     server.stop.send_replace(true);
     server.task.await.unwrap();
+}
+
+/// What the server sends until it closes the connection.
+async fn rest(mut stream: Stream) -> String {
+    let mut bytes = Vec::new();
+    drop(tokio::time::timeout(Duration::from_secs(25), stream.read_to_end(&mut bytes)).await.expect("it is closed"));
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[tokio::test]
+async fn connections_end_at_whatever_stage_they_fall_silent_and_a_quiet_watch_stays() {
+    let server = serve_within(ConnectionLimits { idle: Duration::from_secs(2), ..ConnectionLimits::default() }).await;
+    let (mut watch, _task) =
+        send(&server, true, &format!("GET {MAPS}?watch=1&fieldSelector=metadata.name=late"), "").await;
+    let mut silent = Vec::new();
+    for said in ["", "PRI * HT", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "GET /livez HT"] {
+        let mut stream = connect(&server, b"h2").await;
+        stream.write_all(said.as_bytes()).await.unwrap();
+        silent.push(rest(stream));
+    }
+    futures_util::future::join_all(silent).await;
+    send(&server, true, &format!("POST {MAPS}"), r#"{"metadata":{"name":"late"}}"#).await;
+    let event = watch.frame().await.unwrap().unwrap().into_data().unwrap();
+    assert!(String::from_utf8_lossy(&event).contains("ADDED"));
+}
+
+#[tokio::test]
+async fn a_full_listener_serves_probes_and_administrators_and_closes_silent_connections() {
+    let server = serve_within(ConnectionLimits { max: 1, ..ConnectionLimits::default() }).await;
+    assert_eq!(rest(connect(&server, b"h2").await).await, "");
+    let server = serve_within(ConnectionLimits { max: 1, ..ConnectionLimits::default() }).await;
+    let _watch = send(&server, true, &format!("GET {MAPS}?watch=1"), "").await;
+    assert_eq!(send(&server, true, &format!("GET {MAPS}"), "").await.0.status(), 200);
+    for (path, code) in [("/livez", 200), ("/version", 503)] {
+        let mut stream = connect(&server, b"http/1.1").await;
+        stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: a\r\n\r\n").as_bytes()).await.unwrap();
+        let answer = rest(stream).await;
+        assert!(answer.starts_with(&format!("HTTP/1.1 {code}")), "{answer}");
+    }
 }
