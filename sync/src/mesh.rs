@@ -374,6 +374,7 @@ impl Inner {
         while tasks.try_join_next().is_some() {}
         let limits = &self.shared.limits;
         let courtesy = if self.me.daemon < peer.daemon { Duration::ZERO } else { limits.dial_courtesy };
+        let reached = watch::Sender::new(());
         Some([Class::Control, Class::Bulk].map(|class| {
             let (accepted, links) = mpsc::channel(ACCEPTED_LINKS_MAX);
             let (view, seen) = watch::channel(View::Dialing);
@@ -384,6 +385,7 @@ impl Inner {
                 incarnation: self.incarnation,
                 endpoint: endpoint.clone(),
                 courtesy,
+                reached: reached.clone(),
                 shared: Arc::clone(&self.shared),
             };
             let inside = Inside { accepted: links, course: steered, tls: self.tls.subscribe(), view };

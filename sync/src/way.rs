@@ -58,6 +58,8 @@ pub(crate) struct Way {
     /// How long to wait before a dial that follows the loss of a link; zero on the side that should dial.
     pub(crate) courtesy: Duration,
     pub(crate) shared: Arc<Shared>,
+    /// Changes when a link of any class to this peer comes up.
+    pub(crate) reached: watch::Sender<()>,
 }
 
 /// The supervisor's side of a [`crate::directory::Handle`], and who we are at the moment.
@@ -72,6 +74,7 @@ enum Input {
     Stop,
     Course(Course),
     Identity,
+    Reached,
     Accepted(Link),
     Dialed(Result<Link, Why>),
     Ended(Why),
@@ -84,6 +87,7 @@ impl Way {
     pub(crate) async fn run(self, inside: Inside, mut stop: watch::Receiver<bool>) {
         let Inside { mut accepted, mut course, mut tls, view } = inside;
         let mut state = State::new(view, self.courtesy);
+        let mut reached = self.reached.subscribe();
         loop {
             let (dial_at, drained_at) = (state.dial_at(), state.drained_at());
             let input = tokio::select! {
@@ -93,6 +97,7 @@ impl Way {
                     Err(_gone) => Input::Course(Course::Left),
                 },
                 Ok(()) = tls.changed() => Input::Identity,
+                Ok(()) = reached.changed() => Input::Reached,
                 Some(link) = accepted.recv() => Input::Accepted(link),
                 Some(ended) = state.tasks.join_next() => {
                     Input::Ended(ended.unwrap_or_else(|error| Why::new(error.to_string())))
@@ -113,6 +118,7 @@ impl Way {
                 }
                 Input::Course(Course::To(_)) => state.begin_anew(),
                 Input::Identity => state.try_again(),
+                Input::Reached => state.peer_is_back(),
                 Input::Accepted(link) => self.admit(&mut state, link),
                 Input::Dialed(outcome) => {
                     state.dial = None;
@@ -178,6 +184,7 @@ impl Way {
         state.failures = 0;
         state.links.insert(0, Entry { link, task, until: now });
         state.publish();
+        self.reached.send_replace(());
         // Only now, so that openers never find nothing but a closed link.
         for entry in ended {
             entry.link.close(CLOSE_REPLACED, REPLACED);
@@ -326,6 +333,15 @@ impl State {
         if self.links.is_empty() {
             self.dial = None;
             self.dial_from = Instant::now();
+        }
+    }
+
+    /// The other class has a link: openers wait for a new dial, and are not refused for one that failed before.
+    fn peer_is_back(&mut self) {
+        if self.links.is_empty() && self.failures > 0 {
+            self.failures = 0;
+            self.try_again();
+            self.publish();
         }
     }
 

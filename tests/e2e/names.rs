@@ -48,9 +48,7 @@ fn one_name_taken_on_two_sides_of_a_cut_has_one_owner_and_a_visible_conflict() -
             };
             ensure!(conflicts(loser) && !conflicts(owner), "{list}");
             for (id, path) in [(&first, format!("/clusters/{first}")), (&second, format!("/clusters/{second}"))] {
-                // The tree and forwarded requests travel on different links, and each comes back by itself.
-                let path = format!("{path}/api/v1/namespaces/default/configmaps/mine");
-                let got = eventually("its home is reached", &client, &path, |_| true).await?;
+                let got = client.get(&format!("{path}/api/v1/namespaces/default/configmaps/mine")).await?.ok()?;
                 ensure!(got["data"]["value"] == **id, "{got}");
             }
             // Both are reachable by their paths, too.
