@@ -686,7 +686,7 @@ api = "https://127.0.0.1:6453"
                 "without a path",
             ),
             ("[api]\n", "[api]\nservice_account_issuer = \"hanse\"\n", "d/hansed.toml:8: ", "begins with https://"),
-            ("listen = \"127.0.0.1:6444\"", "listen = \"6444\"", "d/hansed.toml:15: ", "socket address"),
+            ("listen = \"127.0.0.1:6444\"", "listen = \"6444\"", "d/hansed.toml:15: ", "write HOST:PORT"),
             ("name = \"us-1\"", "name = \"eu-1\"", "d/hansed.toml:25: ", "both have name"),
             ("daemon = 8", "daemon = 0", "d/hansed.toml:25: ", "write a number from 1"),
             ("daemon = 8", "daemon = -8", "d/hansed.toml:26: ", "u64"),

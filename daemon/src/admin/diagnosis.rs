@@ -671,7 +671,7 @@ mod tests {
                 regions[0].daemons[0].followers =
                     vec![Follower { daemon: 3, lag: 20_000, heard_ms: None, is_live: false }]
             },
-            &[(warning, "daemon eu-1", "daemon 3 lags 20000 entries behind it")],
+            &[(warning, "daemon eu-1", "eu-3 lags 20000 entries behind it")],
         );
         check(
             |regions| regions[0].daemons[1].skew_ms = Some(-4200),

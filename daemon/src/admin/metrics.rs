@@ -267,8 +267,9 @@ const BUILD: Metric = Metric::gauge(
 
 /// What this file tells, for the reference page.
 #[cfg(test)]
-const METRICS: [&Metric; 32] = [
+const METRICS: [&Metric; 33] = [
     &REVISION,
+    &DIFFERING,
     &OBJECTS,
     &CLUSTERS,
     &WINDOW_EVENTS,

@@ -201,9 +201,9 @@ mod tests {
             "apis.kcp.io",
             "cache.kcp.io",
             "core.kcp.io",
+            "mounts.hanse.dev",
             "tenancy.kcp.io",
             "topology.kcp.io",
-            "mounts.hanse.dev",
         ];
         all.into_iter().filter(|group| KINDS.iter().any(|kind| kind.group == *group)).collect()
     }

@@ -45,7 +45,7 @@ async fn every_wrong_path_and_method_has_its_code() {
         ("GET //api/v1/namespaces", 404),
         ("GET /clusters/root:none/api/v1/namespaces", 404),
         ("GET /clusters/none/api/v1/namespaces", 403),
-        ("GET /clusters/root:none/api", 404),
+        ("GET /clusters/root:none/api", 403),
         ("GET /clusters/Root/api/v1/namespaces", 400),
         ("GET /clusters/root/clusters/root/api", 404),
         ("GET /api/v1/namespaces/n/namespaces/m", 404),

@@ -362,7 +362,7 @@ async fn rest(mut stream: Stream) -> String {
 async fn connections_end_at_whatever_stage_they_fall_silent_and_a_quiet_watch_stays() {
     let server = serve_within(ConnectionLimits { idle: Duration::from_secs(2), ..ConnectionLimits::default() }).await;
     let (mut watch, _task) =
-        send(&server, true, &format!("GET {MAPS}?watch=1&fieldSelector=metadata.name=late"), "").await;
+        send(&server, true, &format!("GET /clusters/root{MAPS}?watch=1&fieldSelector=metadata.name=late"), "").await;
     let mut silent = Vec::new();
     for said in ["", "PRI * HT", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "GET /livez HT"] {
         let mut stream = connect(&server, b"h2").await;
@@ -370,7 +370,7 @@ async fn connections_end_at_whatever_stage_they_fall_silent_and_a_quiet_watch_st
         silent.push(rest(stream));
     }
     futures_util::future::join_all(silent).await;
-    send(&server, true, &format!("POST {MAPS}"), r#"{"metadata":{"name":"late"}}"#).await;
+    send(&server, true, &format!("POST /clusters/root{MAPS}"), r#"{"metadata":{"name":"late"}}"#).await;
     let event = watch.frame().await.unwrap().unwrap().into_data().unwrap();
     assert!(String::from_utf8_lossy(&event).contains("ADDED"));
 }
@@ -380,8 +380,8 @@ async fn a_full_listener_serves_probes_and_administrators_and_closes_silent_conn
     let server = serve_within(ConnectionLimits { max: 1, ..ConnectionLimits::default() }).await;
     assert_eq!(rest(connect(&server, b"h2").await).await, "");
     let server = serve_within(ConnectionLimits { max: 1, ..ConnectionLimits::default() }).await;
-    let _watch = send(&server, true, &format!("GET {MAPS}?watch=1"), "").await;
-    assert_eq!(send(&server, true, &format!("GET {MAPS}"), "").await.0.status(), 200);
+    let _watch = send(&server, true, &format!("GET /clusters/root{MAPS}?watch=1"), "").await;
+    assert_eq!(send(&server, true, &format!("GET /clusters/root{MAPS}"), "").await.0.status(), 200);
     for (path, code) in [("/livez", 200), ("/version", 503)] {
         let mut stream = connect(&server, b"http/1.1").await;
         stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: a\r\n\r\n").as_bytes()).await.unwrap();

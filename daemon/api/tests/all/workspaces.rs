@@ -119,8 +119,8 @@ async fn a_workspace_has_a_type_that_there_is_below_a_parent_that_the_type_allow
         assert_eq!(reply.status, status, "{kind} below {parent}: {:?}", reply.bytes);
     }
     let unknown = region.post(PATH, &typed("a", "x")).await.failure(403);
-    let expected = "workspaces.tenancy.kcp.io \"a\" is forbidden: unable to use workspace type root:x: \
-        missing verb='use' permission on workspacetype";
+    let expected = "workspaces.tenancy.kcp.io \"a\" is forbidden: there is no type x; `kubectl get workspacetypes` in root \
+        lists them (unable to use workspace type root:x: missing verb='use' permission on workspacetype)";
     assert_eq!(unknown, expected);
     let elsewhere = json!({"metadata": {"name": "a"}, "spec": {"type": {"name": "universal", "path": "root:org"}}});
     assert!(
