@@ -7,12 +7,10 @@ use bytes::Bytes;
 use hanse_base::id::DaemonId;
 use openraft::impls::{BoxedErrorSource, InlineBatch, ProgressResponder, leader_id_std};
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
-use openraft_rt::deterministic_rng::DeterministicRng;
-use openraft_rt_tokio::TokioRuntime;
 use serde::{Deserialize, Serialize};
 
 /// openraft's runtime. Its randomness is that of the group's seam: a number that is given where the engine is started.
-pub(crate) type Runtime = DeterministicRng<TokioRuntime>;
+pub(crate) type Runtime = openraft_rt::SeededTokio;
 
 /// openraft's parameters: standard Raft (one leader for each term), entries that hold many commands.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,6 +24,8 @@ impl RaftTypeConfig for Kind {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, DaemonId>;
     type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<DaemonId, ()>;
     type Payload = Payload;
     type Entry = Entry;
     type AsyncRuntime = Runtime;
@@ -44,11 +44,11 @@ pub(crate) type LeaderId = leader_id_std::LeaderId<u64, DaemonId>;
 pub(crate) type CommittedLeaderId = openraft::vote::leader_id_std::CommittedLeaderId<u64>;
 pub(crate) type Vote = openraft::Vote<LeaderId>;
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId>;
-pub(crate) type Payload = EntryPayload<Commands, DaemonId, ()>;
+pub(crate) type Payload = EntryPayload<Commands, Membership>;
 pub(crate) type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 pub(crate) type Membership = openraft::Membership<DaemonId, ()>;
-pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, DaemonId, ()>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, DaemonId, ()>;
+pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 
 /// A log id from its parts.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use hanse_base::id::{DaemonId, GroupId};
 use openraft::LogIdOptionExt;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::consensus::{Kind, LogId, Vote};
@@ -42,12 +42,23 @@ pub(crate) enum Request {
     Lost { vote: Vote, acknowledged: LogId },
 }
 
+/// What a follower has done with entries.
+#[derive(Debug)]
+pub(crate) enum Appended {
+    Success,
+    /// It holds them up to this one.
+    PartialSuccess(Option<LogId>),
+    /// It lacks the entry before them.
+    Conflict,
+    HigherVote(Vote),
+}
+
 /// An answer.
 #[derive(Debug)]
 pub(crate) enum Answer {
     /// The request was not carried out at all.
     Refused(Refusal, String),
-    Append(AppendEntriesResponse<Kind>),
+    Append(Appended),
     Vote(VoteResponse<Kind>),
     /// The message was taken.
     Done,
@@ -152,7 +163,7 @@ impl Request {
             Self::Vote(request) | Self::PreVote(request) => {
                 put_vote(&mut to, &request.vote);
                 put_option(&mut to, request.last_log_id.as_ref(), put_log_id);
-                to.u8(u8::from(request.leadership_transfer));
+                to.u8(u8::from(request.leadership_transfer_from.is_some()));
             }
             Self::TakeOver { vote, to: daemon, last } => {
                 put_vote(&mut to, vote);
@@ -195,7 +206,8 @@ impl Request {
                 let vote = get_vote(&mut reader)?;
                 let last_log_id = get_option(&mut reader, get_log_id)?;
                 let mut request: VoteRequest<Kind> = VoteRequest::new(vote, last_log_id);
-                request.leadership_transfer = reader.flag()?;
+                // The frame says that a leader has asked for the election. `serve` finds out which one.
+                request.leadership_transfer_from = reader.flag()?.then_some(vote);
                 if !from_sender(&request.vote) || request.vote.committed {
                     return Err(Malformed("a candidate does not send this"));
                 }
@@ -274,13 +286,13 @@ impl Answer {
             Self::Append(response) => {
                 to.u8(1);
                 match response {
-                    AppendEntriesResponse::Success => to.u8(0),
-                    AppendEntriesResponse::PartialSuccess(last) => {
+                    Appended::Success => to.u8(0),
+                    Appended::PartialSuccess(last) => {
                         to.u8(1);
                         put_option(&mut to, last.as_ref(), put_log_id);
                     }
-                    AppendEntriesResponse::Conflict => to.u8(2),
-                    AppendEntriesResponse::HigherVote(vote) => {
+                    Appended::Conflict => to.u8(2),
+                    Appended::HigherVote(vote) => {
                         to.u8(3);
                         put_vote(&mut to, vote);
                     }
@@ -323,10 +335,10 @@ impl Answer {
         let answer = match reader.u8()? {
             0 => Self::Refused(Refusal::from_byte(reader.u8()?)?, get_text(&mut reader)?),
             1 => Self::Append(match reader.u8()? {
-                0 => AppendEntriesResponse::Success,
-                1 => AppendEntriesResponse::PartialSuccess(get_option(&mut reader, get_log_id)?),
-                2 => AppendEntriesResponse::Conflict,
-                3 => AppendEntriesResponse::HigherVote(get_vote(&mut reader)?),
+                0 => Appended::Success,
+                1 => Appended::PartialSuccess(get_option(&mut reader, get_log_id)?),
+                2 => Appended::Conflict,
+                3 => Appended::HigherVote(get_vote(&mut reader)?),
                 _ => return Err(Malformed("unknown answer to entries")),
             }),
             2 => {

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use hanse_base::id::{DaemonId, GroupId};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use proptest::prelude::{any, proptest};
 
 use crate::consensus::{Commands, Entry, Kind, Membership, Payload, Vote, log_id};
-use crate::frame::{Address, Answer, Refusal, Request, UploadHead};
+use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead};
 
 const FROM: DaemonId = DaemonId(2);
 
@@ -44,10 +44,10 @@ fn requests() -> Vec<Request> {
 fn answers() -> Vec<Answer> {
     vec![
         Answer::Refused(Refusal::Busy, "text".to_owned()),
-        Answer::Append(AppendEntriesResponse::Success),
-        Answer::Append(AppendEntriesResponse::PartialSuccess(Some(log_id(1, 2)))),
-        Answer::Append(AppendEntriesResponse::Conflict),
-        Answer::Append(AppendEntriesResponse::HigherVote(Vote::new(9, FROM))),
+        Answer::Append(Appended::Success),
+        Answer::Append(Appended::PartialSuccess(Some(log_id(1, 2)))),
+        Answer::Append(Appended::Conflict),
+        Answer::Append(Appended::HigherVote(Vote::new(9, FROM))),
         Answer::Vote(VoteResponse { vote: Vote::new(1, FROM), vote_granted: true, last_log_id: None }),
         Answer::Done,
         Answer::Applied { index: 4, outcomes: vec![Bytes::from_static(b"outcome")] },

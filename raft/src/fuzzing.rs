@@ -10,12 +10,12 @@ use std::path::Path;
 use bytes::Bytes;
 use hanse_base::disk::Disk;
 use hanse_base::id::{DaemonId, GroupId};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
 use crate::codec::{Reader, Writer};
 use crate::consensus::{Commands, Entry, Membership, Payload, Vote, log_id};
 use crate::form::{get_entry, get_meta, put_entry, put_meta};
-use crate::frame::{Address, Answer, Refusal, Request, UploadHead};
+use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead};
 use crate::record::{Record, RecordKind, encode};
 use crate::recover::{Base, FIRST_SEQUENCE, put_base, recover};
 use crate::segment::{Header, Identity, file_name};
@@ -84,8 +84,8 @@ pub fn answer(frame: &[u8]) -> bool {
 pub fn answers() -> Vec<Bytes> {
     let answers = [
         Answer::Refused(Refusal::Busy, "busy".to_owned()),
-        Answer::Append(AppendEntriesResponse::PartialSuccess(Some(log_id(2, 4)))),
-        Answer::Append(AppendEntriesResponse::HigherVote(Vote::new(9, SENDER))),
+        Answer::Append(Appended::PartialSuccess(Some(log_id(2, 4)))),
+        Answer::Append(Appended::HigherVote(Vote::new(9, SENDER))),
         Answer::Done,
         Answer::Applied { index: 7, outcomes: vec![Bytes::from_static(b"outcome")] },
         Answer::Unknown("gone".to_owned()),

@@ -17,7 +17,7 @@ use hanse_metrics::exposition::Exposition;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::IOFlushed;
 use openraft::type_config::TypeConfigExt;
-use openraft::{Config, Instant as _, LogIdOptionExt, Raft, RaftMetrics, ServerState, SnapshotPolicy};
+use openraft::{Config, LogIdOptionExt, Raft, RaftMetrics, ServerState, SnapshotPolicy};
 use tokio::io::AsyncRead;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -114,6 +114,7 @@ impl Group {
             full: AtomicBool::new(false),
             successor: OnceLock::new(),
             astray: AtomicUsize::new(0),
+            lease_end_ms: 0.into(),
             pulse: Pulse::default(),
             closing: watch::Sender::new(false),
             resting: watch::Sender::new(false),
@@ -236,7 +237,7 @@ impl Group {
                 snapshot_bytes: snapshot.as_ref().map_or(0, |current| current.bytes),
                 voters: membership.voter_ids().collect(),
                 voter_sets: membership.get_joint_config().clone(),
-                learners: membership.learner_ids().collect(),
+                learners: membership.non_write_voter_ids().collect(),
                 followers: followers(metrics, extent.last, &replica.config),
                 log_bytes: extent.disk_bytes,
                 disk: *replica.disk.borrow(),
@@ -512,7 +513,7 @@ fn engine_config(config: &GroupConfig) -> Result<Config, StartError> {
         // hear them, elect another. Twice the longest election time is a lease that runs out and a wait that is drawn.
         quorum_loss_probe_interval: Some(config.election_ms_max.saturating_mul(2)),
         // A link that is down fails at once, so trying again soon costs nothing.
-        backoff: "20ms 50ms ...200ms".to_owned(),
+        backoff: Some("20ms 50ms ...200ms".to_owned()),
         ..Config::default()
     };
     engine.validate().map_err(|error| StartError::Configuration(error.to_string()))

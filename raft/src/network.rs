@@ -10,14 +10,14 @@ use hanse_base::net::{Net, NetError};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2, Snapshot};
 use tokio::sync::watch;
 
-use crate::consensus::{CommittedLeaderId, Kind, LogId, Vote};
-use crate::frame::{Address, Answer, Refusal, Request, UploadHead};
+use crate::consensus::{CommittedLeaderId, Kind, LogId, Membership, Vote};
+use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead};
 use crate::log::lock;
 use crate::snapshot_file::FileReader;
 use crate::snapshots::SnapshotData;
@@ -147,34 +147,32 @@ impl RaftNetworkV2<Kind> for Peer {
         &mut self,
         append: AppendEntriesRequest<Kind>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Kind>, RPCError<Kind>> {
+    ) -> Result<AppendResult<Kind>, RPCError<Kind>> {
         let wait = if append.entries.is_empty() { option.soft_ttl() } else { self.links.append_wait };
         let (vote, previous, term) = (append.vote, append.prev_log_id, append.vote.leader_id.term);
         let last = append.entries.last().map(|entry| entry.log_id);
         // Before it is asked: an answer that is late may speak of a log that has grown meanwhile.
         let should_have = self.links.held.should_have(self.target, term, previous);
-        let response = match self.ask(&Request::Append(append), RPCTypes::AppendEntries, wait).await? {
-            // Nothing can conflict with the beginning of the log.
-            Answer::Append(AppendEntriesResponse::Conflict) if previous.is_none() => return Err(self.unfit()),
-            Answer::Append(response) => response,
-            _ => return Err(self.unfit()),
+        let Answer::Append(appended) = self.ask(&Request::Append(append), RPCTypes::AppendEntries, wait).await? else {
+            return Err(self.unfit());
         };
-        // Without entries nothing was synced for it, and it speaks of what is in memory.
-        let held = match &response {
-            AppendEntriesResponse::Success => last,
-            AppendEntriesResponse::PartialSuccess(last) => *last,
-            AppendEntriesResponse::Conflict => {
-                if let Some(acknowledged) = should_have {
-                    return Err(self.accuse(vote, acknowledged).await);
-                }
-                None
+        let held = match (appended, previous) {
+            (Appended::Success, _) => last.or(previous),
+            (Appended::PartialSuccess(held), _) if (previous..=last.or(previous)).contains(&held) => held,
+            (Appended::Conflict, Some(log_id)) => {
+                return match should_have {
+                    Some(acknowledged) => Err(self.accuse(vote, acknowledged).await),
+                    None => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+                };
             }
-            AppendEntriesResponse::HigherVote(_) => None,
+            (Appended::HigherVote(vote), _) => return Ok(Err(AppendError::HigherVote(vote))),
+            // Nothing can conflict with the beginning of the log.
+            (Appended::Conflict | Appended::PartialSuccess(_), _) => return Err(self.unfit()),
         };
         if let Some(held) = held.filter(|_| last.is_some()) {
             self.links.held.acknowledged(self.target, term, held);
         }
-        Ok(response)
+        Ok(Ok(held))
     }
 
     async fn vote(&mut self, vote: VoteRequest<Kind>, option: RPCOption) -> Result<VoteResponse<Kind>, RPCError<Kind>> {
@@ -192,7 +190,7 @@ impl RaftNetworkV2<Kind> for Peer {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<CommittedLeaderId, DaemonId, (), SnapshotData>,
+        snapshot: Snapshot<CommittedLeaderId, Membership, SnapshotData>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Kind>, StreamingError<Kind>> {

@@ -1,7 +1,7 @@
 //! What all parts of a running group share, and the questions that they ask it.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use hanse_base::pulse::Pulse;
 use hanse_base::random::Random;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
-use openraft::{Instant as _, LogIdOptionExt, Raft, RaftMetrics, ReadPolicy, ServerState};
+use openraft::{LogIdOptionExt, Raft, RaftMetrics, ReadPolicy, ServerState};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -50,6 +50,8 @@ pub(crate) struct Replica {
     pub(crate) successor: std::sync::OnceLock<hanse_base::id::GroupId>,
     /// Tries that went to a replica which does not lead, while this one cannot know who does.
     pub(crate) astray: AtomicUsize,
+    /// For [`Mutant::WallClockLease`] only.
+    pub(crate) lease_end_ms: AtomicU64,
     /// Beats while the loop beside the disk lives.
     pub(crate) pulse: Pulse,
     pub(crate) forwards: Semaphore,
@@ -182,7 +184,7 @@ impl Replica {
         let rests = self.with_metrics(|metrics| {
             metrics.state == ServerState::Leader
                 && self.is_sole_voter(metrics)
-                && metrics.membership_config.membership().learner_ids().next().is_none()
+                && metrics.membership_config.membership().non_write_voter_ids().next().is_none()
         });
         if self.resting.send_if_modified(|resting| std::mem::replace(resting, rests) != rests) {
             self.raft.runtime_config().tick(!rests);
@@ -204,7 +206,10 @@ impl Replica {
 
     /// The index for a read, when this replica leads: asks a majority whether it still does.
     pub(crate) async fn leader_read_index(&self) -> Option<LogIndex> {
-        if Mutant::ReadWithoutQuorum.lives() {
+        let asked_ms = Mutant::WallClockLease.lives().then(|| self.clock.wall_ms());
+        if Mutant::ReadWithoutQuorum.lives()
+            || asked_ms.is_some_and(|now| now < self.lease_end_ms.load(Ordering::Relaxed))
+        {
             return self.published.borrow().map(|id| LogIndex(id.index));
         }
         if self.is_retired() {
@@ -213,6 +218,9 @@ impl Replica {
         // An engine that waits for its disk does not answer at all.
         let wait = Duration::from_millis(self.config.election_ms_max * 2);
         let answer = timeout(wait, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await.ok()?;
+        if let Some(asked_ms) = asked_ms.filter(|_| answer.is_ok()) {
+            self.lease_end_ms.store(asked_ms + 1, Ordering::Relaxed);
+        }
         match answer {
             Ok(linearizer) => Some(LogIndex(linearizer.read_log_id().index())),
             Err(RaftError::APIError(

@@ -851,3 +851,20 @@ async fn a_replica_whose_sync_fails_stops_and_says_why() {
     drop(failed);
     trio.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_does_not_wait_for_what_followers_are_writing() {
+    let trio = Trio::start(Limits::default()).await;
+    let leader = trio.leader().await;
+    let others = || ALL.into_iter().filter(|daemon| *daemon != leader);
+    others().for_each(|daemon| trio.disks[&daemon].stall(true));
+    let (mut in_flight, writer) = (JoinSet::new(), trio.group(leader).clone());
+    let before = writer.status().last_log;
+    in_flight.spawn(async move { writer.propose(command(1)).await });
+    until("the entry arrives", || others().any(|daemon| trio.group(daemon).status().last_log > before)).await;
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    let read = trio.group(leader).read_index().await;
+    others().for_each(|daemon| trio.disks[&daemon].stall(false));
+    read.unwrap();
+    trio.stop().await;
+}

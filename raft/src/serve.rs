@@ -6,14 +6,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hanse_base::disk::DiskFile;
 use hanse_base::id::DaemonId;
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest};
 use openraft::{LogIdOptionExt, Snapshot};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
 use crate::consensus::{Commands, Kind, LogId, SnapshotMeta, Vote};
 use crate::error::Failure;
-use crate::frame::{Address, Answer, Refusal, Request, UploadHead, group_of};
+use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead, group_of};
 use crate::replica::{Attempt, Replica, Route};
 use crate::snapshots::{SnapshotData, Unfinished, check};
 use crate::status::DiskCondition;
@@ -101,9 +101,20 @@ async fn carry_out(replica: &Replica, request: Request) -> Answer {
                 return stopped(rewritten(replica, entry));
             }
             replica.hear(append.vote);
-            replica.raft.append_entries(append).await.map_or_else(|error| stopped(error.to_string()), Answer::Append)
+            let last = append.last_log_id();
+            Answer::Append(match replica.raft.append_entries(append).await {
+                Ok(Ok(held)) if held == last => Appended::Success,
+                Ok(Ok(held)) => Appended::PartialSuccess(held),
+                Ok(Err(AppendError::Conflict { .. })) => Appended::Conflict,
+                Ok(Err(AppendError::HigherVote(vote))) => Appended::HigherVote(vote),
+                Err(error) => return stopped(error.to_string()),
+            })
         }
-        Request::Vote(vote) => {
+        Request::Vote(mut vote) => {
+            // A successor stands in the term after that of its leader, and a term has one leader.
+            let followed = replica.with_metrics(|metrics| metrics.vote);
+            let succeeds = followed.leader_id.term.checked_add(1) == Some(vote.vote.leader_id.term);
+            vote.leadership_transfer_from = vote.leadership_transfer_from.and(succeeds.then_some(followed));
             replica.raft.vote(vote).await.map_or_else(|error| stopped(error.to_string()), Answer::Vote)
         }
         Request::PreVote(vote) => {

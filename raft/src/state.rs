@@ -20,7 +20,7 @@ use crate::work::work;
 /// Most entries that are applied before their outcomes are published and handed out.
 const RUN_ENTRIES_MAX: usize = 64;
 
-type SnapshotOf = RaftSnapshot<CommittedLeaderId, hanse_base::id::DaemonId, (), SnapshotData>;
+type SnapshotOf = RaftSnapshot<CommittedLeaderId, crate::consensus::Membership, SnapshotData>;
 
 /// The machine with what Raft keeps about it.
 pub(crate) struct StateMachine {

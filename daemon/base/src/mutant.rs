@@ -34,11 +34,19 @@ pub enum Mutant {
     UnknownIsRefused,
     /// `daemon`: the first of many changes is not sent to other regions.
     SourceSkips,
+    /// `raft`: a replica that has lost its disk takes part.
+    EmptyLogAccepted,
+    /// `raft`: a replica takes part with an older copy of its log.
+    OlderLogAccepted,
+    /// `raft`: the leader answers reads under a lease that it measures by the wall clock.
+    WallClockLease,
+    /// `daemon`: a member that does not answer counts as upgraded.
+    SilenceIsUpgraded,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 19] = [
         Self::AckBeforeSync,
         Self::VoteNotSynced,
         Self::LogCutAtStart,
@@ -54,6 +62,10 @@ impl Mutant {
         Self::FollowerReadsLocally,
         Self::UnknownIsRefused,
         Self::SourceSkips,
+        Self::EmptyLogAccepted,
+        Self::OlderLogAccepted,
+        Self::WallClockLease,
+        Self::SilenceIsUpgraded,
     ];
     /// Whether they are compiled in.
     pub const ARE_HERE: bool = cfg!(feature = "mutants");

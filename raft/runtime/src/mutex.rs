@@ -1,0 +1,22 @@
+//! A lock that may be held while a task waits.
+
+use std::ops::DerefMut;
+
+pub trait Mutex<T>: Send + Sync + 'static {
+    type Guard<'a>: DerefMut<Target = T> + Send;
+
+    fn new(value: T) -> Self;
+    fn lock(&self) -> impl Future<Output = Self::Guard<'_>> + Send;
+}
+
+impl<T: Send + 'static> Mutex<T> for tokio::sync::Mutex<T> {
+    type Guard<'a> = tokio::sync::MutexGuard<'a, T>;
+
+    fn new(value: T) -> Self {
+        Self::new(value)
+    }
+
+    fn lock(&self) -> impl Future<Output = Self::Guard<'_>> + Send {
+        self.lock()
+    }
+}
