@@ -245,6 +245,7 @@ pub fn a_daemon_status() -> Vec<u8> {
         applied: Some(10),
         tree: Some(TreeStatus {
             copies: Vec::new(),
+            partings: Vec::new(),
             digest: "d".to_owned(),
             lag: vec![Lag { group: "us".to_owned(), behind: Some(5), last_contact_ms: Some(9) }],
             ..TreeStatus::default()

@@ -181,6 +181,7 @@ impl Node {
             clock: Arc::clone(&self.clock),
             api: Arc::clone(&self.api),
             source: Arc::new(Source::new(Arc::clone(home.hub()))),
+            history: Arc::clone(&self.overview.history),
             questions: Arc::<Overview>::clone(&self.overview),
             admitted: self.admitted.clone(),
         };

@@ -1,7 +1,7 @@
 //! What daemons ask of each other, and who may: Raft's frames, trees, forwarded requests, names, rosters.
 //!
 //! Reading order: [`directory`], [`peer_access`], [`peer_server`]; [`forwarding`], [`federation_impl`]; [`tree_exchange`],
-//! [`roster_exchange`]; [`name_messages`], [`name_reservation`].
+//! [`tree_history`], [`roster_exchange`]; [`name_messages`], [`name_reservation`].
 
 pub(crate) mod directory;
 pub(crate) mod federation_impl;
@@ -14,3 +14,4 @@ pub(crate) mod peer_server;
 pub(crate) mod publications;
 pub(crate) mod roster_exchange;
 pub(crate) mod tree_exchange;
+pub(crate) mod tree_history;

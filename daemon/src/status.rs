@@ -1,6 +1,7 @@
 //! What a daemon says of itself, and what it collects of the others: the answer behind `hanse status`. And what daemons ask each
 //! other for it.
 
+use hanse_base::id::GroupId;
 use serde::{Deserialize, Serialize};
 
 /// The federation as one daemon sees it.
@@ -219,6 +220,9 @@ pub(crate) struct TreeStatus {
     /// Its copies of other groups' publications.
     #[serde(default)]
     pub(crate) copies: Vec<CopyStatus>,
+    /// Copies of the own documents that stood on another history.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) partings: Vec<Parting>,
 }
 
 /// The copy of one other group's access rules and types.
@@ -244,6 +248,15 @@ pub(crate) struct Head {
     /// Sum of the generations of all documents: how often they were begun anew.
     #[serde(default)]
     pub(crate) generation_total: u64,
+}
+
+/// Another group has seen changes that this one has lost.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Parting {
+    pub(crate) group: String,
+    pub(crate) at_ms: u64,
+    /// Whether the other follows again.
+    pub(crate) healed: bool,
 }
 
 /// How far a group is behind another one's documents.
@@ -298,6 +311,11 @@ pub(crate) enum Question {
     },
     /// The newest format that this daemon reads.
     Format {},
+    /// What this replica's copy of a group's documents stands on.
+    History {
+        /// The asker's group.
+        group: GroupId,
+    },
     /// The digest of this replica's state.
     Digest {
         /// At which entry, if that comes soon.

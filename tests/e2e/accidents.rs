@@ -9,7 +9,7 @@ use hanse_tests::federation::Federation;
 
 use crate::load::Load;
 use crate::members::until;
-use crate::{CONFIGMAPS, configmap, runtime};
+use crate::{CONFIGMAPS, WORKSPACES, configmap, eventually, names, runtime, workspace};
 
 /// Types lines in the federation's directory, behind a command such as `unshare`; gives what they print.
 fn typed(federation: &Federation, before: &str, lines: &str) -> Result<String> {
@@ -89,5 +89,48 @@ fn status_names_the_replica_whose_state_differs() -> Result<()> {
         found()?;
         ensure!(shown.matches("its state differs").count() == 1 && shown.contains("exit 3"), "{shown}");
         Ok(())
+    })
+}
+
+#[test]
+fn a_region_whose_machine_was_put_back_joins_the_tree_again_with_all_that_others_saw() -> Result<()> {
+    let mut federation = Federation::up("eu,us,ap", 1)?;
+    let make = async |federation: &Federation, name: &str| {
+        federation.client("eu-1")?.post(WORKSPACES, &workspace(name, Some("eu"))).await?.ok()
+    };
+    let lists = async |federation: &Federation, daemon: &str, all: &str| {
+        federation.ready(daemon).await?;
+        eventually(all, &federation.client(daemon)?, WORKSPACES, |list| names(list).concat() == all).await
+    };
+    runtime()?.block_on(async {
+        make(&federation, "a").await?;
+        federation.terminate("eu-1")?;
+        typed(&federation, "", "cp -a eu-1 image")?;
+        federation.start("eu-1")?;
+        federation.ready("eu-1").await?;
+        for (name, witness, all) in [("b", "us-1", "ab"), ("c", "ap-1", "abc")] {
+            make(&federation, name).await?;
+            lists(&federation, witness, all).await?;
+            federation.terminate(witness)?;
+        }
+        federation.terminate("eu-1")?;
+        typed(&federation, "", "rm -r eu-1; mv image eu-1")?;
+        federation.start("eu-1")?;
+        federation.ready("eu-1").await?;
+        // It takes the sequence of `b`: only the hash tells `us` from `eu`. Later, `ap` holds an older generation.
+        make(&federation, "d").await?;
+        federation.start("us-1")?;
+        lists(&federation, "us-1", "abd").await?;
+        federation.start("ap-1")?;
+        for daemon in ["ap-1", "eu-1", "us-1"] {
+            let list = lists(&federation, daemon, "abcd").await?;
+            assert_eq!(
+                [0, 1, 2, 3].map(|at| list["items"][at].to_string().contains("ContentLost")),
+                [false, true, true, false]
+            );
+        }
+        until("status tells", || {
+            Ok(federation.status("us-1")?.to_string().matches("the trees were joined").count() == 2)
+        })
     })
 }

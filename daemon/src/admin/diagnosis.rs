@@ -21,6 +21,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
         found.tree(region, regions);
         found.formats(region);
         found.states(region);
+        found.partings(region);
     }
     found.links(regions);
     found.versions(regions);
@@ -159,6 +160,27 @@ impl Found {
                 "its state differs from that of the other replicas".to_owned(),
                 &remedy,
             );
+        }
+    }
+
+    fn partings(&mut self, region: &RegionStatus) {
+        let all = || region.daemons.iter().flat_map(|daemon| &daemon.tree).flat_map(|tree| &tree.partings);
+        for parting in all().filter(|one| !all().any(|later| later.group == one.group && later.at_ms > one.at_ms)) {
+            let about = format!("region {}", region.region);
+            let what = format!(
+                "it has lost changes that region {} had seen, as when its machines are put back",
+                parting.group
+            );
+            if parting.healed {
+                let ago = span(self.now_ms.saturating_sub(parting.at_ms));
+                self.warning(about, format!("{what}; the trees were joined {ago} ago"), "look for workspaces with the condition ContentLost, and restart its clients: see docs/operate/backup.md");
+            } else {
+                self.error(
+                    about,
+                    what,
+                    "their trees differ: finalize this region's upgrade, and they join by themselves",
+                );
+            }
         }
     }
 

@@ -40,6 +40,7 @@ use crate::peers::forwarding::Forwarding;
 use crate::peers::peer_access::PeerAccess;
 use crate::peers::peer_server::{Admitted, Questions};
 use crate::peers::tree_exchange::Contacts;
+use crate::peers::tree_history::{HistoryCheck, Marks};
 use crate::process::disk_space::{Room, Space};
 use crate::process::usage::rss_bytes;
 use crate::replica::first_start::Founding;
@@ -54,6 +55,7 @@ use crate::status::{
 pub(crate) struct Overview {
     config: Arc<Config>,
     pub(crate) agreement: Arc<Agreement>,
+    pub(crate) history: Arc<HistoryCheck>,
     group: Group,
     home: Arc<dyn Home>,
     forwarding: Forwarding,
@@ -122,6 +124,7 @@ impl Overview {
         Self {
             config,
             agreement,
+            history: Arc::new(HistoryCheck::new(Arc::clone(&home), forwarding.clone(), Arc::clone(&clock))),
             group,
             home,
             forwarding,
@@ -194,7 +197,14 @@ impl Overview {
             carried: Some(self.admitted.forwarded() as u64),
             certificate_end_ms: self.certificate_end_ms(),
             certificate_error: self.renewal.error(),
-            tree: Some(TreeStatus { digest, workspaces, heads, lag: self.contacts.lag(), copies: self.copies(&view) }),
+            tree: Some(TreeStatus {
+                digest,
+                workspaces,
+                heads,
+                lag: self.contacts.lag(),
+                copies: self.copies(&view),
+                partings: self.history.partings(),
+            }),
             voters: raft.voters.iter().map(|daemon| daemon.0).collect(),
             learners: raft.learners.iter().map(|daemon| daemon.0).collect(),
             followers: raft.followers.iter().map(follower).collect(),
@@ -284,6 +294,7 @@ impl Overview {
             (Ok(Question::Founding { group }), PeerAccess::Foreign) => {
                 Ok(json!(Founding { known: self.knows_group(&group) }))
             }
+            (Ok(Question::History { group }), _) => Ok(json!(Marks { marks: self.home.view().marks(&group) })),
             (Ok(Question::Digest { index }), PeerAccess::Member) => Ok(json!(self.agreement.digest(index).await)),
             (Ok(question), PeerAccess::Member) => self.verbs.answer(question).await,
             (Ok(_), PeerAccess::Foreign) => Err("a daemon of another region asks for a change".to_owned()),

@@ -14,7 +14,7 @@ use hanse_api::http::body::Body;
 use hanse_api::limits::{CARRIED_HEAD_BYTES_MAX, REQUEST_BYTES_MAX};
 use hanse_api::server::api::Api;
 use hanse_base::clock::Clock;
-use hanse_base::id::{DaemonId, GroupId, RegionName};
+use hanse_base::id::{DaemonId, GroupId};
 use hanse_base::net::BoxFuture;
 use hanse_base::pulse::Pulse;
 use hanse_raft::group::Group;
@@ -22,6 +22,7 @@ use hanse_store::home::Home;
 use hanse_sync::error::LinkError;
 use hanse_sync::lane::Lane;
 use hanse_sync::mesh::Incoming;
+use hanse_sync::peer::PeerId;
 use hanse_sync::session::{self, Beat, ChangeSource};
 use hanse_sync::stream::{ReceiveHalf, SendHalf, Stream};
 use http_body_util::BodyExt;
@@ -37,6 +38,7 @@ use crate::peers::name_messages::{NAME_MESSAGE_BYTES_MAX, Question, encode_answe
 use crate::peers::name_reservation::reserve;
 use crate::peers::peer_access::PeerAccess;
 use crate::peers::tree_exchange::CopySource;
+use crate::peers::tree_history::HistoryCheck;
 use crate::process::watchdog::BEAT_EVERY;
 
 /// Everything that other daemons can ask for.
@@ -49,6 +51,8 @@ pub(crate) struct PeerServer {
     pub(crate) api: Arc<Api>,
     /// For tree sessions.
     pub(crate) source: Arc<dyn ChangeSource>,
+    /// For tree sessions.
+    pub(crate) history: Arc<HistoryCheck>,
     /// For names.
     pub(crate) home: Arc<dyn Home>,
     /// For names.
@@ -139,7 +143,7 @@ impl PeerServer {
             Lane::Raft => self.raft(stream).await,
             Lane::RaftUpload => self.raft_upload(stream).await,
             Lane::Carry => self.carried(&group_of(&peer.region), stream).await,
-            Lane::Tree => self.tree(&peer.region, stream, stop).await,
+            Lane::Tree => self.tree(&peer, stream, stop).await,
             Lane::Names => self.name(stream).await,
             Lane::Status => self.status(access, stream).await,
         };
@@ -221,8 +225,8 @@ impl PeerServer {
     }
 
     /// Until one of both wants no more of it.
-    async fn tree(&self, region: &RegionName, stream: Stream, stop: watch::Receiver<bool>) -> Result<(), LinkError> {
-        let open = |wanted: GroupId| self.open_source(group_of(region), wanted);
+    async fn tree(&self, peer: &PeerId, stream: Stream, stop: watch::Receiver<bool>) -> Result<(), LinkError> {
+        let open = |wanted: GroupId| self.open_source(peer, wanted);
         tokio::select! {
             () = ended(stop) => {}
             Err(ended) = session::serve(stream, Beat::default(), open) => {
@@ -234,10 +238,17 @@ impl PeerServer {
 
     /// What a group may follow: the own documents, once its copy of them was looked at, if the own group was restored from
     /// a backup; and the copy of its own ones, if it was.
-    async fn open_source(&self, theirs: GroupId, wanted: GroupId) -> Option<Arc<dyn ChangeSource>> {
-        let home = &self.home;
+    async fn open_source(&self, peer: &PeerId, wanted: GroupId) -> Option<Arc<dyn ChangeSource>> {
+        let (home, theirs) = (&self.home, group_of(&peer.region));
         if wanted == *home.group() {
-            return (!home.view().must_learn_from(&theirs)).then(|| Arc::clone(&self.source));
+            if home.view().must_learn_from(&theirs) {
+                return None;
+            }
+            let cleared = self.history.clear(&theirs, peer.daemon).await;
+            cleared
+                .inspect_err(|why| tracing::debug!(group = %theirs, %why, "a copy of the tree may not follow yet"))
+                .ok()?;
+            return Some(Arc::clone(&self.source));
         }
         if wanted != theirs {
             return None;

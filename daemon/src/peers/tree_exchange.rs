@@ -266,28 +266,7 @@ impl Follower {
     /// Looks at the copy that another group holds of the own documents, after the own group was restored from a backup:
     /// until then the other gets none of them.
     async fn learn(&self, group: &GroupId, daemon: DaemonId) -> Result<(), String> {
-        let stream = self.forwarding.mesh().open(daemon, Lane::Tree).await.map_err(|error| error.to_string())?;
-        let own = self.home.group().clone();
-        let puller = Puller::start(stream, own.clone(), Cursor::default(), 0, Beat::default()).await;
-        let mut puller = puller.map_err(|error| error.to_string())?;
-        let mut copy = Documents::new(own.clone(), ROWS_PER_DOCUMENT_MAX);
-        let mut bytes = 0;
-        let heads = loop {
-            let changes = match puller.next().await.map_err(|error| error.to_string())? {
-                Pulled::Changes(changes) => changes,
-                Pulled::CaughtUp { heads } => break held(&Cursor::new(heads)),
-                Pulled::Notice(_) => continue,
-            };
-            bytes += changes.changes.iter().map(Bytes::len).sum::<usize>();
-            if bytes > COPY_BYTES_MAX {
-                return Err(format!("its copy of our documents has more than {COPY_BYTES_MAX} bytes"));
-            }
-            let id = DocumentId { group: own.clone(), ordinal: changes.document, generation: changes.generation };
-            // The session counts from 0, the documents from 1.
-            for (sequence, change) in (changes.first_sequence.saturating_add(1)..).zip(&changes.changes) {
-                copy.merge(&id, sequence, change).map_err(|error| error.to_string())?;
-            }
-        };
+        let (copy, heads) = pull_copy(&self.forwarding, daemon, self.home.group()).await?;
         for part in Learned::parts(group, &copy, &heads) {
             let operations = vec![Operation::Learn(part)];
             let txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations };
@@ -317,6 +296,36 @@ impl Follower {
             Err(error) => Err(error.to_string()),
         }
     }
+}
+
+/// The copy that a daemon of another region holds of the own documents, and how far it says that it is.
+pub(super) async fn pull_copy(
+    forwarding: &Forwarding,
+    daemon: DaemonId,
+    own: &GroupId,
+) -> Result<(Documents, hanse_tree::batch::Cursor), String> {
+    let stream = forwarding.mesh().open(daemon, Lane::Tree).await.map_err(|error| error.to_string())?;
+    let puller = Puller::start(stream, own.clone(), Cursor::default(), 0, Beat::default()).await;
+    let mut puller = puller.map_err(|error| error.to_string())?;
+    let mut copy = Documents::new(own.clone(), ROWS_PER_DOCUMENT_MAX);
+    let mut bytes = 0;
+    let heads = loop {
+        let changes = match puller.next().await.map_err(|error| error.to_string())? {
+            Pulled::Changes(changes) => changes,
+            Pulled::CaughtUp { heads } => break held(&Cursor::new(heads)),
+            Pulled::Notice(_) => continue,
+        };
+        bytes += changes.changes.iter().map(Bytes::len).sum::<usize>();
+        if bytes > COPY_BYTES_MAX {
+            return Err(format!("its copy of our documents has more than {COPY_BYTES_MAX} bytes"));
+        }
+        let id = DocumentId { group: own.clone(), ordinal: changes.document, generation: changes.generation };
+        // The session counts from 0, the documents from 1.
+        for (sequence, change) in (changes.first_sequence.saturating_add(1)..).zip(&changes.changes) {
+            copy.merge(&id, sequence, change).map_err(|error| error.to_string())?;
+        }
+    };
+    Ok((copy, heads))
 }
 
 /// The transaction that takes changes of another group's document in.

@@ -54,6 +54,9 @@ fn checked(state: &mut State, txn: Txn) -> Result<(), Refusal> {
     if let [Operation::Learn(learned)] = txn.operations.as_slice() {
         return state.learn(learned, txn.time_ms);
     }
+    if let [Operation::Salvage(learned)] = txn.operations.as_slice() {
+        return state.salvage(learned, (txn.time_ms, txn.time_ms)).map(drop);
+    }
     // Later steps build on earlier ones, so that not everything can be checked in advance: a copy takes all of them or
     // is dropped. It costs a copy of what the steps touch.
     let mut next = state.clone();
@@ -105,7 +108,9 @@ impl Steps<'_> {
                 Ok(())
             }
             Operation::CreateStaged(workspaces) => self.create_staged(workspaces),
-            Operation::Learn(_) => Err(malformed("what is learned stands alone in its transaction")),
+            Operation::Learn(_) | Operation::Salvage(_) => {
+                Err(malformed("what is learned stands alone in its transaction"))
+            }
             Operation::Describe(region) => self.describe(region),
             Operation::FoundRoot(objects) => self.found_root(objects),
             Operation::Membership(change) => self.change_membership(change),

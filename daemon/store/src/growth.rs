@@ -28,6 +28,7 @@ impl Txn {
             | Operation::Membership(_)
             | Operation::RaiseFormat { .. }
             | Operation::Learn(_)
+            | Operation::Salvage(_)
             | Operation::Unstage { .. }
             | Operation::Describe(_)
             | Operation::FoundRoot(_) => false,

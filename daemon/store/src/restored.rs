@@ -13,6 +13,7 @@ use bytes::Bytes;
 use hanse_base::id::{Epoch, GroupId, Revision};
 use hanse_tree::batch::{Cursor, DOCUMENTS_MAX};
 use hanse_tree::documents::Documents;
+use hanse_tree::history::{Mark, Relation};
 use hanse_tree::row::{Placement, Row};
 use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
@@ -144,6 +145,18 @@ impl State {
         self.restored.as_ref().is_some_and(|restored| !restored.learned.contains(group))
     }
 
+    /// What the copy of another group's documents stands on.
+    #[must_use]
+    pub fn marks(&self, owner: &GroupId) -> Vec<Mark> {
+        self.others.get(owner).map(Documents::marks).unwrap_or_default()
+    }
+
+    /// What a copy with these marks is to the own documents.
+    #[must_use]
+    pub fn relation(&self, copy: &[Mark]) -> Relation {
+        self.own.relation(copy)
+    }
+
     /// The state's relations with its restoration.
     pub(crate) fn check_restored(&self) {
         let Some(restored) = &self.restored else { return };
@@ -162,6 +175,18 @@ impl State {
         if restored.learned.contains(&learned.group) {
             return Ok(());
         }
+        let lost = self.salvage(learned, (restored.at_ms, time_ms))?;
+        if let Some(restored) = &mut self.restored {
+            restored.lost += lost;
+            if learned.whole {
+                restored.learned.insert(learned.group.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Steps above a copy of the own documents and keeps the rows that only it has. Gives the number of live ones.
+    pub(crate) fn salvage(&mut self, learned: &Learned, (lost_ms, time_ms): (u64, u64)) -> Result<u64, Refusal> {
         let documents = self.own.documents().count() + DOCUMENTS_AHEAD_MAX;
         let sane = |(ordinal, generation, _): &(u32, u32, u64)| {
             (*ordinal as usize) < documents.min(DOCUMENTS_MAX) && *generation <= GENERATION_MAX
@@ -171,7 +196,7 @@ impl State {
         }
         let rows = learned.rows.iter().map(|row| Row::decode(row)).collect::<Result<Vec<_>, _>>();
         let rows = rows.map_err(|error| Refusal::Malformed { why: error.to_string() })?;
-        let (rows, lost) = self.keep(rows, (restored.at_ms, time_ms))?;
+        let (rows, lost) = self.keep(rows, (lost_ms, time_ms))?;
         let seen = Cursor::new(learned.seen.iter().copied());
         // Older daemons have logged `seen` with the last rows, which stand wherever there was room: that stays as it was.
         let document = learned.seen.last().filter(|_| !learned.whole).map(|(ordinal, ..)| *ordinal);
@@ -188,13 +213,7 @@ impl State {
         if document.is_none() {
             self.step_above(&seen);
         }
-        if let Some(restored) = &mut self.restored {
-            restored.lost += lost;
-            if learned.whole {
-                restored.learned.insert(learned.group.clone());
-            }
-        }
-        Ok(())
+        Ok(lost)
     }
 
     /// Keeps the rows that are not known here: what is to be put into the own documents, and how many live ones there were.

@@ -68,6 +68,7 @@ impl Txn {
         let of = |operation: &Operation| match operation {
             // Who cannot read the format that the group is raised to cannot read this either.
             Operation::RaiseFormat { to, .. } => (*to).max(WITH_RAISING),
+            Operation::Salvage(_) => format::WITH_SALVAGE,
             _ => format::FIRST,
         };
         self.operations.iter().map(of).max().unwrap_or(format::FIRST)
@@ -218,6 +219,8 @@ pub enum Operation {
         /// Version of the roster whose members were asked: refused when there are others by now.
         roster: u64,
     },
+    /// As [`Operation::Learn`], in a group that has lost changes without a restore. Since [`format::WITH_SALVAGE`].
+    Salvage(Learned),
 }
 
 /// A workspace to be made.

@@ -304,6 +304,15 @@ impl Document {
         self.log.get(usize::try_from(sequence.checked_sub(1)?).ok()?)
     }
 
+    /// The hash of a change, by its sequence.
+    pub(crate) fn hash(&self, sequence: u64) -> Option<[u8; 32]> {
+        self.change(sequence)?;
+        match self.change(sequence + 1) {
+            Some(next) => change::read(next).ok()?.dependency?.try_into().ok(),
+            None => self.head.map(|head| head.0),
+        }
+    }
+
     /// Puts that wait for a commit.
     pub(crate) fn waiting(&self) -> usize {
         self.pending.len()

@@ -7,6 +7,7 @@ use imbl::OrdMap;
 
 use crate::batch::{ChangeLog, Cursor, DOCUMENTS_MAX, NewChange};
 use crate::document::{Document, DocumentError, DocumentId, Merged};
+use crate::history::{Mark, Relation};
 use crate::row::{Row, RowError};
 
 /// All documents of one group. A copy costs next to nothing.
@@ -212,6 +213,18 @@ impl Documents {
             cursor.documents.insert(*ordinal, (document.id().generation, document.next_sequence()));
         }
         cursor
+    }
+
+    /// What these documents stand on, as a copy.
+    #[must_use]
+    pub fn marks(&self) -> Vec<Mark> {
+        self.current.values().chain(self.incoming.values()).filter_map(Mark::of).collect()
+    }
+
+    /// What a copy with these marks is to the owner's documents.
+    #[must_use]
+    pub fn relation(&self, copy: &[Mark]) -> Relation {
+        copy.iter().map(|mark| mark.relation(self.current.get(&mark.ordinal))).max().unwrap_or(Relation::Follows)
     }
 
     /// A picture of all committed changes, for readers beside the writer.

@@ -27,6 +27,7 @@ pub mod document;
 
 pub mod batch;
 pub mod documents;
+pub mod history;
 
 mod name;
 mod structure;

@@ -1,0 +1,114 @@
+//! Before another region may follow the own documents: does its copy stand on our history?
+//!
+//! It does not after all machines of this region were put back to an older state. Then the documents begin anew above the copy,
+//! with the rows that only the copy has, as after a restore ([`hanse_store::restored`]).
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use anyhow::{Error, Result, bail, ensure};
+use hanse_base::clock::Clock;
+use hanse_base::id::{DaemonId, GroupId};
+use hanse_store::format;
+use hanse_store::home::Home;
+use hanse_store::restored::Learned;
+use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_sync::lane::Lane;
+use hanse_tree::history::{Mark, Relation};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use crate::peers::forwarding::Forwarding;
+use crate::peers::tree_exchange::pull_copy;
+use crate::status::{Parting, Question};
+
+const ASK_MAX: Duration = Duration::from_secs(3);
+const PULL_MAX: Duration = Duration::from_secs(600);
+/// How long `hanse status` tells of a parting.
+const TOLD_MS: u64 = 24 * 3_600_000;
+
+/// The answer to [`Question::History`]. Programs before format 3 answer with an error, which reads as no marks.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Marks {
+    #[serde(default)]
+    pub(crate) marks: Vec<Mark>,
+}
+
+/// The copy whose rows were compared last. Locked while one is compared.
+type Compared = Arc<tokio::sync::Mutex<Vec<Mark>>>;
+
+pub(crate) struct HistoryCheck {
+    home: Arc<dyn Home>,
+    forwarding: Forwarding,
+    clock: Arc<dyn Clock>,
+    compared: Mutex<BTreeMap<GroupId, Compared>>,
+    partings: Mutex<BTreeMap<GroupId, Parting>>,
+}
+
+impl HistoryCheck {
+    pub(crate) fn new(home: Arc<dyn Home>, forwarding: Forwarding, clock: Arc<dyn Clock>) -> Self {
+        Self { home, forwarding, clock, compared: Mutex::default(), partings: Mutex::default() }
+    }
+
+    /// What this daemon has found lately.
+    pub(crate) fn partings(&self) -> Vec<Parting> {
+        let partings = self.partings.lock().unwrap_or_else(PoisonError::into_inner);
+        partings.values().filter(|parting| self.clock.wall_ms() < parting.at_ms + TOLD_MS).cloned().collect()
+    }
+
+    /// Returns when the group, for which this daemon asks, may follow.
+    pub(crate) async fn clear(&self, group: &GroupId, daemon: DaemonId) -> Result<()> {
+        let question = serde_json::to_vec(&Question::History { group: self.home.group().clone() })?;
+        let answer = self.forwarding.mesh().call(daemon, Lane::Status, question.into(), ASK_MAX).await?;
+        let Marks { marks } = serde_json::from_slice(&answer)?;
+        if self.home.view().relation(&marks) == Relation::Follows {
+            return Ok(());
+        }
+        // A large copy takes longer than its session waits. The next session finds the result here.
+        let compared =
+            Arc::clone(self.compared.lock().unwrap_or_else(PoisonError::into_inner).entry(group.clone()).or_default());
+        let mut compared = compared.try_lock()?;
+        // This replica may only be behind its group.
+        let relation = self.home.read().await?.relation(&marks);
+        if relation != Relation::Follows && *compared != marks {
+            self.compare_rows(group, daemon, relation).await?;
+            *compared = marks;
+        }
+        Ok(())
+    }
+
+    async fn compare_rows(&self, group: &GroupId, daemon: DaemonId, relation: Relation) -> Result<()> {
+        if relation == Relation::Parted {
+            self.note(group, false)?;
+        }
+        let pulled = timeout(PULL_MAX, pull_copy(&self.forwarding, daemon, self.home.group())).await?;
+        let (copy, heads) = pulled.map_err(Error::msg)?;
+        let view = self.home.read().await?;
+        let lost = copy.rows().filter(|row| view.tree().get(&row.id).is_none()).count();
+        if relation == Relation::Older && lost == 0 {
+            return Ok(());
+        }
+        self.note(group, false)?;
+        for part in Learned::parts(group, &copy, &heads) {
+            let txn = Txn {
+                time_ms: self.clock.wall_ms(),
+                preconditions: Vec::new(),
+                operations: vec![Operation::Salvage(part)],
+            };
+            if let Outcome::Refused(refusal) = self.home.submit(txn).await? {
+                bail!(refusal);
+            }
+        }
+        tracing::error!(%group, lost, "this region had lost changes that another has seen: its part of the tree begins anew");
+        self.note(group, true)
+    }
+
+    /// Fails where the group cannot heal it yet.
+    fn note(&self, group: &GroupId, healed: bool) -> Result<()> {
+        let parting = Parting { group: group.to_string(), at_ms: self.clock.wall_ms(), healed };
+        self.partings.lock().unwrap_or_else(PoisonError::into_inner).insert(group.clone(), parting);
+        ensure!(self.home.view().format() >= format::WITH_SALVAGE, "the upgrade is not finalized");
+        Ok(())
+    }
+}
