@@ -43,6 +43,8 @@ pub(crate) struct Config {
     pub(crate) daemon: DaemonId,
     /// Whether it has joined a group that others founded: it starts empty, and waits to be added.
     pub(crate) joined: bool,
+    /// The newest format that it reads. No key sets it: the simulation lowers it to play an older program.
+    pub(crate) reads_format: u8,
     /// The region that the logical cluster `root` is at home in.
     pub(crate) founder: RegionName,
     /// Raft's log and snapshots.
@@ -496,6 +498,7 @@ impl File {
             region: self.region,
             daemon: DaemonId(daemon),
             joined: self.joined,
+            reads_format: hanse_store::format::NEWEST,
             founder: self.founder.into_inner(),
             data: directory.join(self.data),
             admin_socket: directory.join(self.admin_socket),

@@ -39,6 +39,8 @@ pub struct Ground {
     pub daemon: DaemonId,
     /// All daemons of the federation. The first region is the founder.
     pub places: Vec<Place>,
+    /// The newest format that its program reads.
+    pub reads_format: u8,
     /// Bearer tokens, in kube-apiserver's form.
     pub tokens: String,
     /// The world as the group sees it.
@@ -73,7 +75,8 @@ pub struct WiringError(String);
 /// # Errors
 /// See [`WiringError`].
 pub fn start(ground: Ground) -> Result<Embedded, WiringError> {
-    let config = Arc::new(Config::parse(&text(&ground)?, "/simulation/hansed.toml".as_ref()).map_err(wiring)?);
+    let config = Config::parse(&text(&ground)?, "/simulation/hansed.toml".as_ref()).map_err(wiring)?;
+    let config = Arc::new(Config { reads_format: ground.reads_format, ..config });
     let Ground { tokens, environment, group, hub, links, incoming, .. } = ground;
     let home: Arc<dyn Home> = Arc::new(GroupHome::new(group_of(&config.region), group.clone(), hub));
     let node = Node::new(node::Ground {

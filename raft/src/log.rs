@@ -14,6 +14,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hanse_base::disk::{Disk, DiskFile};
+use hanse_base::mutant::Mutant;
 use tokio::sync::{Notify, watch};
 
 use crate::codec::Writer as Form;
@@ -416,11 +417,14 @@ impl Log {
 /// The log must be the one that this replica had.
 fn continues(group_directory: &Path, found: &Recovered, known: LogPosition) -> Result<(), StartError> {
     let record = found.next_sequence - FIRST_SEQUENCE;
+    if found.segments.is_empty() && Mutant::EmptyLogAccepted.lives() {
+        return Ok(());
+    }
     let found = if found.segments.is_empty() {
         "it holds none".to_owned()
     } else if found.salt != known.log {
         "it holds another log".to_owned()
-    } else if record < known.record {
+    } else if record < known.record && !Mutant::OlderLogAccepted.lives() {
         format!("it ends with record {record}")
     } else {
         return Ok(());

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hanse_base::clock::Clock;
 use hanse_base::id::DaemonId;
+use hanse_base::mutant::Mutant;
 use hanse_store::format;
 use hanse_store::home::{Home, HomeError};
 use hanse_store::txn::{Operation, Txn};
@@ -25,7 +26,7 @@ pub(crate) fn is_held(config: &Config) -> bool {
 
 /// The newest format that this daemon lets its region write.
 pub(crate) fn allowed(config: &Config) -> u8 {
-    if is_held(config) { format::FIRST } else { format::NEWEST }
+    if is_held(config) { format::FIRST } else { config.reads_format }
 }
 
 /// The region whose format is raised.
@@ -43,7 +44,7 @@ pub(crate) struct FormatRaiser {
 impl FormatRaiser {
     /// Works while this daemon leads, until the group writes the newest format that this program knows, or `stop` changes.
     pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
-        while self.home.view().format() < format::NEWEST {
+        while self.home.view().format() < self.config.reads_format {
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
                 led = leads.wait_for(|leads| *leads) => if led.is_err() { return },
@@ -62,7 +63,10 @@ impl FormatRaiser {
         let view = self.home.read().await?;
         let Some(roster) = view.membership().roster() else { return Ok(()) };
         let others = roster.members.iter().map(|member| member.daemon).filter(|daemon| *daemon != self.config.daemon);
-        let answers = join_all(others.map(|daemon| self.read_by(daemon))).await;
+        let mut answers = join_all(others.map(|daemon| self.read_by(daemon))).await;
+        if Mutant::SilenceIsUpgraded.lives() {
+            answers.retain(Option::is_some);
+        }
         // One who does not answer may be an old one that comes back.
         let Some(common) =
             answers.into_iter().try_fold(allowed(&self.config), |common, reads| Some(common.min(reads?)))

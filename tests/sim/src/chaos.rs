@@ -48,11 +48,17 @@ pub enum Kind {
     Clock,
     /// A bit of a file changes while its machine is off.
     Flip,
+    /// A machine gets an empty disk.
+    LostDisk,
+    /// A disk is copied, and the copy is put back later.
+    OlderCopy,
+    /// A machine gets the newest program.
+    Upgrade,
 }
 
 impl Kind {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 21] = [
         Self::Kill,
         Self::KillAll,
         Self::Power,
@@ -71,6 +77,9 @@ impl Kind {
         Self::Full,
         Self::Clock,
         Self::Flip,
+        Self::LostDisk,
+        Self::OlderCopy,
+        Self::Upgrade,
     ];
 }
 
@@ -89,6 +98,8 @@ pub enum Remedy {
     Unstall(End),
     /// There is room again.
     Room(End),
+    /// The operator puts the copy of the disk back.
+    PutBack(End),
 }
 
 /// A machine that alone connects others.
@@ -170,8 +181,12 @@ impl Chaos {
         let lasts = Duration::from_millis(self.dice.between(50, 6_000));
         let until = world.now() + lasts;
         match kind {
-            Kind::Kill | Kind::KillAll | Kind::Power | Kind::PowerAll | Kind::Flip => {
+            Kind::Kill | Kind::KillAll | Kind::Power | Kind::PowerAll | Kind::Flip | Kind::LostDisk | Kind::Upgrade => {
                 self.stop(world, kind, victim, until);
+            }
+            Kind::OlderCopy => {
+                world.copy_disk(victim);
+                self.ends.extend([(world.now(), Remedy::Start(victim)), (until, Remedy::PutBack(victim))]);
             }
             Kind::Pause => {
                 world.pause(victim, true);
@@ -212,6 +227,13 @@ impl Chaos {
             Kind::Clock => {
                 let ms = i64::try_from(self.dice.below(7_200_000)).unwrap_or(0) - 3_600_000;
                 world.skew(victim, ms);
+                // A clock that was set back matters most to one who hears nobody while the others elect.
+                if ms < 0 {
+                    let until = until + Duration::from_secs(3);
+                    (0..world.machines())
+                        .filter(|end| *end != victim)
+                        .for_each(|end| self.cut_off(world, victim, end, until));
+                }
             }
         }
     }
@@ -276,6 +298,8 @@ impl Chaos {
                     let ending = *self.dice.pick(&[".log", ".snapshot"]);
                     world.flip(end, ending);
                 }
+                Kind::LostDisk => world.lose_disk(end),
+                Kind::Upgrade => world.upgrade(end),
                 _ => world.kill(end),
             }
             self.ends.push((until, Remedy::Start(end)));

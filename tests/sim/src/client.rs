@@ -57,7 +57,8 @@ impl Seat {
         let others: Vec<End> = others.collect();
         let daemon = *self.dice.pick(if others.is_empty() { &self.daemons } else { &others });
         let answer = self.wire.call(self.end, daemon, call, PATIENCE).await;
-        self.shunned = answer.is_err().then_some(daemon);
+        // At the end, one that is silent is gone for good: asking it again and again would use up the time.
+        self.shunned = answer.is_err().then_some(daemon).or(self.shunned.filter(|_| self.is_over()));
         answer
     }
 

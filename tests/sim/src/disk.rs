@@ -96,6 +96,12 @@ impl SimDisk {
         image.wipe();
     }
 
+    /// Another disk with the same content. To be called after the power was lost, when all of it is durable.
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        Self { image: Arc::new(Mutex::new(self.image().copy())), life: 0 }
+    }
+
     /// Damages one durable bit of a file, if there is one whose name ends so. To be called while no process runs.
     /// Tells which file, and where.
     pub fn flip_a_bit(&self, ending: &str) -> Option<(PathBuf, u64)> {

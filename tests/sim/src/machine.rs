@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hanse_base::id::{DaemonId, GroupId};
-use hanse_raft::status::Leadership;
+use hanse_raft::status::{Leadership, LogPosition};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -28,6 +28,10 @@ pub struct Spec {
     pub daemon: DaemonId,
     /// The daemon's group.
     pub group: GroupId,
+    /// The newest format that the installed program reads.
+    pub reads_format: u8,
+    /// How far the log had come, as the last process has noted beside the disk.
+    pub position: Option<LogPosition>,
 }
 
 /// What a process tells the outside.
@@ -35,6 +39,8 @@ pub struct Spec {
 pub struct Outlook {
     /// Who leads, as the process sees it.
     pub leadership: Leadership,
+    /// How far its log had come at the start, and lately.
+    pub positions: Option<(LogPosition, LogPosition)>,
     /// Why the process has ended by itself, if it has.
     pub ended: Option<Ended>,
 }
@@ -171,6 +177,7 @@ impl Machine {
     }
 
     fn clear(&mut self, wire: &Wire) {
+        self.spec.position = self.positions().map(|(_, last)| last).or(self.spec.position);
         wire.end(self.spec.end);
         self.is_paused = false;
         self.process = None;
@@ -201,6 +208,12 @@ impl Machine {
             }
             tokio::time::sleep_until(until).await;
         });
+    }
+
+    /// See [`Outlook::positions`]. Nothing before the process takes part.
+    #[must_use]
+    pub fn positions(&self) -> Option<(LogPosition, LogPosition)> {
+        self.process.as_ref()?.window.lock().unwrap_or_else(PoisonError::into_inner).positions
     }
 
     /// How the process is.

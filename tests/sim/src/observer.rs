@@ -15,6 +15,7 @@ use crate::invariants::Broken;
 use crate::invariants::one_leader::Leaders;
 use crate::invariants::same_log::SameLog;
 use crate::invariants::same_state::SameState;
+use crate::machine::Spec;
 
 /// What is known of all groups. Clones are the same.
 #[derive(Clone, Default)]
@@ -94,14 +95,22 @@ pub struct WatchedMachine {
     group: GroupId,
     daemon: DaemonId,
     observer: Observer,
+    reads_format: u8,
     last: Option<u64>,
 }
 
 impl WatchedMachine {
     /// Watches a machine of the daemon.
     #[must_use]
-    pub fn new(inner: StoreMachine, group: GroupId, daemon: DaemonId, observer: Observer) -> Self {
-        Self { inner, group, daemon, observer, last: None }
+    pub fn new(inner: StoreMachine, spec: &Spec, observer: Observer) -> Self {
+        Self {
+            inner,
+            group: spec.group.clone(),
+            daemon: spec.daemon,
+            reads_format: spec.reads_format,
+            observer,
+            last: None,
+        }
     }
 
     fn state_hash(&self) -> u64 {
@@ -128,6 +137,10 @@ impl io::Write for Summing {
 impl Machine for WatchedMachine {
     fn apply(&mut self, index: LogIndex, commands: &[Bytes]) -> Result<Vec<Bytes>, MachineError> {
         let outcomes = self.inner.apply(index, commands)?;
+        if self.inner.0.state().format() > self.reads_format {
+            let what = format!("daemon {} meets a format that its program does not read", self.daemon);
+            self.observer.report(Broken { promise: "format", what });
+        }
         let state = index.0.is_multiple_of(STATE_EVERY).then(|| self.state_hash());
         let mut seen = self.observer.seen();
         seen.entries += 1;

@@ -46,6 +46,8 @@ pub struct Plan {
     pub movers: usize,
     /// Whether there is an export, with a consumer in each region.
     pub exports: bool,
+    /// How many of a million machines begin with the program of the format before.
+    pub older_per_million: u64,
     /// Objects that clients write to.
     pub objects: u64,
     /// Longest pause between two operations of a client.
@@ -87,6 +89,7 @@ impl Plan {
             objects: dice.between(1, 8),
             think_ms_max: *dice.pick(&[5, 40, 200]),
             exports: has_api && dice.happens(700_000),
+            older_per_million: *dice.pick(&[0, 300_000, 700_000]),
         }
     }
 }

@@ -115,7 +115,7 @@ async fn serve(birth: Birth, orders: Orders) -> Result<Infallible, Ended> {
         clock: Arc::new(SimClock::new(started, skew)),
         random: Arc::new(SimRandom::new(dice.fork("random"))),
     };
-    let watched = WatchedMachine::new(StoreMachine(machine), spec.group.clone(), spec.daemon, orders.observer.clone());
+    let watched = WatchedMachine::new(StoreMachine(machine), &spec, orders.observer.clone());
     let group = Group::start(config(&spec, &orders), watched, environment.clone()).await.map_err(why_not)?;
     let links = SimLinks::new(wire.clone(), spec.end, Arc::clone(&orders.regions));
     let (streams, incoming) = mpsc::channel(STREAMS_MAX);
@@ -125,6 +125,7 @@ async fn serve(birth: Birth, orders: Orders) -> Result<Infallible, Ended> {
     show(&window, &group);
     let mut work = JoinSet::new();
     loop {
+        note_position(&window, &group);
         tokio::select! {
             biased;
             failed = failure.wait_for(Option::is_some) => {
@@ -155,7 +156,9 @@ async fn serve(birth: Birth, orders: Orders) -> Result<Infallible, Ended> {
 
 fn why_not(error: StartError) -> Ended {
     match error {
-        StartError::Damaged { .. } | StartError::Foreign { .. } => Ended::Damaged(error.to_string()),
+        StartError::Damaged { .. } | StartError::Foreign { .. } | StartError::Behind { .. } => {
+            Ended::Damaged(error.to_string())
+        }
         other => Ended::NotStarted(other.to_string()),
     }
 }
@@ -171,6 +174,7 @@ fn embedded(
     let ground = Ground {
         daemon: spec.daemon,
         places: places.collect(),
+        reads_format: spec.reads_format,
         tokens: TOKENS.to_owned(),
         environment,
         group,
@@ -185,10 +189,18 @@ fn show(window: &Window, group: &Group) {
     window.lock().unwrap_or_else(PoisonError::into_inner).leadership = *group.leadership().borrow();
 }
 
+fn note_position(window: &Window, group: &Group) {
+    if let Some(position) = group.log_position() {
+        window.lock().unwrap_or_else(PoisonError::into_inner).positions.get_or_insert((position, position)).1 =
+            position;
+    }
+}
+
 fn config(spec: &Spec, orders: &Orders) -> GroupConfig {
     let plan = &orders.plan;
     let mut config = GroupConfig::new(spec.group.clone(), spec.daemon, "/data".into(), orders.founders.clone());
     (config.heartbeat_ms, config.election_ms_min, config.election_ms_max) = plan.raft_ms;
+    config.known_position = spec.position;
     let limits = &mut config.limits;
     (limits.snapshot_log_bytes, limits.log_tail_bytes) = plan.snapshot_bytes;
     limits.segment_bytes_max = plan.segment_bytes;

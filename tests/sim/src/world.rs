@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_raft::status::Leadership;
+use hanse_store::format;
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
@@ -31,10 +32,13 @@ pub struct World {
     pub observer: Observer,
     machines: Vec<Machine>,
     regions: Arc<BTreeMap<DaemonId, RegionName>>,
-    /// Machines of which a bit was changed.
+    /// Machines whose disk was damaged or replaced.
     damaged: BTreeSet<End>,
     /// Machines that refuse to start because of that.
     refusing: BTreeSet<End>,
+    /// Machines whose disk lacks what they have acknowledged.
+    forgetful: BTreeSet<End>,
+    copies: BTreeMap<End, SimDisk>,
     clients: Runtime,
     clients_start: Instant,
     now: Duration,
@@ -56,7 +60,8 @@ impl World {
         let wire = Wire::new(ends, plan.weather.clone(), dice.fork("wire"), Trace::keeping(lines_max));
         let machines = (0..count).map(|end| {
             let group = group_of(regions[end]);
-            let spec = Spec { end, region: regions[end], daemon: daemon_at(end), group };
+            let reads_format = format::NEWEST - u8::from(dice.happens(plan.older_per_million));
+            let spec = Spec { end, region: regions[end], daemon: daemon_at(end), group, reads_format, position: None };
             let disk = SimDisk::new(dice.fork("disk"), plan.disk.clone());
             let drift = i64::try_from(dice.below(2 * plan.drift_ppm + 1)).unwrap_or(0);
             let drift = drift - i64::try_from(plan.drift_ppm).unwrap_or(0);
@@ -75,6 +80,8 @@ impl World {
             regions: named,
             damaged: BTreeSet::new(),
             refusing: BTreeSet::new(),
+            forgetful: BTreeSet::new(),
+            copies: BTreeMap::new(),
             clients,
             clients_start,
             now: Duration::ZERO,
@@ -172,6 +179,10 @@ impl World {
     }
 
     fn look(&self) {
+        if let Some(end) = self.forgetful.iter().find(|end| self.machines[**end].positions().is_some()) {
+            let what = format!("daemon {} takes part without records that it had made durable", daemon_at(*end));
+            self.observer.report(Broken { promise: "durable", what });
+        }
         for machine in &self.machines {
             if let Some((leadership @ Leadership { leader: Some(_), .. }, _)) = machine.look() {
                 self.observer.leadership(&machine.spec.group, machine.spec.daemon, leadership);
@@ -232,6 +243,7 @@ impl World {
             Remedy::Start(end) => self.start(end)?,
             Remedy::Resume(end) => self.machines[end].pause(false),
             Remedy::Mend(from, to) => self.wire.mend(from, to),
+            Remedy::PutBack(end) => self.put_back(end)?,
             Remedy::Calm => {
                 let calm = self.plan.weather.clone();
                 self.wire.set_weather(|weather| *weather = calm);
@@ -318,6 +330,48 @@ impl World {
             self.damaged.insert(end);
             self.wire.note(place, || format!("a bit of {} at {end} is changed at byte {place}", path.display()));
         }
+    }
+
+    /// Stops a machine and installs the newest program.
+    pub fn upgrade(&mut self, end: End) {
+        self.kill(end);
+        self.machines[end].spec.reads_format = format::NEWEST;
+    }
+
+    /// Stops a machine and empties its disk, if its group can bear that.
+    pub fn lose_disk(&mut self, end: End) {
+        if self.machines[end].positions().is_some() && self.forgets(end) {
+            self.disk(end).wipe();
+        }
+    }
+
+    /// Switches a machine off and copies its disk.
+    pub fn copy_disk(&mut self, end: End) {
+        self.lose_power(end);
+        self.copies.insert(end, self.disk(end).copy());
+    }
+
+    /// Only when the process has noted a position beyond the copy: the product does not promise to notice less.
+    fn put_back(&mut self, end: End) -> anyhow::Result<()> {
+        let has_grown = self.machines[end].positions().is_some_and(|(first, last)| last.record > first.record);
+        if let Some(copy) = self.copies.remove(&end)
+            && has_grown
+            && self.forgets(end)
+        {
+            self.machines[end].disk = copy;
+            self.start(end)?;
+        }
+        Ok(())
+    }
+
+    fn forgets(&mut self, end: End) -> bool {
+        let may = self.may_damage(end);
+        if may {
+            self.kill(end);
+            self.damaged.insert(end);
+            self.forgetful.insert(end);
+        }
+        may
     }
 
     /// Machines that refuse what is on their disks.

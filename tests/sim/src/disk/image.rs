@@ -251,6 +251,11 @@ impl Image {
         }
     }
 
+    pub(super) fn copy(&mut self) -> Self {
+        let empty = Self::new(self.dice.fork("copy"), DiskMood::default());
+        Self { files: self.files.clone(), names: self.names.clone(), durable_names: self.names.clone(), ..empty }
+    }
+
     pub(super) fn wipe(&mut self) {
         self.files.clear();
         self.names.clear();
