@@ -277,7 +277,7 @@ impl Group {
 
     /// Returns when the consensus engine has answered a question. An engine that waits for its disk does not.
     pub async fn engine_answers(&self) -> bool {
-        self.inner.replica.raft.with_raft_state(|_state| ()).await.is_ok()
+        !self.inner.replica.is_closing() && self.inner.replica.raft.with_raft_state(|_state| ()).await.is_ok()
     }
 
     /// The state when this replica has applied the index, or as it is after the wait. Nothing when the group stops, or another
