@@ -66,8 +66,6 @@ pub const UNREAD_BYTES_MAX: usize = 256 * 1024;
 pub const OBJECT_BYTES_MAX: usize = 1_572_864;
 /// The path and query of a request. Above it: 414.
 pub const TARGET_BYTES_MAX: usize = 16 * 1024;
-/// Nesting of a JSON body; serde_json's own limit is 128 and is what answers 400.
-pub const JSON_DEPTH_MAX: usize = 128;
 
 /// A TLS handshake that is not done by then is dropped.
 pub const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);

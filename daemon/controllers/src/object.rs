@@ -13,7 +13,7 @@ pub(crate) const CLUSTER_ANNOTATION: &str = "kcp.io/cluster";
 ///
 /// It may be written again, and controllers do not know definitions: it is marked as taken over.
 pub(crate) fn parse(bytes: &[u8]) -> Value {
-    match serde_json::from_slice(bytes) {
+    match hanse_schema::json::parse(bytes) {
         Ok(mut value @ Value::Object(_)) => {
             take_over(&mut value);
             value

@@ -232,7 +232,7 @@ fn fill(descriptor: &TypeDescriptor, slots: &mut [Option<Value>], name: &str, ow
     }
 }
 
-fn words(malformed: Malformed, text: &str) -> String {
+pub(crate) fn words(malformed: Malformed, text: &str) -> String {
     match malformed {
         Malformed::Deep => "exceeded max depth".to_owned(),
         Malformed::Large => TOO_MANY_VALUES.to_owned(),

@@ -18,7 +18,7 @@
 //! fields), [`selector`], [`table`], [`openapi`]. Of custom resources: [`definition`] (the objects that define kinds), then
 //! [`structural`] (what these say of objects) and [`export`]. Rules and amounts are [`hanse_cel`]'s.
 //!
-//! Deliberately absent: code by kind where a table does; the `json` reader and `format` rules are private; where definitions
+//! Deliberately absent: code by kind where a table does; `format` rules are private; where definitions
 //! are, which of them are compiled already, and who calls their webhooks: that is the API server's.
 
 pub use hanse_cel::quantity;
@@ -37,7 +37,7 @@ pub mod kinds;
 pub mod apply;
 pub mod convert;
 pub mod decode;
-mod json;
+pub mod json;
 pub mod protobuf;
 
 pub mod cause;

@@ -22,6 +22,8 @@ pub(crate) fn runtime(workers: usize) -> io::Result<Runtime> {
     };
     Builder::new_multi_thread()
         .worker_threads(workers)
+        // Walks of objects recurse for each level. Only pages that are touched take memory.
+        .thread_stack_size(16 << 20)
         .on_thread_start(begins)
         .on_thread_stop(ends)
         .enable_all()

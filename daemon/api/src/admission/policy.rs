@@ -138,12 +138,12 @@ fn compile_variables(list: &[Value], given: Given, typed: &Typed) -> Vec<Variabl
 }
 
 fn compile_policy(key: &Key, object: &Object) -> Policy {
-    let value: Value = serde_json::from_slice(&object.bytes()).unwrap_or_default();
+    let value: Value = hanse_schema::json::parse(&object.bytes()).unwrap_or_default();
     Policy::compile(key.name(), &value["spec"])
 }
 
 fn compile_binding(key: &Key, object: &Object) -> Binding {
-    let value: Value = serde_json::from_slice(&object.bytes()).unwrap_or_default();
+    let value: Value = hanse_schema::json::parse(&object.bytes()).unwrap_or_default();
     let spec = &value["spec"];
     let actions = spec["validationActions"].as_array().into_iter().flatten().filter_map(Value::as_str);
     Binding {
@@ -168,7 +168,7 @@ fn binds(binding: &Binding, attributes: &Attributes<'_>, operation: &Operation) 
 /// The namespace of an operation as expressions see it; null for what is in none, a namespace itself among it.
 fn namespace_of(attributes: &Attributes<'_>) -> Value {
     let object = attributes.namespace_object.as_ref().filter(|_| !attributes.is_namespace());
-    object.and_then(|object| serde_json::from_slice(&object.bytes()).ok()).unwrap_or_default()
+    object.and_then(|object| hanse_schema::json::parse(&object.bytes()).ok()).unwrap_or_default()
 }
 
 /// The types that an expression of conditions or validations must have.

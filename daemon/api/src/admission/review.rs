@@ -113,7 +113,7 @@ impl Verdict {
     /// # Errors
     /// See [`AnswerError`].
     pub(crate) fn read(version: ReviewVersion, uid: &str, mutating: bool, body: &[u8]) -> Result<Self, AnswerError> {
-        let review: Value = serde_json::from_slice(body).map_err(|error| {
+        let review: Value = hanse_schema::json::parse(body).map_err(|error| {
             AnswerError::Unreadable(format!("couldn't get version/kind; json parse error: {error}"))
         })?;
         let text = |value: &Value, field: &str| value.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -210,7 +210,7 @@ fn patch(version: ReviewVersion, mutating: bool, response: &Value) -> Result<Opt
         return Ok(None);
     }
     let decoded = STANDARD.decode(encoded).map_err(|error| mistyped("patch", &format!("base64: {error}")))?;
-    let patch: Value = serde_json::from_slice(&decoded).map_err(|error| AnswerError::Patch(error.to_string()))?;
+    let patch: Value = hanse_schema::json::parse(&decoded).map_err(AnswerError::Patch)?;
     match (&patch, patch_type) {
         (_, Some(other)) if version == ReviewVersion::V1 && other != "JSONPatch" => {
             Err(AnswerError::Unreadable(format!("unsupported patch type {}", quote(other))))

@@ -29,7 +29,7 @@ fn decoded(path: &ResourcePath, bytes: &[u8]) -> Option<Value> {
     if bytes.starts_with(b"k8s\0") {
         protobuf::decode(by_plural(&path.group, &path.version, &path.resource)?, bytes).ok()
     } else {
-        serde_json::from_slice(bytes).ok().or_else(|| yaml::to_json(bytes).ok().map(|read| read.value))
+        hanse_schema::json::parse(bytes).ok().or_else(|| yaml::to_json(bytes).ok().map(|read| read.value))
     }
 }
 

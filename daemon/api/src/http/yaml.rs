@@ -72,7 +72,7 @@ fn is_allowed(c: char) -> bool {
 /// # Errors
 /// The bytes are not JSON, which no answer of this server is.
 pub(crate) fn from_json(json: &[u8]) -> Result<Bytes, Failure> {
-    let value: Value = serde_json::from_slice(json)
+    let value: Value = hanse_schema::json::parse(json)
         .map_err(|error| Failure::Internal(format!("an answer is not JSON and cannot be shown as YAML: {error}")))?;
     let mut text = String::with_capacity(json.len() + json.len() / 4);
     block(&mut text, &value, 0);

@@ -139,7 +139,7 @@ fn read_v1beta1(answer: &[u8], wanted: usize) -> Result<Vec<Value>, String> {
 }
 
 fn parsed(answer: &[u8]) -> Result<Value, String> {
-    serde_json::from_slice(answer).map_err(|error| format!("invalid response: {error}"))
+    hanse_schema::json::parse(answer).map_err(|error| format!("invalid response: {error}"))
 }
 
 fn converted(mut review: Value, wanted: usize) -> Result<Vec<Value>, String> {

@@ -49,7 +49,8 @@ pub(crate) fn lean_draft(mut object: Value) -> Result<Draft, Failure> {
 /// # Errors
 /// Never for what this server has stored.
 pub(crate) fn parsed(bytes: &[u8]) -> Result<Value, Failure> {
-    serde_json::from_slice(bytes).map_err(|error| Failure::Internal(format!("a stored object cannot be read: {error}")))
+    hanse_schema::json::parse(bytes)
+        .map_err(|error| Failure::Internal(format!("a stored object cannot be read: {error}")))
 }
 
 /// The bytes of a draft under the revision that it was given.
@@ -63,7 +64,7 @@ pub(crate) fn stored(draft: &Draft, revision: Revision) -> Result<Bytes, Failure
 /// # Errors
 /// Only when the draft is not JSON with metadata, which [`draft`] does not make.
 pub(crate) fn unstored(draft: &Draft) -> Result<Bytes, Failure> {
-    let mut object: Value = serde_json::from_slice(&draft.bytes)
+    let mut object: Value = hanse_schema::json::parse(&draft.bytes)
         .map_err(|error| Failure::Internal(format!("a draft cannot be read: {error}")))?;
     metadata::remove_field(&mut object, "resourceVersion");
     Ok(Bytes::from(object.to_string()))

@@ -45,8 +45,7 @@ pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
 
 /// `Status` of a deletion that has happened.
 pub(crate) fn success(call: &Call<'_>, name: &str, bytes: &[u8]) -> Bytes {
-    let uid =
-        serde_json::from_slice::<Value>(bytes).map(|object| metadata::uid(&object).to_owned()).unwrap_or_default();
+    let uid = hanse_schema::json::parse(bytes).map(|object| metadata::uid(&object).to_owned()).unwrap_or_default();
     let mut details = Map::new();
     for (key, text) in [("name", name), ("group", &*call.kind.group), ("kind", &*call.kind.plural), ("uid", &*uid)] {
         if !text.is_empty() {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use hanse_schema::apply::keep_times;
 use hanse_schema::default::certificate::Requester;
 use hanse_schema::kind::Part;
-use hanse_schema::{default, metadata, validate};
+use hanse_schema::{default, json, metadata, validate};
 use hanse_store::object::Draft;
 use serde_json::Value;
 
@@ -148,6 +148,12 @@ impl<'a> Write<'a> {
             keep_times(old, &mut operation.object);
         }
         let (object, old) = (&operation.object, old_of(&operation.old));
+        let (levels, limit) = (json::object_depth(object), json::depth_limit(call.kind));
+        if levels > limit {
+            return Err(Failure::BadRequest(format!(
+                "the object is nested {levels} levels deep, the limit is {limit}"
+            )));
+        }
         write_rules::may_change(call, object, old)?;
         let causes = match old {
             Some(old) => validate::update(call.kind, call.part, object, old),

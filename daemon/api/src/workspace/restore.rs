@@ -116,7 +116,7 @@ impl Plan {
     /// It is not an object.
     pub fn object(&self, key: &Key, bytes: &[u8]) -> Result<(Key, Draft), PlanError> {
         let wrong = || PlanError::Object(format!("{key:?}"));
-        let mut object: Value = serde_json::from_slice(bytes).ok().ok_or_else(wrong)?;
+        let mut object: Value = hanse_schema::json::parse(bytes).ok().ok_or_else(wrong)?;
         let (id, path) = self.new.get(key.cluster_str()).ok_or_else(wrong)?;
         if !object["metadata"].is_object() {
             return Err(wrong());
@@ -161,7 +161,7 @@ impl Plan {
 
     /// The row's content of a restored workspace: what its users have put there; the system's part is new.
     fn content(&self, cluster: &SavedCluster, id: &ClusterId, now: &str) -> Bytes {
-        let mut object = serde_json::from_slice(&cluster.content).unwrap_or_else(|_| json!({}));
+        let mut object = hanse_schema::json::parse(&cluster.content).unwrap_or_else(|_| json!({}));
         if !object.is_object() {
             object = json!({});
         }
@@ -237,7 +237,7 @@ pub fn derived_id(parts: &[&[u8]]) -> ClusterId {
 
 /// `metadata.uid` of an object's JSON.
 fn uid_of(bytes: &[u8]) -> Option<Box<str>> {
-    let object: Value = serde_json::from_slice(bytes).ok()?;
+    let object: Value = hanse_schema::json::parse(bytes).ok()?;
     object.pointer("/metadata/uid").and_then(Value::as_str).filter(|uid| !uid.is_empty()).map(Box::from)
 }
 

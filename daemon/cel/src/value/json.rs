@@ -17,7 +17,7 @@ const NODES_MAX: usize = 1_000_000;
 /// Bytes of strings that `to_json` copies at most.
 const BYTES_MAX: usize = 32 << 20;
 /// How deep the JSON may be that `to_json` makes.
-const DEPTH_MAX: usize = 200;
+const DEPTH_MAX: usize = 256;
 
 /// Base64 as Go reads it: the standard alphabet, with padding.
 const BASE64: GeneralPurpose = GeneralPurpose::new(

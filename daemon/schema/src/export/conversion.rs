@@ -77,8 +77,9 @@ impl Rules {
         }
         if let Some(back) = self.direction(&to, &from) {
             let key = format!("{PRESERVED}/{to}");
-            let kept: Value =
-                metadata::annotation(object, &key).and_then(|kept| serde_json::from_str(kept).ok()).unwrap_or_default();
+            let kept: Value = metadata::annotation(object, &key)
+                .and_then(|kept| serde_json::from_value(crate::json::parse(kept.as_bytes()).ok()?).ok())
+                .unwrap_or_default();
             for (field, value) in back.preserve.iter().filter_map(|field| Some((field, kept.get(field)?))) {
                 set(object, field, value.clone());
             }

@@ -233,6 +233,30 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// As [`Self::value`], without a look for keys that occur again.
+    pub(crate) fn plain_value(&mut self) -> Result<Value, Malformed> {
+        let mut first = true;
+        match self.peek()? {
+            Token::Array => {
+                self.open_array()?;
+                let mut items = Vec::new();
+                while self.item(&mut first)? {
+                    items.push(self.plain_value()?);
+                }
+                Ok(Value::Array(items))
+            }
+            Token::Object => {
+                self.open_object()?;
+                let mut map = Map::new();
+                while let Some(key) = self.key(&mut first)? {
+                    map.insert(key.into_owned(), self.plain_value()?);
+                }
+                Ok(Value::Object(map))
+            }
+            _ => self.value(&mut Duplicates::default()),
+        }
+    }
+
     /// Nothing but space may follow.
     pub(crate) fn end(&mut self) -> Result<(), Malformed> {
         if self.next_byte().is_none() { Ok(()) } else { Err(Malformed::Syntax) }

@@ -5,6 +5,7 @@
 use serde_json::{Map, Value};
 
 use super::PatchError;
+use crate::json::depth;
 
 /// A patch may have this many operations.
 pub const OPERATIONS_MAX: usize = 10_000;
@@ -35,11 +36,29 @@ pub fn apply(object: &Value, patch: &Value) -> Result<Value, PatchError> {
             operations.len()
         )));
     }
+    if deepest(object, &operations) > LEVELS_MAX {
+        return Err(PatchError::TooLarge(format!(
+            "Request entity is too large: the JSON patch can nest more than {LEVELS_MAX} levels"
+        )));
+    }
     let mut document = Document { root: object.clone(), copied_bytes: 0 };
     for operation in operations {
         document.run(operation).map_err(PatchError::Inapplicable)?;
     }
     Ok(document.root)
+}
+
+/// Each copy of an object into itself doubles its depth, and every walk of it needs stack for each level.
+const LEVELS_MAX: usize = 1_024;
+
+/// An upper bound for the depth of the object while the operations run.
+fn deepest(object: &Value, operations: &[&Map<String, Value>]) -> usize {
+    operations.iter().fold(depth(object), |bound, operation| {
+        let steps = |field| operation.get(field).and_then(Value::as_str).map(|path| path.matches('/').count());
+        let to = steps("path").unwrap_or(0);
+        let moved = bound + steps("from").map_or(0, |from| to.saturating_sub(from));
+        moved.max(to + operation.get("value").map_or(0, depth))
+    })
 }
 
 /// Depth is bounded by that of the reader.

@@ -367,3 +367,11 @@ proptest! {
         prop_assert_eq!(strategic::apply(&SERVICE_ACCOUNT, &object, &patch), merge_patch::apply(&object, &patch));
     }
 }
+
+#[test]
+fn a_patch_that_copies_an_object_into_itself_again_and_again_is_refused_before_it_runs() {
+    let copy = |round: u32| json!({"op": "copy", "from": "/a", "path": "/a".repeat((1 << round) + 1)});
+    let run = |rounds| json_patch::apply(&json!({"a": {}}), &(0..rounds).map(copy).collect());
+    assert_eq!(crate::json::depth(&run(5).unwrap()), 33);
+    assert!(matches!(run(18), Err(PatchError::TooLarge(_))));
+}

@@ -196,8 +196,8 @@ fn core_type(tag: &saphyr_parser::Tag) -> Option<String> {
 const ROOT: usize = 0;
 /// Keys and values that a document may have. An object may have half as many values.
 pub(super) const NODES_MAX: usize = 250_000;
-/// Collections inside each other, aliases followed. More than JSON may have in the end.
-pub(super) const DEPTH_MAX: usize = 100;
+/// Collections inside each other, aliases followed. More than an object may have, and less than the parser's 255.
+pub(super) const DEPTH_MAX: usize = 250;
 /// What is read in all, from the start again each time that a line lacks spaces.
 const READ_BYTES_MAX: usize = 8 << 20;
 const NAME_CHARACTERS_SHOWN: usize = 64;
