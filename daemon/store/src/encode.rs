@@ -1,6 +1,10 @@
 //! The encoding of an object, once: from its JSON value to the bytes that are stored and answered.
 
+use std::io;
+
 use bytes::Bytes;
+use serde::Serialize;
+use serde_json::ser::{CompactFormatter, Formatter, Serializer};
 use serde_json::{Map, Value};
 
 use crate::object::{Draft, Labels, Owners};
@@ -106,7 +110,22 @@ impl Writer {
     }
 
     fn value(&mut self, value: &Value) {
-        serde_json::to_writer(&mut self.0, value).expect("writing a value to memory cannot fail");
+        value
+            .serialize(&mut Serializer::with_formatter(&mut self.0, AsGo))
+            .expect("writing a value to memory cannot fail");
+    }
+}
+
+/// Go's `encoding/json` writes floats of this range without an exponent.
+struct AsGo;
+
+impl Formatter for AsGo {
+    fn write_f64<W: io::Write + ?Sized>(&mut self, out: &mut W, number: f64) -> io::Result<()> {
+        if (1e-6..1e21).contains(&number.abs()) {
+            write!(out, "{number}")
+        } else {
+            CompactFormatter.write_f64(out, number)
+        }
     }
 }
 

@@ -3,10 +3,11 @@
 use serde_json::{Number, Value};
 
 /// A number as Go writes it: without a fraction when it is whole. Nothing when it is infinite.
-pub(crate) fn canonical_number(number: f64) -> Option<Number> {
-    // Zero with a sign keeps it.
-    if number.fract() == 0.0 && number.abs() < WHOLE_MAX && !(number == 0.0 && number.is_sign_negative()) {
-        return format!("{number:.0}").parse::<i64>().ok().map(Number::from);
+#[must_use]
+pub fn canonical_number(number: f64) -> Option<Number> {
+    // The shortest digits that mean this float, not its exact value.
+    if number.fract() == 0.0 && number.abs() < WHOLE_MAX {
+        return number.to_string().parse::<i64>().ok().map(Number::from);
     }
     Number::from_f64(number)
 }

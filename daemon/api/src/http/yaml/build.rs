@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use hanse_schema::cause::quote;
-use serde_json::{Map, Number, Value};
+use serde_json::{Map, Value};
 
 use super::problem::Problem;
 use super::resolve::{Key, Scalar, key, resolve};
@@ -197,10 +197,6 @@ fn json(scalar: Scalar) -> Result<Value, Problem> {
 
 /// A float as Go's JSON writes it: a whole number without a fraction.
 pub(super) fn number(float: f64) -> Result<Value, Problem> {
-    if float.fract() == 0.0 && float.abs() < WHOLE_MAX {
-        #[expect(clippy::cast_possible_truncation, reason = "a whole number of this size fits")]
-        return Ok(Value::from(float as i64));
-    }
     let unsupported = || {
         let word = if float.is_nan() {
             "NaN"
@@ -211,7 +207,7 @@ pub(super) fn number(float: f64) -> Result<Value, Problem> {
         };
         Problem::in_json(format!("json: unsupported value: {word}"))
     };
-    Number::from_f64(float).map(Value::Number).ok_or_else(unsupported)
+    hanse_schema::decode::canonical_number(float).map(Value::Number).ok_or_else(unsupported)
 }
 
 /// A value as Go writes it in messages (`%#v`), cut off where it becomes long.
@@ -254,5 +250,3 @@ const SHOWN_CHARACTERS_MAX: usize = 200;
 const DUPLICATES_MAX: usize = 100;
 /// What aliases may add to a document.
 const ALIAS_BYTES_MAX: usize = 4 << 20;
-/// Whole numbers below this are exact as integers.
-const WHOLE_MAX: f64 = 9.0e18;
