@@ -7,7 +7,7 @@ use super::number::{canonical_json, canonical_number};
 use super::zero::{build, zero};
 use super::{COMPLAINTS_MAX, FieldValidation};
 use crate::cause::quote;
-use crate::field::{Alternative, FieldKind, TypeDescriptor};
+use crate::field::{Alternative, Field, FieldKind, Presence, TypeDescriptor};
 use crate::json::{Duplicates, Malformed, Reader, Token, VALUES_MAX};
 use crate::quantity;
 use crate::time::{Moment, Precision};
@@ -82,10 +82,17 @@ impl<'a> Decoder<'a> {
     }
 
     fn slots(&mut self, descriptor: &'static TypeDescriptor, place: &Place<'_>) -> Result<Slots, Malformed> {
+        self.fill(descriptor, vec![None; descriptor.fields.len()], place)
+    }
+
+    fn fill(
+        &mut self,
+        descriptor: &'static TypeDescriptor,
+        mut slots: Slots,
+        place: &Place<'_>,
+    ) -> Result<Slots, Malformed> {
         self.reader.open_object()?;
         self.spend(descriptor.fields_always())?;
-        let mut slots: Slots = Vec::new();
-        slots.resize_with(descriptor.fields.len(), || None);
         let (mut seen, mut first) = (0_u64, true);
         while let Some(key) = self.reader.key(&mut first)? {
             let Some(index) = descriptor.fields.iter().position(|field| field.name == key) else {
@@ -101,12 +108,38 @@ impl<'a> Decoder<'a> {
             seen |= bit;
             let Some(field) = descriptor.fields.get(index) else { continue };
             let inner = Place { parent: Some(place), step: Step::Field(field.name), type_name: descriptor.name };
-            let value = self.value(&field.kind, field.go_type, &inner)?;
             if let Some(slot) = slots.get_mut(index) {
-                *slot = value;
+                *slot = match slot.take() {
+                    None => self.value(&field.kind, field.go_type, &inner)?,
+                    Some(first) => self.again(field, first, &inner)?,
+                };
             }
         }
         Ok(slots)
+    }
+
+    /// Reads a field that was given before. Go decodes into what is there: objects and maps grow, and null leaves a plain value.
+    fn again(&mut self, field: &Field, first: Value, place: &Place<'_>) -> Result<Option<Value>, Malformed> {
+        match (&field.kind, self.reader.peek()?, first) {
+            (FieldKind::Object(descriptor), Token::Object, Value::Object(mut first)) => {
+                let slots = descriptor.fields.iter().map(|field| first.swap_remove(field.name)).collect();
+                Ok(Some(build(descriptor, &mut self.fill(descriptor, slots, place)?).into()))
+            }
+            (FieldKind::Map(of), Token::Object, Value::Object(mut first)) => {
+                self.spend(first.len())?;
+                if let Value::Object(more) = self.map(of, field.go_type, place)? {
+                    first.extend(more);
+                }
+                first.sort_keys();
+                Ok(Some(first.into()))
+            }
+            (
+                FieldKind::String | FieldKind::Bool | FieldKind::Int32 | FieldKind::Int64 | FieldKind::Object(_),
+                Token::Null,
+                first,
+            ) if field.presence != Presence::Optional => self.reader.null().map(|()| Some(first)),
+            (kind, ..) => self.value(kind, field.go_type, place),
+        }
     }
 
     /// Reads a value of this kind; nothing for null and for a value of another type.
