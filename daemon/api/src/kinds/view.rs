@@ -4,7 +4,7 @@
 //! is stored is what is served while the definition has not been written since and the request speaks the storage version: nothing
 //! is read then. Otherwise, and where the last writer did not know the definition ([`take_over`]), it is read by the schema of the
 //! version that it is in, converted, and made to fit the schema of the request's version: what a schema does not know is dropped,
-//! what it gives a default for is filled in. Built-in kinds are stored as they are served, but for events, which
+//! and defaults are those of the stored version. Built-in kinds are stored as they are served, but for events, which
 //! [`hanse_schema::convert`] translates.
 //!
 //! [`take_over`]: hanse_store::object::take_over
@@ -136,12 +136,13 @@ impl View {
     pub(crate) async fn converted(&self, mut values: Vec<Value>) -> Result<Vec<Value>, Failure> {
         let Some(custom) = self.found.kind.custom() else { return Ok(values) };
         let wanted = self.found.kind.api_version();
-        for value in values.iter_mut().filter(|value| value["apiVersion"] != wanted) {
+        let is_other: Vec<bool> = values.iter().map(|value| value["apiVersion"] != wanted).collect();
+        for value in &mut values {
             restore_in_own_version(custom, value);
         }
         let mut values = self.converter.convert(custom, &wanted, values).await?;
-        for value in &mut values {
-            structural::decode::restore(value, &custom.schema);
+        for (value, _) in values.iter_mut().zip(is_other).filter(|(_, is_other)| *is_other) {
+            structural::decode::conform(value, &custom.schema);
         }
         Ok(values)
     }

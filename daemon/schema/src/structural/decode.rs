@@ -81,6 +81,12 @@ pub(crate) fn read(
 /// since. Metadata of the wrong type is left out; a default that does not fit any more is not filled in. Keys come out as those of
 /// a decoded object, so that equal objects have equal bytes, whoever has made them.
 pub fn restore(value: &mut Value, schema: &Schema) {
+    conform(value, schema);
+    let _as_far_as_it_goes = default::apply(value, schema);
+}
+
+/// As [`restore`], without defaults: a converted object has those of the version that it is stored in.
+pub fn conform(value: &mut Value, schema: &Schema) {
     sort_keys(value);
     if let Some(metadata) = value.get_mut("metadata")
         && let Err(_malformed) = untyped::fields(&OBJECT_META, metadata, FieldValidation::Ignore)
@@ -90,7 +96,6 @@ pub fn restore(value: &mut Value, schema: &Schema) {
     prune(value, schema, Root::Resource);
     default::prune_nulls(value, schema);
     let _nothing_is_refused = coerce(value, schema, Root::Value, BadMeta::Drop, &mut Unknown::unwanted());
-    let _as_far_as_it_goes = default::apply(value, schema);
 }
 
 /// Sorts all keys but those of the object's own metadata.
