@@ -7,6 +7,7 @@ pub(crate) mod stored_object;
 
 pub(crate) mod binding;
 pub(crate) mod conversion;
+pub(crate) mod conversion_memo;
 pub(crate) mod definitions;
 pub(crate) mod flow_control;
 pub(crate) mod logical_cluster;

@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use crate::http::status::Failure;
 use crate::kinds::conversion::Converter;
+use crate::kinds::conversion_memo::ConversionMemo;
 use crate::kinds::definitions::Found;
 use crate::kinds::stored_object::parsed;
 
@@ -27,12 +28,27 @@ use crate::kinds::stored_object::parsed;
 pub(crate) struct View {
     found: Found,
     converter: Converter,
+    /// Where versions differ in more than their names.
+    pub(crate) memo: Option<Arc<ConversionMemo>>,
 }
 
 impl View {
     /// A view of the objects of a kind.
     pub(crate) fn new(found: Found, converter: Converter) -> Self {
-        Self { found, converter }
+        let converts =
+            found.kind.custom().is_some_and(|custom| custom.conversion.is_some() || !custom.rules.is_empty());
+        Self { found, converter, memo: converts.then(Arc::default) }
+    }
+
+    /// Runs a computation of managed fields until it has had all its conversions.
+    pub(crate) async fn converting<T>(&self, mut compute: impl FnMut() -> T) -> T {
+        loop {
+            let result = compute();
+            let (Some(memo), Some(custom)) = (&self.memo, self.found.kind.custom()) else { return result };
+            if !Box::pin(memo.fetch(&self.converter, custom)).await {
+                return result;
+            }
+        }
     }
 
     /// The kind in the version of the request.

@@ -129,7 +129,7 @@ async fn attempt(
 ) -> Result<Option<Step>, Failure> {
     call.expect_visible(key, current)?;
     let old = call.view.value(current).await?;
-    let mut wanted = compute(&old)?;
+    let mut wanted = call.view.converting(|| compute(&old)).await?;
     metadata::drop_zero_version(&mut wanted.object);
     expect_version(call, key.name(), &wanted.object, &old)?;
     expect_uid(call, key.name(), &wanted.object, metadata::uid(&old))?;

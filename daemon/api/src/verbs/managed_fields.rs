@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::http::query::WriteOptions;
 use crate::http::status::{Cause, Failure};
+use crate::kinds::conversion_memo::ConversionMemo;
 use crate::verbs::call::Call;
 
 impl From<ApplyError> for Failure {
@@ -48,7 +49,7 @@ impl<'a> Manager<'a> {
             name: name::manager(&options.field_manager, &agent),
             now: call.now_text(),
             ignored: ignored(call.kind, call.part),
-            versions: AllVersions::of(call.kind),
+            versions: AllVersions::of(call),
         }
     }
 
@@ -68,9 +69,18 @@ impl<'a> Manager<'a> {
     }
 
     /// Sets `managedFields` of an object that is about to be stored; `live` is the stored one, nothing on creation.
-    pub(crate) fn update(&self, live: Option<&Value>, object: &mut Value) {
-        if let Err(why) = self.writer().update(live, object) {
+    /// Where they cannot be computed, as while a conversion webhook is down, they stay as they were.
+    pub(crate) async fn update(&self, live: Option<&Value>, object: &mut Value) {
+        let given = self.versions.memo.map(|_| object["metadata"].get(MANAGED_FIELDS).cloned());
+        let update = || {
+            if let Some(given) = &given {
+                set_entries(object, given.clone());
+            }
+            self.writer().update(live, object)
+        };
+        if let Err(why) = self.call.view.converting(update).await {
             tracing::debug!(why, "the owners of an object's fields could not be computed");
+            set_entries(object, live.and_then(|live| live["metadata"].get(MANAGED_FIELDS)).cloned());
         }
     }
 
@@ -138,27 +148,32 @@ struct AllVersions<'a> {
     api_version: String,
     /// The kind in whose form the objects are stored.
     kind: &'a Kind,
+    memo: Option<&'a ConversionMemo>,
 }
 
 impl<'a> AllVersions<'a> {
-    fn of(kind: &'a Kind) -> Self {
-        let kind = kind.stored();
-        Self { api_version: kind.api_version(), kind }
+    fn of(call: &'a Call<'a>) -> Self {
+        let kind = call.kind.stored();
+        Self { api_version: kind.api_version(), kind, memo: call.view.memo.as_deref() }
     }
 }
 
 impl Versions for AllVersions<'_> {
     fn shape(&self, api_version: &str) -> Option<Shape<'_>> {
         match self.kind.custom() {
+            Some(custom) if self.memo.is_some() => {
+                custom.version(api_version).map(|version| Shape::custom(&version.schema))
+            }
             // What `convert` gives is the object of the request, whose schema knows all its fields.
             Some(custom) => custom.version(api_version).map(|_| Shape::custom(&custom.schema)),
             None => (api_version == self.api_version).then(|| Shape::from(&self.kind.shape)),
         }
     }
 
-    /// Versions that differ by a webhook are taken as different in name only: owners are found by the names of fields, which
-    /// a webhook that keeps fields in their place does not change.
     fn convert(&self, object: &Value, api_version: &str) -> Result<Value, String> {
+        if let Some(memo) = self.memo {
+            return memo.get(object, api_version);
+        }
         let mut object = object.clone();
         if let Some(fields) = object.as_object_mut() {
             fields.insert("apiVersion".to_owned(), Value::from(api_version));

@@ -70,7 +70,7 @@ impl<'a> Write<'a> {
         let Wanted { mut object, managed, mut warnings } = wanted;
         ready(call, &mut object, old.as_ref());
         if !managed {
-            Manager::new(call, options).update(old.as_ref(), &mut object);
+            Manager::new(call, options).update(old.as_ref(), &mut object).await;
         }
         annotate(call, &mut object);
         let mut operation = match old {

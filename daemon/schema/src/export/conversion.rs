@@ -34,6 +34,12 @@ struct Direction {
 }
 
 impl Rules {
+    /// Whether versions differ in name only.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Compiles them.
     ///
     /// # Errors

@@ -1,0 +1,57 @@
+//! Conversions for the computation of managed fields, which is pure and cannot wait for a webhook.
+//!
+//! The computation fails at a conversion that is not here yet. The caller fetches that one, and computes again.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use hanse_schema::kind::Custom;
+use hanse_schema::structural::decode::conform;
+use serde_json::Value;
+
+use crate::kinds::conversion::Converter;
+
+/// An apply needs up to four for each version in which somebody owns fields.
+const CONVERSIONS_MAX: usize = 64;
+
+#[derive(Default)]
+pub(crate) struct ConversionMemo(Mutex<Conversions>);
+
+#[derive(Default)]
+struct Conversions {
+    known: Vec<(Wish, Result<Value, String>)>,
+    missing: Option<Wish>,
+}
+
+/// An object, and the version that it is wanted in.
+type Wish = (Value, String);
+
+impl ConversionMemo {
+    fn lock(&self) -> MutexGuard<'_, Conversions> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn get(&self, object: &Value, api_version: &str) -> Result<Value, String> {
+        let mut all = self.lock();
+        if let Some((_, result)) = all.known.iter().find(|((from, to), _)| to == api_version && from == object) {
+            return result.clone();
+        }
+        all.missing = (all.known.len() < CONVERSIONS_MAX).then(|| (object.clone(), api_version.to_owned()));
+        Err(format!("the object's managers need more than {CONVERSIONS_MAX} conversions"))
+    }
+
+    /// Fetches what the last computation has missed. False when it missed nothing: then all is forgotten.
+    pub(crate) async fn fetch(&self, converter: &Converter, custom: &Custom) -> bool {
+        let missing = self.lock().missing.take();
+        let Some((object, api_version)) = missing else {
+            self.lock().known.clear();
+            return false;
+        };
+        let converted = converter.convert(custom, &api_version, vec![object.clone()]).await;
+        let mut result = converted.map(|mut one| one.pop().unwrap_or_default()).map_err(|failure| failure.message());
+        if let (Ok(converted), Some(version)) = (&mut result, custom.version(&api_version)) {
+            conform(converted, &version.schema);
+        }
+        self.lock().known.push(((object, api_version), result));
+        true
+    }
+}
