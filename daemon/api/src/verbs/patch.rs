@@ -106,6 +106,13 @@ impl Patch {
     pub(crate) fn compute(&self, call: &Call<'_>, old: &Value) -> Result<Wanted, Failure> {
         let seen = from_stored(call.kind, old.clone());
         let patched = apply(call.kind, &seen, &self.parsed)?;
+        // Upstream finds no name in a result that does not say what it is, as after a replacement of the path "".
+        if call.kind.custom().is_none()
+            && patched.is_object()
+            && patched.get("apiVersion").or(patched.get("kind")).is_none()
+        {
+            agree_on_name(&Value::Null, call.name()?)?;
+        }
         let decoded = redecode(call.kind, &patched, self.validation).map_err(|error| misfit(&patched, &error))?;
         let mut object = to_stored(call.kind, decoded.value);
         agree_on_namespace(call, &mut object)?;

@@ -42,7 +42,7 @@ fn missing(call: &Call<'_>, name: &str, uid: &str) -> Failure {
     Failure::Conflict(call.subject(name), why)
 }
 
-/// The body as an object, with its name and namespace filled in from the path, and the keys that it gives twice.
+/// The body as an object, with its name filled in from the path, and the keys that it gives twice.
 fn read(call: &Call<'_>, body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
     let (mut applied, duplicates) = yaml::applied(body)?;
     if !applied["metadata"].is_object() {
@@ -54,9 +54,36 @@ fn read(call: &Call<'_>, body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
     {
         metadata::set_field(metadata, "name", Value::from(name));
     }
-    agree_on_namespace(call, &mut applied)?;
+    if applied["metadata"].get("namespace").is_some() {
+        agree_on_namespace(call, &mut applied)?;
+    }
     agree_on_name(&applied, name)?;
     Ok((applied, duplicates))
+}
+
+/// Decoding drops a null that the schema does not allow. An applied one must reach validation, or it would delete the field unseen.
+fn keep_nulls(applied: &Value, merged: &Value, decoded: &mut Value) {
+    match (applied, decoded) {
+        (Value::Object(applied), Value::Object(decoded)) => {
+            for (name, value) in applied.iter().filter(|(name, _)| *name != "metadata") {
+                match decoded.get_mut(name) {
+                    Some(decoded) => keep_nulls(value, &merged[name], decoded),
+                    None if value.is_null() && merged.get(name).is_some() => {
+                        drop(decoded.insert(name.clone(), Value::Null))
+                    }
+                    None => {}
+                }
+            }
+        }
+        (Value::Array(applied), Value::Array(decoded)) if applied.len() == decoded.len() => {
+            applied
+                .iter()
+                .zip(decoded)
+                .enumerate()
+                .for_each(|(at, (applied, decoded))| keep_nulls(applied, &merged[at], decoded));
+        }
+        _ => {}
+    }
 }
 
 /// An applied body, to be laid on what is stored.
@@ -96,7 +123,11 @@ impl Applied {
         // Events are applied in the form in which they are stored.
         let applied = applied_to_stored(call.kind, self.applied.clone());
         let merged = manager.apply(live, &applied, options.force)?;
-        let decoded = redecode(call.kind.stored(), &merged, options.field_validation)?;
+        let mut decoded = redecode(call.kind.stored(), &merged, options.field_validation)?;
+        agree_on_namespace(call, &mut decoded.value)?;
+        if call.kind.custom().is_some() {
+            keep_nulls(&applied, &merged, &mut decoded.value);
+        }
         let warnings = self.warnings.iter().cloned().chain(decoded.warnings).collect();
         Ok(Wanted { object: decoded.value, warnings, managed: true })
     }
