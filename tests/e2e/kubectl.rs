@@ -222,6 +222,14 @@ const WORKSPACES: &[Step] = &[
             "/clusters/root:org",
         ],
     ),
+    works(
+        "sed s/org$/team/ org.yaml | sed 's/name: org}/name: team}/' >team.yaml; kubectl apply -f team.yaml",
+        &["team created"],
+    ),
+    works(
+        "for i in 1 2 3; do kubectl apply --server-side -f team.yaml || exit 1; done; kubectl get ws team -o yaml",
+        &["core.kcp.io/logicalcluster", "region: local"],
+    ),
     works("kubectl label ws org team=a", &["workspace.tenancy.kcp.io/org labeled"]),
     fails(
         r#"kubectl patch ws org --type merge -p '{"spec":{"type":{"name":"other","path":"root"}}}'"#,

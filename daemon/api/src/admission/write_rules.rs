@@ -210,7 +210,7 @@ pub(crate) fn is_kcp_key(key: &str) -> bool {
     key.split_once('/').is_some_and(|(domain, _)| domain == "kcp.io" || domain.ends_with(".kcp.io"))
 }
 
-fn is_reserved(user: &User, key: &str) -> bool {
+pub(crate) fn is_reserved(user: &User, key: &str) -> bool {
     let Some((domain, _)) = key.split_once('/') else { return false };
     // kcp's operator marks what it manages.
     if domain == "operator.kcp.io" || OF_ADMINISTRATORS.contains(&key) {

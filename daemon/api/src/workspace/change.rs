@@ -148,7 +148,11 @@ impl Intent {
                 Wanted { object: wanted.object.clone(), warnings: wanted.warnings.clone(), managed: false }
             }
             Change::Patch(patch) => patch.compute(call, old)?,
-            Change::Apply(applied) => applied.onto(call, Some(old), &self.options)?,
+            Change::Apply(applied) => {
+                let mut wanted = applied.onto(call, Some(old), &self.options)?;
+                content::keep_system_fields(call.user, &mut wanted.object, old);
+                wanted
+            }
         };
         if matches!(call.purpose, Purpose::WriteWorkspace { .. }) {
             adopt(&mut wanted.object, old);

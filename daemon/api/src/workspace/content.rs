@@ -17,6 +17,7 @@ use serde_json::{Map, Value, json};
 use super::types::Inherited;
 use crate::access::identity::global_name;
 use crate::access::rule::RBAC;
+use crate::admission::write_rules::is_reserved;
 use crate::auth::user::User;
 use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;
@@ -258,6 +259,32 @@ pub fn root_objects(url: &str, root_ca: &str, now_ms: u64, random: &dyn Random) 
     let now = Moment::from_unix_ms(now_ms).format(Precision::Seconds);
     let new = NewCluster { id: &id, path: "root", url, root_ca, user: None, owner: None, now: &now };
     first_objects(&new, random).expect("root's first objects are within all limits")
+}
+
+/// Puts back what the server has set and an apply has pruned. Rows have no managers before their first apply, so kubectl and Argo CD
+/// take all that is there for their own.
+pub(super) fn keep_system_fields(user: &User, object: &mut Value, old: &Value) {
+    let missing = |field: &str| -> Vec<(&String, &str)> {
+        let texts = old["metadata"][field]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter_map(|(key, text)| Some((key, text.as_str()?)));
+        let is_system = |key: &str| is_reserved(user, key) || [OWNER_ANNOTATION, REGION_LABEL].contains(&key);
+        texts.filter(|(key, _)| is_system(key) && object["metadata"][field].get(key).is_none()).collect()
+    };
+    let (annotations, labels) = (missing("annotations"), missing("labels"));
+    annotations.into_iter().for_each(|(key, text)| stored_object::set_annotation(object, key, text));
+    labels.into_iter().for_each(|(key, text)| stored_object::set_label(object, key, text));
+    for field in ["/type/name", "/type/path", "/cluster", "/URL"] {
+        if let (Some(was), None) = (old["spec"].pointer(field), object["spec"].pointer(field)) {
+            *field.split('/').skip(1).fold(&mut object["spec"], |place, name| &mut place[name]) = was.clone();
+        }
+    }
+    let is_held = |object: &Value| metadata::finalizers(object).any(|name| name == FINALIZER);
+    if is_held(old) && !is_held(object) {
+        object["metadata"]["finalizers"] = metadata::finalizers(object).chain([FINALIZER]).collect();
+    }
 }
 
 #[cfg(test)]
