@@ -136,6 +136,10 @@ async fn attempt(
     let mut write = Write::begin((call, options), Some(old), wanted).await?;
     let Settled { conditions, mut operations, lock } = write.check().await?;
     let ends = ends(call, write.object());
+    // Defaults may stand in another order than they were stored in.
+    if !ends && call.view.passes(current) && write.object() == write.old() {
+        return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings: write.into_warnings() })));
+    }
     let (draft, warnings) = write.into_draft().await?;
     if !ends && draft == current.draft() {
         return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings })));
