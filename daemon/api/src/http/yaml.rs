@@ -13,6 +13,8 @@ mod problem;
 mod resolve;
 mod tree;
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use serde_json::Value;
 
@@ -49,17 +51,29 @@ pub(crate) fn to_json(body: &[u8]) -> Result<Read, Problem> {
         return Ok(Read { value, duplicates: Vec::new() });
     }
     let text = readable(body)?;
-    let Some((tree, root)) = Tree::read(text)? else { return Ok(Read { value: Value::Null, duplicates: Vec::new() }) };
+    let Some((tree, root)) = Tree::read(&text)? else { return Ok(Read { value: Value::Null, duplicates: Vec::new() }) };
     let mut builder = Builder::new(&tree);
     let value = builder.value(root)?;
     Ok(Read { value, duplicates: builder.duplicates() })
 }
 
 /// The text, when it has no characters that YAML forbids.
-fn readable(body: &[u8]) -> Result<&str, Problem> {
-    let text = std::str::from_utf8(body).or(Err(Problem::new("invalid leading UTF-8 octet")))?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+fn readable(body: &[u8]) -> Result<Cow<'_, str>, Problem> {
+    let text: Cow<'_, str> = match body {
+        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes)?.into(),
+        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes)?.into(),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => {
+            std::str::from_utf8(rest).or(Err(Problem::new("invalid leading UTF-8 octet")))?.into()
+        }
+    };
     if text.chars().all(is_allowed) { Ok(text) } else { Err(Problem::new("control characters are not allowed")) }
+}
+
+fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Problem> {
+    let (pairs, []) = bytes.as_chunks() else { return Err(Problem::new("incomplete UTF-16 character")) };
+    char::decode_utf16(pairs.iter().copied().map(unit))
+        .collect::<Result<_, _>>()
+        .or(Err(Problem::new("incomplete UTF-16 surrogate pair")))
 }
 
 /// Whether a YAML document may hold the character as it stands (`c-printable`, without the mark of byte order).
@@ -72,7 +86,8 @@ fn is_allowed(c: char) -> bool {
 /// # Errors
 /// The bytes are not JSON, which no answer of this server is.
 pub(crate) fn from_json(json: &[u8]) -> Result<Bytes, Failure> {
-    let value: Value = hanse_schema::json::parse(json)
+    let value: Value = serde_json::from_slice(json)
+        .or_else(|_too_deep| hanse_schema::json::parse(json))
         .map_err(|error| Failure::Internal(format!("an answer is not JSON and cannot be shown as YAML: {error}")))?;
     let mut text = String::with_capacity(json.len() + json.len() / 4);
     block(&mut text, &value, 0);

@@ -131,9 +131,15 @@ impl<'a> Reader<'a> {
                 (0, Content::Alias(target, name))
             }
             Event::Scalar(text, style, anchor, tag) => {
+                // Inside brackets the parser takes the mark of a block for text.
+                if style == ScalarStyle::Plain && text.starts_with(['|', '>']) {
+                    let line =
+                        if span.start.line() > 1 { format!("line {}: ", span.start.line()) } else { String::new() };
+                    return Err(Problem::new(format!("{line}found character that cannot start any token")));
+                }
                 let mut text = text.into_owned();
                 let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
-                if is_block && !self.text.ends_with('\n') && span.end.index() >= self.characters() {
+                if is_block && !self.text.ends_with(['\n', '\r']) && span.end.index() >= self.characters() {
                     // The parser ends the last line of a text that ends without an end of line.
                     text.truncate(text.trim_end_matches('\n').len());
                 }
