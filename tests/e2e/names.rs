@@ -63,3 +63,33 @@ fn one_name_taken_on_two_sides_of_a_cut_has_one_owner_and_a_visible_conflict() -
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     federation.stop()
 }
+
+#[test]
+fn a_watch_does_not_go_on_in_another_workspace_that_took_the_name() -> Result<()> {
+    let federation = Federation::up("eu,us", 1)?;
+    runtime()?.block_on(async {
+        let (client, maps) = (federation.client("eu-1")?, "/clusters/root:blue/api/v1/configmaps");
+        let make = async |name| client.post(WORKSPACES, &workspace(name, Some("us"))).await?.ok();
+        let rename = async |from: &str, to: &str| {
+            client.post(&format!("{WORKSPACES}/{from}/move"), &serde_json::json!({"name": to})).await?.ok()
+        };
+        make("older").await?;
+        make("blue").await?;
+        for by_rename in [true, false] {
+            let version = client.get(maps).await?.ok()?["metadata"]["resourceVersion"].take();
+            let resumed = format!("{maps}?watch=1&resourceVersion={}", version.as_str().context("a version")?);
+            let mut open = client.watch(&resumed).await?;
+            if by_rename {
+                rename("blue", "green").await?;
+                rename("older", "blue").await?;
+            } else {
+                client.delete(&format!("{WORKSPACES}/blue")).await?.ok()?;
+                eventually("it is gone", &client, WORKSPACES, |list| names(list) == ["green"]).await?;
+                make("blue").await?;
+            }
+            while open.next_within(std::time::Duration::from_secs(30)).await?.is_some() {}
+            assert_eq!(client.watch(&resumed).await?.next().await?.context("an event")?["object"]["code"], 410);
+        }
+        Ok(())
+    })
+}

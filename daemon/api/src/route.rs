@@ -260,7 +260,7 @@ async fn answer_here(
         (path.verb == Verb::Watch && kind.group != "core.kcp.io").then(|| inactive::subscribe(&**home, cluster));
     let mut answer = verbs::answer(&call, body).await?;
     if let Some(changes) = changes {
-        answer = answer.map(|body| body.until(inactive::went_offline(changes)));
+        answer = answer.map(|body| body.until(inactive::went_offline(changes, cluster.is_some())));
     }
     if let Some(deprecation) = &kind.deprecation {
         answer::warn(&mut answer, std::slice::from_ref(&deprecation.to_string()));

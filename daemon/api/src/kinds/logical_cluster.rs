@@ -1,10 +1,12 @@
 //! The phase of a LogicalCluster, and the labels that show it (kcp contract §3 and §5).
 
 use hanse_base::id::ClusterId;
+use hanse_base::id::Revision;
 use hanse_schema::metadata;
 use hanse_schema::quantity::Quantity;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
+use hanse_store::state::{ROOT, State};
 use serde_json::Value;
 use sha2::{Digest, Sha224};
 
@@ -89,4 +91,17 @@ pub(crate) fn is_inactive(object: &Object) -> bool {
 /// A limit as an annotation has it. A negative one is none, as in kcp.
 pub(crate) fn limit_of(text: &str) -> Option<u64> {
     u64::try_from(Quantity::parse(text).ok()?.whole_units().max(0)).ok()
+}
+
+/// The path that a LogicalCluster names.
+pub(crate) fn path(object: &Object) -> Option<String> {
+    metadata::annotation(&hanse_schema::json::parse(&object.bytes()).ok()?, PATH_ANNOTATION).map(str::to_owned)
+}
+
+/// A revision at which the logical cluster had its path, unless it is known to have had it at the given one.
+pub(crate) fn arrived_after(state: &State, id: &ClusterId, revision: Revision) -> Option<Revision> {
+    let key = key(id).filter(|_| id.as_str() != ROOT)?;
+    let now = state.get(&key).filter(|now| now.revision() > revision)?;
+    let stayed = matches!(state.get_at(&key, revision), Ok(Some(then)) if path(&then) == path(now));
+    (!stayed).then(|| now.revision())
 }

@@ -1,6 +1,10 @@
 //! A workspace that an administrator has taken offline: it refuses requests, and its watches end (kcp contract §5).
+//! They also end when it leaves its path, which another workspace may take.
+
+use std::time::Duration;
 
 use hanse_base::id::ClusterId;
+use hanse_store::history::{Event, EventKind};
 use hanse_store::home::Home;
 use hanse_store::hub::Subscription;
 
@@ -31,9 +35,19 @@ pub(super) fn subscribe(home: &dyn Home, cluster: Option<&ClusterId>) -> Subscri
     home.hub().subscribe(scope(LOGICAL_CLUSTERS, cluster), home.view().revision())
 }
 
-/// Ends when one of them goes offline. A watch that has fallen behind the window ends by itself.
-pub(super) async fn went_offline(mut changes: Subscription) {
+/// Ends when one of them goes offline, or the only one leaves its path. A watch that has fallen behind the window ends by itself.
+pub(super) async fn went_offline(mut changes: Subscription, is_one: bool) {
+    let leaves = |event: &Event| {
+        event.kind == EventKind::Deleted
+            || event
+                .previous
+                .as_ref()
+                .is_some_and(|before| logical_cluster::path(before) != logical_cluster::path(&event.object))
+    };
     while let Ok(batch) = changes.next().await {
+        if is_one && batch.events.iter().any(|event| leaves(event)) {
+            return tokio::time::sleep(LAST_EVENTS).await;
+        }
         if batch
             .events
             .iter()
@@ -44,3 +58,6 @@ pub(super) async fn went_offline(mut changes: Subscription) {
     }
     std::future::pending().await
 }
+
+/// Time for a watch to send the deletions of a workspace that has gone.
+const LAST_EVENTS: Duration = Duration::from_secs(1);

@@ -26,7 +26,6 @@ use hanse_store::hub::{Batch, Subscription};
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
-use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use tokio::time::{Instant, Sleep};
 
@@ -37,9 +36,10 @@ use crate::http::body::{Answer, Body, BodyError};
 use crate::http::negotiate::Format;
 use crate::http::query::{ListOptions, WantedRevision};
 use crate::http::status::Failure;
+use crate::kinds::logical_cluster;
 use crate::kinds::table::{INITIAL_EVENTS_END, Shaper};
 use crate::kinds::view::View;
-use crate::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, WATCH_PATIENCE};
+use crate::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_PATIENCE, WATCH_PATIENCE};
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
@@ -58,8 +58,32 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
     }
     let selection = Selection::parse(call.kind, &options.label_selector, &fields)?;
     let slot = Slot::watch(call.services)?;
-    let state = get::state(call, options.revision).await?;
-    let start = Start::of(&options, &state);
+    let media_type = form.accepted.format.stream_media_type();
+    let lines = Lines {
+        kind_line: kind_line(call),
+        selection,
+        shaper: form.shaper,
+        format: form.accepted.format,
+        view: call.view.clone(),
+        services: Arc::clone(call.services),
+    };
+    let streamed = |body| {
+        let mut answer = Answer::new(body);
+        answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+        answer
+    };
+    let (state, start) = match Start::find(call, &options).await {
+        Err(Failure::TooLargeResourceVersion { .. })
+            if options.timeout.is_some_and(|time| time <= REVISION_PATIENCE) =>
+        {
+            return Ok(streamed(Body::empty()));
+        }
+        Err(failure @ (Failure::TooLargeResourceVersion { .. } | Failure::Expired(_))) => {
+            return Ok(streamed(Body::whole(lines.error(&failure))));
+        }
+        found => found?,
+    };
+    let selection = &lines.selection;
     let scope = call.scope();
     let initial = match start {
         Start::WithInitial { .. } => {
@@ -74,23 +98,11 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
         Start::WithInitial { .. } => state.revision(),
         Start::After(revision) => revision,
     };
-    let media_type = form.accepted.format.stream_media_type();
-    let lines = Lines {
-        kind_line: kind_line(call),
-        selection,
-        shaper: form.shaper,
-        format: form.accepted.format,
-        view: call.view.clone(),
-        services: Arc::clone(call.services),
-    };
     let subscription = call.home.hub().subscribe(scope, after);
     let mut watch =
         Watch::new(lines, subscription, slot).starting_with(initial, start, after).timed(&options, call.services);
     watch.definition = Definition::of(call);
-    let mut answer = Answer::new(Body::stream(stream::unfold(Box::new(watch), Watch::step)));
-    *answer.status_mut() = StatusCode::OK;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
-    Ok(answer)
+    Ok(streamed(Body::stream(stream::unfold(Box::new(watch), Watch::step))))
 }
 
 /// `"kind":"ConfigMap","apiVersion":"v1"`, for bookmarks.
@@ -110,10 +122,24 @@ enum Start {
 }
 
 impl Start {
+    /// A revision that the group has not reached, or one from before the workspace had its path, may be another workspace's. Going on
+    /// from it would leave that one's objects in the client's cache.
+    async fn find(call: &Call<'_>, options: &ListOptions) -> Result<(Arc<State>, Self), Failure> {
+        let state = get::state(call, options.revision).await?;
+        let start = Self::of(options, &state);
+        if let (Self::After(revision), Some(cluster)) = (start, call.cluster)
+            && let Some(since) = logical_cluster::arrived_after(&state, cluster, revision)
+        {
+            return Err(Failure::Expired(format!("too old resource version: {revision} ({since})")));
+        }
+        Ok((state, start))
+    }
+
     fn of(options: &ListOptions, state: &State) -> Self {
         match (options.send_initial_events, options.revision) {
-            (Some(true), _) => Self::WithInitial { mark: options.bookmarks },
-            (None, WantedRevision::Latest | WantedRevision::Any) => Self::WithInitial { mark: false },
+            (Some(true), _) | (None, WantedRevision::Latest | WantedRevision::Any) => {
+                Self::WithInitial { mark: options.bookmarks }
+            }
             (Some(false), WantedRevision::Latest | WantedRevision::Any) => Self::After(state.revision()),
             (_, WantedRevision::Given(revision)) => Self::After(Revision(revision)),
         }
@@ -217,10 +243,7 @@ impl Lines {
     fn bookmark(&mut self, revision: Revision, initial_end: bool) -> Result<Bytes, Failure> {
         let annotations =
             if initial_end { format!(r#","annotations":{{"{INITIAL_EVENTS_END}":"true"}}"#) } else { String::new() };
-        let object = format!(
-            r#"{{{},"metadata":{{"resourceVersion":"{revision}","creationTimestamp":null{annotations}}}}}"#,
-            self.kind_line
-        );
+        let object = format!(r#"{{{},"metadata":{{"resourceVersion":"{revision}"{annotations}}}}}"#, self.kind_line);
         self.made("BOOKMARK", &Bytes::from(object))
     }
 }
@@ -329,6 +352,12 @@ impl Watch {
             .map_or(Standing::Same, |definition| definition.standing(&self.lines.services, &mut self.lines.view))
     }
 
+    /// The last bookmark lets a quiet watch resume from now, and not from its last event.
+    fn finish(&mut self, end: WatchEnd) -> Result<Option<Bytes>, Failure> {
+        (self.ended, self.end) = (true, end);
+        self.bookmarks.map(|_| self.lines.bookmark(self.subscription.position(), false)).transpose()
+    }
+
     fn redefined(&mut self) -> Option<Bytes> {
         self.end = WatchEnd::Redefined;
         None
@@ -382,14 +411,8 @@ impl Watch {
                     let position = self.subscription.position();
                     return self.lines.bookmark(position, false).map(Some);
                 }
-                Woken::Timer => {
-                    self.end = WatchEnd::Timeout;
-                    return Ok(None);
-                }
-                Woken::End => {
-                    self.end = WatchEnd::Shutdown;
-                    return Ok(None);
-                }
+                Woken::Timer => return self.finish(WatchEnd::Timeout),
+                Woken::End => return self.finish(WatchEnd::Shutdown),
             };
             if let Some(chunk) = self.chunk(&batch.events).await? {
                 return Ok(Some(chunk));

@@ -131,8 +131,8 @@ async fn a_revision_that_is_gone_ends_the_watch_with_410() {
     );
     assert!(error["object"]["message"].as_str().unwrap().starts_with("too old resource version: 2 ("), "{error}");
     assert_eq!(watch.next().await, None);
-    let early = region.get(&format!("{MAPS}?watch=true&resourceVersion=9999")).await.expect(504);
-    assert_eq!(early["details"]["causes"][0]["reason"], "ResourceVersionTooLarge");
+    let early = region.get(&format!("{MAPS}?watch=true&resourceVersion=9999")).await.expect(200);
+    assert_eq!(early["object"]["details"]["causes"][0]["reason"], "ResourceVersionTooLarge");
     assert_eq!(region.get(&format!("{MAPS}?watch=true&resourceVersion=x")).await.status, 400);
     assert_eq!(region.get(&format!("{MAPS}?watch=true&labelSelector=a+b")).await.status, 400);
 }
@@ -165,6 +165,7 @@ async fn bookmarks_come_each_minute_and_the_watch_ends_in_time() {
         assert_eq!(mark["object"]["metadata"]["resourceVersion"], region.home_revision().to_string());
         assert_eq!(begin.elapsed().as_secs(), minute * 60);
     }
+    assert_eq!(watch.next().await.unwrap()["type"], "BOOKMARK");
     assert_eq!(watch.next().await, None);
     assert_eq!(begin.elapsed().as_secs(), 150);
     let mut without = region.watch(&format!("{MAPS}?watch=true&resourceVersion={revision}")).await;
