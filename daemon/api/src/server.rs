@@ -11,3 +11,4 @@ mod host_name;
 pub mod listener;
 mod pages;
 mod socket;
+mod websocket;

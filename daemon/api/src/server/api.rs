@@ -54,6 +54,7 @@ use crate::server::fairness::{Class, Fairness, Shares};
 use crate::server::health::Check;
 use crate::server::host_name;
 use crate::server::pages;
+use crate::server::websocket::Handshake;
 use crate::workspace::arrival;
 
 /// Marks a request whose connection has one of the places for health probes and administrators.
@@ -245,11 +246,12 @@ impl Api {
 
     async fn attempt(
         self: &Arc<Self>,
-        parts: http::request::Parts,
+        mut parts: http::request::Parts,
         body: &mut RequestBody,
         certificate: Option<&ClientCertificate>,
         info: &mut RequestInfo,
     ) -> Result<Answer, Failure> {
+        let handshake = Handshake::of(&mut parts.headers);
         let (path, query) = (parts.uri.path(), parts.uri.query().unwrap_or_default());
         if path.len() + query.len() > TARGET_BYTES_MAX {
             return Err(Failure::TargetTooLong);
@@ -268,12 +270,14 @@ impl Api {
         self.begin_audit(&Arrival { method: &parts.method, target, headers: &parts.headers, source, wall_ms }, info)?;
         let ((request, user), proof) = identified?;
         let (method, headers) = (parts.method, parts.headers);
+        let handshake = handshake.filter(|_| request.is_watch() && !request.is_tunneled());
         let purpose = Purpose::Plain;
-        self.guarded(
-            Inquiry { method, request, headers, body, user, proof, purpose, carried: false, annotations: None },
-            info,
-        )
-        .await
+        let inquiry =
+            Inquiry { method, request, headers, body, user, proof, purpose, carried: false, annotations: None };
+        match (self.guarded(inquiry, info).await, handshake) {
+            (Ok(answer), Some(handshake)) if answer.status().is_success() => handshake.accept(answer),
+            (answer, _) => answer,
+        }
     }
 
     /// Answers a request that a daemon of `from` has carried here, because this group is the home. It is authenticated and
