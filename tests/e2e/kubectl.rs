@@ -245,7 +245,7 @@ const WORKSPACES: &[Step] = &[
     fails("kubectl delete ns kube-system", &["Forbidden"]),
     works("kubectl delete ws org", &[r#"workspace.tenancy.kcp.io "org" deleted"#]),
     fails("kubectl get ws org", &[r#"workspaces.tenancy.kcp.io "org" not found"#]),
-    fails("kubectl -s $SERVER/clusters/root:org:org get cm", &["Forbidden"]),
+    fails("kubectl -s $SERVER/clusters/root:org:org get cm", &["could not find the requested resource"]),
     works("kubectl create -f org.yaml; kubectl delete ws org", &["created", "deleted"]),
 ];
 

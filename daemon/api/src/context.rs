@@ -2,6 +2,7 @@
 
 pub(crate) mod annotations;
 pub mod metrics;
+pub(crate) mod refusal_warnings;
 pub(crate) mod services;
 
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use http::HeaderMap;
 
 use crate::auth::user::User;
 use crate::context::annotations::Annotations;
+use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
 use crate::federation::Purpose;
 use crate::http::query::Query;
@@ -42,6 +44,7 @@ pub(crate) struct Context<'a> {
     pub(crate) purpose: &'a Purpose,
     /// `None` where the request is not audited.
     pub(crate) annotations: Option<&'a Annotations>,
+    pub(crate) warnings: &'a RefusalWarnings,
     /// For a provider's request: what he may do here, in place of the workspace's roles.
     pub(crate) claim: Option<&'a Claim>,
 }

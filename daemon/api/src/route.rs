@@ -25,6 +25,7 @@ use crate::access::rule::Action;
 use crate::admission::Admission;
 use crate::auth::user::User;
 use crate::context::Context;
+use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
 use crate::export::maximum;
 use crate::federation::Proof;
@@ -148,6 +149,7 @@ async fn write_for_agent(
         purpose,
         carried: true,
         annotations: None,
+        warnings: RefusalWarnings::default(),
     };
     answer_here(services, admission, &mut inquiry, &Target { cluster: Some(cluster), found, claim: None })
         .await
@@ -234,7 +236,7 @@ async fn answer_here(
     inquiry: &mut Inquiry<'_>,
     &Target { cluster, ref found, claim }: &Target<'_>,
 ) -> Result<Answer, Failure> {
-    let Inquiry { request, headers, body, user, proof, purpose, carried, annotations, .. } = inquiry;
+    let Inquiry { request, headers, body, user, proof, purpose, carried, annotations, warnings, .. } = inquiry;
     let annotations = annotations.as_ref();
     let RequestKind::Resource(path) = &request.kind else { return Err(Failure::NoSuchPath) };
     let (user, purpose, headers, query) = (&**user, &*purpose, &*headers, &request.query);
@@ -243,8 +245,22 @@ async fn answer_here(
     let view =
         View::new(found.clone(), Converter::new(&services.egress, &services.random, cluster.or(provider.as_ref())));
     let home = services.federation.local();
-    let context =
-        Context { services, home, cluster, kind, part, view, path, query, headers, user, purpose, annotations, claim };
+    let context = Context {
+        services,
+        home,
+        cluster,
+        kind,
+        part,
+        view,
+        path,
+        query,
+        headers,
+        user,
+        purpose,
+        annotations,
+        warnings,
+        claim,
+    };
     let call = Call { context, admission };
     let sender = workspace::Sender { proof, request, carried: *carried };
     if workspace::is_workspace(kind) && !path.verb.reads() {
@@ -258,13 +274,13 @@ async fn answer_here(
     }
     let changes =
         (path.verb == Verb::Watch && kind.group != "core.kcp.io").then(|| inactive::subscribe(&**home, cluster));
+    let deprecation = kind.deprecation.as_ref().map(ToString::to_string);
+    warnings.add(deprecation.as_slice());
     let mut answer = verbs::answer(&call, body).await?;
     if let Some(changes) = changes {
         answer = answer.map(|body| body.until(inactive::went_offline(changes, cluster.is_some())));
     }
-    if let Some(deprecation) = &kind.deprecation {
-        answer::warn(&mut answer, std::slice::from_ref(&deprecation.to_string()));
-    }
+    answer::warn(&mut answer, deprecation.as_slice());
     Ok(answer)
 }
 

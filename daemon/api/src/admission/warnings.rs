@@ -2,22 +2,25 @@
 
 use crate::context::Context;
 use crate::context::annotations::Annotations;
+use crate::context::refusal_warnings::RefusalWarnings;
 
 /// Warnings for the sender, and annotations for the audit log.
 #[derive(Debug)]
 pub(crate) struct Warnings {
     warnings: Vec<String>,
     annotations: Option<Annotations>,
+    of_refusal: RefusalWarnings,
 }
 
 impl Warnings {
     pub(crate) fn of(context: &Context<'_>) -> Self {
-        Self { warnings: Vec::new(), annotations: context.annotations.cloned() }
+        Self { warnings: Vec::new(), annotations: context.annotations.cloned(), of_refusal: context.warnings.clone() }
     }
 
     /// A text for a `Warning` header; each is told once.
     pub(crate) fn warn(&mut self, text: String) {
         if self.warnings.len() < WARNINGS_MAX && !self.warnings.contains(&text) {
+            self.of_refusal.add(std::slice::from_ref(&text));
             self.warnings.push(text);
         }
     }

@@ -267,7 +267,10 @@ async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) ->
     Err(match text.id() {
         // kcp's plugin says "not found" after a 403 of discovery, and gives up on a 404.
         None if inquiry.user.is_administrator() && matches!(&*inquiry.request.rest, "/api" | "/apis") => {
-            inquiry.refused(&format!("there is no workspace {}", text.as_str()))
+            let why = format!("there is no workspace {}", text.as_str());
+            // kubectl shows no message of a refused discovery, only its warnings.
+            inquiry.warnings.add(&[format!("{}: {why}", Failure::NoSuchPath.message())]);
+            inquiry.refused(&why)
         }
         None if inquiry.user.is_administrator() => {
             Failure::NotFound(Subject::new("tenancy.kcp.io", "workspaces", text.as_str()))

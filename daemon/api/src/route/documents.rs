@@ -7,6 +7,7 @@ use std::sync::Arc;
 use http::header::{ACCEPT, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderName};
 
+use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
 use crate::federation::Purpose;
 use crate::federation::locate::Located;
@@ -146,6 +147,7 @@ async fn forwarded(
         purpose: Purpose::Plain,
         carried: false,
         annotations: None,
+        warnings: RefusalWarnings::default(),
     };
     match forward(services, inquiry, located).await {
         Err(Failure::OutOfReach(_)) => Ok(None),

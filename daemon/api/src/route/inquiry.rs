@@ -7,6 +7,7 @@ use http::header::HeaderMap;
 use crate::access::rule::Action;
 use crate::auth::user::User;
 use crate::context::annotations::Annotations;
+use crate::context::refusal_warnings::RefusalWarnings;
 use crate::federation::{Proof, Purpose};
 use crate::http::request::{Request, RequestKind};
 use crate::http::request_body::RequestBody;
@@ -25,6 +26,7 @@ pub(crate) struct Inquiry<'a> {
     pub(crate) carried: bool,
     /// `None` where the request is not audited.
     pub(crate) annotations: Option<Annotations>,
+    pub(crate) warnings: RefusalWarnings,
 }
 
 impl Inquiry<'_> {

@@ -14,6 +14,7 @@ use http::{HeaderValue, Method};
 use crate::audit::record::Record;
 use crate::auth::user::User;
 use crate::context::metrics::{Counted, Origin};
+use crate::context::refusal_warnings::RefusalWarnings;
 use crate::http::body::Answer;
 use crate::http::status::Failure;
 use crate::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
@@ -27,10 +28,19 @@ pub(crate) struct RequestInfo {
     pub(crate) user: Option<Arc<User>>,
     /// Its audit event, where the policy selects it.
     pub(crate) record: Option<Box<Record>>,
+    pub(crate) warnings: RefusalWarnings,
 }
 
 impl RequestInfo {
-    pub(crate) const NOTHING: Self = Self { is_reserved: false, counted: Counted::NONE, user: None, record: None };
+    pub(crate) fn new() -> Self {
+        Self {
+            is_reserved: false,
+            counted: Counted::NONE,
+            user: None,
+            record: None,
+            warnings: RefusalWarnings::default(),
+        }
+    }
 
     /// Completes the audit event.
     pub(crate) fn audited(&mut self, answer: Result<Answer, Failure>) -> Result<Answer, Failure> {
@@ -155,7 +165,7 @@ mod tests {
     #[test]
     fn slow_and_failed_requests_are_louder() {
         let weight = |code, seconds| {
-            let (info, took) = (&RequestInfo::NOTHING, Duration::from_secs(seconds));
+            let (info, took) = (&RequestInfo::new(), Duration::from_secs(seconds));
             Answered { origin: Origin::Client, method: &Method::GET, path: "/", info, code, took }.weight()
         };
         let table = [(200, 0, Weight::Plain), (404, 0, Weight::Plain), (200, 2, Weight::Notable)];

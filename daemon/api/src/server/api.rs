@@ -197,7 +197,7 @@ impl Api {
         parts.headers.insert(AUDIT_ID, audit_id.clone());
         let (method, uri, span) = (parts.method.clone(), parts.uri.clone(), access_log::span(&audit_id));
         let work = async {
-            let mut info = RequestInfo::NOTHING;
+            let mut info = RequestInfo::new();
             info.is_reserved = parts.extensions.get::<Reserved>().is_some();
             let answer = self.answer_client(parts, &mut body, certificate, &mut info).await;
             let (code, took) = (answer.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
@@ -227,7 +227,11 @@ impl Api {
         let head_only = parts.method == http::Method::HEAD;
         let answer = self.attempt(parts, body, certificate, info).await;
         let mut answer = info.audited(answer).unwrap_or_else(|failure| {
-            answer::failure(&failure, accept.as_ref().map(http::HeaderValue::as_bytes), pretty)
+            info.warnings.attached_to(answer::failure(
+                &failure,
+                accept.as_ref().map(http::HeaderValue::as_bytes),
+                pretty,
+            ))
         });
         answer::finish(&mut answer);
         if head_only {
@@ -272,8 +276,18 @@ impl Api {
         let (method, headers) = (parts.method, parts.headers);
         let handshake = handshake.filter(|_| request.is_watch() && !request.is_tunneled());
         let purpose = Purpose::Plain;
-        let inquiry =
-            Inquiry { method, request, headers, body, user, proof, purpose, carried: false, annotations: None };
+        let inquiry = Inquiry {
+            method,
+            request,
+            headers,
+            body,
+            user,
+            proof,
+            purpose,
+            carried: false,
+            annotations: None,
+            warnings: info.warnings.clone(),
+        };
         match (self.guarded(inquiry, info).await, handshake) {
             (Ok(answer), Some(handshake)) if answer.status().is_success() => handshake.accept(answer),
             (answer, _) => answer,
@@ -302,10 +316,12 @@ impl Api {
         let method = http::Method::from_bytes(carried.method.as_bytes()).unwrap_or_default();
         let path = carried.target.split('?').next().unwrap_or_default().to_owned();
         let work = async {
-            let mut info = RequestInfo::NOTHING;
+            let mut info = RequestInfo::new();
             let answer = self.attempt_carried(from, carried, &mut info).await;
             let accept = accept.as_ref().map(String::as_bytes);
-            let answer = info.audited(answer).unwrap_or_else(|failure| answer::failure(&failure, accept, false));
+            let answer = info
+                .audited(answer)
+                .unwrap_or_else(|failure| info.warnings.attached_to(answer::failure(&failure, accept, false)));
             let (code, took) = (answer.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             let (method, path, info, origin) = (&method, path.as_str(), &info, Origin::Daemon);
             self.note(&Answered { origin, method, path, info, code, took });
@@ -340,7 +356,18 @@ impl Api {
         }
         let (body, proof, purpose) = (&mut RequestBody::Whole(carried.body), carried.proof, carried.purpose);
         self.guarded(
-            Inquiry { method, request, headers, body, user, proof, purpose, carried: true, annotations: None },
+            Inquiry {
+                method,
+                request,
+                headers,
+                body,
+                user,
+                proof,
+                purpose,
+                carried: true,
+                annotations: None,
+                warnings: info.warnings.clone(),
+            },
             info,
         )
         .await

@@ -25,6 +25,7 @@ pub(crate) fn decoded(
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), Failure> {
     let (object, mut warnings) = sent(call, call.kind, body, validation)?;
+    call.warnings.add(&warnings);
     let mut object = convert::to_stored(call.kind, object);
     agree_on_namespace(call, &mut object)?;
     metadata::drop_zero_version(&mut object);

@@ -68,6 +68,7 @@ impl<'a> Write<'a> {
         wanted: Wanted,
     ) -> Result<Self, Failure> {
         let Wanted { mut object, managed, mut warnings } = wanted;
+        call.warnings.add(&warnings);
         ready(call, &mut object, old.as_ref());
         if !managed {
             Manager::new(call, options).update(old.as_ref(), &mut object).await;

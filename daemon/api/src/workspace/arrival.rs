@@ -17,6 +17,7 @@ use crate::admission::Admission;
 use crate::admission::write_rules::is_kcp_key;
 use crate::auth::user::User;
 use crate::context::Context;
+use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
 use crate::federation::{Proof, Purpose};
 use crate::http::query::WriteOptions;
@@ -95,6 +96,7 @@ pub(crate) async fn admit_restored(
         user: &User::restorer(),
         purpose: &Purpose::Plain,
         annotations: None,
+        warnings: &RefusalWarnings::default(),
         claim: None,
     };
     let sender = Sender { proof: &Proof::Anonymous, request: &request, carried: false };
