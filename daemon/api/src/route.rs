@@ -287,7 +287,10 @@ async fn answer_here(
 fn part_of(kind: &Kind, path: &ResourcePath) -> Result<Part, Failure> {
     let Some(segment) = path.subresource.as_deref() else { return Ok(Part::Object) };
     let part = kind.subresources.iter().find(|part| part.segment() == Some(segment));
-    part.copied().ok_or(Failure::NoSuchPath)
+    part.copied().ok_or_else(|| match (kind.custom(), &path.name) {
+        (Some(_), Some(name)) => Failure::NotFound(Subject::new(&path.group, &path.resource, name)),
+        _ => Failure::NoSuchPath,
+    })
 }
 
 /// Whether the kind has the verb, and the path the parts that the verb needs.
@@ -306,6 +309,13 @@ fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failu
         Verb::DeleteCollection => KindVerb::DeleteCollection,
     };
     let in_namespace = path.namespace.is_some() || !kind.namespaced;
+    // Crossplane deletes a custom kind in all namespaces so, and goes on only after a 404.
+    if !in_namespace
+        && !matches!(path.verb, Verb::List | Verb::Watch)
+        && (path.name.is_some() || kind.custom().is_some())
+    {
+        return Err(Failure::NoSuchPath);
+    }
     let fits = match path.verb {
         // As discovery says, it can only be replaced.
         verb if part == Part::Finalize => in_namespace && verb == Verb::Update,
@@ -316,5 +326,11 @@ fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failu
         Verb::Create | Verb::DeleteCollection => in_namespace && path.name.is_none(),
         Verb::List | Verb::Watch => true,
     };
+    if !fits && kind.custom().is_some() {
+        return Err(Failure::MethodNotAllowed(
+            Subject::new(&path.group, &path.resource, ""),
+            path.verb.as_str().to_owned(),
+        ));
+    }
     if !fits || !kind.verbs.contains(&verb) { Err(Failure::MethodNotServed) } else { Ok(()) }
 }

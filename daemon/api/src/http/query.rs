@@ -7,6 +7,7 @@ use std::time::Duration;
 use hanse_cel::value::time;
 use hanse_schema::apply::name::validate as validate_manager;
 use hanse_schema::cause::Cause;
+use hanse_schema::cause::quote;
 use hanse_schema::decode::FieldValidation;
 
 use crate::http::status::Failure;
@@ -85,7 +86,7 @@ impl Query {
             None | Some("") => Ok(None),
             Some(value) => value.parse().map(Some).or(Err(Failure::BadRequest(format!(
                 "{name}: Invalid value: {}: must be a whole number",
-                hanse_schema::cause::quote(value)
+                quote(value)
             )))),
         }
     }
@@ -100,8 +101,17 @@ impl Query {
             return Ok(None);
         }
         let duration = time::Duration::parse(text).ok_or_else(|| {
-            let text = hanse_schema::cause::quote(text);
-            Failure::BadRequest(format!("invalid timeout specified in the request URL - time: invalid duration {text}"))
+            let mut units = text.trim_start_matches(['+', '-']).split(|c: char| c.is_ascii_digit() || c == '.');
+            let has_number = units.next() == Some("");
+            let why = match units.find(|unit| !["", "ns", "us", "µs", "μs", "ms", "s", "m", "h"].contains(unit)) {
+                Some(unit) if has_number => format!("unknown unit {} in", quote(unit)),
+                None if has_number && text.ends_with(|c: char| c.is_ascii_digit()) => "missing unit in".to_owned(),
+                _ => "invalid".to_owned(),
+            };
+            Failure::BadRequest(format!(
+                "invalid timeout specified in the request URL - time: {why} duration {}",
+                quote(text)
+            ))
         })?;
         Ok(Duration::try_from_secs_f64(duration.seconds()).ok().filter(|duration| !duration.is_zero()))
     }
@@ -138,7 +148,7 @@ impl WantedRevision {
                 Ok(number) if !text.starts_with('+') => Ok(Self::Given(number)),
                 _ => Err(Failure::BadRequest(format!(
                     "resourceVersion: Invalid value: {}: must be a whole number as an answer of this server gave it",
-                    hanse_schema::cause::quote(text)
+                    quote(text)
                 ))),
             },
         }
@@ -311,7 +321,7 @@ impl WriteOptions {
             "Ignore" => FieldValidation::Ignore,
             "Strict" => FieldValidation::Strict,
             other => {
-                causes.push(Cause::not_supported("fieldValidation", other, &["Ignore", "Strict", "Warn"]));
+                causes.push(Cause::not_supported("fieldValidation", other, &["", "Ignore", "Strict", "Warn"]));
                 FieldValidation::Warn
             }
         };
@@ -324,9 +334,13 @@ impl WriteOptions {
 }
 
 /// Only `All` is a value of `dryRun`.
-pub(crate) fn dry_run_causes<'a>(mut values: impl Iterator<Item = &'a str>) -> Vec<Cause> {
-    let other = values.find(|value| *value != "All");
-    other.map(|value| Cause::not_supported("dryRun", value, &["All"])).into_iter().collect()
+pub(crate) fn dry_run_causes<'a>(values: impl Iterator<Item = &'a str>) -> Vec<Cause> {
+    let values: Vec<&str> = values.collect();
+    let cause = || {
+        let message = format!(r#"Unsupported value: {}: supported values: "All""#, serde_json::json!(values));
+        Cause { message, ..Cause::not_supported("dryRun", "", &[]) }
+    };
+    values.iter().any(|value| *value != "All").then(cause).into_iter().collect()
 }
 
 /// What a `+` stands for: itself in a path, a space in a query.
@@ -442,7 +456,7 @@ mod tests {
         let message = WriteOptions::parse(&query("dryRun=x"), "CreateOptions").unwrap_err().message();
         assert_eq!(
             message,
-            r#"CreateOptions.meta.k8s.io "" is invalid: dryRun: Unsupported value: "x": supported values: "All""#
+            r#"CreateOptions.meta.k8s.io "" is invalid: dryRun: Unsupported value: ["x"]: supported values: "All""#
         );
     }
 }

@@ -21,6 +21,7 @@ use serde_json::Value;
 
 use crate::admission::write_rules;
 use crate::http::query::WriteOptions;
+use crate::http::request::Verb;
 use crate::http::status::Failure;
 use crate::kinds::cluster_lock::ClusterLock;
 use crate::kinds::definitions::Settled;
@@ -132,7 +133,10 @@ async fn attempt(
     let mut wanted = call.view.converting(|| compute(&old)).await?;
     metadata::drop_zero_version(&mut wanted.object);
     expect_version(call, key.name(), &wanted.object, &old)?;
-    expect_uid(call, key.name(), &wanted.object, metadata::uid(&old))?;
+    // In a patch, another uid is a change of an immutable field: 422, on which clients do not try again.
+    if call.path.verb != Verb::Patch || call.part == Part::Scale {
+        expect_uid(call, key.name(), &wanted.object, metadata::uid(&old))?;
+    }
     let mut write = Write::begin((call, options), Some(old), wanted).await?;
     let Settled { conditions, mut operations, lock } = write.check().await?;
     let ends = ends(call, write.object());

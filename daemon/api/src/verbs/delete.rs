@@ -198,7 +198,13 @@ fn set_collection(object: &mut Value, propagation: Option<Propagation>) -> bool 
 
 /// Marks an object as being deleted.
 pub(crate) fn mark(call: &Call<'_>, object: &mut Value) {
-    metadata::begin_deletion(object, &call.now_text());
+    match metadata::of_mut(object) {
+        // Upstream marks these two kinds by the time alone.
+        Some(fields) if write_rules::is_namespace(call.kind) || is_definition(call.kind) => {
+            metadata::set_field(fields, "deletionTimestamp", call.now_text().into())
+        }
+        _ => metadata::begin_deletion(object, &call.now_text()),
+    }
     if write_rules::is_namespace(call.kind)
         && let Some(status) = object.get_mut("status").and_then(Value::as_object_mut)
     {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::http::negotiate::{self, BodyType};
 use crate::http::query::{Query, dry_run_causes};
-use crate::http::status::Failure;
+use crate::http::status::{Failure, Subject};
 use crate::http::yaml;
 use crate::verbs::call::Call;
 
@@ -146,16 +146,17 @@ impl DeleteOptions {
     /// Whether an object is the one that is meant.
     pub(crate) fn expect(&self, call: &Call<'_>, name: &str, object: &Value) -> Result<(), Failure> {
         let table = [
-            ("UID", &self.uid, metadata::uid(object)),
-            ("ResourceVersion", &self.resource_version, metadata::resource_version(object)),
+            ("UID", &self.uid, metadata::uid(object), "deleted and then recreated"),
+            ("ResourceVersion", &self.resource_version, metadata::resource_version(object), "modified"),
         ];
-        for (word, wanted, own) in table {
+        for (word, wanted, own, fate) in table {
             if let Some(wanted) = wanted
                 && wanted != own
             {
-                let why =
-                    format!("Precondition failed: {word} in precondition: {wanted}, {word} in object meta: {own}");
-                return Err(Failure::Conflict(call.subject(name), why));
+                let why = format!(
+                    "the {word} in the precondition ({wanted}) does not match the {word} in record ({own}). The object might have been {fate}"
+                );
+                return Err(Failure::Conflict(Subject::new(&call.kind.group, &call.kind.kind, name), why));
             }
         }
         Ok(())
@@ -178,6 +179,9 @@ fn of_query(query: &Query) -> Result<Value, Failure> {
     let mut options = json!({"dryRun": query.all("dryRun").collect::<Vec<_>>()});
     if let Some(seconds) = query.number("gracePeriodSeconds")? {
         options["gracePeriodSeconds"] = seconds.into();
+    }
+    for name in ["uid", "resourceVersion"].into_iter().filter(|name| !query.text(name).is_empty()) {
+        options["preconditions"][name] = query.text(name).into();
     }
     if let Some(policy) = query.get("propagationPolicy") {
         options["propagationPolicy"] = policy.into();

@@ -36,7 +36,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     (call.kind.rules.validate)(&review, &mut causes);
     let status = match &*call.kind.kind {
         "SelfSubjectReview" => json!({"userInfo": call.user.to_json()}),
-        "TokenReview" => token_review::status(call, &review, &mut causes).await?,
+        "TokenReview" => token_review::status(call, &review).await?,
         "SelfSubjectAccessReview" => access(call, call.user, &review["spec"]).await?,
         "SelfSubjectRulesReview" => rules(call, text(&review["spec"]["namespace"])).await?,
         "SubjectAccessReview" | "LocalSubjectAccessReview" => {

@@ -7,7 +7,6 @@ use hanse_schema::kind::Kind;
 use hanse_schema::selector::{field, label};
 use hanse_store::key::Key;
 use hanse_store::object::Object;
-use serde_json::Value;
 
 use crate::http::status::Failure;
 use crate::kinds::stored_object::parsed;
@@ -40,8 +39,7 @@ impl Selection {
     /// # Errors
     /// 400 with what is wrong.
     pub(crate) fn parse(kind: &Kind, label_selector: &str, field_selector: &str) -> Result<Self, Failure> {
-        let wrong = |why: String| Failure::BadRequest(format!("unable to parse requirement: {why}"));
-        let labels = label::Selector::parse(label_selector).map_err(wrong)?;
+        let labels = label::Selector::parse(label_selector).map_err(Failure::BadRequest)?;
         let fields = field::Selector::parse(kind, field_selector).map_err(Failure::BadRequest)?;
         let of_key = |term: &str| {
             let label = term.split(['=', '!']).next().unwrap_or_default();

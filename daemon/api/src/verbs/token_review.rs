@@ -1,6 +1,5 @@
 //! `TokenReview`: whose token it is.
 
-use hanse_schema::cause::Cause;
 use serde_json::{Value, json};
 
 use crate::auth::authenticate::Holder;
@@ -11,11 +10,10 @@ use crate::http::status::Failure;
 use crate::verbs::call::Call;
 
 /// Whose token it is. One that is not known is an answer, not an error.
-pub(crate) async fn status(call: &Call<'_>, review: &Value, causes: &mut Vec<Cause>) -> Result<Value, Failure> {
+pub(crate) async fn status(call: &Call<'_>, review: &Value) -> Result<Value, Failure> {
     let token = review["spec"]["token"].as_str().unwrap_or_default();
     if token.is_empty() {
-        causes.push(Cause::required("spec.token", ""));
-        return Ok(Value::Null);
+        return Err(Failure::BadRequest("token is required for TokenReview in authentication".to_owned()));
     }
     let wanted = review["spec"]["audiences"].as_array().into_iter().flatten();
     let wanted: Vec<String> = wanted.filter_map(Value::as_str).map(str::to_owned).collect();

@@ -56,8 +56,9 @@ async fn preconditions_of_a_deletion_are_exact() {
     let line = format!("DELETE {MAPS}/a");
     let with = |field: &str, value: &Value| json!({"kind": "DeleteOptions", "apiVersion": "v1", "preconditions": {field: value}});
     let refused = region.send(&line, &[], with("uid", &json!("u")).to_string()).await.failure(409);
-    assert!(refused.contains("Precondition failed: UID in precondition: u, UID in object meta: "), "{refused}");
+    assert!(refused.contains("the UID in the precondition (u) does not match"), "{refused}");
     assert_eq!(region.send(&line, &[], with("resourceVersion", &json!("1")).to_string()).await.status, 409);
+    assert_eq!(region.send(&format!("{line}?uid=u"), &[], "").await.status, 409);
     let exact = with("resourceVersion", &object["metadata"]["resourceVersion"]);
     assert_eq!(region.send(&line, &[], exact.to_string()).await.status, 200);
 }

@@ -49,7 +49,7 @@ async fn every_wrong_path_and_method_has_its_code() {
         ("GET /clusters/Root/api/v1/namespaces", 400),
         ("GET /clusters/root/clusters/root/api", 404),
         ("GET /api/v1/namespaces/n/namespaces/m", 404),
-        ("GET /api/v1/configmaps/a", 405),
+        ("GET /api/v1/configmaps/a", 404),
         ("POST /api/v1/configmaps", 405),
         ("DELETE /api/v1/configmaps", 405),
         ("PUT /api/v1/namespaces/default/configmaps", 405),

@@ -116,7 +116,7 @@ async fn a_dry_run_changes_nothing() {
     let json = [("content-type", "application/json")];
     for path in [format!("{MAPS}/a"), MAPS.to_owned()] {
         let refused = region.send(&format!("DELETE {path}"), &json, another.clone()).await;
-        assert!(refused.failure(409).contains("UID in precondition: another"), "{path}");
+        assert!(refused.failure(409).contains("precondition (another)"), "{path}");
     }
     assert_eq!(region.home_revision(), before);
 }

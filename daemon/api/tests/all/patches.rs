@@ -43,7 +43,7 @@ async fn patches_that_do_not_fit_are_refused() {
         (MERGE, json!([1]), 400),
         (MERGE, json!({"metadata": {"name": "b"}}), 400),
         (MERGE, json!({"metadata": {"resourceVersion": "1"}}), 409),
-        (MERGE, json!({"metadata": {"uid": "u"}}), 409),
+        (MERGE, json!({"metadata": {"uid": "u"}}), 422),
         (MERGE, json!({"data": {"k": 1}}), 422),
         (MERGE, json!({"metadata": {"labels": {"a b": "1"}}}), 422),
         ("application/apply-patch+yaml", json!({}), 422),

@@ -57,8 +57,7 @@ impl Validation {
             let at = Trail::Field(at, name);
             match shape.child(name) {
                 Some(shape) => self.node(shape, value, &at),
-                // Upstream looks no further either.
-                None => return self.problems.add(&at, "field not declared in schema"),
+                None => self.problems.add(&at, "field not declared in schema"),
             }
         }
     }

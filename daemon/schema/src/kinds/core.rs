@@ -66,6 +66,7 @@ pub(super) fn secret() -> Kind {
             update: default::account_token::keep,
             validate: validate::secret::secret,
             validate_update: validate::secret::secret_update,
+            warn: validate::secret::warnings,
             ..NO_RULES
         },
         ..core_kind("Secret", &core::SECRET)

@@ -52,6 +52,16 @@ pub(crate) fn secret_update(object: &Value, old: &Value, _: Part, causes: &mut V
     check_immutable(object, old, &["data"], causes);
 }
 
+/// Of a TLS Secret whose certificate or key is no PEM, in the words of Go's `tls.X509KeyPair`.
+pub(crate) fn warnings(object: &Value, _: Option<&Value>) -> Vec<String> {
+    let lacks =
+        |key| super::pem::first(&STANDARD.decode(value(object, key).unwrap_or_default()).unwrap_or_default()).is_none();
+    let wrong = [("tls.crt", "certificate"), ("tls.key", "key")]
+        .into_iter()
+        .find(|(key, _)| object["type"] == "kubernetes.io/tls" && lacks(key));
+    wrong.map(|(_, what)| format!("tls: failed to find any PEM data in {what} input")).into_iter().collect()
+}
+
 fn value<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     map(object, "data")?.get(key)?.as_str()
 }
