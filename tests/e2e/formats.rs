@@ -28,6 +28,10 @@ fn without_addresses(mut object: Value) -> Value {
             fields.remove("URL");
         }
     }
+    // The list says them for its items.
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|name, _| name != "kind" && name != "apiVersion");
+    }
     if shows_address && let Some(metadata) = object["metadata"].as_object_mut() {
         metadata.remove("resourceVersion");
     }

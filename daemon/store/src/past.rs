@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use hanse_base::id::Revision;
 
-use crate::history::Compacted;
+use crate::history::{Compacted, EventKind};
 use crate::key::{Key, Scope};
 use crate::object::Object;
 use crate::state::State;
@@ -24,6 +24,15 @@ impl State {
         let scope = Scope { resource: key.resource().to_owned(), cluster: Some(key.cluster()), namespace: None };
         let changed = self.history.covering(&scope, revision)?.find(|event| event.key == *key);
         Ok(changed.map_or_else(|| self.get(key).cloned(), |event| event.previous.clone()))
+    }
+
+    /// How many objects the scope had at the revision. Nothing when that is older than the window.
+    #[must_use]
+    pub fn count_at(&self, scope: &Scope, revision: Revision) -> Option<u64> {
+        let since = self.history.covering(scope, revision).ok()?.filter(|event| scope.contains(&event.key));
+        let lost =
+            since.map(|event| i64::from(event.kind == EventKind::Deleted) - i64::from(event.kind == EventKind::Added));
+        self.count(scope).checked_add_signed(lost.sum())
     }
 
     /// At most `limit` objects of the scope behind `after` as they were at the revision, in order of their keys. A

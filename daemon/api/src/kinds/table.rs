@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use hanse_base::id::Revision;
 use hanse_schema::convert::{from_stored, is_converted};
 use hanse_schema::kind::Kind;
@@ -182,9 +182,12 @@ impl Shaper {
             }
             Shape::Table(version) => Pieces::new(self.table_start(version, &metadata, true), false),
         };
+        // Items of Kubernetes' own kinds do not repeat what the list says.
+        let repeated = protobuf::speaks(&self.kind)
+            .then(|| format!(r#"{{"kind":"{}","apiVersion":"{api_version}","#, self.kind.kind));
         for object in stored {
             match self.shape {
-                Shape::Whole => pieces.item(&self.whole(object)?),
+                Shape::Whole => pieces.whole(self.whole(object)?, repeated.as_deref()),
                 Shape::PartialMetadataList(version) => pieces.item(&partial(version, object)?),
                 Shape::Table(version) => pieces.item(&self.row(version, object)?),
                 // Answered above.
@@ -317,14 +320,25 @@ impl Pieces {
     }
 
     fn item(&mut self, item: &Bytes) {
-        if std::mem::replace(&mut self.items, true) {
-            self.chunk.push(b',');
-        }
+        self.whole(item.clone(), None);
+    }
+
+    /// Adds an object, without the fields that it begins with.
+    fn whole(&mut self, mut item: Bytes, start: Option<&str>) {
+        let start = start.filter(|start| item.starts_with(start.as_bytes()));
+        item.advance(start.map_or(0, str::len));
+        let before = match (std::mem::replace(&mut self.items, true), start) {
+            (true, Some(_)) => ",{",
+            (true, None) => ",",
+            (false, Some(_)) => "{",
+            (false, None) => "",
+        };
         if self.shared {
             self.cut();
-            self.pieces.push_back(item.clone());
+            self.pieces.extend([Bytes::from(before), item]);
         } else {
-            self.chunk.extend_from_slice(item);
+            self.chunk.extend_from_slice(before.as_bytes());
+            self.chunk.extend_from_slice(&item);
             if self.chunk.len() >= BODY_CHUNK_BYTES {
                 self.cut();
             }
@@ -332,10 +346,8 @@ impl Pieces {
     }
 
     fn cut(&mut self) {
-        match std::mem::take(&mut self.chunk) {
-            // The comma between two shared objects is the same for all.
-            chunk if chunk == b"," => self.pieces.push_back(Bytes::from_static(b",")),
-            chunk => self.pieces.push_back(Bytes::from(chunk)),
+        if !self.chunk.is_empty() {
+            self.pieces.push_back(std::mem::take(&mut self.chunk).into());
         }
     }
 
@@ -387,7 +399,9 @@ mod tests {
     fn a_list_is_the_stored_objects() {
         let objects = [stored("a", 5), stored("b", 6)];
         let metadata = json!({"resourceVersion": "9", "continue": "t", "remainingItemCount": 3});
-        let items = [json(&objects[0]), json(&objects[1])];
+        let items = objects
+            .each_ref()
+            .map(|object| json!({"metadata": json(object)["metadata"], "data": json(object)["data"]}));
         let expected = json!({"kind": "ConfigMapList", "apiVersion": "v1", "metadata": metadata, "items": items});
         assert_eq!(list(Shape::Whole, Include::Metadata, &objects), expected);
         assert_eq!(list(Shape::Whole, Include::Metadata, &[])["items"], json!([]));
@@ -395,7 +409,7 @@ mod tests {
         let shaper = Shaper::new(config_maps(), Shape::Whole, Include::Metadata);
         let pieces = shaper.list(&head, objects.iter()).unwrap();
         // Not a copy: the same bytes in memory.
-        assert!(shaper.is_identity() && pieces[1].as_ptr() == objects[0].as_ptr());
+        assert!(shaper.is_identity() && objects[0].as_ptr_range().contains(&pieces[2].as_ptr()));
     }
 
     #[test]

@@ -119,7 +119,7 @@ impl Asked<'_> {
         let total = match token {
             // What was left is known from the page before; in another state it is not.
             Some(token) => token.remaining.filter(|_| token.revision.is_some()),
-            None if self.selection.is_everything() && revision >= state.revision() => Some(state.count(self.scope)),
+            None if self.selection.is_everything() => state.count_at(self.scope, revision),
             None => None,
         };
         let remaining = total.and_then(|total| total.checked_sub(found.len() as u64)).filter(|_| more);

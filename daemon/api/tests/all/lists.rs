@@ -31,7 +31,9 @@ async fn a_list_is_the_stored_bytes_with_commas_between() {
         if number > 0 {
             expected.push(b',');
         }
-        expected.extend_from_slice(&region.get(&format!("{MAPS}/m{number}")).await.bytes);
+        let stored = region.get(&format!("{MAPS}/m{number}")).await.bytes;
+        expected
+            .extend(String::from_utf8_lossy(&stored).replace(r#""kind":"ConfigMap","apiVersion":"v1","#, "").bytes());
     }
     expected.extend_from_slice(b"]}");
     assert_eq!(String::from_utf8_lossy(&list.bytes), String::from_utf8_lossy(&expected));
