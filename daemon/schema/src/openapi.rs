@@ -5,6 +5,7 @@ mod custom;
 mod operation;
 pub mod part;
 mod schema;
+mod standard;
 pub mod v2;
 
 use std::sync::Arc;
@@ -97,7 +98,11 @@ fn item(kind: &Kind, target: Target, verbs: &[Verb]) -> Option<Value> {
     if item.is_empty() {
         return None;
     }
-    item.insert("parameters".to_owned(), operation::path_parameters(kind, target));
+    let parameters = operation::path_parameters(kind, target);
+    // Go leaves an empty list out when it writes the document again.
+    if parameters.get(0).is_some() {
+        item.insert("parameters".to_owned(), parameters);
+    }
     Some(Value::Object(item))
 }
 

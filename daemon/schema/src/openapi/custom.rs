@@ -4,6 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::schema::{GROUP_VERSION_KIND, group_version_kind, reference};
+use super::standard::{METADATA, TYPE_META};
 use crate::kind::{Custom, Kind, Selectable};
 use crate::types::meta;
 
@@ -58,7 +59,7 @@ fn complete(mut node: Map<String, Value>, edition: Edition) -> Map<String, Value
 }
 
 fn metadata() -> Value {
-    json!({"allOf": [reference(&meta::OBJECT_META.schema_name())], "description": "metadata of the object"})
+    json!({"allOf": [reference(&meta::OBJECT_META.schema_name())], "description": METADATA})
 }
 
 fn properties_of(node: &mut Map<String, Value>) -> &mut Map<String, Value> {
@@ -177,8 +178,6 @@ fn is(node: &Map<String, Value>, key: &str) -> bool {
     node.get(key).is_some_and(|value| *value == true)
 }
 
-const TYPE_META: [(&str, &str); 2] =
-    [("apiVersion", "group and version of this object"), ("kind", "kind of this object")];
 const PRESERVE: &str = "x-kubernetes-preserve-unknown-fields";
 const EMBEDDED: &str = "x-kubernetes-embedded-resource";
 const INT_OR_STRING: &str = "x-kubernetes-int-or-string";

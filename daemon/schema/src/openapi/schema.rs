@@ -4,6 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::custom::{self, Edition, SELECTABLE_FIELDS, selectable_fields};
 use super::part::face;
+use super::standard;
 use crate::field::{Alternative, Field, FieldKind, JsonType, List, ListType, PatchStrategy, TypeDescriptor};
 use crate::kind::{Kind, Shape, Verb};
 use crate::kinds::KINDS;
@@ -78,6 +79,13 @@ fn list(kind: &Kind) -> Value {
         },
         GROUP_VERSION_KIND: [group_version_kind(kind, &kind.list_kind)],
     });
+    let properties = &mut schema["properties"];
+    if kind.custom().is_some() {
+        properties["items"]["items"] = reference(&schema_name(kind));
+    } else {
+        properties["items"]["items"]["default"] = json!({});
+        properties["metadata"]["default"] = json!({});
+    }
     if let (Shape::Structural(_), Some(fields)) = (&kind.shape, selectable_fields(kind)) {
         set(Some(&mut schema), SELECTABLE_FIELDS, fields);
     }
@@ -94,10 +102,16 @@ pub(super) fn add_type(descriptor: &'static TypeDescriptor, schemas: &mut Map<St
     schemas.insert(name.clone(), Value::Null);
     let mut properties = Map::new();
     for field in descriptor.fields {
-        properties.insert(field.name.to_owned(), property(field));
+        let mut property = property(field);
+        standard::complete(descriptor, field, &mut property);
+        properties.insert(field.name.to_owned(), property);
         add_used(&field.kind, schemas);
     }
-    let mut schema = json!({"type": "object", "description": descriptor.doc, "properties": properties});
+    let mut schema = json!({"type": "object", "description": descriptor.doc});
+    // Go leaves an empty map out when it writes the document again.
+    if !properties.is_empty() {
+        schema["properties"] = properties.into();
+    }
     let required: Vec<&str> = descriptor.fields.iter().filter(|field| field.required).map(|field| field.name).collect();
     if !required.is_empty() {
         set(Some(&mut schema), "required", json!(required));

@@ -110,8 +110,13 @@ pub static OBJECT_META: TypeDescriptor = TypeDescriptor {
         )
         .wire(&[6]),
         field("generation", FieldKind::Int64, Presence::OmitEmpty, "counts changes of the wanted state").wire(&[7]),
-        field("creationTimestamp", FieldKind::Time, Presence::OmitEmpty, "when the server stored the object first")
-            .wire(&[8]),
+        field(
+            "creationTimestamp",
+            FieldKind::Time,
+            Presence::OmitEmpty,
+            "CreationTimestamp is a timestamp: when the server stored the object first",
+        )
+        .wire(&[8]),
         field(
             "deletionTimestamp",
             FieldKind::Time,

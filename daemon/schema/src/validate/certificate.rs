@@ -190,7 +190,7 @@ const DOMAIN_BYTES_MAX: usize = 253;
 const SIGNER_BYTES_MAX: usize = DOMAIN_BYTES_MAX + 1 + 253 + 63 + 1;
 
 /// The usages that there are, sorted as messages list them.
-const USAGES: [&str; 23] = [
+pub(crate) const USAGES: [&str; 23] = [
     "any",
     "cert sign",
     "client auth",
