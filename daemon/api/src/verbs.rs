@@ -8,6 +8,7 @@ pub(crate) mod call;
 pub(crate) mod form;
 pub(crate) mod selection;
 
+mod default_role;
 pub(crate) mod get;
 pub(crate) mod list;
 pub(crate) mod watch;

@@ -12,6 +12,7 @@ use crate::http::query::WantedRevision;
 use crate::http::status::Failure;
 use crate::limits::REVISION_PATIENCE;
 use crate::verbs::call::Call;
+use crate::verbs::default_role;
 use crate::verbs::form::Form;
 
 /// The object's bytes as they are stored. Without `resourceVersion` it is the newest there is, anywhere.
@@ -20,7 +21,9 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, Failure> {
     let name = call.name()?;
     let key = call.key(name)?;
     let state = state(call, WantedRevision::parse(call.query.text("resourceVersion"))?).await?;
-    let object = state.get(&key).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
+    let Some(object) = state.get(&key) else {
+        return form.object(StatusCode::OK, &default_role::instead(call, name)?.to_string().into());
+    };
     call.expect_visible(&key, object)?;
     form.object(StatusCode::OK, &call.view.bytes(object).await?)
 }

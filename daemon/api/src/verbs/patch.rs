@@ -17,7 +17,8 @@ use crate::http::status::Failure;
 use crate::verbs::body::agree_on_name;
 use crate::verbs::body::agree_on_namespace;
 use crate::verbs::call::Call;
-use crate::verbs::change::change;
+use crate::verbs::change::change_or_create;
+use crate::verbs::default_role;
 use crate::verbs::form::Form;
 use crate::verbs::write::Wanted;
 
@@ -45,8 +46,8 @@ pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Answer, Failur
     let name = call.name()?;
     let patch = Patch::parse(call, &body, &options)?;
     let compute = |old: &Value| patch.compute(call, old);
-    let changed = change(call, name, &options, compute).await?;
-    let changed = changed.ok_or_else(|| Failure::NotFound(call.subject(name)))?;
+    let new = || patch.compute(call, &default_role::instead(call, name)?);
+    let (_, changed) = change_or_create(call, name, &options, compute, new).await?;
     let mut answer = form.object(StatusCode::OK, &changed.bytes)?;
     answer::warn(&mut answer, &changed.warnings);
     Ok(answer)
@@ -108,6 +109,7 @@ impl Patch {
         let patched = apply(call.kind, &seen, &self.parsed)?;
         // Upstream finds no name in a result that does not say what it is, as after a replacement of the path "".
         if call.kind.custom().is_none()
+            && self.parsed.patch_type != PatchType::Strategic
             && patched.is_object()
             && patched.get("apiVersion").or(patched.get("kind")).is_none()
         {
