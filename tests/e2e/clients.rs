@@ -2,6 +2,7 @@
 //! controller-runtime with a leader, a reconciler and webhooks; kube-rs with a reflector and a controller. All under load, with
 //! the daemon killed and started again.
 //!
+//! Helm and the clients of Python and JavaScript are in `tests/clients`.
 //! `tests/go` and `tests/kube` hold the programs; here they are built, run, and their wishes for a restart are granted. Those
 //! of Go run under load for `HANSE_CLIENTS_SECONDS` in each scenario that has one, 9 by default.
 
@@ -20,7 +21,7 @@ use serde_json::json;
 
 use crate::{eventually, runtime};
 
-const SCENARIOS: [&str; 6] = ["typed", "dynamic", "informers", "conflict", "webhook", "manager"];
+const SCENARIOS: [&str; 7] = ["openapi", "typed", "dynamic", "informers", "conflict", "webhook", "manager"];
 const DAEMON: &str = "eu-1";
 /// How long a program may take beside its time under load, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(240);
@@ -233,4 +234,62 @@ fn the_libraries_work_as_a_service_account_through_every_region() -> Result<()> 
         run(Command::new(&kube).arg(kubeconfig), &mut federation, &["kube-rs"], 1)?;
     }
     federation.stop()
+}
+
+/// A folder into which a line has installed packages; none where they cannot be had.
+fn installed(name: &str, line: &str) -> Option<PathBuf> {
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    let _alone = INSTALLING.lock();
+    let line = format!("mkdir -p {name} && cd {name} && {line}");
+    let done = ran(Command::new("timeout").args(["300", "sh", "-c", &line]).current_dir(env!("CARGO_TARGET_TMPDIR")))?;
+    done.inspect_err(|why| println!("skipped: {why}")).ok()?;
+    Some(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name))
+}
+
+fn python() -> Option<Command> {
+    let folder =
+        installed("python", "{ [ -x bin/pip ] || python3 -m venv .; } && bin/pip install -q kubernetes==34.1.0")?;
+    Some(Command::new(folder.join("bin/python")))
+}
+
+fn run_alone(command: &mut Command, scenarios: &[&str], restarts: usize) -> Result<()> {
+    let mut federation = Federation::up("eu", 1)?;
+    command.current_dir(federation.path()).env("KUBECONFIG", federation.path().join("kubeconfig"));
+    run(command, &mut federation, scenarios, restarts)
+}
+
+#[test]
+fn the_client_of_python_works_and_keeps_a_quiet_watch() -> Result<()> {
+    let Some(mut python) = python() else { return Ok(()) };
+    run_alone(python.arg(project().join("tests/clients/python.py")), &["typed", "dynamic", "quiet"], 0)
+}
+
+#[test]
+fn the_client_of_javascript_loses_nothing_under_a_restart() -> Result<()> {
+    let line = "npm install --prefix . --ignore-scripts --no-audit @kubernetes/client-node@1.4.0 ws@8";
+    let Some(folder) = installed("javascript", line) else { return Ok(()) };
+    std::fs::copy(project().join("tests/clients/javascript.mjs"), folder.join("main.mjs"))?;
+    run_alone(Command::new("node").arg(folder.join("main.mjs")), &["informer", "websocket"], 1)
+}
+
+#[test]
+fn helm_installs_upgrades_and_rolls_back() -> Result<()> {
+    let path =
+        format!("{}:{}/.cache/hanse/bin", std::env::var("PATH")?, std::env::home_dir().unwrap_or_default().display());
+    if ran(Command::new("sh").args(["-c", "helm version && command -v kubectl"]).env("PATH", &path)) != Some(Ok(())) {
+        println!("skipped: no Helm; docs/tour/programs installs it");
+        return Ok(());
+    }
+    let mut helm = Command::new(project().join("tests/clients/helm"));
+    run_alone(helm.env("PATH", path), &["install", "upgrade", "rollback", "uninstall"], 0)
+}
+
+#[test]
+fn answers_are_those_that_were_recorded_of_kube_apiserver() -> Result<()> {
+    let Some(mut python) = python() else { return Ok(()) };
+    python.current_dir(project().join("tests/side-by-side")).env("HANSED", hanse_tests::binary::binary("hansed")?);
+    let _turn = Federation::turn();
+    let output = python.args(["compare.py", "--jobs=1", "--replay=answers.json"]).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    Ok(())
 }

@@ -1,0 +1,26 @@
+about: A deep object in each form of an answer
+setup:
+- POST /apis/apiextensions.k8s.io/v1/customresourcedefinitions:
+    metadata: {name: boats.$ns.example.com}
+    spec:
+      group: $ns.example.com
+      scope: Namespaced
+      names: {plural: boats, kind: Boat}
+      versions:
+      - {name: v1, served: true, storage: true, subresources: {status: {}}, schema: {openAPIV3Schema: {type: object, properties: {spec: {x-kubernetes-preserve-unknown-fields: true}, status: {x-kubernetes-preserve-unknown-fields: true}}}}}
+steps:
+- POST $ns.example.com/v1/boats: '{"apiVersion": "$ns.example.com/v1", "kind": "Boat", "metadata": {"name": "x"}, "spec": {"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":{"x":1}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}'
+  only: [status, headers, body.message]
+- GET $ns.example.com/v1/boats?labelSelector=!a:
+  only: [status, headers, body.message]
+- GET $ns.example.com/v1/boats/x:
+  headers: {Accept: application/yaml}
+  only: [status, headers, body.message]
+- GET $ns.example.com/v1/boats:
+  headers: {Accept: "application/json;as=Table;v=v1;g=meta.k8s.io"}
+  only: [status, headers, body.message]
+- GET $ns.example.com/v1/boats:
+  headers: {Accept: "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io"}
+  only: [status, headers, body.message]
+- DELETE $ns.example.com/v1/boats:
+  only: [status, headers, body.message]

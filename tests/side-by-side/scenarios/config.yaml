@@ -1,0 +1,29 @@
+about: ConfigMaps and Secrets - binary data, stringData, immutability, types
+steps:
+- POST configmaps: {metadata: {name: a}, data: {k: v}, binaryData: {b: aGFsbG8=}, immutable: true}
+- MERGE configmaps/a: {data: {k: w}}
+- MERGE configmaps/a: {immutable: false}
+- MERGE configmaps/a: {metadata: {labels: {l: x}}}
+- POST configmaps: {metadata: {name: b}, data: {k: v}, binaryData: {k: aGFsbG8=}}
+- POST configmaps: {metadata: {name: b}, data: {"a b": v, "..": w, "": x}}
+- POST configmaps: {metadata: {name: b}, binaryData: {k: "%%%"}}
+- POST configmaps: {metadata: {name: b}, binaryData: {k: aGFsbG8}}
+- POST configmaps: {metadata: {name: b}, binaryData: {k: ""}, data: {e: ""}}
+- POST secrets: {metadata: {name: a}, stringData: {k: hallo, both: s}, data: {both: eA==}}
+- MERGE secrets/a: {stringData: {k: null}}
+- MERGE secrets/a: {stringData: {n: new}, data: {k: null}}
+- MERGE secrets/a: {type: ex.com/other}
+- MERGE secrets/a: {immutable: true}
+- MERGE secrets/a: {data: {k: eA==}}
+- PUT secrets/a: {metadata: {name: a}, type: Opaque}
+- POST secrets: {metadata: {name: tls}, type: kubernetes.io/tls, stringData: {tls.crt: x}}
+- POST secrets: {metadata: {name: tls}, type: kubernetes.io/tls, stringData: {tls.crt: x, tls.key: "y"}}
+- POST secrets: {metadata: {name: basic}, type: kubernetes.io/basic-auth}
+- POST secrets: {metadata: {name: docker}, type: kubernetes.io/dockerconfigjson, stringData: {.dockerconfigjson: "{"}}
+- POST secrets: {metadata: {name: ssh}, type: kubernetes.io/ssh-auth, stringData: {}}
+- POST secrets: {metadata: {name: token}, type: kubernetes.io/service-account-token}
+- POST secrets: {metadata: {name: helm.sh.release.v1.app.v1, labels: {owner: helm, status: deployed}}, type: helm.sh/release.v1, data: {release: SDRzSUFB}}
+- GET secrets?labelSelector=owner=helm,status in (deployed,failed):
+- APPLY secrets/s?fieldManager=m: {apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {k: v}}
+- APPLY secrets/s?fieldManager=m: {apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {k: w}}
+- APPLY secrets/s?fieldManager=m: {apiVersion: v1, kind: Secret, metadata: {name: s}, data: {k: dw==}}
