@@ -11,7 +11,7 @@ use hanse_store::key::Key;
 use hanse_store::object::{Draft, Object, take_over};
 use hanse_store::txn::{Operation, Outcome, Precondition, Refusal, Txn};
 use http::StatusCode;
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 use crate::admission::write_rules;
 use crate::http::answer;
@@ -36,30 +36,24 @@ pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     let mut warnings = Vec::new();
     let mut answer = match delete_one(call, &call.key(name)?, &options, &mut warnings).await? {
         Deleted::Waiting(bytes) => form.object(StatusCode::OK, &call.view.written(bytes).await?),
-        Deleted::Gone(bytes) if call.kind.shows_deleted() => form.object(StatusCode::OK, &bytes),
-        Deleted::Gone(bytes) => form.typed(StatusCode::OK, (&STATUS, answer::STATUS_KIND), success(call, name, &bytes)),
+        Deleted::Gone(bytes, _) if call.kind.shows_deleted() => form.object(StatusCode::OK, &bytes),
+        Deleted::Gone(_, uid) => form.typed(StatusCode::OK, (&STATUS, answer::STATUS_KIND), success(call, name, &uid)),
     }?;
     answer::warn(&mut answer, &warnings);
     Ok(answer)
 }
 
 /// `Status` of a deletion that has happened.
-pub(crate) fn success(call: &Call<'_>, name: &str, bytes: &[u8]) -> Bytes {
-    let uid = hanse_schema::json::parse(bytes).map(|object| metadata::uid(&object).to_owned()).unwrap_or_default();
-    let mut details = Map::new();
-    for (key, text) in [("name", name), ("group", &*call.kind.group), ("kind", &*call.kind.plural), ("uid", &*uid)] {
-        if !text.is_empty() {
-            details.insert(key.to_owned(), Value::from(text));
-        }
-    }
-    let status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details});
-    Bytes::from(status.to_string())
+fn success(call: &Call<'_>, name: &str, uid: &str) -> Bytes {
+    let details = [("name", name), ("group", &*call.kind.group), ("kind", &*call.kind.plural), ("uid", uid)];
+    let details: Value = details.into_iter().filter(|(_, text)| !text.is_empty()).collect();
+    format!(r#"{{"kind":"Status","apiVersion":"v1","metadata":{{}},"status":"Success","details":{details}}}"#).into()
 }
 
 /// What has become of the object.
 pub(crate) enum Deleted {
-    /// It is gone; these are its last bytes.
-    Gone(Bytes),
+    /// It is gone; these are its last bytes, and its uid.
+    Gone(Bytes, String),
     /// It is marked and waits for its finalizers.
     Waiting(Bytes),
 }
@@ -90,6 +84,7 @@ pub(crate) async fn delete_one(
         if options.dry_run || !matches!(&plan, Ok(Plan { operation: Some(_), .. })) {
             newest = newest || is_newest(call, key, &state).await?;
         }
+        let uid = || state.get(key).and_then(|object| object.uid()).unwrap_or_default();
         match plan {
             Ok(Plan { operation: Some(operation), draft }) if !options.dry_run => {
                 let revision = state.get(key).map(|object| object.revision()).unwrap_or_default();
@@ -100,7 +95,7 @@ pub(crate) async fn delete_one(
                 match call.home.submit(txn).await? {
                     Outcome::Done { first, .. } => {
                         let bytes = stored(&draft, first)?;
-                        return Ok(if gone { Deleted::Gone(bytes) } else { Deleted::Waiting(bytes) });
+                        return Ok(if gone { Deleted::Gone(bytes, uid()) } else { Deleted::Waiting(bytes) });
                     }
                     Outcome::Refused(Refusal::Changed { .. } | Refusal::Missing { .. }) => {}
                     Outcome::Refused(refusal) => return Err(write_rules::refused(call, key, refusal)),
@@ -113,7 +108,7 @@ pub(crate) async fn delete_one(
                     (Some(_), Some(object)) => stored(&draft, object.revision())?,
                     _ => draft.bytes,
                 };
-                return Ok(if gone { Deleted::Gone(bytes) } else { Deleted::Waiting(bytes) });
+                return Ok(if gone { Deleted::Gone(bytes, uid()) } else { Deleted::Waiting(bytes) });
             }
             Err(failure) if newest => return Err(failure),
             Ok(_) | Err(_) => {}
@@ -142,7 +137,17 @@ pub(crate) struct Plan {
 /// Decides it.
 pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &DeleteOptions) -> Result<Plan, Failure> {
     call.expect_visible(key, object)?;
-    let mut value = parsed(&object.bytes())?;
+    let (bytes, gone) =
+        (object.bytes(), || Plan { operation: Some(Operation::Delete(key.clone())), draft: object.draft() });
+    let is_plain = matches!(
+        options,
+        DeleteOptions { uid: None, resource_version: None, propagation: None | Some(Propagation::Background), .. }
+    );
+    // Stored keys have no escapes, so an object without this text waits for nothing, and need not be parsed.
+    if is_plain && !is_definition(call.kind) && memchr::memmem::find(&bytes, b"\"finalizers\"").is_none() {
+        return Ok(gone());
+    }
+    let mut value = parsed(&bytes)?;
     options.expect(call, key.name(), &value)?;
     let held = value.pointer("/spec/finalizers").and_then(Value::as_array).is_some_and(|list| !list.is_empty());
     let collected = set_collection(&mut value, options.propagation);
@@ -151,7 +156,7 @@ pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &Delete
     }
     let waits = metadata::finalizers(&value).next().is_some() || (write_rules::is_namespace(call.kind) && held);
     if !waits {
-        return Ok(Plan { operation: Some(Operation::Delete(key.clone())), draft: object.draft() });
+        return Ok(gone());
     }
     if object.deleting() && !collected {
         let mut draft = object.draft();
