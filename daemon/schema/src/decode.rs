@@ -169,7 +169,8 @@ pub(crate) fn parse(body: &[u8]) -> Result<(Value, Vec<String>), String> {
 
 /// Go replaces what is not UTF-8 instead of refusing it.
 fn lossy(body: &[u8]) -> Cow<'_, str> {
-    String::from_utf8_lossy(body)
+    // The strict check takes a word at a time, the lossy one a byte.
+    std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
 }
 
 /// What a body says that it holds; the endpoint's own kind and version where it says nothing.

@@ -328,8 +328,12 @@ impl<'a> Reader<'a> {
     /// Skips what needs no escape.
     fn plain(&mut self) {
         let rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
-        let plain = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..=0x1f));
-        self.at += plain.unwrap_or(rest.len());
+        let ends = |byte: &u8| (*byte == b'"') | (*byte == b'\\') | (*byte < 0x20);
+        // Without a branch inside, a block is a few vector instructions.
+        let blocks =
+            rest.as_chunks::<16>().0.iter().take_while(|block| !block.iter().fold(false, |any, byte| any | ends(byte)));
+        let skipped = 16 * blocks.count();
+        self.at += rest[skipped..].iter().position(ends).map_or(rest.len(), |more| skipped + more);
     }
 
     /// Reads the rest of a string that has an escape.
