@@ -80,6 +80,11 @@ impl View {
         }
     }
 
+    /// Whether the request speaks the version in which objects are stored.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.found.kind.custom().is_none_or(|custom| self.is_stored_version(custom))
+    }
+
     fn is_stored_version(&self, custom: &Custom) -> bool {
         custom.storage_version == self.found.kind.api_version()
     }

@@ -10,6 +10,7 @@
 
 use bytes::Bytes;
 use hanse_schema::apply::keep_times;
+use hanse_schema::default::account_token::is_account_token;
 use hanse_schema::default::certificate::Requester;
 use hanse_schema::kind::Part;
 use hanse_schema::{default, json, metadata, validate};
@@ -189,7 +190,15 @@ impl<'a> Write<'a> {
     /// # Errors
     /// It is too large, or a conversion failed.
     pub(crate) async fn encode(&self) -> Result<Draft, Failure> {
-        self.encoded(self.operation.object.clone()).await
+        let object = &self.operation.object;
+        // Most objects are stored as they stand, and need no copy.
+        if self.call.view.is_stored()
+            && !is_account_token(object)
+            && let Ok(draft) = stored_object::draft(object)
+        {
+            return Ok(draft);
+        }
+        self.encoded(object.clone()).await
     }
 
     /// As [`Write::encode`], for a write that is tried once, with texts for `Warning` headers.
