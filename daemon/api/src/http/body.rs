@@ -127,6 +127,14 @@ impl Body {
         }
     }
 
+    /// The pieces of a body that is no stream.
+    pub(crate) fn into_pieces(self) -> Result<Vec<Bytes>, Self> {
+        match self.0 {
+            Inner::Pieces { pieces, .. } => Ok(pieces.into()),
+            _ => self.into_bytes().map(|bytes| vec![bytes]),
+        }
+    }
+
     /// The whole body, when it is all there and no stream.
     ///
     /// # Errors

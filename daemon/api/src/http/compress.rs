@@ -1,14 +1,21 @@
 //! gzip of large answers, as kube-apiserver does it: only what is all there, over 128 KiB, for those who take it, at the
 //! fastest level. A watch is a stream and is never compressed: an event must not wait in a compressor's window.
+//!
+//! A list is mostly the bytes of stored objects, which never change. It is compressed in runs of some 30 objects that do not refer
+//! to each other, and the runs are kept: the next list compresses only those in which an object has changed.
 
+use std::collections::VecDeque;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::Write;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
+use flate2::write::DeflateEncoder;
+use flate2::{Compression, Crc};
 use http::HeaderValue;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, VARY};
 
+use crate::cache::Cache;
 use crate::http::body::{Answer, Body};
 use crate::http::negotiate::takes_gzip;
 
@@ -25,17 +32,17 @@ pub fn compressed(accept_encoding: Option<&[u8]>, answer: Answer) -> Answer {
         return answer;
     }
     let (mut head, body) = answer.into_parts();
-    let bytes = match body.into_bytes() {
-        Ok(bytes) => bytes,
+    let pieces = match body.into_pieces() {
+        Ok(pieces) => pieces,
         Err(stream) => return Answer::from_parts(head, stream),
     };
-    let Some(small) = gzip(&bytes) else {
-        return Answer::from_parts(head, Body::whole(bytes));
+    let Some(small) = gzip(&pieces) else {
+        return Answer::from_parts(head, Body::pieces(pieces.into()));
     };
     head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     head.headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     head.headers.remove(CONTENT_LENGTH);
-    Answer::from_parts(head, Body::whole(small))
+    Answer::from_parts(head, Body::pieces(small))
 }
 
 /// Whether [`compressed`] would compress: the client takes gzip, the size is known and large, nothing is encoded yet.
@@ -48,11 +55,72 @@ pub fn worthwhile(accept_encoding: Option<&[u8]>, answer: &Answer) -> bool {
 }
 
 /// Writing into memory does not fail; should it, the answer goes out as it is.
-fn gzip(bytes: &Bytes) -> Option<Bytes> {
-    let mut encoder = GzEncoder::new(Vec::with_capacity(bytes.len() / 4), Compression::fast());
-    encoder.write_all(bytes).ok()?;
-    encoder.finish().ok().map(Bytes::from)
+fn gzip(mut pieces: &[Bytes]) -> Option<VecDeque<Bytes>> {
+    let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
+    let (mut stream, mut sum) = (VecDeque::from([Bytes::from_static(HEAD)]), Crc::new());
+    while !pieces.is_empty() {
+        let run = Run::of(pieces.split_off(..run_length(pieces))?, &mut encoder)?;
+        sum.combine(&run.sum);
+        stream.push_back(run.blocks.clone());
+    }
+    stream.push_back([LAST_BLOCK, &sum.sum().to_le_bytes(), &sum.amount().to_le_bytes()].concat().into());
+    Some(stream)
 }
+
+/// A run ends where the address of an object says, so that a changed object moves no other end.
+fn run_length(pieces: &[Bytes]) -> usize {
+    let mut bytes = 0;
+    let last = pieces.iter().position(|piece| {
+        bytes += piece.len();
+        let drawn = BuildHasherDefault::<DefaultHasher>::new().hash_one(piece.as_ptr()).is_multiple_of(32);
+        bytes >= RUN_BYTES || (drawn && piece.len() > ",{".len())
+    });
+    last.map_or(pieces.len(), |last| last + 1)
+}
+
+/// Deflate blocks that begin and end at a whole byte, and are not the last (RFC 1951 §3.2.3).
+struct Run {
+    blocks: Bytes,
+    sum: Crc,
+    /// While they are held, no other bytes get their addresses.
+    _pieces: Vec<Bytes>,
+}
+
+/// Address and length of each piece.
+type Places = Vec<(usize, usize)>;
+
+impl Run {
+    fn of(pieces: &[Bytes], encoder: &mut DeflateEncoder<Vec<u8>>) -> Option<Arc<Self>> {
+        static KEPT: LazyLock<Cache<Places, Arc<Run>>> = LazyLock::new(|| Cache::new(RUNS_KEPT));
+        let places: Places = pieces.iter().map(|piece| (piece.as_ptr().addr(), piece.len())).collect();
+        if let Some(run) = KEPT.get(&places) {
+            return Some(run);
+        }
+        let plain = if let [only] = pieces { only.clone() } else { pieces.concat().into() };
+        let mut sum = Crc::new();
+        sum.update(&plain);
+        encoder.write_all(&plain).and_then(|()| encoder.flush()).ok()?;
+        let blocks = std::mem::take(encoder.get_mut()).into_boxed_slice().into();
+        encoder.reset(Vec::new()).ok()?;
+        let is_small = plain.len() <= RUN_BYTES + RUN_BYTES / 8;
+        drop(plain);
+        // What only this answer holds never comes again.
+        let comes_again = is_small && !pieces.iter().any(Bytes::is_unique);
+        let run = Arc::new(Self { blocks, sum, _pieces: pieces.to_vec() });
+        if comes_again {
+            KEPT.put(places, Arc::clone(&run));
+        }
+        Some(run)
+    }
+}
+
+/// Deflate, no name, no time, any system (RFC 1952 §2.3).
+const HEAD: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+/// Empty, with fixed codes.
+const LAST_BLOCK: &[u8] = &[3, 0];
+const RUN_BYTES: usize = 64 << 10;
+/// In each of the cache's two generations: together at most 72 MiB of objects, and their compressed form.
+const RUNS_KEPT: usize = 512;
 
 #[cfg(test)]
 mod tests {
@@ -81,6 +149,24 @@ mod tests {
             let mut back = Vec::new();
             flate2::read::GzDecoder::new(&bytes[..]).read_to_end(&mut back).unwrap();
             assert!(back == expected);
+        }
+    }
+
+    #[test]
+    fn a_list_is_compressed_again_only_around_what_has_changed() {
+        let object = |number: usize| Bytes::from(format!("{{\"n\":{number}}},").repeat(20));
+        let mut objects: Vec<Bytes> = (0..3_000).map(object).collect();
+        let mut before = VecDeque::new();
+        for round in 0..20 {
+            objects[round * 100] = object(round + 5_000);
+            let shared = objects.clone();
+            let stream = super::gzip(&shared).unwrap();
+            let mut back = Vec::new();
+            flate2::read::GzDecoder::new(&*Vec::from(stream.clone()).concat()).read_to_end(&mut back).unwrap();
+            assert!(back == objects.concat());
+            let new = stream.iter().filter(|run| !before.iter().any(|old: &Bytes| old.as_ptr() == run.as_ptr()));
+            assert!(round == 0 || new.count() < stream.len() / 2);
+            before = stream;
         }
     }
 
