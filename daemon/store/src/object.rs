@@ -1,5 +1,7 @@
 //! One stored object: the bytes that every reader is given, and the few facts that the store itself needs of them.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use hanse_base::id::Revision;
 use serde::{Deserialize, Serialize};
@@ -11,6 +13,9 @@ use crate::piece::{Body, Pool};
 
 /// Labels as pairs, sorted by key, so that a selector needs no look into the JSON.
 pub type Labels = Box<[(Box<str>, Box<str>)]>;
+
+/// Labels that other objects may hold, too.
+pub(crate) type SharedLabels = Arc<[(Box<str>, Box<str>)]>;
 
 /// Uids of an object's owners, sorted, each once: what the index of dependents is made from.
 pub type Owners = Box<[Box<str>]>;
@@ -46,7 +51,7 @@ pub struct Object {
     pub(crate) revision: Revision,
     pub(crate) body: Body,
     pub(crate) revision_at: u32,
-    pub(crate) labels: Labels,
+    pub(crate) labels: SharedLabels,
     pub(crate) deleting: bool,
     pub(crate) owners: Owners,
     pub(crate) held: bool,
@@ -60,7 +65,7 @@ impl Object {
         let digits = revision.to_string();
         let bytes = Bytes::from([&draft.bytes[..at], digits.as_bytes(), &draft.bytes[at..]].concat());
         let Draft { revision_at, labels, deleting, owners, held, .. } = draft.clone();
-        Some(Self { revision, body: Body::Whole(bytes), revision_at, labels, deleting, owners, held })
+        Some(Self { revision, body: Body::Whole(bytes), revision_at, labels: labels.into(), deleting, owners, held })
     }
 
     /// As [`Object::new`], and the line that watchers are sent. A small object's bytes are a part of the line's: there is
@@ -77,7 +82,7 @@ impl Object {
         let Draft { revision_at, labels, deleting, owners, held, .. } = draft;
         let body = pool.body_at(key, bytes);
         let line = Some(line).filter(|_| !matches!(body, Body::Filled(..)));
-        Some((Self { revision, body, revision_at, labels, deleting, owners, held }, line))
+        Some((Self { revision, body, revision_at, labels: pool.labels(labels), deleting, owners, held }, line))
     }
 
     /// The line of an event that keeps none.
@@ -100,7 +105,7 @@ impl Object {
         let (before, after) = self.around_revision(&bytes);
         let bytes = Bytes::from([before, after].concat());
         let Self { revision_at, labels, deleting, owners, held, .. } = self.clone();
-        Draft { bytes, revision_at, labels, deleting, owners, held }
+        Draft { bytes, revision_at, labels: Box::from(&*labels), deleting, owners, held }
     }
 
     /// Whether the object is what the draft would make, but for the revision.
@@ -112,7 +117,7 @@ impl Object {
             && draft.bytes.len() == before.len() + after.len()
             && draft.bytes.starts_with(before)
             && draft.bytes.ends_with(after)
-            && self.labels == draft.labels
+            && *self.labels == *draft.labels
             && self.owners == draft.owners
             && self.held == draft.held
     }

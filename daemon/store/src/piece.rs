@@ -5,13 +5,14 @@
 //! again. What an object is does not depend on it: the pieces of an object are its bytes, and nothing of the pool is written
 //! to a snapshot or asked when a transaction is applied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
 use crate::key::Key;
+use crate::object::{Labels, SharedLabels};
 use crate::skeleton;
 
 /// Objects of as many bytes are cut. Most are smaller, and cost what they did: one allocation, and no copy when they are
@@ -25,6 +26,9 @@ const PIECE_BYTES_MAX: usize = 8 * 1024;
 const CUT_MASK: u64 = ((1 << 10) - 1) << 54;
 /// Pieces that are known before those that nobody holds any more are looked for.
 const SWEEP_PIECES_MIN: usize = 4_096;
+/// Sets of labels that are remembered, and the labels in one.
+const LABEL_SETS_MAX: usize = 256;
+const SHARED_LABELS_MAX: usize = 32;
 
 /// Bytes, whole or in pieces.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,6 +96,8 @@ struct Known {
     pieces: BTreeMap<[u8; 32], Weak<Piece>>,
     /// The number of pieces at which those that are gone are forgotten.
     sweep_at: usize,
+    /// Of the last objects.
+    labels: BTreeSet<SharedLabels>,
 }
 
 impl Pool {
@@ -104,6 +110,22 @@ impl Pool {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.sweep();
         Body::Filled(known.piece(hash, &shared), values)
+    }
+
+    /// Objects that come one after the other often have the same few labels.
+    pub(crate) fn labels(&self, labels: Labels) -> SharedLabels {
+        if labels.len() > SHARED_LABELS_MAX {
+            return labels.into();
+        }
+        let known = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).labels;
+        known.get(&*labels).cloned().unwrap_or_else(|| {
+            if known.len() == LABEL_SETS_MAX {
+                known.clear();
+            }
+            let labels = SharedLabels::from(labels);
+            known.insert(Arc::clone(&labels));
+            labels
+        })
     }
 
     /// Small bytes as they are, large ones in pieces.

@@ -310,7 +310,7 @@ impl Loading {
             revision: Revision(revision),
             body: state.pool.body_at(&key, Bytes::copy_from_slice(bytes.0)),
             revision_at,
-            labels: labels.iter().map(|(key, value)| (Box::from(*key), Box::from(*value))).collect(),
+            labels: state.pool.labels(labels.iter().map(|(key, value)| (Box::from(*key), Box::from(*value))).collect()),
             deleting,
             owners: owners.iter().map(|uid| Box::from(*uid)).collect(),
             held,
