@@ -62,7 +62,8 @@ fn every_form_of_every_released_format_is_read() {
                 read += 1;
             }
         }
-        assert!(read >= 50, "{}: {read} samples", format.display());
+        // The first has all forms, a later one those that have changed.
+        assert!(read >= if format.ends_with("1") { 50 } else { 1 }, "{}: {read} samples", format.display());
     }
 }
 
