@@ -2,9 +2,9 @@
 
 use std::borrow::Borrow;
 use std::fmt;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 /// A text is not a valid id; says which rule it breaks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,7 +29,7 @@ macro_rules! text_id {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(try_from = "String", into = "String")]
-        pub struct $name(Arc<str>);
+        pub struct $name(SmolStr);
 
         impl $name {
             /// Checks the text against the grammar.
@@ -37,7 +37,7 @@ macro_rules! text_id {
             /// # Errors
             /// The text breaks the grammar.
             pub fn new(text: &str) -> Result<Self, IdError> {
-                if $check(text) { Ok(Self(Arc::from(text))) } else { Err(IdError::new($kind, text, $rule)) }
+                if $check(text) { Ok(Self(SmolStr::new(text))) } else { Err(IdError::new($kind, text, $rule)) }
             }
 
             /// The text.
@@ -68,7 +68,7 @@ macro_rules! text_id {
 
         impl From<$name> for String {
             fn from(id: $name) -> Self {
-                id.0.as_ref().to_owned()
+                id.0.into()
             }
         }
 
