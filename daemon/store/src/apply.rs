@@ -57,15 +57,22 @@ fn checked(state: &mut State, txn: Txn) -> Result<(), Refusal> {
     if let [Operation::Salvage(learned)] = txn.operations.as_slice() {
         return state.salvage(learned, (txn.time_ms, txn.time_ms)).map(drop);
     }
+    // A creation checks everything before it changes anything.
+    if matches!(txn.operations.as_slice(), [Operation::CreateWorkspace(_)]) {
+        return stepwise(state, txn);
+    }
     // Later steps build on earlier ones, so that not everything can be checked in advance: a copy takes all of them or
     // is dropped. It costs a copy of what the steps touch.
     let mut next = state.clone();
-    let mut steps = Steps { state: &mut next, time_ms: txn.time_ms, rows: Vec::new() };
-    for operation in txn.operations {
-        steps.step(operation)?;
-    }
-    let rows = std::mem::take(&mut steps.rows);
+    stepwise(&mut next, txn)?;
     *state = next;
+    Ok(())
+}
+
+fn stepwise(state: &mut State, txn: Txn) -> Result<(), Refusal> {
+    let mut steps = Steps { state, time_ms: txn.time_ms, rows: Vec::new() };
+    txn.operations.into_iter().try_for_each(|operation| steps.step(operation))?;
+    let Steps { state, rows, .. } = steps;
     for row in rows {
         state.own.put(&row).expect("the row's limits were checked when it was made");
     }
@@ -135,8 +142,7 @@ impl Steps<'_> {
         if self.state.region().is_none_or(|region| region.founder != self.state.group) {
             return Err(Refusal::NotHome { cluster: root });
         }
-        self.state.clusters.insert(root.clone(), Cluster { epoch: Epoch(1), deleting: false });
-        self.put_first(&root, objects)
+        self.begin_cluster(&root, objects)
     }
 
     fn change_membership(&mut self, change: MembershipChange) -> Result<(), Refusal> {
@@ -157,16 +163,17 @@ impl Steps<'_> {
         Ok(())
     }
 
-    /// The objects that a new logical cluster begins with.
-    pub(crate) fn put_first(&mut self, cluster: &ClusterId, objects: Vec<(Key, Draft)>) -> Result<(), Refusal> {
-        for (key, draft) in objects {
+    /// Makes a logical cluster with its first objects. A refusal changes nothing.
+    pub(crate) fn begin_cluster(&mut self, cluster: &ClusterId, objects: Vec<(Key, Draft)>) -> Result<(), Refusal> {
+        for (key, draft) in &objects {
             if key.cluster_str() != cluster.as_str() {
                 return Err(malformed("a first object belongs to another logical cluster"));
             }
-            self.state.may_hold(&key)?;
-            self.state.put_object(key, draft)?;
+            not_projected(key)?;
+            draft.place().ok_or_else(|| malformed("an object has no place for its revision"))?;
         }
-        Ok(())
+        self.state.clusters.insert(cluster.clone(), Cluster { epoch: Epoch(1), deleting: false });
+        objects.into_iter().try_for_each(|(key, draft)| self.state.put_object(key, draft))
     }
 }
 

@@ -8,10 +8,11 @@ use hanse_tree::row::{Placement, Row};
 
 use crate::apply::{Steps, malformed};
 use crate::reservation::Reservation;
-use crate::state::{Cluster, ROOT};
+use crate::state::ROOT;
 use crate::txn::{NewWorkspace, Refusal};
 
 impl Steps<'_> {
+    /// A refusal changes nothing.
     pub(crate) fn create_workspace(&mut self, new: NewWorkspace) -> Result<(), Refusal> {
         let NewWorkspace { id, parent, name, reserved, content, objects } = new;
         let known = self.state.tree.get(&id).is_some() || self.state.clusters.contains_key(&id);
@@ -23,8 +24,8 @@ impl Steps<'_> {
         let placement = self.placement(&parent, &name, reserved);
         let row =
             Row { id: id.clone(), epoch: Epoch(1), version: 1, placements: vec![placement], deleted: false, content };
-        self.state.clusters.insert(id.clone(), Cluster { epoch: row.epoch, deleting: false });
-        self.put_first(&id, objects)?;
+        expect_storable(&row)?;
+        self.begin_cluster(&id, objects)?;
         self.write(row)
     }
 
@@ -143,9 +144,7 @@ impl Steps<'_> {
 
     /// Writes a row of this group: into the tree now, into the documents when the transaction is through.
     pub(crate) fn write(&mut self, row: Row) -> Result<(), Refusal> {
-        if let Err(error) = row.encode() {
-            return Err(Refusal::Malformed { why: error.to_string() });
-        }
+        expect_storable(&row)?;
         if let Some(placement) = row.placements.last() {
             self.state.reservations.fulfil(&placement.parent, &placement.name, &row.id);
         }
@@ -156,4 +155,8 @@ impl Steps<'_> {
         self.rows.push(row);
         Ok(())
     }
+}
+
+fn expect_storable(row: &Row) -> Result<(), Refusal> {
+    row.encode().map(drop).map_err(|error| Refusal::Malformed { why: error.to_string() })
 }

@@ -95,6 +95,24 @@ fn preconditions_refuse_exactly_what_they_say() {
 }
 
 #[test]
+fn a_refused_creation_of_a_workspace_changes_nothing() {
+    let mut machine = machine("eu");
+    let faults: [fn(&mut hanse_store::txn::NewWorkspace); 4] = [
+        |new| new.objects.push((configmap("w1", "b"), Draft { revision_at: 3, ..draft("x") })),
+        |new| new.objects.push((configmap("root", "b"), draft("x"))),
+        |new| new.objects.push((key(WORKSPACES, "w1", "", "w"), draft("x"))),
+        |new| new.content = vec![b' '; 1 << 20].into(),
+    ];
+    for fault in faults {
+        let Operation::CreateWorkspace(mut new) = create("w1", "root", "a") else { unreachable!() };
+        new.objects.push((configmap("w1", "a"), draft("x")));
+        fault(&mut new);
+        assert!(matches!(refused(&mut machine, txn(vec![Operation::CreateWorkspace(new)])), Refusal::Malformed { .. }));
+        assert_eq!(machine.state().cluster(&id("w1")), None);
+    }
+}
+
+#[test]
 fn a_refused_transaction_changes_nothing_even_when_its_first_steps_were_fine() {
     let mut machine = machine("eu");
     let good = || put(&configmap("root", "a"), "1");
