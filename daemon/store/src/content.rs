@@ -6,22 +6,30 @@ use std::sync::Arc;
 
 use hanse_base::id::{ClusterId, Revision};
 use imbl::OrdMap;
+use smol_str::SmolStr;
 
 use crate::key::{Key, Scope};
 
 /// Numbers of objects, and when they changed. An entry that would be zero is absent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Content {
-    /// By `1 resource`, by `2 cluster NUL resource`, and by `3 cluster NUL namespace NUL resource`.
-    counts: OrdMap<Arc<[u8]>, Count>,
+    /// Of the whole group, by resource.
+    totals: OrdMap<Arc<str>, u64>,
+    /// Each sorted by resource.
+    places: OrdMap<Place, Arc<[Count]>>,
     /// When a logical cluster last lost its last object of some resource: what is known of the changes of all resources
     /// that it holds nothing of, in one number.
-    emptied: OrdMap<Box<str>, Revision>,
+    emptied: OrdMap<SmolStr, Revision>,
 }
 
+/// A logical cluster, and a namespace or [`WHOLE`].
+type Place = (SmolStr, SmolStr);
+const WHOLE: &str = "";
+
 /// What there is of one resource in one place.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct Count {
+    resource: Arc<str>,
     number: u64,
     /// Of the objects' JSON; kept for logical clusters only.
     bytes: u64,
@@ -41,15 +49,29 @@ pub struct Usage {
 impl Content {
     /// An object has come to stand at the key, by the event of the revision.
     pub(crate) fn add(&mut self, key: &Key, size: usize, revision: Revision) {
-        for place in places(key) {
-            let (bytes, changed) =
-                if place.first() == Some(&CLUSTER) { (size as u64, revision) } else { Default::default() };
-            if let Some(count) = self.counts.get_mut(place.as_slice()) {
-                *count =
-                    Count { number: count.number + 1, bytes: count.bytes + bytes, changed: count.changed.max(changed) };
-            } else {
-                self.counts.insert(Arc::from(place), Count { number: 1, bytes, changed });
+        let [resource, cluster, namespace, _] = key.parts();
+        let resource =
+            self.totals.get_key_value(resource).map_or_else(|| resource.into(), |(name, _)| Arc::clone(name));
+        *self.totals.entry(Arc::clone(&resource)).or_default() += 1;
+        if namespace != WHOLE {
+            let one = Count { resource: Arc::clone(&resource), number: 1, bytes: 0, changed: Revision::default() };
+            self.raise(place(cluster, namespace), one);
+        }
+        self.raise(place(cluster, WHOLE), Count { resource, number: 1, bytes: size as u64, changed: revision });
+    }
+
+    fn raise(&mut self, place: Place, by: Count) {
+        let Some(counts) = self.places.get_mut(&place) else {
+            return drop(self.places.insert(place, Arc::from([by])));
+        };
+        match position(counts, &by.resource) {
+            Ok(at) => {
+                let count = &mut Arc::make_mut(counts)[at];
+                count.number += by.number;
+                count.bytes += by.bytes;
+                count.changed = count.changed.max(by.changed);
             }
+            Err(at) => *counts = counts[..at].iter().cloned().chain([by]).chain(counts[at..].iter().cloned()).collect(),
         }
     }
 
@@ -59,8 +81,9 @@ impl Content {
     /// When there was none.
     pub(crate) fn change(&mut self, key: &Key, (before, after): (usize, usize), revision: Revision) {
         let [resource, cluster, ..] = key.parts();
-        let place = joined(CLUSTER, &[cluster, resource]);
-        let count = self.counts.get_mut(place.as_slice()).expect("each object is counted");
+        let counts = self.places.get_mut(&place(cluster, WHOLE)).expect("each object is counted");
+        let at = position(counts, resource).expect("each object is counted");
+        let count = &mut Arc::make_mut(counts)[at];
         count.bytes = count.bytes + after as u64 - before as u64;
         count.changed = count.changed.max(revision);
     }
@@ -70,21 +93,31 @@ impl Content {
     /// # Panics
     /// When there was none.
     pub(crate) fn remove(&mut self, key: &Key, size: usize, revision: Revision) {
-        for place in places(key) {
-            let count = self.counts.get_mut(place.as_slice()).expect("each object is counted");
-            count.number -= 1;
-            let of_cluster = place.first() == Some(&CLUSTER);
-            if of_cluster {
-                count.bytes -= size as u64;
-                count.changed = revision;
-            }
-            if count.number == 0 {
-                self.counts.remove(place.as_slice());
-                if of_cluster {
-                    self.emptied.insert(Box::from(key.cluster_str()), revision);
-                }
-            }
+        let [resource, cluster, namespace, _] = key.parts();
+        match self.totals.get_mut(resource).expect("each object is counted") {
+            1 => drop(self.totals.remove(resource)),
+            total => *total -= 1,
         }
+        if namespace != WHOLE {
+            self.lower(&place(cluster, namespace), resource);
+        }
+        self.change(key, (size, 0), revision);
+        if self.lower(&place(cluster, WHOLE), resource) == 0 {
+            self.emptied.insert(cluster.into(), revision);
+        }
+    }
+
+    /// Returns how many are left.
+    fn lower(&mut self, place: &Place, resource: &str) -> u64 {
+        let counts = self.places.get_mut(place).expect("each object is counted");
+        let at = position(counts, resource).expect("each object is counted");
+        let left = counts[at].number - 1;
+        match (left, counts.len()) {
+            (0, 1) => drop(self.places.remove(place)),
+            (0, _) => *counts = counts[..at].iter().chain(&counts[at + 1..]).cloned().collect(),
+            _ => Arc::make_mut(counts)[at].number = left,
+        }
+        left
     }
 
     /// A logical cluster that holds nothing is no more.
@@ -95,31 +128,25 @@ impl Content {
     /// A revision since which no object of the resource was created, changed or deleted in the logical cluster: that of
     /// the last such event while there are objects of the resource, and otherwise maybe a later one.
     pub(crate) fn last_change(&self, cluster: &ClusterId, resource: &str) -> Revision {
-        let place = joined(CLUSTER, &[cluster.as_str(), resource]);
         let emptied = || self.emptied.get(cluster.as_str()).copied().unwrap_or_default();
-        self.counts.get(place.as_slice()).map_or_else(emptied, |count| count.changed)
+        self.find(cluster, WHOLE, resource).map_or_else(emptied, |count| count.changed)
     }
 
     /// The number of objects in a scope; `None` for a namespace in all logical clusters, which is not counted.
     pub(crate) fn count(&self, scope: &Scope) -> Option<u64> {
-        let place = match (&scope.cluster, scope.namespace.as_deref()) {
-            (None, None) => joined(GROUP, &[&scope.resource]),
-            (Some(cluster), None) => joined(CLUSTER, &[cluster.as_str(), &scope.resource]),
+        match (&scope.cluster, scope.namespace.as_deref()) {
+            (None, None) => Some(self.totals.get(&*scope.resource).copied().unwrap_or(0)),
             // An object without a namespace is not counted by namespace.
-            (_, Some("")) | (None, Some(_)) => return None,
-            (Some(cluster), Some(namespace)) => joined(NAMESPACE, &[cluster.as_str(), namespace, &scope.resource]),
-        };
-        Some(self.counts.get(place.as_slice()).map_or(0, |count| count.number))
+            (_, Some("")) | (None, Some(_)) => None,
+            (Some(cluster), namespace) => {
+                Some(self.find(cluster, namespace.unwrap_or(WHOLE), &scope.resource).map_or(0, |count| count.number))
+            }
+        }
     }
 
     /// What a logical cluster holds.
     pub(crate) fn usage(&self, cluster: &ClusterId) -> Usage {
-        let prefix = Arc::<[u8]>::from(joined(CLUSTER, &[cluster.as_str(), ""]));
-        let own = self
-            .counts
-            .range::<_, Arc<[u8]>>(Arc::clone(&prefix)..)
-            .take_while(|(place, _)| place.starts_with(&prefix));
-        own.fold(Usage::default(), |sum, (_, count)| Usage {
+        self.at(cluster, WHOLE).iter().fold(Usage::default(), |sum, count| Usage {
             objects: sum.objects + count.number,
             bytes: sum.bytes + count.bytes,
         })
@@ -131,12 +158,12 @@ impl Content {
         for (cluster, emptied) in &self.emptied {
             all.insert(cluster, Changes { cluster, emptied: *emptied, resources: Vec::new() });
         }
-        let (from, to) = (Arc::<[u8]>::from([CLUSTER]), Arc::<[u8]>::from([NAMESPACE]));
-        for (place, count) in self.counts.range::<_, Arc<[u8]>>(from..to) {
-            let text = std::str::from_utf8(&place[1..]).unwrap_or_default();
-            let Some((cluster, resource)) = text.split_once('\0') else { continue };
+        for ((cluster, _), counts) in self.places.iter().filter(|((_, namespace), _)| namespace == WHOLE) {
             let new = || Changes { cluster, emptied: Revision::default(), resources: Vec::new() };
-            all.entry(cluster).or_insert_with(new).resources.push((resource, count.changed));
+            all.entry(cluster)
+                .or_insert_with(new)
+                .resources
+                .extend(counts.iter().map(|count| (&*count.resource, count.changed)));
         }
         all.into_values().collect()
     }
@@ -144,20 +171,18 @@ impl Content {
     /// Takes back what [`Content::changes`] gave, for one logical cluster whose objects are counted already. Whether it
     /// can be true, in a state of the given revision.
     pub(crate) fn restore(&mut self, changes: &Changes<'_>, newest: Revision) -> bool {
-        let Ok(cluster) = ClusterId::new(changes.cluster) else { return false };
-        let held: Vec<String> = self.cluster_resources(&cluster).map(str::to_owned).collect();
-        if !changes.resources.iter().map(|(resource, _)| *resource).eq(held.iter().map(String::as_str)) {
+        let counts = self.places.get_mut(&place(changes.cluster, WHOLE)).map(Arc::make_mut).unwrap_or_default();
+        if counts.len() != changes.resources.len() {
             return false;
         }
-        for (resource, changed) in &changes.resources {
-            let place = joined(CLUSTER, &[changes.cluster, resource]);
-            match self.counts.get_mut(place.as_slice()) {
-                Some(count) if (count.changed..=newest).contains(changed) => count.changed = *changed,
-                _ => return false,
+        for (count, (resource, changed)) in counts.iter_mut().zip(&changes.resources) {
+            if *count.resource != **resource || !(count.changed..=newest).contains(changed) {
+                return false;
             }
+            count.changed = *changed;
         }
         if changes.emptied != Revision::default() {
-            self.emptied.insert(Box::from(changes.cluster), changes.emptied);
+            self.emptied.insert(changes.cluster.into(), changes.emptied);
         }
         let empty = changes.resources.is_empty() && changes.emptied == Revision::default();
         !empty && changes.emptied <= newest
@@ -169,36 +194,40 @@ impl Content {
     /// # Panics
     /// When they are not.
     pub(crate) fn check(&self, counted: &Self) {
-        let numbers =
-            |content: &Self| content.counts.iter().map(|(_, count)| (count.number, count.bytes)).collect::<Vec<_>>();
-        assert!(self.counts.keys().eq(counted.counts.keys()), "the objects are counted");
-        assert_eq!(numbers(self), numbers(counted), "the objects are counted");
-        let mut pairs = self.counts.values().zip(counted.counts.values());
-        assert!(pairs.all(|(known, seen)| known.changed >= seen.changed), "each change is noted");
+        assert_eq!(self.totals, counted.totals, "the objects are counted");
+        assert!(self.places.keys().eq(counted.places.keys()), "the objects are counted");
+        for (known, seen) in self.places.values().zip(counted.places.values()) {
+            assert_eq!(known.len(), seen.len(), "the objects are counted");
+            for (known, seen) in known.iter().zip(&**seen) {
+                assert_eq!(*known, Count { changed: known.changed, ..seen.clone() }, "the objects are counted");
+                assert!(known.changed >= seen.changed, "each change is noted");
+            }
+        }
     }
 
     /// The group-resources that there are objects of, in order.
     pub(crate) fn resources(&self) -> impl Iterator<Item = &str> {
-        self.below(vec![GROUP])
+        self.totals.keys().map(|resource| &**resource)
     }
 
     /// The group-resources that there are objects of in a logical cluster, in order.
     pub(crate) fn cluster_resources(&self, cluster: &ClusterId) -> impl Iterator<Item = &str> {
-        self.below(joined(CLUSTER, &[cluster.as_str(), ""]))
+        self.at(cluster, WHOLE).iter().map(|count| &*count.resource)
     }
 
     /// The group-resources that there are objects of in a namespace, in order.
     pub(crate) fn namespace_resources(&self, cluster: &ClusterId, namespace: &str) -> impl Iterator<Item = &str> {
-        self.below(joined(NAMESPACE, &[cluster.as_str(), namespace, ""]))
+        let counts = if namespace == WHOLE { &[] } else { self.at(cluster, namespace) };
+        counts.iter().map(|count| &*count.resource)
     }
 
-    /// What follows the prefix, for each entry that begins with it.
-    fn below(&self, prefix: Vec<u8>) -> impl Iterator<Item = &str> {
-        let from = Arc::<[u8]>::from(prefix.as_slice());
-        let entries = self.counts.range::<_, Arc<[u8]>>(from..);
-        entries.map_while(move |(place, _)| place.strip_prefix(prefix.as_slice())).map(|resource| {
-            std::str::from_utf8(resource).expect("a resource is text, and zero bytes divide it from the rest")
-        })
+    fn at(&self, cluster: &ClusterId, namespace: &str) -> &[Count] {
+        self.places.get(&place(cluster.as_str(), namespace)).map_or(&[], |counts| counts)
+    }
+
+    fn find(&self, cluster: &ClusterId, namespace: &str, resource: &str) -> Option<&Count> {
+        let counts = self.at(cluster, namespace);
+        counts.get(position(counts, resource).ok()?)
     }
 }
 
@@ -212,30 +241,13 @@ pub(crate) struct Changes<'a> {
     pub(crate) resources: Vec<(&'a str, Revision)>,
 }
 
-/// The entries that an object is counted in.
-fn places(key: &Key) -> impl Iterator<Item = Vec<u8>> {
-    let [resource, cluster, namespace, _] = key.parts();
-    let group = joined(GROUP, &[resource]);
-    let cluster_place = joined(CLUSTER, &[cluster, resource]);
-    let namespace_place = (!namespace.is_empty()).then(|| joined(NAMESPACE, &[cluster, namespace, resource]));
-    [Some(group), Some(cluster_place), namespace_place].into_iter().flatten()
+fn place(cluster: &str, namespace: &str) -> Place {
+    (cluster.into(), namespace.into())
 }
 
-fn joined(kind: u8, parts: &[&str]) -> Vec<u8> {
-    let mut place = Vec::with_capacity(1 + parts.iter().map(|part| part.len() + 1).sum::<usize>());
-    place.push(kind);
-    for (position, part) in parts.iter().enumerate() {
-        if position > 0 {
-            place.push(0);
-        }
-        place.extend_from_slice(part.as_bytes());
-    }
-    place
+fn position(counts: &[Count], resource: &str) -> Result<usize, usize> {
+    counts.binary_search_by_key(&resource, |count| &count.resource)
 }
-
-const GROUP: u8 = 1;
-const CLUSTER: u8 = 2;
-const NAMESPACE: u8 = 3;
 
 #[cfg(test)]
 mod tests {
