@@ -1,11 +1,12 @@
 //! Small objects that every workspace has alike: what they have in common, and the few values in which they differ.
 
 use crate::key::Key;
+use crate::workspace::WORKSPACES;
 
 /// Stands for a value in a skeleton, and ends one among the values. JSON has no such byte.
 const HOLE: u8 = 0;
 /// What stands before a text that differs between such objects. Any list is right; a good one saves more.
-const BEFORE_VALUES: [&[u8]; 11] = [
+const BEFORE_VALUES: [&[u8]; 12] = [
     b"\"uid",
     b"\"resourceVersion",
     b"Timestamp",
@@ -17,6 +18,7 @@ const BEFORE_VALUES: [&[u8]; 11] = [
     b"\"namespace",
     b"\"metadata\":{\"name",
     b"\"workspaces\",\"name",
+    b"logicalcluster\"],\"name",
 ];
 
 /// Whether the server makes objects like this one in every workspace, or in every consumer of an export.
@@ -25,7 +27,9 @@ pub(crate) fn is_repeated(key: &Key) -> bool {
         "configmaps" => key.name() == "kube-root-ca.crt",
         "serviceaccounts" => key.name() == "default",
         "clusterrolebindings.rbac.authorization.k8s.io" => key.name() == "workspace-admin",
-        resource => matches!(resource, "namespaces" | "logicalclusters.core.kcp.io" | "apibindings.apis.kcp.io"),
+        resource => {
+            matches!(resource, WORKSPACES | "namespaces" | "logicalclusters.core.kcp.io" | "apibindings.apis.kcp.io")
+        }
     }
 }
 

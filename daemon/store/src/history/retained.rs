@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use hanse_base::id::Revision;
 use imbl::{OrdMap, Vector};
+use smol_str::SmolStr;
 
 use super::Event;
 
@@ -17,7 +18,7 @@ pub(super) struct Retained {
     horizon: Revision,
     /// The group's revision at some recent times, oldest first.
     marks: Vector<(u64, Revision)>,
-    clusters: OrdMap<Arc<str>, Arc<Vec<Topic>>>,
+    clusters: OrdMap<SmolStr, Arc<Vec<Topic>>>,
     topics: usize,
     bytes: usize,
 }
@@ -48,6 +49,7 @@ impl Retained {
         let [resource, cluster, ..] = event.key.parts();
         let topics = Arc::make_mut(self.clusters.entry(cluster.into()).or_default());
         let at = topics.binary_search_by_key(&resource, |topic| &topic.resource).unwrap_or_else(|at| {
+            topics.reserve_exact(1);
             topics.insert(at, Topic { resource: resource.into(), ..Topic::default() });
             self.topics += 1;
             at
@@ -143,7 +145,7 @@ impl Retained {
                     self.bytes -= topic.drop_oldest();
                 }
             }
-            self.clusters.insert(Arc::clone(cluster), Arc::new(topics));
+            self.clusters.insert(cluster.clone(), Arc::new(topics));
         }
     }
 }
