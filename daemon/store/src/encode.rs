@@ -14,7 +14,7 @@ impl Draft {
     /// one. `None` when the value has no metadata.
     #[must_use]
     pub fn of(object: &Value) -> Option<Self> {
-        let mut writer = Writer(Vec::with_capacity(1024));
+        let mut writer = Writer(Vec::with_capacity(2048));
         let mut revision_at = None;
         writer.map(object.as_object(), |writer, key, value| match (key, value.as_object()) {
             ("metadata", Some(metadata)) => revision_at = Some(writer.metadata(metadata)),
@@ -106,13 +106,24 @@ impl Writer {
     }
 
     fn text(&mut self, text: &str) {
-        serde_json::to_writer(&mut self.0, text).expect("writing text to memory cannot fail");
+        // Without a branch inside, this is a few vector instructions for each block.
+        if text.bytes().fold(false, |any, byte| any | (byte == b'"') | (byte == b'\\') | (byte < 0x20)) {
+            return serde_json::to_writer(&mut self.0, text).expect("writing text to memory cannot fail");
+        }
+        self.0.reserve(text.len() + 2);
+        self.0.push(b'"');
+        self.0.extend_from_slice(text.as_bytes());
+        self.0.push(b'"');
     }
 
     fn value(&mut self, value: &Value) {
-        value
-            .serialize(&mut Serializer::with_formatter(&mut self.0, AsGo))
-            .expect("writing a value to memory cannot fail");
+        match value {
+            Value::String(text) => self.text(text),
+            Value::Object(map) => self.map(Some(map), |writer, _, value| writer.value(value)),
+            other => other
+                .serialize(&mut Serializer::with_formatter(&mut self.0, AsGo))
+                .expect("writing a value to memory cannot fail"),
+        }
     }
 }
 
@@ -138,3 +149,16 @@ const UID_BYTES_MAX: usize = 128;
 /// The fields of metadata that stand before the revision. (Where it stands is no part of the contract; it is fixed, so
 /// that equal objects have equal bytes.)
 const BEFORE_REVISION: [&str; 5] = ["name", "generateName", "namespace", "selfLink", "uid"];
+
+#[cfg(test)]
+mod tests {
+    proptest::proptest! {
+        #[test]
+        fn texts_are_written_as_serde_writes_them(text in r#"[a-c ä]{0,40}["\\\x00-\x20\x7f]?[a-c]{0,40}"#) {
+            let value = serde_json::json!({&text: {"a": text}, "list": [text]});
+            let mut writer = super::Writer(Vec::new());
+            writer.value(&value);
+            assert_eq!(writer.0, value.to_string().into_bytes());
+        }
+    }
+}
