@@ -38,6 +38,13 @@ pub struct Draft {
 }
 
 impl Draft {
+    /// The bytes with the revision in its place. `None` when that is not an empty pair of quotes.
+    #[must_use]
+    pub fn at(&self, revision: Revision) -> Option<Bytes> {
+        let (before, after) = self.bytes.split_at(self.place()?);
+        Some([before, revision.to_string().as_bytes(), after].concat().into())
+    }
+
     /// Where the revision goes, when that is between two quotes.
     pub(crate) fn place(&self) -> Option<usize> {
         let at = usize::try_from(self.revision_at).ok()?;
@@ -61,9 +68,7 @@ impl Object {
     /// Puts the revision into the draft's bytes. `None` when the place is not an empty pair of quotes.
     #[must_use]
     pub fn new(draft: &Draft, revision: Revision) -> Option<Self> {
-        let at = draft.place()?;
-        let digits = revision.to_string();
-        let bytes = Bytes::from([&draft.bytes[..at], digits.as_bytes(), &draft.bytes[at..]].concat());
+        let bytes = draft.at(revision)?;
         let Draft { revision_at, labels, deleting, owners, held, .. } = draft.clone();
         Some(Self { revision, body: Body::Whole(bytes), revision_at, labels: labels.into(), deleting, owners, held })
     }
@@ -109,7 +114,8 @@ impl Object {
     }
 
     /// Whether the object is what the draft would make, but for the revision.
-    pub(crate) fn is_of(&self, draft: &Draft) -> bool {
+    #[must_use]
+    pub fn is_of(&self, draft: &Draft) -> bool {
         let bytes = self.bytes();
         let (before, after) = self.around_revision(&bytes);
         self.revision_at == draft.revision_at

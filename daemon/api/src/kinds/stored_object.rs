@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hanse_base::id::{ClusterId, Revision};
 use hanse_base::random::Random;
 use hanse_schema::metadata;
-use hanse_store::object::{Draft, Object};
+use hanse_store::object::Draft;
 use serde_json::{Map, Value};
 
 use crate::http::status::Failure;
@@ -55,8 +55,7 @@ pub(crate) fn parsed(bytes: &[u8]) -> Result<Value, Failure> {
 
 /// The bytes of a draft under the revision that it was given.
 pub(crate) fn stored(draft: &Draft, revision: Revision) -> Result<Bytes, Failure> {
-    let object = Object::new(draft, revision);
-    object.map(|object| object.bytes()).ok_or_else(|| Failure::Internal("a draft has no place for its revision".into()))
+    draft.at(revision).ok_or_else(|| Failure::Internal("a draft has no place for its revision".into()))
 }
 
 /// A new object that is not stored, as a dry run shows it: without a revision, as it has none.

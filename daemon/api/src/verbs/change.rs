@@ -145,7 +145,7 @@ async fn attempt(
         return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings: write.into_warnings() })));
     }
     let (draft, warnings) = write.into_draft().await?;
-    if !ends && draft == current.draft() {
+    if !ends && current.is_of(&draft) {
         return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings })));
     }
     let operation = if ends { Operation::Delete(key.clone()) } else { Operation::Put(key.clone(), draft.clone()) };

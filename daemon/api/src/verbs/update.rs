@@ -22,16 +22,21 @@ pub(crate) async fn update(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     let name = call.name()?;
     let (object, warnings) = decoded(call, &body, options.field_validation)?;
     agree_on_name(&object, name)?;
-    let wanted = || Wanted { object: object.clone(), warnings: warnings.clone(), managed: false };
+    let again = || decoded(call, &body, options.field_validation);
+    let wanted = |(object, warnings)| Wanted { object, warnings, managed: false };
+    // Most updates need one attempt, and no copy.
+    let mut first = Some((object, warnings));
+    let compute = |_: &Value| first.take().map_or_else(again, Ok).map(wanted);
     let new = || {
         if !call.kind.create_on_update || call.part != Part::Object {
             return Err(Failure::NotFound(call.subject(name)));
         }
         // Who changes what it has read does not mean to bring back what was deleted since.
-        expect_uid(call, name, &object, "")?;
-        Ok(wanted())
+        let new = wanted(again()?);
+        expect_uid(call, name, &new.object, "")?;
+        Ok(new)
     };
-    let (status, written) = change_or_create(call, name, &options, |_: &Value| Ok(wanted()), new).await?;
+    let (status, written) = change_or_create(call, name, &options, compute, new).await?;
     let mut answer = form.object(status, &written.bytes)?;
     answer::warn(&mut answer, &written.warnings);
     Ok(answer)
