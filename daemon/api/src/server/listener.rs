@@ -181,7 +181,8 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
         }
         let (api, certificate, busy) = (Arc::clone(&api), certificate.clone(), activity.begin());
         let upgrade = request.extensions_mut().remove::<OnUpgrade>().map(|upgrade| (upgrade, upgraded.clone()));
-        async move {
+        // hyper and tokio move this future seven times.
+        Box::pin(async move {
             let mut answer = api.answer(request.map(RequestBody::Incoming), certificate.as_ref()).await;
             if let Some((upgrade, upgraded)) = upgrade
                 && let Some(serve) = answer.body_mut().take_upgrade()
@@ -189,7 +190,7 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
                 drop(upgraded.try_send((upgrade, serve)));
             }
             Ok::<_, Infallible>(answer.map(|body| body.holding(busy)))
-        }
+        })
     });
     let builder = builder();
     let mut socket = Socket::new(stream);
