@@ -26,7 +26,7 @@ pub trait Random: Send + Sync + 'static {
     }
 }
 
-/// The operating system's generator.
+/// A cryptographic generator for each thread, which the operating system seeds anew after each 64 KiB (`rand::rngs::ThreadRng`).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemRandom;
 
@@ -34,6 +34,6 @@ impl Random for SystemRandom {
     /// # Panics
     /// When the operating system has no randomness, which leaves nothing safe to do.
     fn fill(&self, buffer: &mut [u8]) {
-        getrandom::fill(buffer).expect("the operating system gives randomness");
+        rand::fill(buffer);
     }
 }

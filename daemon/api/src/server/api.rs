@@ -206,7 +206,9 @@ impl Api {
             self.note(&Answered { origin, method: &method, path, info: &info, code, took });
             (answer, audit_id)
         };
-        let (mut answer, audit_id) = work.instrument(span).await;
+        let (mut answer, mut audit_id) = work.instrument(span).await;
+        // This keeps it out of HPACK's table (RFC 7541 §6.2.3), where it would push out the headers that do come again.
+        audit_id.set_sensitive(true);
         answer.headers_mut().insert(AUDIT_ID, audit_id);
         if !body.pass_over(answer.status()).await && version < http::Version::HTTP_2 {
             answer.headers_mut().insert(CONNECTION, http::HeaderValue::from_static("close"));
