@@ -155,14 +155,10 @@ impl Shaper {
     ///
     /// # Errors
     /// [`Failure::NotAcceptable`] when the metadata of one object were asked for.
-    pub(crate) fn list<'a>(
-        &self,
-        head: &ListHead,
-        stored: impl Iterator<Item = &'a Bytes>,
-    ) -> Result<VecDeque<Bytes>, Failure> {
+    pub(crate) fn list(&self, head: &ListHead, stored: Vec<Bytes>) -> Result<VecDeque<Bytes>, Failure> {
         let metadata = head.to_json();
         if self.is_protobuf {
-            return self.protobuf_list(&metadata, stored);
+            return self.protobuf_list(&metadata, stored.iter());
         }
         let api_version = self.kind.api_version();
         let name = &self.kind.list_kind;
@@ -185,11 +181,15 @@ impl Shaper {
         // Items of Kubernetes' own kinds do not repeat what the list says.
         let repeated = protobuf::speaks(&self.kind)
             .then(|| format!(r#"{{"kind":"{}","apiVersion":"{api_version}","#, self.kind.kind));
+        if pieces.shared {
+            pieces.pieces.reserve(2 * stored.len() + 2);
+        }
         for object in stored {
             match self.shape {
-                Shape::Whole => pieces.whole(self.whole(object)?, repeated.as_deref()),
-                Shape::PartialMetadataList(version) => pieces.item(&partial(version, object)?),
-                Shape::Table(version) => pieces.item(&self.row(version, object)?),
+                Shape::Whole if pieces.shared => pieces.whole(object, repeated.as_deref()),
+                Shape::Whole => pieces.whole(self.whole(&object)?, repeated.as_deref()),
+                Shape::PartialMetadataList(version) => pieces.item(&partial(version, &object)?),
+                Shape::Table(version) => pieces.item(&self.row(version, &object)?),
                 // Answered above.
                 Shape::PartialMetadata(_) => {}
             }
@@ -391,7 +391,7 @@ mod tests {
 
     fn list(shape: Shape, include: Include, objects: &[Bytes]) -> Value {
         let head = ListHead { revision: Revision(9), continue_token: Some("t".into()), remaining: Some(3) };
-        let pieces = Shaper::new(config_maps(), shape, include).at(120_000).list(&head, objects.iter()).unwrap();
+        let pieces = Shaper::new(config_maps(), shape, include).at(120_000).list(&head, objects.to_vec()).unwrap();
         json(&pieces.iter().flatten().copied().collect::<Vec<u8>>())
     }
 
@@ -407,7 +407,7 @@ mod tests {
         assert_eq!(list(Shape::Whole, Include::Metadata, &[])["items"], json!([]));
         let head = ListHead { revision: Revision(9), continue_token: None, remaining: None };
         let shaper = Shaper::new(config_maps(), Shape::Whole, Include::Metadata);
-        let pieces = shaper.list(&head, objects.iter()).unwrap();
+        let pieces = shaper.list(&head, objects.to_vec()).unwrap();
         // Not a copy: the same bytes in memory.
         assert!(shaper.is_identity() && objects[0].as_ptr_range().contains(&pieces[2].as_ptr()));
     }
@@ -479,7 +479,7 @@ mod tests {
     fn a_shape_that_cannot_be_is_refused() {
         let partial = Shaper::new(config_maps(), Shape::PartialMetadata(V1), Include::Metadata);
         let head = ListHead { revision: Revision(9), continue_token: None, remaining: None };
-        let failure = partial.list(&head, std::iter::empty()).unwrap_err();
+        let failure = partial.list(&head, Vec::new()).unwrap_err();
         assert_eq!(
             (failure.code(), failure.message()),
             (406, "you requested PartialObjectMetadata, but the requested object is a list (ConfigMapList)".into())

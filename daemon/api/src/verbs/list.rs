@@ -40,7 +40,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Answer, Failure> {
 pub(crate) async fn answer(call: &Call<'_>, form: &Form, page: &Page) -> Result<Answer, Failure> {
     let objects: Vec<&Arc<Object>> = page.objects.iter().map(|(_, object)| object).collect();
     let shown = call.view.all(&objects).await?;
-    let pieces: VecDeque<_> = form.shaper.list(&page.head, shown.iter())?;
+    let pieces: VecDeque<_> = form.shaper.list(&page.head, shown)?;
     form.shaped(StatusCode::OK, Body::pieces(pieces))
 }
 
