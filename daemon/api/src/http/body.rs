@@ -5,7 +5,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use futures_util::stream::Stream;
 use hanse_base::net::BoxFuture;
 use http_body::{Frame, SizeHint};
@@ -209,7 +209,11 @@ fn next_chunk(pieces: &mut VecDeque<Bytes>) -> Option<Bytes> {
     if first.len() >= BODY_CHUNK_BYTES || pieces.is_empty() {
         return Some(first);
     }
-    let mut chunk = BytesMut::with_capacity(BODY_CHUNK_BYTES + 4096);
+    // TLS copies the chunk to a few bytes behind the start of a page. From the start of another page, `rep movsb` is several times
+    // slower on AMD's Zen 3 and 4 (glibc's bug 30994). So the chunk begins in the middle of one.
+    let mut chunk = BytesMut::with_capacity(BODY_CHUNK_BYTES + 8192);
+    chunk.resize(2048, 0);
+    chunk.advance(2048);
     chunk.extend_from_slice(&first);
     while chunk.len() < BODY_CHUNK_BYTES
         && let Some(piece) = pieces.pop_front()
