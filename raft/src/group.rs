@@ -356,6 +356,7 @@ impl Group {
     pub async fn shutdown(&self) {
         let replica = &self.inner.replica;
         if replica.failure.borrow().is_none() {
+            keep::prepare_start(replica).await;
             self.hand_over().await;
             replica.settle().await;
         }

@@ -216,6 +216,23 @@ async fn a_restart_with_a_snapshot_does_not_replay_from_the_beginning() {
 }
 
 #[tokio::test]
+async fn a_stop_spares_the_next_start_a_long_log() {
+    let disk = FaultDisk::default();
+    let start = || start_with(Arc::new(disk.clone()), config("/data/group".into(), small_limits()));
+    let sole = start().await.unwrap();
+    sole.group.propose(vec![1; 40_000].into()).await.unwrap();
+    wait_for(|| sole.group.status().snapshot.is_some()).await;
+    // Too little for a snapshot while the replica runs.
+    sole.group.propose(vec![2; 20_000].into()).await.unwrap();
+    sole.group.shutdown().await;
+    drop(sole);
+    let sole = start().await.unwrap();
+    sole.group.read_index().await.unwrap();
+    assert_eq!((sole.seen.len(), sole.applied.load(Ordering::SeqCst)), (2, 0));
+    sole.group.shutdown().await;
+}
+
+#[tokio::test]
 async fn crashes_around_snapshots_lose_nothing() {
     let disk = FaultDisk::default();
     let config = || config("/data/group".into(), small_limits());

@@ -52,6 +52,26 @@ pub(crate) async fn follow(replica: Arc<Replica>) {
     }
 }
 
+/// Takes a snapshot before a stop, where that saves the next start more than it costs: replaying the log takes about four times as long
+/// as loading as many bytes of a snapshot.
+pub(crate) async fn prepare_start(replica: &Replica) {
+    let current = replica.snapshots.current();
+    let first = current.as_ref().and_then(|current| current.meta.last_log_id).map_or(0, |id| id.index + 1);
+    let worth = replica.config.limits.snapshot_log_bytes.max(current.map_or(0, |current| current.bytes / 4));
+    if replica.log.bytes_after(first) <= worth || replica.hindrance().is_some() {
+        return;
+    }
+    let taken = async {
+        // Both fail only when openraft has stopped.
+        drop(replica.raft.trigger().snapshot().await);
+        drop(replica.raft.metrics().wait_for(|metrics| metrics.snapshot.is_some_and(|id| id.index >= first)).await);
+    };
+    // Without it the next start replays the log.
+    drop(tokio::time::timeout(LAST_SNAPSHOT_WAIT, taken).await);
+}
+
+const LAST_SNAPSHOT_WAIT: Duration = Duration::from_secs(5);
+
 /// Decides when a snapshot is due and what of the log can go.
 struct SnapshotKeeper {
     /// Index of the newest snapshot that was seen.
