@@ -61,7 +61,10 @@ impl Operation<'_> {
         set("description", json!(format!("{} {}", self.verb.as_str(), self.kind.plural)));
         set("operationId", json!(self.id()));
         set("tags", json!([self.tag()]));
-        set("parameters", Value::Array(self.parameters().iter().map(|name| parameter(name)).collect()));
+        // Go leaves an empty list out when it writes the document again.
+        if !self.parameters().is_empty() {
+            set("parameters", self.parameters().iter().map(|name| parameter(name)).collect());
+        }
         if let Some(body) = self.body() {
             set("requestBody", body);
         }
