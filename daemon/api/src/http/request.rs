@@ -218,7 +218,7 @@ pub enum RequestKind {
     AgentPlace,
     /// `/agents/<name>/…`: what the agent of a cluster asks for.
     Agent(String, AgentVerb),
-    /// Anything below the path of a mounted cluster: see [`Request::mounted`].
+    /// Anything below the path of a mounted cluster.
     Mounted,
 }
 

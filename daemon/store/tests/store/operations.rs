@@ -97,7 +97,7 @@ fn preconditions_refuse_exactly_what_they_say() {
 #[test]
 fn a_refused_creation_of_a_workspace_changes_nothing() {
     let mut machine = machine("eu");
-    let faults: [fn(&mut hanse_store::txn::NewWorkspace); 4] = [
+    let faults: [fn(&mut NewWorkspace); 4] = [
         |new| new.objects.push((configmap("w1", "b"), Draft { revision_at: 3, ..draft("x") })),
         |new| new.objects.push((configmap("root", "b"), draft("x"))),
         |new| new.objects.push((key(WORKSPACES, "w1", "", "w"), draft("x"))),
