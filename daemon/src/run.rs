@@ -317,12 +317,13 @@ impl Daemon {
     async fn stop(mut self) {
         self.api.close();
         self.stop_work.send_replace(true);
+        self.work.spawn(answered(Arc::clone(&self.api)));
         finish(&mut self.work, "work", WORK_END_MAX).await;
         let status = self.group.status();
         self.group.shutdown().await;
         log_position::note(&self.data, &self.group, &mut None).await;
-        if status.leader == Some(status.daemon) && status.voters.len() > 1 {
-            tokio::time::sleep(LEADER_LINGER).await;
+        if status.voters.len() > 1 {
+            tokio::time::sleep(LINGER).await;
         }
         self.stop_peers.send_replace(true);
         finish(&mut self.peers, "peers", PEERS_END_MAX).await;
@@ -385,6 +386,13 @@ fn watched(tasks: &mut JoinSet<()>, group: &Group, api: &Api, overview: &Overvie
         Watched::always("the API's listener", api.pulse().clone()),
         Watched::always("streams from other daemons", overview.pulse().clone()),
     ]
+}
+
+/// Completes when no request is at work. The listener waits for its own, but not for those that other regions have carried here.
+async fn answered(api: Arc<Api>) {
+    while api.at_work().0 > 0 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
 }
 
 async fn finish(tasks: &mut JoinSet<()>, what: &'static str, within: Duration) {
@@ -478,6 +486,6 @@ const START_STEP: Duration = Duration::from_secs(10);
 const WORK_END_MAX: Duration = SHUTDOWN_PATIENCE.saturating_add(Duration::from_secs(2));
 /// How long what other daemons need may take to end by itself.
 const PEERS_END_MAX: Duration = Duration::from_secs(6);
-/// A stopped leader keeps its links for an election at the default timing. Followers forward writes until they know its successor:
-/// they repeat one that is refused, but cannot know the outcome of one whose link closes.
-const LEADER_LINGER: Duration = Duration::from_secs(1);
+/// A stopped daemon keeps its links for an election at the default timing. Followers and other regions send it writes until they
+/// know better: they repeat one that is refused, but cannot know the outcome of one whose link closes.
+const LINGER: Duration = Duration::from_secs(1);

@@ -4,7 +4,8 @@
 //! the others. As long as nothing was sent, the next daemon is tried; once a request may have arrived, only a request
 //! that changes nothing is tried again. Everything until a request has left is bounded by [`REACH_MAX`].
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream;
@@ -32,6 +33,24 @@ pub(crate) struct Forwarding {
     config: Arc<Config>,
     directories: Directories,
     stalls: Stalls,
+    refusals: Refusals,
+}
+
+/// When daemons last refused a request. One that stops refuses all, and is asked last from then on: a request that is on its way
+/// when the link closes has an unknown outcome.
+#[derive(Clone, Default)]
+struct Refusals(Arc<Mutex<BTreeMap<DaemonId, Instant>>>);
+
+impl Refusals {
+    fn note(&self, daemon: DaemonId) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(daemon, Instant::now());
+    }
+
+    fn recent(&self) -> BTreeMap<DaemonId, Instant> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, at| at.elapsed() < REFUSAL_KEPT);
+        all.clone()
+    }
 }
 
 /// How far one attempt has come.
@@ -45,7 +64,7 @@ enum Failure {
 impl Forwarding {
     /// Lays requests on the mesh.
     pub(crate) fn new(mesh: Arc<dyn Transport>, config: Arc<Config>, directories: Directories) -> Self {
-        Self { mesh, config, directories, stalls: Stalls::default() }
+        Self { mesh, config, directories, stalls: Stalls::default(), refusals: Refusals::default() }
     }
 
     /// Who belongs to the federation.
@@ -64,12 +83,13 @@ impl Forwarding {
             || self.mesh.links().iter().any(|link| link.peer.region == *region && is_connected(&link.state))
     }
 
-    /// The region's daemons, nearest first: those with a link by round trip, then those being dialed, then the others.
-    /// This daemon is not among them.
+    /// The region's daemons, nearest first: those with a link by round trip, then those that refused lately, then those
+    /// being dialed, then the others. This daemon is not among them.
     pub(crate) fn nearest(&self, region: &RegionName, lane: Lane) -> Vec<DaemonId> {
         let mut links: Vec<LinkStatus> = self.mesh.links();
         links.retain(|link| link.peer.region == *region);
-        links.sort_by_key(|link| rank(state_for(link, lane)));
+        let refusals = self.refusals.recent();
+        links.sort_by_key(|link| rank(state_for(link, lane), refusals.get(&link.peer.daemon).copied()));
         links.into_iter().map(|link| link.peer.daemon).collect()
     }
 
@@ -98,7 +118,8 @@ impl Forwarding {
     pub(crate) fn linked(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)> {
         let mut links = self.mesh.links();
         links.retain(|link| regions.contains(&link.peer.region) && is_connected(&link.state));
-        links.sort_by_key(|link| rank(&link.bulk));
+        let refusals = self.refusals.recent();
+        links.sort_by_key(|link| rank(&link.bulk, refusals.get(&link.peer.daemon).copied()));
         links.into_iter().map(|link| (link.peer.region, link.peer.daemon)).collect()
     }
 
@@ -176,7 +197,12 @@ impl Forwarding {
                 REACH_MAX.as_millis()
             ))
         };
-        let not_sent = |error: LinkError| Failure::NotSent(self.describe(daemon, &error));
+        let not_sent = |error: LinkError| {
+            if matches!(error, LinkError::Refused { .. }) {
+                self.refusals.note(daemon);
+            }
+            Failure::NotSent(self.describe(daemon, &error))
+        };
         let opened = timeout_at(deadline, self.mesh.open(daemon, Lane::Carry)).await.map_err(late)?;
         let mut stream = opened.map_err(not_sent)?;
         // The home begins when the whole body is there, which is written last: a failed write has begun nothing.
@@ -231,11 +257,11 @@ fn state_for(link: &LinkStatus, lane: Lane) -> &LinkState {
     }
 }
 
-fn rank(state: &LinkState) -> (u8, Duration) {
+fn rank(state: &LinkState, refused: Option<Instant>) -> (u8, Option<Instant>, Duration) {
     match state {
-        LinkState::Connected { rtt, .. } => (0, *rtt),
-        LinkState::Dialing => (1, Duration::ZERO),
-        LinkState::Down { .. } => (2, Duration::ZERO),
+        LinkState::Connected { rtt, .. } => (0, refused, *rtt),
+        LinkState::Dialing => (1, None, Duration::ZERO),
+        LinkState::Down { .. } => (2, None, Duration::ZERO),
     }
 }
 
@@ -246,6 +272,8 @@ pub(crate) fn is_connected(state: &LinkState) -> bool {
 
 /// The longest time until a request has left, or the region is called out of reach.
 const REACH_MAX: Duration = Duration::from_millis(1500);
+/// As long as an orderly stop may take.
+const REFUSAL_KEPT: Duration = Duration::from_secs(30);
 
 #[cfg(test)]
 mod tests {
@@ -260,8 +288,10 @@ mod tests {
         let connected = |ms| LinkState::Connected { rtt: Duration::from_millis(ms), since: Instant::now() };
         let down = LinkState::Down { why: String::new(), not_a_member: false, since: Instant::now() };
         let mut states = [down, LinkState::Dialing, connected(80), connected(2)];
-        states.sort_by_key(rank);
-        assert_eq!(states.iter().map(|state| rank(state).0).collect::<Vec<_>>(), [0, 0, 1, 2]);
-        assert_eq!(rank(&states[0]).1, Duration::from_millis(2));
+        states.sort_by_key(|state| rank(state, None));
+        assert_eq!(states.iter().map(|state| rank(state, None).0).collect::<Vec<_>>(), [0, 0, 1, 2]);
+        assert_eq!(rank(&states[0], None).2, Duration::from_millis(2));
+        let refusing = rank(&states[0], Some(Instant::now().into()));
+        assert!(rank(&states[1], None) < refusing && refusing < rank(&states[2], None));
     }
 }
