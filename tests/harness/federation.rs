@@ -493,9 +493,9 @@ impl Drop for Federation {
 }
 
 fn runs(pid: Pid) -> bool {
-    // A zombie has ended; only its parent has not yet asked.
+    // A zombie holds its files and ports until its last thread has ended (proc_pid_stat(5): state, num_threads).
     let stat = fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero())).unwrap_or_default();
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with('Z'))
+    stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with('Z') || rest.split(' ').nth(17) != Some("1"))
 }
 
 /// A base with free ports for so many daemons. Somebody else may take one before the daemon does: rare, and a failure
