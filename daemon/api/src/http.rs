@@ -12,6 +12,7 @@ pub mod status;
 
 pub(crate) mod answer;
 pub mod compress;
+pub(crate) mod derived;
 pub(crate) mod headers;
 pub mod version;
 pub mod yaml;

@@ -117,25 +117,67 @@ pub fn encode_type(
     (api_version, kind): (&str, &str),
     json: &[u8],
 ) -> Result<Vec<u8>, Unencodable> {
-    let text = text(json)?;
-    enveloped((api_version, kind), json.len(), |out| Ok(encode::message(descriptor, text, out)?))
+    let mut out = envelope((api_version, kind), json.len());
+    let open = out.open(2);
+    encode::message(descriptor, text(json)?, &mut out)?;
+    out.close(open);
+    out.raw(ENVELOPE_END);
+    Ok(out.into_bytes())
 }
 
-/// Writes a list of objects of this kind: the list's metadata and the objects, all as JSON in the form in which the kind is
-/// served.
-///
-/// # Errors
-/// See [`Unencodable`].
-pub fn encode_list<'a>(
-    kind: &Kind,
-    metadata: &[u8],
-    items: impl IntoIterator<Item = &'a [u8]>,
-) -> Result<Vec<u8>, Unencodable> {
-    if !speaks(kind) {
-        return Err(Unencodable::Kind);
+/// Writes lists in parts, so that the items of one can be used in the next.
+pub struct ListEncoder<'a> {
+    api_version: String,
+    kind: &'a str,
+    item: &'a TypeDescriptor,
+}
+
+impl<'a> ListEncoder<'a> {
+    /// For objects of this kind, given as JSON in the form in which the kind is served.
+    ///
+    /// # Errors
+    /// The kind has no protobuf form.
+    pub fn of(kind: &'a Kind) -> Result<Self, Unencodable> {
+        let item = kind.descriptor().filter(|_| speaks(kind)).ok_or(Unencodable::Kind)?;
+        Ok(Self { api_version: kind.api_version(), kind: &kind.list_kind, item })
     }
-    let descriptor = kind.descriptor().ok_or(Unencodable::Kind)?;
-    list((&kind.api_version(), &kind.list_kind), descriptor, metadata, items)
+
+    /// For the metadata of any objects, as a `PartialObjectMetadataList`.
+    #[must_use]
+    pub fn partial() -> Self {
+        Self {
+            api_version: PARTIAL_API_VERSION.to_owned(),
+            kind: PARTIAL_OBJECT_METADATA_LIST.name,
+            item: &PARTIAL_OBJECT_METADATA,
+        }
+    }
+
+    /// Some of the items.
+    ///
+    /// # Errors
+    /// See [`Unencodable`].
+    pub fn items(&self, items: &[impl AsRef<[u8]>]) -> Result<Vec<u8>, Unencodable> {
+        let mut out = Writer::with_capacity(items.iter().map(|item| item.as_ref().len()).sum());
+        for item in items {
+            let open = out.open(2);
+            encode::message(self.item, text(item.as_ref())?, &mut out)?;
+            out.close(open);
+        }
+        Ok(out.into_bytes())
+    }
+
+    /// What stands before and behind so many bytes of items. The list's metadata are JSON.
+    ///
+    /// # Errors
+    /// See [`Unencodable`].
+    pub fn around(&self, metadata: &[u8], item_bytes: usize) -> Result<(Vec<u8>, &'static [u8]), Unencodable> {
+        let mut out = envelope((&self.api_version, self.kind), metadata.len());
+        let (list, head) = (out.open(2), out.open(1));
+        encode::message(&LIST_META, text(metadata)?, &mut out)?;
+        out.close(head);
+        out.close_before(list, item_bytes);
+        Ok((out.into_bytes(), ENVELOPE_END))
+    }
 }
 
 /// Writes the metadata of any object, given as JSON, as a `PartialObjectMetadata`; custom resources have this form, too.
@@ -144,18 +186,6 @@ pub fn encode_list<'a>(
 /// See [`Unencodable`].
 pub fn encode_partial(json: &[u8]) -> Result<Vec<u8>, Unencodable> {
     encode_type(&PARTIAL_OBJECT_METADATA, (PARTIAL_API_VERSION, PARTIAL_OBJECT_METADATA.name), json)
-}
-
-/// Writes the metadata of a list of any objects as a `PartialObjectMetadataList`.
-///
-/// # Errors
-/// See [`Unencodable`].
-pub fn encode_partial_list<'a>(
-    metadata: &[u8],
-    items: impl IntoIterator<Item = &'a [u8]>,
-) -> Result<Vec<u8>, Unencodable> {
-    let identity = (PARTIAL_API_VERSION, PARTIAL_OBJECT_METADATA_LIST.name);
-    list(identity, &PARTIAL_OBJECT_METADATA, metadata, items)
 }
 
 /// A frame of a watch: four bytes with the length, the highest first, then a `WatchEvent {type = 1, object = {raw = 1}}`
@@ -173,46 +203,19 @@ pub fn watch_frame(event_type: &str, object: &[u8]) -> Vec<u8> {
     [&length.to_be_bytes()[..], &event].concat()
 }
 
-fn list<'a>(
-    identity: (&str, &str),
-    descriptor: &TypeDescriptor,
-    metadata: &[u8],
-    items: impl IntoIterator<Item = &'a [u8]>,
-) -> Result<Vec<u8>, Unencodable> {
-    let metadata = text(metadata)?;
-    enveloped(identity, metadata.len(), |out| {
-        let open = out.open(1);
-        encode::message(&LIST_META, metadata, out)?;
-        out.close(open);
-        for item in items {
-            let open = out.open(2);
-            encode::message(descriptor, text(item)?, out)?;
-            out.close(open);
-        }
-        Ok(())
-    })
-}
-
-/// `runtime.Unknown` around a message, after the magic bytes.
-fn enveloped(
-    (api_version, kind): (&str, &str),
-    bytes: usize,
-    write: impl FnOnce(&mut Writer) -> Result<(), Unencodable>,
-) -> Result<Vec<u8>, Unencodable> {
+/// The magic bytes, and `runtime.Unknown` up to its message.
+fn envelope((api_version, kind): (&str, &str), bytes: usize) -> Writer {
     let mut out = Writer::with_capacity(bytes + ENVELOPE_BYTES);
     out.raw(MAGIC);
     let open = out.open(1);
     out.piece(1, api_version.as_bytes());
     out.piece(2, kind.as_bytes());
     out.close(open);
-    let open = out.open(2);
-    write(&mut out)?;
-    out.close(open);
-    // No content encoding, and the content type is known.
-    out.piece(3, &[]);
-    out.piece(4, &[]);
-    Ok(out.into_bytes())
+    out
 }
+
+/// Fields 3 and 4, empty: no content encoding, and the content type is known.
+const ENVELOPE_END: &[u8] = &[0x1a, 0, 0x22, 0];
 
 fn text(json: &[u8]) -> Result<&str, Unencodable> {
     std::str::from_utf8(json).or(Err(Unencodable::Content))

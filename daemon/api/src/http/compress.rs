@@ -5,7 +5,6 @@
 //! to each other, and the runs are kept: the next list compresses only those in which an object has changed.
 
 use std::collections::VecDeque;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::Write;
 use std::sync::{Arc, LazyLock};
 
@@ -15,8 +14,8 @@ use flate2::{Compression, Crc};
 use http::HeaderValue;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, VARY};
 
-use crate::cache::Cache;
 use crate::http::body::{Answer, Body};
+use crate::http::derived::{Derived, runs};
 use crate::http::negotiate::takes_gzip;
 
 /// Bodies up to this size are sent as they are: the bytes saved would not be worth the time.
@@ -55,11 +54,12 @@ pub fn worthwhile(accept_encoding: Option<&[u8]>, answer: &Answer) -> bool {
 }
 
 /// Writing into memory does not fail; should it, the answer goes out as it is.
-fn gzip(mut pieces: &[Bytes]) -> Option<VecDeque<Bytes>> {
+fn gzip(pieces: &[Bytes]) -> Option<VecDeque<Bytes>> {
+    static KEPT: LazyLock<Derived<(), Arc<Run>>> = LazyLock::new(|| Derived::new(72 << 20));
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
     let (mut stream, mut sum) = (VecDeque::from([Bytes::from_static(HEAD)]), Crc::new());
-    while !pieces.is_empty() {
-        let run = Run::of(pieces.split_off(..run_length(pieces))?, &mut encoder)?;
+    for run in runs(pieces) {
+        let run = KEPT.get((), run, || Run::of(run, &mut encoder)).ok()?;
         sum.combine(&run.sum);
         stream.push_back(run.blocks.clone());
     }
@@ -67,50 +67,22 @@ fn gzip(mut pieces: &[Bytes]) -> Option<VecDeque<Bytes>> {
     Some(stream)
 }
 
-/// A run ends where the address of an object says, so that a changed object moves no other end.
-fn run_length(pieces: &[Bytes]) -> usize {
-    let mut bytes = 0;
-    let last = pieces.iter().position(|piece| {
-        bytes += piece.len();
-        let drawn = BuildHasherDefault::<DefaultHasher>::new().hash_one(piece.as_ptr()).is_multiple_of(32);
-        bytes >= RUN_BYTES || (drawn && piece.len() > ",{".len())
-    });
-    last.map_or(pieces.len(), |last| last + 1)
-}
-
 /// Deflate blocks that begin and end at a whole byte, and are not the last (RFC 1951 §3.2.3).
 struct Run {
     blocks: Bytes,
     sum: Crc,
-    /// While they are held, no other bytes get their addresses.
-    _pieces: Vec<Bytes>,
 }
 
-/// Address and length of each piece.
-type Places = Vec<(usize, usize)>;
-
 impl Run {
-    fn of(pieces: &[Bytes], encoder: &mut DeflateEncoder<Vec<u8>>) -> Option<Arc<Self>> {
-        static KEPT: LazyLock<Cache<Places, Arc<Run>>> = LazyLock::new(|| Cache::new(RUNS_KEPT));
-        let places: Places = pieces.iter().map(|piece| (piece.as_ptr().addr(), piece.len())).collect();
-        if let Some(run) = KEPT.get(&places) {
-            return Some(run);
-        }
+    fn of(pieces: &[Bytes], encoder: &mut DeflateEncoder<Vec<u8>>) -> std::io::Result<Arc<Self>> {
         let plain = if let [only] = pieces { only.clone() } else { pieces.concat().into() };
         let mut sum = Crc::new();
         sum.update(&plain);
-        encoder.write_all(&plain).and_then(|()| encoder.flush()).ok()?;
+        encoder.write_all(&plain)?;
+        encoder.flush()?;
         let blocks = std::mem::take(encoder.get_mut()).into_boxed_slice().into();
-        encoder.reset(Vec::new()).ok()?;
-        let is_small = plain.len() <= RUN_BYTES + RUN_BYTES / 8;
-        drop(plain);
-        // What only this answer holds never comes again.
-        let comes_again = is_small && !pieces.iter().any(Bytes::is_unique);
-        let run = Arc::new(Self { blocks, sum, _pieces: pieces.to_vec() });
-        if comes_again {
-            KEPT.put(places, Arc::clone(&run));
-        }
-        Some(run)
+        encoder.reset(Vec::new())?;
+        Ok(Arc::new(Self { blocks, sum }))
     }
 }
 
@@ -118,9 +90,6 @@ impl Run {
 const HEAD: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 /// Empty, with fixed codes.
 const LAST_BLOCK: &[u8] = &[3, 0];
-const RUN_BYTES: usize = 64 << 10;
-/// In each of the cache's two generations: together at most 72 MiB of objects, and their compressed form.
-const RUNS_KEPT: usize = 512;
 
 #[cfg(test)]
 mod tests {

@@ -72,7 +72,7 @@ impl Spoken {
 }
 
 /// The version of `meta.k8s.io` that a transformed answer speaks. Both have the same fields.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum MetaVersion {
     /// `meta.k8s.io/v1`.
     V1,
@@ -92,7 +92,7 @@ impl MetaVersion {
 }
 
 /// What of an object is answered.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Shape {
     /// The object as it is stored.
     Whole,

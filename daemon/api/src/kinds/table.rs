@@ -7,18 +7,19 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::{Buf, Bytes};
 use hanse_base::id::Revision;
 use hanse_schema::convert::{from_stored, is_converted};
 use hanse_schema::kind::Kind;
-use hanse_schema::protobuf::{self, Unencodable};
+use hanse_schema::protobuf::{self, ListEncoder, Unencodable};
 use hanse_schema::table::{cells, column_definitions};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use crate::http::derived::{Derived, runs};
 use crate::http::negotiate::{Format, MetaVersion, Shape};
 use crate::http::status::Failure;
 use crate::kinds::stored_object::parsed;
@@ -89,6 +90,12 @@ pub(crate) struct Shaper {
     is_protobuf: bool,
 }
 
+/// Version, shape, and whether it is protobuf.
+pub(crate) type ShapedAs = (String, Shape, bool);
+
+/// Shorter lists would push the runs of long ones out of the cache.
+const KEPT_ITEMS_MIN: usize = 100;
+
 impl From<Unencodable> for Failure {
     fn from(error: Unencodable) -> Self {
         Self::Internal(format!("an object cannot be written as protobuf: {error}"))
@@ -158,7 +165,7 @@ impl Shaper {
     pub(crate) fn list(&self, head: &ListHead, stored: Vec<Bytes>) -> Result<VecDeque<Bytes>, Failure> {
         let metadata = head.to_json();
         if self.is_protobuf {
-            return self.protobuf_list(&metadata, stored.iter());
+            return self.protobuf_list(&metadata, &stored);
         }
         let api_version = self.kind.api_version();
         let name = &self.kind.list_kind;
@@ -197,23 +204,32 @@ impl Shaper {
         Ok(pieces.end())
     }
 
-    fn protobuf_list<'a>(
-        &self,
-        metadata: &Value,
-        stored: impl Iterator<Item = &'a Bytes>,
-    ) -> Result<VecDeque<Bytes>, Failure> {
-        let metadata = metadata.to_string();
-        let list = match self.shape {
+    /// Shapers with equal forms make the same of an object. Tables have none: they show ages.
+    pub(crate) fn form(&self) -> Option<ShapedAs> {
+        (!matches!(self.shape, Shape::Table(_))).then(|| (self.kind.api_version(), self.shape, self.is_protobuf))
+    }
+
+    fn protobuf_list(&self, metadata: &Value, stored: &[Bytes]) -> Result<VecDeque<Bytes>, Failure> {
+        static KEPT: LazyLock<Derived<ShapedAs, Bytes>> = LazyLock::new(|| Derived::new(72 << 20));
+        let encoder = match self.shape {
             Shape::PartialMetadata(_) => return Err(self.is_a_list()),
-            Shape::PartialMetadataList(_) => {
-                protobuf::encode_partial_list(metadata.as_bytes(), stored.map(AsRef::as_ref))?
-            }
-            Shape::Whole | Shape::Table(_) => {
-                let shown = stored.map(|object| self.whole(object)).collect::<Result<Vec<_>, _>>()?;
-                protobuf::encode_list(&self.kind, metadata.as_bytes(), shown.iter().map(AsRef::as_ref))?
-            }
+            Shape::PartialMetadataList(_) => ListEncoder::partial(),
+            Shape::Whole | Shape::Table(_) => ListEncoder::of(&self.kind)?,
         };
-        Ok(VecDeque::from([Bytes::from(list)]))
+        let encode = |run: &[Bytes]| -> Result<Bytes, Failure> {
+            let shown = run.iter().map(|object| self.whole(object)).collect::<Result<Vec<_>, _>>()?;
+            Ok(encoder.items(&shown)?.into_boxed_slice().into())
+        };
+        let mut pieces = match self.form() {
+            Some(form) if stored.len() >= KEPT_ITEMS_MIN => {
+                runs(stored).map(|run| KEPT.get(form.clone(), run, || encode(run))).collect::<Result<_, _>>()?
+            }
+            _ => VecDeque::from([encode(stored)?]),
+        };
+        let (head, end) = encoder.around(metadata.to_string().as_bytes(), pieces.iter().map(Bytes::len).sum())?;
+        pieces.push_front(head.into());
+        pieces.push_back(Bytes::from_static(end));
+        Ok(pieces)
     }
 
     fn is_a_list(&self) -> Failure {
@@ -367,8 +383,8 @@ mod tests {
     use hanse_schema::kind::{Kind, by_plural};
     use serde_json::{Value, json};
 
-    use super::{Include, ListHead, Shaper};
-    use crate::http::negotiate::{MetaVersion, Shape};
+    use super::{Include, ListEncoder, ListHead, Shaper};
+    use crate::http::negotiate::{Format, MetaVersion, Shape};
 
     const V1: MetaVersion = MetaVersion::V1;
 
@@ -393,6 +409,25 @@ mod tests {
         let head = ListHead { revision: Revision(9), continue_token: Some("t".into()), remaining: Some(3) };
         let pieces = Shaper::new(config_maps(), shape, include).at(120_000).list(&head, objects.to_vec()).unwrap();
         json(&pieces.iter().flatten().copied().collect::<Vec<u8>>())
+    }
+
+    #[test]
+    fn a_list_in_protobuf_is_encoded_again_only_around_what_has_changed() {
+        let head = ListHead { revision: Revision(9), continue_token: None, remaining: None };
+        let (kind, mut objects) = (config_maps(), (0..2_000).map(|number| stored("a", number)).collect::<Vec<_>>());
+        for (shape, encoder) in
+            [(Shape::Whole, ListEncoder::of(&kind).unwrap()), (Shape::PartialMetadataList(V1), ListEncoder::partial())]
+        {
+            let shaper = Shaper::new(config_maps(), shape, Include::None).written_as(Format::Protobuf);
+            let before = shaper.list(&head, objects.clone()).unwrap();
+            objects.insert(700, stored("b", 1));
+            let after = Vec::from(shaper.list(&head, objects.clone()).unwrap());
+            let items = encoder.items(&objects).unwrap();
+            let (start, end) = encoder.around(br#"{"resourceVersion":"9"}"#, items.len()).unwrap();
+            assert!(after.concat() == [&start, &items, end].concat());
+            let new = after.iter().filter(|run| before.iter().all(|old| old.as_ptr() != run.as_ptr()));
+            assert!(new.count() < after.len() / 2);
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-use super::{Unencodable, decode, decode_type, encode, encode_list, encode_partial, encode_type, speaks, watch_frame};
+use super::{ListEncoder, Unencodable, decode, decode_type, encode, encode_partial, encode_type, speaks, watch_frame};
 use crate::decode::{self, DecodeError, FieldValidation};
 use crate::field::used_types;
 use crate::kind::{Kind, by_kind};
@@ -83,10 +83,11 @@ fn lists_partial_objects_and_watches_have_the_form_of_upstream() {
     let metadata = "0a0b0a01615a060a016c120176";
     let item = format!("{metadata}12060a016b120176");
     let of = |text: &str| text.replace(' ', "");
-    let list =
-        encode_list(config_map(), br#"{"resourceVersion":"7","remainingItemCount":2}"#, [&object[..], &object[..]]);
+    let list = ListEncoder::of(config_map()).unwrap();
+    let items = list.items(&[object, object]).unwrap();
+    let (head, end) = list.around(br#"{"resourceVersion":"7","remainingItemCount":2}"#, items.len()).unwrap();
     assert_eq!(
-        hex_of(&list.unwrap()),
+        hex_of(&[&head, &items, end].concat()),
         of(&format!(
             "6b387300 0a13 0a027631 120d436f6e6669674d61704c697374 1235 0a05 120137 2002 1215{item} 1215{item} 1a00 2200"
         ))

@@ -49,7 +49,12 @@ impl Writer {
 
     /// Puts the length before what was written since the field began. That moves it, but most messages are small.
     pub(super) fn close(&mut self, open: Open) {
-        let length = self.bytes.len().saturating_sub(open.start);
+        self.close_before(open, 0);
+    }
+
+    /// As [`Self::close`], for a field of which so many bytes are still to come.
+    pub(super) fn close_before(&mut self, open: Open, rest: usize) {
+        let length = self.bytes.len().saturating_sub(open.start) + rest;
         if let (Ok(short @ 0..0x80), start) = (u8::try_from(length), open.start) {
             self.bytes.insert(start, short);
             return;

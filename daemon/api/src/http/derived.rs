@@ -1,0 +1,75 @@
+//! Keeps what is computed from stored bytes. They never change, so their addresses say what they are.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::cache::Cache;
+
+const RUN_BYTES: usize = 64 << 10;
+/// What is computed from more bytes is not kept.
+const SOURCE_BYTES_MAX: usize = 72 << 10;
+
+/// Address and length of each piece.
+type Places = Vec<(usize, usize)>;
+
+/// Values by their form and their source. While it holds the source, no other bytes get its addresses.
+pub(crate) struct Derived<F, V>(Cache<(F, Places), (V, Arc<[Bytes]>)>);
+
+impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
+    /// Holds at most so many bytes of sources, and their values.
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self(Cache::new(bytes / SOURCE_BYTES_MAX / 2))
+    }
+
+    /// `compute` may depend on nothing but the form and the source.
+    pub(crate) fn get<E>(&self, form: F, source: &[Bytes], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
+        let key = (form, source.iter().map(|piece| (piece.as_ptr().addr(), piece.len())).collect());
+        if let Some((value, _)) = self.0.get(&key) {
+            return Ok(value);
+        }
+        let value = compute()?;
+        // What only the caller holds never comes again.
+        if source.iter().map(Bytes::len).sum::<usize>() <= SOURCE_BYTES_MAX && !source.iter().any(Bytes::is_unique) {
+            self.0.put(key, (value.clone(), source.into()));
+        }
+        Ok(value)
+    }
+}
+
+/// Cuts a list into runs of some 30 objects. A run ends where the address or the size of a piece says, so that a changed object
+/// moves no other end.
+pub(crate) fn runs(pieces: &[Bytes]) -> impl Iterator<Item = &[Bytes]> {
+    let mut bytes = 0;
+    pieces.chunk_by(move |piece, next| {
+        bytes += piece.len();
+        let drawn = || BuildHasherDefault::<DefaultHasher>::new().hash_one(piece.as_ptr()).is_multiple_of(32);
+        let ends =
+            bytes + next.len() > RUN_BYTES || piece.len() >= RUN_BYTES / 2 || (piece.len() > ",{".len() && drawn());
+        if ends {
+            bytes = 0;
+        }
+        !ends
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::{Derived, SOURCE_BYTES_MAX};
+
+    #[test]
+    fn only_the_same_form_of_small_shared_bytes_is_kept() {
+        let derived = Derived::new(1 << 20);
+        let get = |form: u8, source: Bytes, value: u32| derived.get(form, &[source], || Ok::<_, ()>(value)).unwrap();
+        // The allocator would hand the same address out again.
+        for round in 0..100 {
+            let (small, large) = (Bytes::from(vec![1; 9]), Bytes::from(vec![1; SOURCE_BYTES_MAX + 1]));
+            assert_eq!([get(0, small.clone(), round), get(0, small.clone(), 500)], [round; 2]);
+            assert_eq!([get(1, small.clone(), 501), get(0, small.slice(..8), 502)], [501, 502]);
+            assert_eq!([get(0, large.clone(), 1), get(0, large.clone(), 2)], [1, 2]);
+        }
+    }
+}
