@@ -12,7 +12,7 @@
 mod definition;
 
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -33,11 +33,12 @@ use crate::context::metrics::WatchEnd;
 use crate::context::services::{Services, Slot};
 use crate::http::answer::STATUS_KIND;
 use crate::http::body::{Answer, Body, BodyError};
+use crate::http::derived::Derived;
 use crate::http::negotiate::Format;
 use crate::http::query::{ListOptions, WantedRevision};
 use crate::http::status::Failure;
 use crate::kinds::logical_cluster;
-use crate::kinds::table::{INITIAL_EVENTS_END, Shaper};
+use crate::kinds::table::{INITIAL_EVENTS_END, ShapedAs, Shaper};
 use crate::kinds::view::View;
 use crate::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_PATIENCE, WATCH_PATIENCE};
 use crate::verbs::call::Call;
@@ -199,8 +200,9 @@ impl Lines {
         self.made(EventKind::Deleted.as_str(), &bytes)
     }
 
-    /// The line that all watchers of the stored form share, or one in the form asked for.
+    /// The line in the form asked for. All watchers of a form share it, except for tables and converted versions.
     async fn shown(&mut self, event: &Event) -> Result<Bytes, Failure> {
+        static KEPT: LazyLock<Derived<ShapedAs, Bytes>> = LazyLock::new(|| Derived::new(16 << 20));
         if event.kind == EventKind::Deleted
             && let Some(previous) = event.previous.as_ref().filter(|previous| !self.view.passes(previous))
         {
@@ -209,7 +211,12 @@ impl Lines {
         if self.shaper.is_identity() && self.view.passes(&event.object) {
             return Ok(event.line());
         }
-        self.object(event.kind.as_str(), &event.object).await
+        match self.shaper.form() {
+            Some(form) if self.view.passes(&event.object) => {
+                KEPT.get(form, &[event.line()], || self.made(event.kind.as_str(), &event.object.bytes()))
+            }
+            _ => self.object(event.kind.as_str(), &event.object).await,
+        }
     }
 
     async fn object(&mut self, event_type: &str, object: &Object) -> Result<Bytes, Failure> {
