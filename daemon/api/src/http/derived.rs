@@ -14,8 +14,11 @@ const SOURCE_BYTES_MAX: usize = 72 << 10;
 /// Address and length of each piece.
 type Places = Vec<(usize, usize)>;
 
-/// Values by their form and their source. While it holds the source, no other bytes get its addresses.
-pub(crate) struct Derived<F, V>(Cache<(F, Places), (V, Arc<[Bytes]>)>);
+/// A value with its source. While that is held, no other bytes get its addresses.
+type Held<V> = (V, Arc<[Bytes]>);
+
+/// Values by their form and their source.
+pub(crate) struct Derived<F, V>(Cache<(F, Places), Held<V>>);
 
 impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
     /// Holds at most so many bytes of sources, and their values.
