@@ -166,7 +166,7 @@ pub fn signing_request(der: &[u8]) -> bool {
 }
 
 /// What another region says of who belongs to it: what is news is applied.
-pub fn tidings(bytes: &[u8]) -> bool {
+pub fn rosters(bytes: &[u8]) -> bool {
     let home = home("eu");
     let (own, from) = (region("eu"), GroupId::new("us").expect("it is a name"));
     let notice = Notice { version: 1, bytes: Bytes::copy_from_slice(bytes) };

@@ -34,7 +34,7 @@ use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
 use crate::members::format::{allowed, is_held};
 use crate::members::join_token::Grant;
-use crate::members::step::{Scene, Step};
+use crate::members::step::{LeaderView, Step};
 use crate::members::verbs::{Verbs, Wish, leader_of};
 use crate::peers::forwarding::Forwarding;
 use crate::peers::peer_access::PeerAccess;
@@ -254,7 +254,7 @@ impl Overview {
     fn waits(&self, raft: &GroupStatus) -> Option<String> {
         let view = self.home.view();
         let roster = view.membership().roster().filter(|_| raft.role == Role::Leader)?;
-        match Scene::of(raft, roster).step() {
+        match LeaderView::of(raft, roster).step() {
             Step::Wait(why) => Some(why),
             _ => None,
         }

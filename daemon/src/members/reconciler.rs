@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::config::Config;
-use crate::members::step::{Scene, Step};
+use crate::members::step::{LeaderView, Step};
 use crate::peers::directory::{Directories, Directory};
 use crate::peers::peer_access::guests;
 use crate::replica::lineage;
@@ -52,7 +52,7 @@ impl Reconciler {
         while *leads.borrow_and_update() {
             let membership = Arc::clone(self.home.view().membership());
             let step = match membership.roster() {
-                Some(roster) => Scene::of(&self.group.status(), roster).step(),
+                Some(roster) => LeaderView::of(&self.group.status(), roster).step(),
                 None => Step::Done,
             };
             match &step {

@@ -14,7 +14,7 @@ use hanse_store::roster::Roster;
 
 /// What a leader sees of its group.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Scene<'a> {
+pub(crate) struct LeaderView<'a> {
     /// The leader itself.
     pub(crate) me: DaemonId,
     /// What is wanted.
@@ -44,8 +44,8 @@ pub(crate) enum Step {
     Done,
 }
 
-impl<'a> Scene<'a> {
-    /// The scene that a status shows.
+impl<'a> LeaderView<'a> {
+    /// The view that a status gives.
     pub(crate) fn of(status: &'a GroupStatus, roster: &'a Roster) -> Self {
         let GroupStatus { daemon, voter_sets, learners, followers, .. } = status;
         Self { me: *daemon, roster, voter_sets, learners, followers }
@@ -192,7 +192,7 @@ mod tests {
     use hanse_raft::status::FollowerStatus;
     use hanse_store::roster::{Member, MemberRole, Removed, Roster};
 
-    use super::{LAG_ENTRIES_MAX, Scene, Step};
+    use super::{LAG_ENTRIES_MAX, LeaderView, Step};
 
     /// A roster from `1v 2l 3d -4`: voter, learner, drained voter, removed.
     fn roster(text: &str) -> Roster {
@@ -238,9 +238,14 @@ mod tests {
     fn step(wanted: &str, voters: &str, learners: &str, seen: &str) -> Step {
         let sets: Vec<_> = voters.split('|').map(set).collect();
         let (roster, learners, followers) = (roster(wanted), set(learners), followers(seen));
-        let scene =
-            Scene { me: DaemonId(1), roster: &roster, voter_sets: &sets, learners: &learners, followers: &followers };
-        scene.step()
+        let view = LeaderView {
+            me: DaemonId(1),
+            roster: &roster,
+            voter_sets: &sets,
+            learners: &learners,
+            followers: &followers,
+        };
+        view.step()
     }
 
     fn votes(text: &str) -> Step {
@@ -289,9 +294,14 @@ mod tests {
     fn who_is_to_lead_must_vote_be_there_and_keep_up() {
         let (roster, learners, followers) = (roster("1v 2v 3v 4v 5l 6d 7v"), set("5 6 7"), followers("2 3- 4+ 5 6 7"));
         let sets = [set("1 2 3 4")];
-        let scene =
-            Scene { me: DaemonId(1), roster: &roster, voter_sets: &sets, learners: &learners, followers: &followers };
-        assert_eq!(scene.can_lead(DaemonId(2)), Ok(()));
+        let view = LeaderView {
+            me: DaemonId(1),
+            roster: &roster,
+            voter_sets: &sets,
+            learners: &learners,
+            followers: &followers,
+        };
+        assert_eq!(view.can_lead(DaemonId(2)), Ok(()));
         let refused = [
             (3, "d3 has not been heard"),
             (4, "d4 is 257 entries behind"),
@@ -300,7 +310,7 @@ mod tests {
             (7, "d7 has no vote yet: wait until it has caught up"),
         ];
         for (daemon, why) in refused {
-            assert_eq!(scene.can_lead(DaemonId(daemon)), Err(why.to_owned()));
+            assert_eq!(view.can_lead(DaemonId(daemon)), Err(why.to_owned()));
         }
     }
 
@@ -333,9 +343,14 @@ mod tests {
                     };
                     let followers: BTreeMap<_, _> = others.map(|daemon| (*daemon, status)).collect();
                     let sets = [voters.clone()];
-                    let scene =
-                        Scene { me, roster: &roster, voter_sets: &sets, learners: &learners, followers: &followers };
-                    match scene.step() {
+                    let view = LeaderView {
+                        me,
+                        roster: &roster,
+                        voter_sets: &sets,
+                        learners: &learners,
+                        followers: &followers,
+                    };
+                    match view.step() {
                         Step::Add(daemon) => assert!(learners.insert(daemon)),
                         Step::Remove(daemon) => assert!(learners.remove(&daemon)),
                         Step::HandOver(daemon) => {

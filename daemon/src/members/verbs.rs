@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use crate::config::{Config, group_of};
 use crate::members::order::{Force, Role};
-use crate::members::step::Scene;
+use crate::members::step::LeaderView;
 use crate::peers::forwarding::Forwarding;
 use crate::replica::workspace_tree::heads;
 use crate::status::{DaemonStatus, FederationStatus, Head, Question};
@@ -140,12 +140,12 @@ impl Verbs {
         if status.role != RaftRole::Leader {
             return Err(MembershipError::NotLeader { leader: status.leader }.to_string());
         }
-        let scene = Scene::of(&status, roster);
+        let view = LeaderView::of(&status, roster);
         let wanted: BTreeSet<DaemonId> = roster.voters().map(|member| member.daemon).collect();
         let named = to.map(DaemonId);
         let to = match named {
-            Some(to) => scene.can_lead(to).map(|()| to)?,
-            None => scene
+            Some(to) => view.can_lead(to).map(|()| to)?,
+            None => view
                 .successor(&status.voters, &wanted)
                 .ok_or_else(|| "there is no other voter that could lead now: look at `hanse members`".to_owned())?,
         };

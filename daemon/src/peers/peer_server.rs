@@ -120,8 +120,8 @@ impl PeerServer {
                     // Dropping the stream tells the other end at once.
                     Some(arrived) if streams.len() >= STREAMS_MAX => arrived.stream.reset(),
                     Some(arrived) => {
-                        let (lanes, stop) = (Arc::clone(&self), stop.clone());
-                        streams.spawn(async move { lanes.serve(arrived, stop).await });
+                        let (server, stop) = (Arc::clone(&self), stop.clone());
+                        streams.spawn(async move { server.serve(arrived, stop).await });
                     }
                     None => break,
                 },

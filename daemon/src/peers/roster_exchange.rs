@@ -19,7 +19,7 @@ mod v1 {
     use super::{Deserialize, RegionName, Roster, Serialize};
 
     #[derive(Serialize, Deserialize)]
-    pub(super) struct Tidings {
+    pub(super) struct Rosters {
         pub(super) roster: Roster,
         pub(super) introductions: Vec<(RegionName, Roster)>,
         pub(super) removed: Vec<RegionName>,
@@ -40,8 +40,8 @@ pub(crate) fn notice(membership: &Membership, known: u64) -> Option<Notice> {
     };
     let introductions = membership.neighbours().iter().map(introduction).collect();
     let removed = membership.removed_regions().iter().cloned().collect();
-    let tidings = v1::Tidings { roster, introductions, removed };
-    let bytes = postcard::to_extend(&tidings, vec![VERSION]).expect("rosters can be written to memory");
+    let rosters = v1::Rosters { roster, introductions, removed };
+    let bytes = postcard::to_extend(&rosters, vec![VERSION]).expect("rosters can be written to memory");
     Some(Notice { version, bytes: Bytes::from(bytes) })
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn news(
 ) -> Result<Vec<MembershipChange>, String> {
     let unreadable = || "a notice cannot be read: is the other region of another version?".to_owned();
     let Some((&VERSION, rest)) = notice.bytes.split_first() else { return Err(unreadable()) };
-    let Ok((tidings, [])) = postcard::take_from_bytes::<v1::Tidings>(rest) else { return Err(unreadable()) };
+    let Ok((rosters, [])) = postcard::take_from_bytes::<v1::Rosters>(rest) else { return Err(unreadable()) };
     let region = region_of(from);
     let (mut changes, mut owners) = (Vec::new(), owners(own, membership));
     let mut take = |region: RegionName, roster: Roster, members_max: usize| {
@@ -71,10 +71,10 @@ pub(crate) fn news(
         changes.push(MembershipChange::SetNeighbour { region, roster });
     };
     let known = |region: &RegionName| membership.neighbours().get(region);
-    if known(&region).is_none_or(|known| known.version < tidings.roster.version) && tidings.roster.version > 0 {
-        take(region.clone(), tidings.roster, REGION_MEMBERS_MAX);
+    if known(&region).is_none_or(|known| known.version < rosters.roster.version) && rosters.roster.version > 0 {
+        take(region.clone(), rosters.roster, REGION_MEMBERS_MAX);
     }
-    for (other, roster) in tidings.introductions {
+    for (other, roster) in rosters.introductions {
         let is_news = other != *own && other != region && known(&other).is_none();
         if is_news && !membership.removed_regions().contains(&other) {
             take(other, Roster { version: 0, ..roster }, CONTACTS_MAX);
@@ -82,7 +82,7 @@ pub(crate) fn news(
     }
     if region == *founder {
         let held = membership.removed_regions();
-        let gone = tidings.removed.into_iter().filter(|gone| !held.contains(gone) && gone != founder && gone != own);
+        let gone = rosters.removed.into_iter().filter(|gone| !held.contains(gone) && gone != founder && gone != own);
         for region in gone.take(REMOVED_REGIONS_MAX.saturating_sub(held.len())) {
             // Only a region that is known can be removed. One without members is nobody to talk to meanwhile.
             if known(&region).is_none() {

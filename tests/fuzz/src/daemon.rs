@@ -23,7 +23,8 @@ pub(crate) const TARGETS: &[Target] = &[
     },
     Target { name: "join", run: fuzzing::join, seeds: joins },
     Target { name: "signing-request", run: fuzzing::signing_request, seeds: || vec![SIGNING_REQUEST.clone()] },
-    Target { name: "tidings", run: fuzzing::tidings, seeds: || vec![fuzzing::a_notice()] },
+    // The samples of format 1 have this name.
+    Target { name: "tidings", run: fuzzing::rosters, seeds: || vec![fuzzing::a_notice()] },
     Target { name: "status", run: fuzzing::status, seeds: statuses },
     Target { name: "daemon-status", run: fuzzing::daemon_status, seeds: || vec![fuzzing::a_daemon_status()] },
 ];

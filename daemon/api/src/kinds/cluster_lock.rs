@@ -52,16 +52,16 @@ mod tests {
 
     #[tokio::test]
     async fn one_cluster_waits_for_its_own_writer_only_and_nothing_is_kept() {
-        let turns = ClusterLocks::default();
+        let locks = ClusterLocks::default();
         let id = |number: usize| ClusterId::new(&format!("c{number}")).unwrap();
-        let first = turns.take(&id(0)).await;
-        assert!(turns.line(&id(0)).try_lock().is_err(), "it is somebody's turn");
-        drop(turns.take(&id(1)).await);
+        let first = locks.take(&id(0)).await;
+        assert!(locks.line(&id(0)).try_lock().is_err(), "it is somebody's turn");
+        drop(locks.take(&id(1)).await);
         drop(first);
-        drop(turns.take(&id(0)).await);
+        drop(locks.take(&id(0)).await);
         for number in 0..10 * LINES_KEPT {
-            drop(turns.take(&id(number)).await);
+            drop(locks.take(&id(number)).await);
         }
-        assert!(turns.by_cluster.lock().unwrap().len() <= LINES_KEPT);
+        assert!(locks.by_cluster.lock().unwrap().len() <= LINES_KEPT);
     }
 }

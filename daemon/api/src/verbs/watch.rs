@@ -45,7 +45,7 @@ use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
 use crate::verbs::selection::Selection;
-use definition::{Definition, Standing};
+use definition::{Change, Definition};
 
 /// Opens the stream.
 pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
@@ -353,10 +353,10 @@ impl Watch {
     }
 
     /// How what is shown is defined now.
-    fn standing(&mut self) -> Standing {
+    fn definition_change(&mut self) -> Change {
         self.definition
             .as_ref()
-            .map_or(Standing::Same, |definition| definition.standing(&self.lines.services, &mut self.lines.view))
+            .map_or(Change::None, |definition| definition.change(&self.lines.services, &mut self.lines.view))
     }
 
     /// The last bookmark lets a quiet watch resume from now, and not from its last event.
@@ -387,14 +387,14 @@ impl Watch {
 
     async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         loop {
-            let standing = self.standing();
-            if standing == Standing::Changed {
+            let change = self.definition_change();
+            if change == Change::Redefined {
                 return Ok(self.redefined());
             }
             if let Some(chunk) = self.initial_chunk().await? {
                 return Ok(Some(chunk));
             }
-            if let Standing::Gone(revision) = standing {
+            if let Change::Removed(revision) = change {
                 return self.last_events(revision).await;
             }
             // What ends a stream goes before what it carries, so that a busy one ends, too.
@@ -407,7 +407,7 @@ impl Watch {
             };
             let batch = match woken {
                 // What it holds may have been written after the change.
-                Woken::Batch(Ok(_)) if self.standing() == Standing::Changed => return Ok(self.redefined()),
+                Woken::Batch(Ok(_)) if self.definition_change() == Change::Redefined => return Ok(self.redefined()),
                 Woken::Batch(Ok(batch)) => batch,
                 Woken::Definition(Ok(_)) => continue,
                 Woken::Definition(Err(_)) => return Ok(self.redefined()),

@@ -48,7 +48,7 @@ impl Definition {
     }
 
     /// What it says of the kind now. It is looked up where the stream's events come from: it is not older than any of them.
-    pub(super) fn standing(&self, services: &Services, view: &mut View) -> Standing {
+    pub(super) fn change(&self, services: &Services, view: &mut View) -> Change {
         let (state, kind) = (services.federation.local().hub().view(), view.kind());
         match self
             .consumer
@@ -57,27 +57,27 @@ impl Definition {
         {
             Some(Some(key)) if key == self.key => {}
             // Another binding has taken the objects over.
-            Some(Some(key)) if key.namespace() == self.key.namespace() => return Standing::Changed,
-            Some(_) => return Standing::Gone(state.revision()),
+            Some(Some(key)) if key.namespace() == self.key.namespace() => return Change::Redefined,
+            Some(_) => return Change::Removed(state.revision()),
             None => {}
         }
         match state.get(&self.key) {
-            None => return Standing::Gone(state.revision()),
-            Some(object) if object.revision() == view.found().since => return Standing::Same,
+            None => return Change::Removed(state.revision()),
+            Some(object) if object.revision() == view.found().since => return Change::None,
             Some(_) => {}
         }
         let found = services.definitions.at(&state, &self.key, &kind.version);
-        if found.is_some_and(|found| view.renew(&found)) { Standing::Same } else { Standing::Changed }
+        if found.is_some_and(|found| view.renew(&found)) { Change::None } else { Change::Redefined }
     }
 }
 
 /// What has become of a definition since a stream began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum Change {
     /// It says the same of the kind.
-    Same,
+    None,
     /// It says something else.
-    Changed,
+    Redefined,
     /// It is not there in the state of this revision, and neither are its objects.
-    Gone(Revision),
+    Removed(Revision),
 }
