@@ -1,15 +1,17 @@
-//! Cordons a region or sets its limits. A write to a copy is tried on the copy, and what it would change goes to the owner as a patch.
+//! Cordons a region or sets its limits. A write to a copy waits until the copy is current, and is tried on it. What it would change
+//! goes to the owner as a patch.
 
 use bytes::Bytes;
 use hanse_base::id::GroupId;
 use hanse_schema::metadata;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, StatusCode};
+use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use super::{Sender, merge};
 use crate::context::Context;
-use crate::federation::envelope::carried_answer;
+use crate::federation::envelope::{carried_answer, carried_headers};
 use crate::http::answer::whole;
 use crate::http::body::Answer;
 use crate::http::query::Query;
@@ -33,31 +35,52 @@ pub(crate) async fn write(call: &Call<'_>, sender: &Sender<'_>, body: &mut Reque
         return verbs::answer(call, body).await;
     }
     let form = Form::of(call)?;
+    let owner = GroupId::new(metadata::label(&old, "region").unwrap_or(name))
+        .map_err(|error| Failure::Internal(error.to_string()))?;
+    let answer = at_owner((call, sender, &owner), None).await?;
+    if answer.status() != StatusCode::OK {
+        return Ok(answer);
+    }
+    let original = answer.into_body().collect().await.map_err(|error| Failure::OutOfReach(error.to_string()))?;
+    // Compared with an older copy, a write that undoes the last one would seem to change nothing.
+    let old = shown(call, name, &parsed(&original.to_bytes())?).await.ok_or_else(|| {
+        Failure::Unavailable(format!("the last change of the Shard {name} has not arrived here, please try again"))
+    })?;
     let mut headers = call.headers.clone();
     headers.remove(ACCEPT);
     let dry_run = format!("dryRun=All&{}", sender.request.raw_query);
     let new = parsed(&whole(again(call, (call.path, &dry_run, &headers), body).await?.into_body())?)?;
-    let patch = Bytes::from(changes(&old, &new).to_string());
-    let owner = GroupId::new(metadata::label(&old, "region").unwrap_or(name))
-        .map_err(|error| Failure::Internal(error.to_string()))?;
-    if owner == *call.home.group() {
-        let path = ResourcePath { name: Some(owner.to_string()), verb: Verb::Patch, ..call.path.clone() };
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(MERGE_PATCH));
-        again(call, (&path, "", &headers), &mut RequestBody::Whole(patch)).await?;
-    } else {
-        let mut carried = sender.carried(call, "PATCH", "", patch)?;
-        carried.target = format!("/services/admin/apis/core.kcp.io/v1alpha1/shards/{owner}");
-        carried.headers.retain(|(name, _)| name != CONTENT_TYPE.as_str());
-        carried.headers.push((CONTENT_TYPE.as_str().to_owned(), MERGE_PATCH.to_owned()));
-        let answer = call.services.federation.carry(&owner, carried).await?;
-        if answer.status != StatusCode::OK.as_u16() {
-            return Ok(carried_answer(answer));
-        }
+    let answer = at_owner((call, sender, &owner), Some(changes(&old, &new))).await?;
+    if answer.status() != StatusCode::OK {
+        return Ok(answer);
     }
-    let shows = |state: &_| shard::get(state, name).filter(|shown| changes(shown, &new) == json!({}));
-    let shown =
-        merge::until(call.home, shard::scope(), |state| shows(state).is_some()).await.and_then(|state| shows(&state));
-    form.object(StatusCode::OK, &shown.unwrap_or(new).to_string().into())
+    form.object(StatusCode::OK, &shown(call, name, &new).await.unwrap_or(new).to_string().into())
+}
+
+/// The copy as soon as it has the settings of `wanted`; `None` when they do not arrive in time.
+async fn shown(call: &Call<'_>, name: &str, wanted: &Value) -> Option<Value> {
+    let shows = |state: &_| shard::get(state, name).filter(|shown| changes(shown, wanted) == json!({}));
+    merge::until(call.home, shard::scope(), |state| shows(state).is_some()).await.and_then(|state| shows(&state))
+}
+
+/// Reads the owner's own Shard, or writes a merge patch to it.
+async fn at_owner(
+    (call, sender, owner): (&Call<'_>, &Sender<'_>, &GroupId),
+    patch: Option<Value>,
+) -> Result<Answer, Failure> {
+    let (verb, method) = if patch.is_some() { (Verb::Patch, "PATCH") } else { (Verb::Get, "GET") };
+    let body = patch.map(|patch| Bytes::from(patch.to_string())).unwrap_or_default();
+    let mut headers = call.headers.clone();
+    headers.remove(ACCEPT);
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(MERGE_PATCH));
+    if owner == call.home.group() {
+        let path = ResourcePath { name: Some(owner.to_string()), verb, ..call.path.clone() };
+        return again(call, (&path, "", &headers), &mut RequestBody::Whole(body)).await;
+    }
+    let mut carried = sender.carried(call, method, "", body)?;
+    carried.target = format!("/services/admin/apis/core.kcp.io/v1alpha1/shards/{owner}");
+    carried.headers = carried_headers(&headers);
+    Ok(carried_answer(call.services.federation.carry(owner, carried).await?))
 }
 
 /// The verb with another path, query and headers.

@@ -76,3 +76,17 @@ async fn cordons_and_limits_are_set_in_any_region_and_steer_new_workspaces() {
     assert_eq!(placed(us, json!({"region": "us"})).await, "us");
     assert!(placed(us, json!({"region": "us"})).await.contains("has reached its limit"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_write_through_a_copy_that_is_behind_is_not_lost() {
+    let all = tenants().await;
+    let (eu, us, path) = (&all[0], &all[1], format!("{ADMIN}/us"));
+    settle(&all).await;
+    let cordon = |value: Value| json!({"metadata": {"annotations": {CORDON: value}}});
+    us.merge(&path, &cordon("true".into())).await.expect(200);
+    let uncordon = cordon(Value::Null);
+    assert!(eu.merge(&path, &uncordon).await.failure(503).contains("has not arrived here"));
+    let (answer, ()) = tokio::join!(eu.merge(&path, &uncordon), settle(&all));
+    answer.expect(200);
+    assert_eq!(us.get(&path).await.expect(200)["metadata"]["annotations"][CORDON], Value::Null);
+}
