@@ -66,6 +66,16 @@ impl Admission {
         !origins(context, &context.home.view(), &[MUTATING, VALIDATING].concat()).is_empty()
     }
 
+    /// Refuses what adds to a logical cluster that is full. [`Admission::validate`] includes it.
+    ///
+    /// # Errors
+    /// 403 with the limit.
+    pub(crate) fn expect_room(context: &Context<'_>, operation: &Operation) -> Result<(), Failure> {
+        context
+            .cluster
+            .map_or(Ok(()), |cluster| workspace_limits::check(context, cluster, operation, &context.home.view()))
+    }
+
     /// Lets policies and webhooks change the object of an operation. Returns texts for `Warning` headers; nothing when nobody was
     /// asked, and the object is as it was.
     ///

@@ -14,7 +14,7 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use super::Sender;
-use crate::admission::Operation;
+use crate::admission::{Admission, Operation};
 use crate::context::Context;
 use crate::federation::envelope::impersonation;
 use crate::federation::{Carried, Proof, Purpose};
@@ -211,7 +211,7 @@ pub(super) async fn answer(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) ->
     Ok(json_page(Bytes::from(told.to_string())))
 }
 
-/// Asks those of a parent that is at home here. Nothing when there is nobody to ask.
+/// Asks those of a parent that is at home here. Nothing when there is nobody to ask, and the parent has room.
 async fn here(
     call: &Call<'_>,
     (parent, name, part): (&ClusterId, &str, Part),
@@ -222,7 +222,7 @@ async fn here(
     let path = ResourcePath { name, subresource: part.segment().map(str::to_owned), ..call.path.clone() };
     let context = Context { part, ..call.at(parent, &path) };
     if !call.admission.concerns(&context) {
-        return Ok(None);
+        return Admission::expect_room(&context, operation).map(|()| None);
     }
     match step {
         Step::Mutate => Ok(Some(call.admission.mutate(&context, operation).await?.unwrap_or_default())),

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::fixture::MAPS;
-use crate::tenants::{ACME, CLUSTER, SHOP, named, settle, tenants};
+use crate::tenants::{ACME, CLUSTER, SHOP, WORKSPACES, named, settle, tenants};
 
 #[tokio::test]
 async fn a_full_workspace_takes_nothing_more_until_room_is_made() {
@@ -72,4 +72,15 @@ async fn flow_control_shows_the_limits_of_the_home_and_cannot_be_written() {
     {
         all[0].by("alice", &line, &level).await.expect(405);
     }
+}
+
+#[tokio::test]
+async fn a_full_workspace_takes_no_child_in_another_region() {
+    let all = tenants().await;
+    all[0].annotate(ACME, "core.kcp.io/max-total-objects", Some("1")).await;
+    for region in &all {
+        let refusal = region.by("alice", &format!("POST {ACME}{WORKSPACES}"), &named("more")).await.failure(403);
+        assert!(refusal.contains("object count limit (1)"), "{refusal}");
+    }
+    all[1].delete(&format!("{ACME}{WORKSPACES}/shop")).await.expect(200);
 }
