@@ -4,11 +4,11 @@ use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_store::state::State;
 use hanse_store::txn::Operation;
+use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
 
 use crate::object::{Condition, contains, fields_of, parse, set_condition};
 
-const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
 const LISTS: [&str; 2] = ["initializers", "terminators"];
 
 /// The change of the row that makes it show the LogicalCluster; `None` where it does.
@@ -103,15 +103,18 @@ mod tests {
         assert_eq!((&shown["status"]["phase"], &shown["status"]["initializers"]), (&json!("Ready"), &Value::Null));
         assert_eq!(condition(&shown, "WorkspaceInitialized")["status"], "True");
 
+        let child = key("workspaces.tenancy.kcp.io", "org", "", "team");
+        group.create_workspace("team", "org", &workspace());
         group.delete_workspace("org");
         group.settle();
         let shown = group.get(&own).unwrap();
         assert_eq!(shown["status"]["phase"], "Terminating");
         assert_eq!(condition(&shown, "WorkspaceContentDeleted")["message"], "Terminators still exist: [t:a]");
         assert!(group.exists(&plain));
+        assert_eq!(group.get(&child).unwrap()["metadata"]["deletionTimestamp"], Value::Null);
         describe(&mut group, &json!({"phase": "Deleting"}));
         assert_eq!(group.get(&own).unwrap()["status"]["phase"], "Deleting");
-        assert_eq!([&plain, &held, &binding].map(|key| group.exists(key)), [false, true, true]);
+        assert_eq!([&plain, &child, &held, &binding].map(|key| group.exists(key)), [false, false, true, true]);
         group.delete(&held);
         group.settle();
         assert!(!group.exists(&own));

@@ -82,7 +82,8 @@ impl Group {
         let row = &state.tree().get(&cluster(id)).unwrap().row;
         let mut content: Value = serde_json::from_slice(&row.content).unwrap();
         begin_deletion(&mut content, WALL_MS);
-        content["status"]["phase"] = "Deleting".into();
+        let waits = content["status"]["terminators"].is_array();
+        content["status"]["phase"] = if waits { "Terminating" } else { "Deleting" }.into();
         self.apply(vec![Operation::UpdateWorkspace {
             id: cluster(id),
             version: row.version,

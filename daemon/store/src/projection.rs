@@ -9,13 +9,14 @@ use hanse_tree::tree::{Changed, Node};
 use crate::key::Key;
 use crate::object::{Draft, Object};
 use crate::state::State;
-use crate::workspace::{Facts, WORKSPACES, completed, is_deleting, render};
+use crate::workspace::{Facts, PHASE_LABEL, WORKSPACES, completed, is_deleting, render};
 
 impl State {
     /// Brings the Workspace objects of these nodes up to the tree. An object whose bytes stay the same has no event.
     pub(crate) fn project(&mut self, mut changed: Changed) {
         changed.nodes.append(&mut changed.paths);
-        let before = changed.nodes.into_iter().map(|id| (self.shows_deletion(&id), id));
+        let before =
+            changed.nodes.into_iter().map(|id| (self.shows_deletion(&id) && !self.awaits_terminators(&id), id));
         let before: Vec<(bool, ClusterId)> = before.collect();
         let wanted: Vec<Option<(Key, Draft)>> = before.iter().map(|(_, id)| self.render(id)).collect();
         // Names may change hands: all places are left before any is taken.
@@ -32,9 +33,9 @@ impl State {
                 self.show(id, key, draft);
             }
         }
-        for (was_ending, id) in before {
+        for (took_children, id) in before {
             self.judge(&id);
-            if self.is_ending(&id) != was_ending {
+            if self.takes_children(&id) != took_children {
                 let children: Vec<_> = self.tree.children(&id).map(|(_, child)| child.clone()).collect();
                 children.iter().for_each(|child| self.judge(child));
             }
@@ -72,6 +73,16 @@ impl State {
         }
     }
 
+    /// Whether the deletion of a workspace has come to its content, of which its children are a part.
+    pub(crate) fn takes_children(&self, id: &ClusterId) -> bool {
+        self.is_ending(id) && !self.awaits_terminators(id)
+    }
+
+    fn awaits_terminators(&self, id: &ClusterId) -> bool {
+        let object = self.shown.get(id).and_then(|key| self.objects.get(key));
+        object.is_some_and(|object| object.label(PHASE_LABEL) == Some("Terminating"))
+    }
+
     fn shows_deletion(&self, id: &ClusterId) -> bool {
         self.shown.get(id).and_then(|key| self.objects.get(key)).is_some_and(|object| object.deleting())
     }
@@ -80,7 +91,7 @@ impl State {
     pub(crate) fn judge(&mut self, id: &ClusterId) {
         let lives = self.clusters.get(id).is_some_and(|cluster| !cluster.deleting);
         let parent = self.tree.get(id).and_then(|node| node.parent.as_ref());
-        if lives && parent.is_some_and(|parent| self.is_ending(parent)) {
+        if lives && parent.is_some_and(|parent| self.takes_children(parent)) {
             self.doomed.insert(id.clone());
         } else {
             self.doomed.remove(id);

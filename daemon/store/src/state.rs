@@ -536,7 +536,7 @@ impl State {
             let row = self.own.get(id);
             assert!(id.as_str() == ROOT || row.is_some_and(|row| !row.deleted), "{id} has a row");
             let parent = self.tree.get(id).and_then(|node| node.parent.as_ref());
-            let doomed = !cluster.deleting && parent.is_some_and(|parent| self.is_ending(parent));
+            let doomed = !cluster.deleting && parent.is_some_and(|parent| self.takes_children(parent));
             assert_eq!(self.doomed.contains(id), doomed, "{id}");
         }
         assert!(self.ending_clusters.iter().chain(&self.doomed).all(|id| self.clusters.contains_key(id)));

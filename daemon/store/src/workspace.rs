@@ -50,7 +50,7 @@ pub(crate) fn render(facts: &Facts<'_>, content: &[u8]) -> Draft {
     let mut label_map = taken(&mut metadata, "labels");
     label_map.insert("region".into(), facts.region.into());
     if let Some(phase) = status.get("phase") {
-        label_map.insert("tenancy.kcp.io/phase".into(), phase.clone());
+        label_map.insert(PHASE_LABEL.into(), phase.clone());
     }
     let labels = sorted(&label_map);
     metadata.insert("labels".into(), label_map.into());
@@ -209,6 +209,8 @@ fn written(metadata: &Map<String, Value>, spec: &Map<String, Value>, status: &Ma
     (Bytes::from(bytes), u32::try_from(start.len()).expect("a constant of some bytes"))
 }
 
+/// The label that repeats `status.phase`.
+pub const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
 const CONFLICT: &str = "NameConflict";
 /// See [`is_implied`]; kcp's names.
 const IMPLIED: [&str; 2] = ["WorkspaceScheduled", "WorkspaceInitialized"];
