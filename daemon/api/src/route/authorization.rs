@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hanse_base::id::{ClusterId, GroupId};
+use hanse_schema::cause::quote;
 
 use crate::access::decision::{DENIED, NO_ENTRY, Rights};
 use crate::access::identity::lifecycle_of;
@@ -61,6 +62,22 @@ impl Permit {
 /// # Errors
 /// 403; 404 to administrators for a logical cluster that does not exist; 503 where nobody can decide.
 pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit, Failure> {
+    let permit = decide(services, inquiry).await;
+    // kubectl shows no message of a refused discovery, only its warnings.
+    if let Err(refusal) = &permit
+        && refusal.code() == 403
+        && matches!(&*inquiry.request.rest, "/api" | "/apis")
+        && !inquiry.user.is_administrator()
+    {
+        inquiry.warnings.add(&[format!(
+            "you may not use this workspace, or it does not exist: you are {}",
+            quote(&inquiry.user.name)
+        )]);
+    }
+    permit
+}
+
+async fn decide(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit, Failure> {
     let wanted = impersonation::wanted(&inquiry.headers)?;
     if matches!(inquiry.request.kind, RequestKind::Health(..) | RequestKind::Version)
         && (!inquiry.user.is_administrator() || inquiry.request.export.is_some())
@@ -268,7 +285,6 @@ async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) ->
         // kcp's plugin says "not found" after a 403 of discovery, and gives up on a 404.
         None if inquiry.user.is_administrator() && matches!(&*inquiry.request.rest, "/api" | "/apis") => {
             let why = format!("there is no workspace {}", text.as_str());
-            // kubectl shows no message of a refused discovery, only its warnings.
             inquiry.warnings.add(&[format!("{}: {why}", Failure::NoSuchPath.message())]);
             inquiry.refused(&why)
         }

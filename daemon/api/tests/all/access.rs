@@ -380,3 +380,18 @@ async fn one_request_tells_where_i_may_enter_and_another_who_can() {
         assert_eq!((column(&own, "name"), &own["complete"]), (json!(["nina"]), &json!(false)));
     }
 }
+
+#[tokio::test]
+async fn a_refused_discovery_warns_alike_whether_the_workspace_exists_or_not() {
+    let all = tenants().await;
+    for region in &all {
+        for cluster in [ACME, "/clusters/root:nosuch"] {
+            let reply = region.get_by("bob", &format!("{cluster}/api")).await;
+            assert!(
+                reply.header("warning").contains("you may not use this workspace, or it does not exist"),
+                "{reply:?}"
+            );
+            reply.expect(403);
+        }
+    }
+}
