@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use hanse_base::id::GroupId;
+use hanse_store::state::ROOT;
 use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 
@@ -36,11 +37,15 @@ pub(crate) fn page(services: &Services, request: &Request, place: &Place) -> Res
             keys.extend(copy::groups(&state).iter().filter_map(of));
             let mut url = services.url.clone();
             // Where regions have their own keys, a logical cluster has those of its home only.
-            if let Place::Here(located) = place
-                && keys.iter().any(|other| other.text() != keys[0].text())
-            {
-                keys = vec![of(&located.group).unwrap_or_else(|| issuer.public_keys())];
-                url = format!("{url}/clusters/{}", located.cluster);
+            if let Place::Here(located) = place {
+                let differ = keys.iter().any(|other| other.text() != keys[0].text());
+                if differ {
+                    keys = vec![of(&located.group).unwrap_or_else(|| issuer.public_keys())];
+                }
+                // The roles of `root` decide about the host's page, so a tenant cannot grant it.
+                if differ || located.cluster.as_str() != ROOT {
+                    url = format!("{url}/clusters/{}", located.cluster);
+                }
             }
             Ok(token::page::page(issuer, &keys, *path, &url))
         }

@@ -395,3 +395,12 @@ async fn a_refused_discovery_warns_alike_whether_the_workspace_exists_or_not() {
         }
     }
 }
+
+#[tokio::test]
+async fn whoever_reads_the_issuer_of_a_workspace_may_read_its_keys() {
+    let all = tenants().await;
+    let page = all[0].get_by("alice", &format!("{ACME}/.well-known/openid-configuration")).await.expect(200);
+    let path = page["jwks_uri"].as_str().unwrap().strip_prefix("https://eu.example:6443").unwrap();
+    assert_eq!(path, format!("/clusters/{}/openid/v1/jwks", all[0].id(ACME).await));
+    all[0].get_by("alice", path).await.expect(200);
+}
