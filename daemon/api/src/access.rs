@@ -3,16 +3,16 @@
 //! ```text
 //! user ──► identities in one logical cluster ──► required groups ──► `access` on `/` ──► rules of the bound roles
 //! ```
-//! All but [`policies`] and [`workspace_issuers`] is pure. Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
+//! All but `policies` and `workspace_issuers` is pure. Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
 //!
-//! Reading order: [`rule`], [`role`], [`defaults`], [`identity`], [`policy`], [`decision`], [`escalation`], [`impersonation`],
-//! [`policies`].
+//! Reading order: `rule`, `role`, [`defaults`], `identity`, `policy`, `decision`, `escalation`, `impersonation`,
+//! `policies`.
 
 pub(crate) mod rule;
 
 pub(crate) mod role;
 
-pub(crate) mod defaults;
+pub mod defaults;
 pub(crate) mod identity;
 
 pub(crate) mod policy;

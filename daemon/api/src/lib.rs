@@ -45,7 +45,7 @@ pub(crate) mod kinds;
 
 pub mod publication;
 
-mod access;
+pub mod access;
 
 pub mod mount;
 

@@ -146,7 +146,7 @@ impl Desk {
                 Item::Quotas(cluster, namespace) => quota::step(state, (cluster, namespace), task, now),
                 Item::Essentials(key) => essentials::step(state, key, &self.noticing.settings, (task, now)),
                 Item::Place(id) => place::step(state, id, task, now),
-                Item::Roles(cluster) => role::step(state, cluster, task, now),
+                Item::Roles(cluster) => role::step(state, cluster, &self.noticing.settings, (task, now)),
                 Item::Certificate(key) => certificate::step(state, key, &self.noticing.settings, (task, now)),
                 Item::Signing => self.signing.step(state, task, now),
                 Item::Staged => staged::step(state, now),

@@ -3,7 +3,7 @@
 //!
 //! The rules and their order are upstream's (k8s.io/kubernetes/pkg/controller/clusterroleaggregation).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::ClusterId;
 use hanse_schema::kind::Part;
@@ -16,6 +16,7 @@ use serde_json::{Map, Value, json};
 
 use crate::managed::Write;
 use crate::object::{contains, draft, parse};
+use crate::settings::Settings;
 use crate::task::{Item, Now, Step, Task};
 
 /// Group-resource of cluster roles.
@@ -38,46 +39,43 @@ pub(crate) fn item(key: &Key) -> Item {
 }
 
 /// The next step for the roles of a logical cluster.
-pub(crate) fn step(state: &State, cluster: &ClusterId, task: &Task, now: Now) -> Step {
+pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, (task, now): (&Task, Now)) -> Step {
     let scope = Scope { resource: CLUSTER_ROLES.to_owned(), cluster: Some(cluster.clone()), namespace: None };
     if !state.list(&scope, None).any(|(_, role)| aggregates(role)) {
         return Step::Gone;
     }
-    let mut roles: Vec<_> =
-        state.list(&scope, None).map(|(key, object)| (key, object, parse(&object.bytes()))).collect();
+    let mut roles: BTreeMap<String, Value> =
+        state.list(&scope, None).map(|(key, object)| (key.name().to_owned(), parse(&object.bytes()))).collect();
+    for mut role in settings.default_roles.into_iter().flat_map(|make| make()) {
+        if let Some(rules) = rules(&role, &roles) {
+            role["rules"] = rules.into();
+        }
+        roles.entry(metadata::name(&role).to_owned()).or_insert(role);
+    }
     let mut batch = task.batch();
-    for number in 0..roles.len() {
-        let (key, object, role) = &roles[number];
+    for (key, object) in state.list(&scope, None).filter(|(_, role)| aggregates(role)) {
         if batch.is_full() {
             break;
         }
-        if !aggregates(object) {
-            continue;
-        }
-        let others = roles.iter().filter(|(other, ..)| other != key).map(|(_, object, role)| (&***object, role));
-        let Some(rules) = rules(role, others) else { continue };
+        let role = &roles[key.name()];
+        let Some(rules) = rules(role, &roles) else { continue };
         let changed = with_rules(role, rules, now.wall_ms);
         batch.replace(key, object, draft(&changed));
         // One after the other, or two that are made of each other would change places for ever.
-        roles[number].2 = changed;
+        roles.insert(key.name().to_owned(), changed);
     }
     if batch.is_empty() { Step::Gone } else { Step::Submit(batch.into_txn(now.wall_ms)) }
 }
 
 /// The rules that a role is to have; nothing for one that is not made of others, or has them already.
-fn rules<'a>(role: &Value, others: impl Iterator<Item = (&'a Object, &'a Value)> + Clone) -> Option<Vec<Value>> {
+fn rules(role: &Value, all: &BTreeMap<String, Value>) -> Option<Vec<Value>> {
     let selectors = role["aggregationRule"]["clusterRoleSelectors"].as_array();
     role["aggregationRule"].as_object()?;
     let (mut rules, mut known, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     for selector in selectors.into_iter().flatten() {
         let selector = Selector::from_object(selector, "").ok()?;
-        for (object, other) in others.clone() {
-            let label = |wanted: &str| {
-                let labels = object.labels();
-                let found = labels.binary_search_by(|(key, _)| (**key).cmp(wanted)).ok()?;
-                labels.get(found).map(|(_, value)| &**value)
-            };
-            if !selector.matches_with(label) {
+        for (name, other) in all {
+            if name == metadata::name(role) || !selector.matches_with(|key| metadata::label(other, key)) {
                 continue;
             }
             for rule in other["rules"].as_array().into_iter().flatten() {

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
+use serde_json::Value;
 
 use crate::tally::Tally;
 
@@ -15,6 +16,8 @@ pub struct Settings {
     pub root_ca: Option<Arc<str>>,
     /// Whether every namespace is to have its service account `default`.
     pub service_accounts: bool,
+    /// Makes the ClusterRoles that every logical cluster has without storing them, each behind those that it is made of.
+    pub default_roles: Option<fn() -> Vec<Value>>,
     /// `None`: approved signing requests wait for a signer outside the daemon.
     pub signer: Option<Arc<dyn Signer>>,
     /// Where the controllers write down what they have done and have to do.

@@ -1,13 +1,17 @@
 //! The roles and bindings that every logical cluster has without storing them.
 //!
 //! They grant what Kubernetes 1.36 and kcp grant under these names (plugin/pkg/auth/authorizer/rbac/bootstrappolicy; kcp's
-//! pkg/authorization/bootstrap and config/root). The roles of nodes, the scheduler and the controller manager are absent with
-//! their users. Workloads are named, because a workspace can define such kinds.
+//! pkg/authorization/bootstrap and config/root). The roles `system:controller:*` are absent with their controllers.
+//! Workloads are named, because a workspace can define such kinds.
+
+mod components;
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use crate::access::role::Binding;
+use serde_json::{Value, json};
+
+use crate::access::role::{AGGREGATED, Binding};
 use crate::access::rule::{RBAC, Rule, TENANCY};
 use crate::auth::user::{AUTHENTICATED, KCP_ADMIN, MASTERS};
 
@@ -25,9 +29,43 @@ const CERTIFICATES: &str = "certificates.k8s.io";
 
 /// The rules of a default ClusterRole.
 pub(crate) fn role(name: &str) -> Option<&'static [Rule]> {
-    static ROLES: LazyLock<HashMap<&str, Vec<Rule>>> =
-        LazyLock::new(|| [of_kubernetes(), of_kcp()].concat().into_iter().collect());
     ROLES.get(name).map(Vec::as_slice)
+}
+
+static ROLES: LazyLock<HashMap<&str, Vec<Rule>>> =
+    LazyLock::new(|| [of_kubernetes(), components::roles(), of_kcp()].concat().into_iter().collect());
+
+/// A default ClusterRole as an object with these rules. Its labels and its aggregation rule are upstream's.
+pub(crate) fn object<'a>(name: &str, rules: impl IntoIterator<Item = &'a Rule>) -> Value {
+    let label = |role: &str| format!("{RBAC}/aggregate-to-{role}");
+    let mut role = json!({
+        "kind": "ClusterRole", "apiVersion": format!("{RBAC}/v1"),
+        "metadata": {"name": name, "labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}},
+        "rules": rules.into_iter().map(Rule::to_json).collect::<Value>(),
+    });
+    let rank = AGGREGATED.iter().position(|aggregated| *aggregated == name);
+    if let Some(target) = name.strip_prefix("system:aggregate-to-").or_else(|| AGGREGATED.get(rank? + 1).copied()) {
+        role["metadata"]["labels"][label(target)] = "true".into();
+    }
+    if rank.is_some() {
+        role["aggregationRule"] = json!({"clusterRoleSelectors": [{"matchLabels": {label(name): "true"}}]});
+    }
+    role
+}
+
+/// All default ClusterRoles as objects, for the controller that aggregates roles. Each stands behind those that it is made of.
+#[must_use]
+pub fn objects() -> Vec<Value> {
+    let mut names: Vec<&str> = ROLES.keys().copied().collect();
+    names.sort_by_key(|name| (AGGREGATED.iter().position(|aggregated| aggregated == name), *name));
+    names.into_iter().map(|name| object(name, &ROLES[name])).collect()
+}
+
+/// The rules of a default Role. Charts of API servers and webhooks bind the only one.
+pub(crate) fn namespaced_role(namespace: &str, name: &str) -> Option<&'static [Rule]> {
+    static RULES: LazyLock<[Rule; 1]> =
+        LazyLock::new(|| [named(on(READ, "", "configmaps"), "extension-apiserver-authentication")]);
+    ((namespace, name) == ("kube-system", "extension-apiserver-authentication-reader")).then(|| RULES.as_slice())
 }
 
 /// The bindings of every logical cluster.
@@ -107,6 +145,11 @@ fn of_kubernetes() -> Vec<(&'static str, Vec<Rule>)> {
         ),
         ("system:node-bootstrapper", vec![on("create get list watch", CERTIFICATES, "certificatesigningrequests")]),
         ("system:certificates.k8s.io:kube-apiserver-client-approver", approver("kubernetes.io/kube-apiserver-client")),
+        (
+            "system:certificates.k8s.io:kube-apiserver-client-kubelet-approver",
+            approver("kubernetes.io/kube-apiserver-client-kubelet"),
+        ),
+        ("system:certificates.k8s.io:kubelet-serving-approver", approver("kubernetes.io/kubelet-serving")),
         ("system:certificates.k8s.io:legacy-unknown-approver", approver("kubernetes.io/legacy-unknown")),
     ]
 }

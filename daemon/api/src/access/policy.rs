@@ -142,7 +142,9 @@ impl Policy {
     pub(crate) fn rules<'a>(&'a self, binding: &Binding) -> Option<impl Iterator<Item = &'a Rule> + use<'a>> {
         let stored = |namespace: &str| Some(&*self.roles.get(namespace)?.get(&*binding.role)?.rules);
         let stored = match binding.role_kind {
-            RoleKind::Role => Some(stored(&binding.namespace)?),
+            RoleKind::Role => Some(
+                stored(&binding.namespace).or_else(|| defaults::namespaced_role(&binding.namespace, &binding.role))?,
+            ),
             RoleKind::ClusterRole => stored(""),
             RoleKind::Default => None,
         };

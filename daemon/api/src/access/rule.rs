@@ -80,6 +80,8 @@ fn selected_name(selector: &str) -> Option<&str> {
     (!selector.contains('\\') && !name.contains('=')).then_some(name)
 }
 
+const FIELDS: [&str; 5] = ["verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs"];
+
 /// A `PolicyRule`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Rule {
@@ -94,12 +96,17 @@ impl Rule {
     /// The rules of a JSON list. What has another shape grants nothing.
     pub(crate) fn list(rules: &Value) -> Vec<Self> {
         let rule = |rule: &Value| {
-            let [verbs, groups, resources, names, paths] =
-                ["verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs"]
-                    .map(|field| texts(&rule[field]));
+            let [verbs, groups, resources, names, paths] = FIELDS.map(|field| texts(&rule[field]));
             Self { verbs, groups, resources, names, paths }
         };
         items(rules).iter().map(rule).collect()
+    }
+
+    /// As a role shows it.
+    pub(crate) fn to_json(&self) -> Value {
+        let Self { verbs, groups, resources, names, paths } = self;
+        let fields = FIELDS.into_iter().zip([verbs, groups, resources, names, paths]);
+        fields.filter(|(_, list)| !list.is_empty()).map(|(name, list)| (name, Value::from(list.clone()))).collect()
     }
 
     /// Whether it grants the action. The namespace is the binding's matter.

@@ -1,10 +1,10 @@
 //! Default ClusterRoles are code. Installers look them up by name, so GET shows one, and PATCH stores a copy that replaces it.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::access::defaults;
 use crate::access::role::{Binding, RoleKind};
-use crate::access::rule::{RBAC, Rule};
+use crate::access::rule::RBAC;
 use crate::http::status::Failure;
 use crate::verbs::call::Call;
 
@@ -17,18 +17,5 @@ pub(super) fn instead(call: &Call<'_>, name: &str) -> Result<Value, Failure> {
         .ok_or_else(|| Failure::NotFound(call.subject(name)))?;
     let policy = call.services.policies.held(&call.home.view(), cluster);
     let binding = Binding { role: name.to_owned(), role_kind: RoleKind::Default, ..Binding::default() };
-    let rules: Vec<Value> = policy.rules(&binding).into_iter().flatten().map(shown).collect();
-    let metadata = json!({"name": name, "labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}});
-    Ok(json!({"kind": "ClusterRole", "apiVersion": call.kind.api_version(), "metadata": metadata, "rules": rules}))
-}
-
-fn shown(Rule { verbs, groups, resources, names, paths }: &Rule) -> Value {
-    let fields = [
-        ("verbs", verbs),
-        ("apiGroups", groups),
-        ("resources", resources),
-        ("resourceNames", names),
-        ("nonResourceURLs", paths),
-    ];
-    fields.into_iter().filter(|(_, list)| !list.is_empty()).map(|(name, list)| (name, json!(list))).collect()
+    Ok(defaults::object(name, policy.rules(&binding).into_iter().flatten()))
 }

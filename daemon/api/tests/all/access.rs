@@ -404,3 +404,34 @@ async fn whoever_reads_the_issuer_of_a_workspace_may_read_its_keys() {
     assert_eq!(path, format!("/clusters/{}/openid/v1/jwks", all[0].id(ACME).await));
     all[0].get_by("alice", path).await.expect(200);
 }
+
+#[tokio::test]
+async fn default_roles_have_upstreams_labels_and_those_of_components_can_be_bound() {
+    let all = tenants().await;
+    let (eu, label) = (&all[0], |role: &str| format!("rbac.authorization.k8s.io/aggregate-to-{role}"));
+    for (name, adds_to, is_aggregated) in
+        [("view", "edit", true), ("edit", "admin", true), ("system:aggregate-to-view", "view", false)]
+    {
+        let role = eu.get(&format!("{ACME}{RBAC}/clusterroles/{name}")).await.expect(200);
+        assert_eq!(role["metadata"]["labels"][label(adds_to)], "true", "{name}");
+        assert_eq!(
+            role["aggregationRule"]["clusterRoleSelectors"][0]["matchLabels"][label(name)] == "true",
+            is_aggregated
+        );
+    }
+    eu.grant(ACME, "@system:authenticated", ACCESS).await;
+    eu.grant(ACME, "kubelet", "system:node").await;
+    let mut reader = binding("hook", "extension-apiserver-authentication-reader");
+    reader["roleRef"]["kind"] = "Role".into();
+    eu.post(&format!("{ACME}{RBAC}/namespaces/kube-system/rolebindings"), &reader).await.expect(201);
+    for (user, verb, name, expected) in [
+        ("kubelet", "get", "any", true),
+        ("kubelet", "delete", "any", false),
+        ("hook", "get", "extension-apiserver-authentication", true),
+        ("hook", "get", "any", false),
+    ] {
+        let action = json!({"verb": verb, "resource": "configmaps", "namespace": "kube-system", "name": name});
+        let spec = json!({"user": user, "groups": ["system:authenticated"], "resourceAttributes": action});
+        assert_eq!(allowed(eu, ACME, &spec).await, expected, "{user} {verb} {name}");
+    }
+}

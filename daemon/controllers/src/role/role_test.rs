@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::CLUSTER_ROLES;
 use crate::desk::Desk;
 use crate::rig_test::{Group, key, object};
+use crate::settings::Settings;
 
 fn role_key(name: &str) -> Key {
     key(CLUSTER_ROLES, "root", "", name)
@@ -120,4 +121,23 @@ fn a_role_by_expressions_and_one_with_a_broken_selector() {
     group.settle();
     assert_eq!(rules(&group, "made"), json!([rule("get", "pods")]));
     assert_eq!(rules(&group, "broken"), json!([rule("keep", "me")]));
+}
+
+#[test]
+fn default_roles_are_selected_with_what_stored_ones_add_to_them() {
+    let defaults = || {
+        let mut view = made_of("view", &["to-view"]);
+        view["metadata"]["labels"] = json!({"to-edit": "true"});
+        vec![role("basics", "to-view", &[rule("get", "pods")]), view]
+    };
+    let mut group = Group::new();
+    group.desk = Desk::new(Settings { default_roles: Some(defaults), ..Settings::default() });
+    group.put(&role_key("made"), &made_of("made", &["to-edit"]));
+    group.put(&role_key("more"), &role("more", "to-view", &[rule("get", "boats")]));
+    group.settle();
+    assert_eq!(rules(&group, "made"), json!([rule("get", "pods"), rule("get", "boats")]));
+    assert!(!group.exists(&role_key("view")));
+    group.put(&role_key("view"), &role("view", "to-edit", &[rule("get", "own")]));
+    group.settle();
+    assert_eq!(rules(&group, "made"), json!([rule("get", "own")]), "a stored role replaces the default one");
 }
