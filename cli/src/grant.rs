@@ -44,6 +44,9 @@ impl Grant {
     pub(crate) fn grant(&self, as_json: bool) -> Result<String, ClientError> {
         let (path, bindings) = self.bindings()?;
         self.expect_role(&path)?;
+        // Whoever may make only the first binding must not leave it behind.
+        let [_, access] = &bindings;
+        unless("AlreadyExists", self.kubectl.post(&format!("{}?dryRun=All", access.collection), &access.object))?;
         for binding in &bindings {
             if unless("AlreadyExists", self.kubectl.post(&binding.collection, &binding.object))?.is_none() {
                 let stored = self.kubectl.get(&binding.path())?;
@@ -110,7 +113,7 @@ impl Grant {
 
     /// Kubernetes takes a binding to a role that does not exist, and a typing error would grant nothing in silence.
     fn expect_role(&self, path: &str) -> Result<(), ClientError> {
-        if ROLES.contains(&&*self.role) || self.role.starts_with("system:") {
+        if ROLES.contains(&&*self.role) || self.role == ACCESS {
             return Ok(());
         }
         let stored = self.kubectl.get(&format!("/clusters/{path}/apis/{RBAC}/v1/clusterroles/{}", escaped(&self.role)));
