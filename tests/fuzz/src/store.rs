@@ -13,6 +13,7 @@ use hanse_store::history::HistoryLimits;
 use hanse_store::key::Key;
 use hanse_store::machine::Machine;
 use hanse_store::object::Draft;
+use hanse_store::restored::Learned;
 use hanse_store::roster::{Member, MemberRole, MembershipChange};
 use hanse_store::snapshot::restore;
 use hanse_store::staged::Stage;
@@ -97,6 +98,9 @@ fn txns() -> Vec<Txn> {
         })],
         vec![Operation::CreateStaged(vec![NewWorkspace { objects: Vec::new(), ..workspace("w3", "root", "back") }])],
         vec![Operation::MergeChanges { document: foreign, sequence: 1, changes: vec![Bytes::from_static(b"junk")] }],
+        vec![Operation::RaiseFormat { to: 2, roster: 2 }],
+        vec![Operation::RaiseFormat { to: 3, roster: 2 }],
+        vec![Operation::Salvage(Learned { group: group("us"), rows: Vec::new(), seen: vec![(0, 0, 9)], whole: true })],
     ];
     let guard = Precondition::CountBelow {
         cluster: id("root"),
