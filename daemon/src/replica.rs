@@ -1,8 +1,9 @@
 //! The region's group on this daemon's disk: as the API's home while it runs, before its first start, and when it begins anew.
 //!
-//! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `lineage`; `restore`, `recover`.
+//! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`; `restore`, `recover`.
 
 pub(crate) mod bootstrap;
+pub(crate) mod divergence;
 pub(crate) mod encrypted_disk;
 pub(crate) mod first_start;
 pub mod home;

@@ -53,6 +53,7 @@ use crate::process::lock::{LockError, ProcessLock};
 use crate::process::notify::{Progress, notify, ready};
 use crate::process::privacy;
 use crate::process::watchdog::{BEAT_EVERY, Watchdog, Watched};
+use crate::replica::divergence::{self, Diverged};
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{self, FoundingError};
 use crate::replica::home::{GroupHome, StoreMachine};
@@ -105,6 +106,9 @@ pub(crate) enum RunError {
     /// It cannot be told whether its disk holds the newest log that it had.
     #[error(transparent)]
     Position(#[from] PositionError),
+    /// It holds another history than its group.
+    #[error(transparent)]
+    Diverged(#[from] Diverged),
     /// The system refuses something that every process needs.
     #[error("the daemon cannot start: {0}")]
     System(#[from] io::Error),
@@ -128,6 +132,7 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     let mut stops = Signals::new(stop_with_stdin)?;
     let _lock = ProcessLock::take(&config.pid_file)?;
     privacy::repair(&config);
+    divergence::check(&config.data)?;
     let mut daemon = tokio::select! {
         started = starting(Daemon::start(config)) => started?,
         // It may wait for others, or for room on its disk, as long as it likes: nobody depends on it yet.
@@ -144,7 +149,10 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     let ended = tokio::select! {
         reason = stops.next() => Ok(reason),
         failed = failure.wait_for(Option::is_some) => match failed.as_deref() {
-            Ok(Some(failure)) => Err(RunError::Failed(failure.clone())),
+            Ok(Some(failure)) => {
+                divergence::note(&daemon.data, failure);
+                Err(RunError::Failed(failure.clone()))
+            }
             Ok(None) | Err(_) => Ok("the group has ended"),
         },
     };

@@ -160,17 +160,31 @@ pub enum MembershipError {
 
 /// Why a group has stopped for good. The daemon must exit and start again.
 #[derive(Debug, Clone)]
-pub struct Failure(Arc<str>);
+pub struct Failure {
+    why: Arc<str>,
+    has_diverged: bool,
+}
 
 impl Failure {
     pub(crate) fn new(why: &str) -> Self {
-        Self(Arc::from(why))
+        Self { why: Arc::from(why), has_diverged: false }
+    }
+
+    pub(crate) fn diverged(why: &str) -> Self {
+        Self { has_diverged: true, ..Self::new(why) }
+    }
+
+    /// Whether the replica holds another history than its group. It must not start again: later log ids can match by chance, and
+    /// then nothing tells the two apart.
+    #[must_use]
+    pub const fn has_diverged(&self) -> bool {
+        self.has_diverged
     }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.why)
     }
 }
 

@@ -157,7 +157,7 @@ fn rewritten(replica: &Replica, entry: LogId) -> String {
         entry.index, entry.leader_id.term
     );
     tracing::error!(why, "this replica stops");
-    replica.fail(Failure::new(&why));
+    replica.fail(Failure::diverged(&why));
     why
 }
 

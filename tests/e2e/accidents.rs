@@ -8,7 +8,7 @@ use hanse_tests::binary::binary;
 use hanse_tests::federation::Federation;
 
 use crate::load::Load;
-use crate::members::until;
+use crate::members::{dies, until};
 use crate::{CONFIGMAPS, WORKSPACES, configmap, eventually, names, runtime, workspace};
 
 /// Types lines in the federation's directory, behind a command such as `unshare`; gives what they print.
@@ -132,5 +132,40 @@ fn a_region_whose_machine_was_put_back_joins_the_tree_again_with_all_that_others
         until("status tells", || {
             Ok(federation.status("us-1")?.to_string().matches("the trees were joined").count() == 2)
         })
+    })
+}
+
+#[test]
+fn a_replica_whose_group_has_lost_its_writes_stays_stopped_until_it_is_recovered() -> Result<()> {
+    let mut federation = Federation::up("eu", 3)?;
+    let write = async |federation: &Federation, daemon: &str, name: &str| {
+        federation.ready(daemon).await?;
+        eventually("it is led", &federation.client(daemon)?, CONFIGMAPS, |_| true).await?;
+        federation.client(daemon)?.post(CONFIGMAPS, &configmap(name, "x")).await?.ok()
+    };
+    runtime()?.block_on(async {
+        ["eu-1", "eu-3"].iter().try_for_each(|name| federation.terminate(name))?;
+        typed(&federation, "", "cp -a eu-3 image")?;
+        federation.start("eu-3")?;
+        write(&federation, "eu-2", "precious").await?;
+        // The second write makes sure that the log of eu-2 knows the first as committed.
+        write(&federation, "eu-2", "behind").await?;
+        ["eu-2", "eu-3"].iter().try_for_each(|name| federation.terminate(name))?;
+        typed(&federation, "", "rm -r eu-3; mv image eu-3")?;
+        ["eu-1", "eu-3"].iter().try_for_each(|name| federation.start(name))?;
+        write(&federation, "eu-1", "later").await?;
+        // Its term must be above all that eu-2 has seen, or the log ids of the two histories are alike.
+        for to in ["eu-3", "eu-1", "eu-3", "eu-1"] {
+            typed(&federation, "", &format!("hanse --data-dir . members transfer-leader {to}"))?;
+        }
+        federation.start("eu-2")?;
+        dies(&federation, "eu-2", "the group goes on without entry")?;
+        ["eu-1", "eu-3"].iter().try_for_each(|name| federation.terminate(name))?;
+        federation.start("eu-2")?;
+        dies(&federation, "eu-2", "has stopped for good")?;
+        typed(&federation, "", "hansed recover --config eu-2/hansed.toml --force")?;
+        federation.start("eu-2")?;
+        federation.ready("eu-2").await?;
+        federation.client("eu-2")?.get(&format!("{CONFIGMAPS}/precious")).await?.ok().map(drop)
     })
 }

@@ -27,6 +27,7 @@ use crate::keys::key_files::{self, KeyError};
 use crate::keys::pki::PkiError;
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::{disk_space, owner};
+use crate::replica::divergence;
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{FoundingError, holds_log};
 use crate::replica::home::Picture;
@@ -204,13 +205,16 @@ impl Anew {
     pub(crate) fn take_place(&self, place: &Path) -> io::Result<PathBuf> {
         owner::give_new_directory(place)?;
         owner::give_to_owner_of_directory(&self.staged)?;
-        let parts =
-            |directory: &Path| [log_directory(directory), snapshot_directory(directory), directory.join(lineage::FILE)];
+        let parts = |directory: &Path| {
+            let [lineage, mark] = [lineage::FILE, divergence::FILE].map(|name| directory.join(name));
+            [log_directory(directory), snapshot_directory(directory), lineage, mark]
+        };
         let before = format!("before-{}", self.lineage);
         let aside = place.join(&before);
         fs::create_dir(&aside)?;
-        let leaving = parts(place).into_iter().zip(parts(&aside)).filter(|(old, _)| old.exists());
-        for (from, to) in leaving.chain(parts(&self.staged).into_iter().zip(parts(place)).rev()) {
+        let leaving = parts(place).into_iter().zip(parts(&aside));
+        let coming = parts(&self.staged).into_iter().zip(parts(place)).rev();
+        for (from, to) in leaving.chain(coming).filter(|(from, _)| from.exists()) {
             fs::rename(from, to)?;
             sync_directory(&aside)?;
             sync_directory(place)?;
