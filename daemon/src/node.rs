@@ -271,7 +271,7 @@ fn files(
 
 /// Requests should be sent here while the daemon is a member of a group that has a leader and knows what it is.
 fn checks(group: &Group, home: &Arc<dyn Home>, overview: &Arc<Overview>) -> Vec<Check> {
-    let overview = Arc::clone(overview);
+    let (overview, agreement) = (Arc::clone(overview), Arc::clone(&overview.agreement));
     let belongs = move || overview.removed().map_or(Ok(()), Err);
     let replica = group.clone();
     let led = move || {
@@ -292,5 +292,6 @@ fn checks(group: &Group, home: &Arc<dyn Home>, overview: &Arc<Overview>) -> Vec<
         Check::new("leader", led),
         Check::new("founded", founded),
         Check::new("disk", works),
+        Check::new("state", move || agreement.agrees()),
     ]
 }

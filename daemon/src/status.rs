@@ -321,6 +321,11 @@ pub(crate) enum Question {
         /// At which entry, if that comes soon.
         index: u64,
     },
+    /// What the leader's comparison of the states says of this replica.
+    Verdict {
+        /// Whether a majority holds another state.
+        is_outvoted: bool,
+    },
     /// That the leader lets another voter lead; any when none is named.
     Transfer {
         /// The other.

@@ -1,17 +1,19 @@
 //! Whether the replicas of a region hold the same state. The leader asks each for the SHA-256 of its snapshot at one index.
 //!
 //! It names an index that lies a little ahead. In a busy region all replicas pass it. In a quiet one none does, and all answer for
-//! the last entry. Digests of different indexes are not compared.
+//! the last entry. Digests of different indexes are not compared. A replica that a majority outvotes is not ready, so that balancers
+//! send it no writes: a change of its wrong object would overwrite the right one everywhere.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use futures_util::future::join_all;
 use hanse_base::id::{DaemonId, LogIndex};
 use hanse_raft::group::Group;
-use hanse_raft::status::Role;
+use hanse_raft::status::{GroupStatus, Role};
 use hanse_sync::lane::Lane;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -25,6 +27,7 @@ use crate::status::{Comparison, Question};
 const AHEAD: u64 = 256;
 const INDEX_PATIENCE: Duration = Duration::from_secs(1);
 const DIGEST_PATIENCE: Duration = Duration::from_secs(300);
+const VERDICT_PATIENCE: Duration = Duration::from_secs(2);
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 /// The pause is this many times what the own digest took, so that comparing costs under 1 % of one core.
 const PAUSE_FACTOR: u32 = 100;
@@ -43,11 +46,25 @@ pub(crate) struct Agreement {
     /// Held while a digest is made.
     turn: Mutex<()>,
     last: ArcSwapOption<Comparison>,
+    is_outvoted: AtomicBool,
 }
 
 impl Agreement {
     pub(crate) fn new(group: Group) -> Self {
-        Self { group, turn: Mutex::default(), last: ArcSwapOption::empty() }
+        Self { group, turn: Mutex::default(), last: ArcSwapOption::empty(), is_outvoted: AtomicBool::new(false) }
+    }
+
+    /// Takes the leader's verdict on this replica.
+    pub(crate) fn judged(&self, is_outvoted: bool) {
+        self.is_outvoted.store(is_outvoted, Ordering::Relaxed);
+    }
+
+    /// The check of readiness.
+    pub(crate) fn agrees(&self) -> Result<(), String> {
+        match self.is_outvoted.load(Ordering::Relaxed) {
+            true => Err("its state differs from that of a majority of the replicas: see `hanse status`".to_owned()),
+            false => Ok(()),
+        }
     }
 
     /// The last comparison, while this daemon leads.
@@ -102,6 +119,7 @@ impl Agreement {
             join_all(members.into_iter().map(ask)).await.into_iter().flatten().collect();
         let own = digests.get(&status.daemon.0)?;
         let mut comparison = compare(own.index, &digests);
+        self.tell(peers, &comparison, &status).await;
         // One that differed stays under suspicion until it is compared again, or removed.
         let suspects = self.last().into_iter().flat_map(|last| last.differing);
         let unheard = |daemon: &u64| !comparison.compared.contains(daemon) && self.group.names(DaemonId(*daemon));
@@ -111,6 +129,25 @@ impl Agreement {
         }
         self.last.store(Some(Arc::new(comparison)));
         Some(own.took)
+    }
+
+    /// Gives each compared replica its verdict, where a majority of the voters agrees. Older versions refuse the question.
+    async fn tell(&self, peers: &Forwarding, comparison: &Comparison, status: &GroupStatus) {
+        let Comparison { compared, differing, .. } = comparison;
+        let agreeing =
+            status.voters.iter().filter(|voter| compared.contains(&voter.0) && !differing.contains(&voter.0));
+        if 2 * agreeing.count() <= status.voters.len() {
+            return;
+        }
+        let tell = |daemon: DaemonId| async move {
+            let is_outvoted = differing.contains(&daemon.0);
+            if daemon == status.daemon {
+                self.judged(is_outvoted);
+            } else if let Ok(question) = serde_json::to_vec(&Question::Verdict { is_outvoted }) {
+                drop(peers.mesh().call(daemon, Lane::Status, question.into(), VERDICT_PATIENCE).await);
+            }
+        };
+        join_all(compared.iter().copied().map(DaemonId).map(tell)).await;
     }
 }
 

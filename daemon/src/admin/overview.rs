@@ -296,6 +296,10 @@ impl Overview {
             }
             (Ok(Question::History { group }), _) => Ok(json!(Marks { marks: self.home.view().marks(&group) })),
             (Ok(Question::Digest { index }), PeerAccess::Member) => Ok(json!(self.agreement.digest(index).await)),
+            (Ok(Question::Verdict { is_outvoted }), PeerAccess::Member) => {
+                self.agreement.judged(is_outvoted);
+                Ok(json!({}))
+            }
             (Ok(question), PeerAccess::Member) => self.verbs.answer(question).await,
             (Ok(_), PeerAccess::Foreign) => Err("a daemon of another region asks for a change".to_owned()),
             (Err(error), _) => Err(format!("the question is not understood: {error}")),
