@@ -303,7 +303,6 @@ impl Group {
 
     /// Neither writes nor reads any more, for nobody, until the daemon is started again, and tells so everybody who asks: another
     /// group has taken the place of this one, and what this one acknowledged would be lost. False when it has retired before.
-    #[must_use]
     pub fn retire(&self, successor: GroupId) -> bool {
         let replica = &self.inner.replica;
         let settings = replica.raft.runtime_config();

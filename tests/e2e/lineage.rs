@@ -116,6 +116,33 @@ fn of_daemons_that_were_each_restored_all_but_one_make_way() -> Result<()> {
     })
 }
 
+#[test]
+fn other_regions_follow_the_restored_daemon_that_goes_on_when_they_have_met_another_first() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 3)?;
+    hanse(&federation, "backup region --region eu --to eu.backup")?;
+    let names = ["eu-1", "eu-2", "eu-3"];
+    names.iter().try_for_each(|name| federation.kill(name))?;
+    for name in names {
+        fs::remove_dir_all(data(&federation, name))?;
+        hansed(&federation, &format!("restore --from eu.backup --config {name}/hansed.toml"))?;
+    }
+    runtime()?.block_on(async {
+        for name in names {
+            federation.start(name)?;
+            federation.ready(name).await?;
+            federation.client(name)?.post(CONFIGMAPS, &configmap(name, "x")).await?.ok()?;
+            until(&format!("us knows {name} as all of eu"), || {
+                let status = federation.status("us-1")?;
+                Ok(status["regions"][0]["daemons"]
+                    .as_array()
+                    .is_some_and(|all| all.len() == 1 && all[0]["name"] == name))
+            })?;
+            eventually("us reaches it", &federation.client("us-1")?, &format!("{CONFIGMAPS}/{name}"), |_| true).await?;
+        }
+        Ok(())
+    })
+}
+
 /// A lineage that was lost, or is another's, is noticed.
 async fn swapped(federation: &mut Federation, name: &str) -> Result<()> {
     federation.kill(name)?;

@@ -124,10 +124,12 @@ impl Follow {
             other_group.borrow_and_update();
             // What it acknowledged from now on would be lost.
             if let Some(successor) = lineage::successor(&self.config, &self.group)
-                && self.group.retire(successor.clone())
+                && self.group.successor().is_none()
             {
-                tracing::error!("{}", lineage::replaced(&self.config, &successor));
                 self.api.retire();
+                tracing::error!("{}", lineage::replaced(&self.config, &successor));
+                lineage::hand_over(&self.config, &*self.home, &self.mesh).await;
+                self.group.retire(successor);
             }
             let state = self.home.view();
             let membership = Arc::clone(state.membership());

@@ -40,6 +40,7 @@ use crate::peers::peer_access::PeerAccess;
 use crate::peers::tree_exchange::CopySource;
 use crate::peers::tree_history::HistoryCheck;
 use crate::process::watchdog::BEAT_EVERY;
+use crate::replica::lineage;
 
 /// Everything that other daemons can ask for.
 pub(crate) struct PeerServer {
@@ -227,8 +228,14 @@ impl PeerServer {
     /// Until one of both wants no more of it.
     async fn tree(&self, peer: &PeerId, stream: Stream, stop: watch::Receiver<bool>) -> Result<(), LinkError> {
         let open = |wanted: GroupId| self.open_source(peer, wanted);
+        // The other region goes on with the successor, once it has this daemon's last roster.
+        let replaced = async {
+            lineage::succeeded(&self.config, &self.group).await;
+            tokio::time::sleep(LAST_ROSTER).await;
+        };
         tokio::select! {
             () = ended(stop) => {}
+            () = replaced => {}
             Err(ended) = session::serve(stream, Beat::default(), open) => {
                 tracing::debug!(%ended, "a tree session that this daemon served has ended");
             }
@@ -333,6 +340,8 @@ fn refusal(code: u16, message: &str) -> CarriedAnswer {
     CarriedAnswer { status: code, headers, body: Body::whole(Bytes::from(status.to_string())) }
 }
 
+/// How long a daemon that makes way serves a tree session.
+const LAST_ROSTER: Duration = Duration::from_secs(2);
 /// Streams of all peers at once. Above it a stream is reset: its opener tries elsewhere or later.
 const STREAMS_MAX: usize = 32_768;
 /// Forwarded requests of all peers at once, watches included. Above it: 503 with Retry-After.

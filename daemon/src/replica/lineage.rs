@@ -12,9 +12,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hanse_base::id::{GroupId, RegionName};
+use hanse_base::clock::{Clock, SystemClock};
+use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_raft::group::Group;
-use hanse_sync::mesh::{LinkState, Mesh};
+use hanse_store::home::Home;
+use hanse_store::roster::{Member, MemberRole, MembershipChange};
+use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_sync::mesh::{LinkState, LinkStatus, Mesh};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -68,10 +72,10 @@ pub(crate) fn write(data: &Path, group: &GroupId) -> Result<(), PkiError> {
 /// # Panics
 /// Never: what is left of the region's name is a name, and so is it with a number behind it.
 pub(crate) fn begin(region: &RegionName, before: &GroupId, now_ms: u64, random: u64) -> GroupId {
-    let seconds_before = number(region, before).unwrap_or(0) >> RANDOM_BITS;
-    // Seconds since 1970, and what tells two apart that begin in the same second.
+    let seconds_before = number(region, before).unwrap_or(0) >> FRACTION_BITS;
+    // Seconds since 1970, milliseconds, and what tells two apart that begin at the same time.
     let seconds = (now_ms / 1000).max(seconds_before + 1);
-    let number = (seconds << RANDOM_BITS) | (random >> (u64::BITS - RANDOM_BITS));
+    let number = (seconds << FRACTION_BITS) | ((now_ms % 1000) << RANDOM_BITS) | (random >> (u64::BITS - RANDOM_BITS));
     GroupId::new(&format!("{}{number:016x}", stem(region))).expect("a name with a number behind it is a name")
 }
 
@@ -86,12 +90,57 @@ pub(crate) fn successor(config: &Config, group: &Group) -> Option<GroupId> {
 pub(crate) async fn announce(region: RegionName, group: Group, mesh: Mesh, mut stop: watch::Receiver<bool>) {
     let is_first = group.status().group == group_of(&region);
     while !is_first && timeout(ANNOUNCE_EVERY, stop.wait_for(|stop| *stop)).await.is_err() {
-        for link in mesh.links().into_iter().filter(|link| matches!(link.state, LinkState::Connected { .. })) {
-            if link.peer.region == region && !group.names(link.peer.daemon) {
-                group.introduce(link.peer.daemon, ANNOUNCE_EVERY).await;
-            }
+        for daemon in linked(&mesh, &region).filter(|daemon| !group.names(*daemon)) {
+            group.introduce(daemon, ANNOUNCE_EVERY).await;
         }
     }
+}
+
+/// Completes when this daemon has heard of a successor.
+pub(crate) async fn succeeded(config: &Config, group: &Group) {
+    let mut other_group = group.other_group();
+    while successor(config, group).is_none() {
+        if other_group.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
+}
+
+/// Names the linked daemons of the region in the roster, before this one makes way.
+///
+/// Of daemons that were each restored, other regions take the roster of the first that they hear, and refuse all others from then
+/// on. This lets the successor in. Its own roster has a higher version, and replaces this one.
+pub(crate) async fn hand_over(config: &Config, home: &dyn Home, mesh: &Mesh) {
+    let version = || home.view().membership().roster().map_or(0, |roster| roster.version);
+    if home.view().restored().is_none()
+        || home.view().membership().roster().is_none_or(|roster| roster.members.len() > 1)
+    {
+        return;
+    }
+    let linked: Vec<_> = linked(mesh, &config.region).collect();
+    for sibling in config.members_of(&config.region).filter(|sibling| linked.contains(&sibling.daemon)) {
+        let (name, api) = (sibling.name.clone(), sibling.api.clone());
+        let member = Member {
+            daemon: sibling.daemon,
+            name,
+            role: MemberRole::Learner,
+            drained: false,
+            peers: sibling.peers,
+            api,
+        };
+        let operations = vec![Operation::Membership(MembershipChange::PutMember { version: version(), member })];
+        let txn = Txn { time_ms: SystemClock::default().wall_ms(), preconditions: Vec::new(), operations };
+        let outcome = timeout(HAND_OVER_MAX, home.submit(txn)).await;
+        if !matches!(outcome, Ok(Ok(Outcome::Done { .. }))) {
+            tracing::warn!(?outcome, daemon = sibling.name, "other regions may refuse this daemon");
+        }
+    }
+}
+
+fn linked(mesh: &Mesh, region: &RegionName) -> impl Iterator<Item = DaemonId> {
+    let is_there =
+        move |link: &LinkStatus| link.peer.region == *region && matches!(link.state, LinkState::Connected { .. });
+    mesh.links().into_iter().filter(is_there).map(|link| link.peer.daemon)
 }
 
 /// What is to be said of a daemon whose region goes on without it.
@@ -134,7 +183,9 @@ const ANNOUNCE_EVERY: Duration = Duration::from_millis(500);
 const DIGITS: usize = 16;
 /// A group's name has 63 characters.
 const STEM_BYTES_MAX: usize = 63 - 1 - DIGITS;
-const RANDOM_BITS: u32 = 24;
+const FRACTION_BITS: u32 = 24;
+const RANDOM_BITS: u32 = 14;
+const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests {

@@ -243,7 +243,8 @@ impl Membership {
     pub(crate) fn revived(&self, own: Member, at_ms: u64) -> Self {
         let before = self.roster.clone().unwrap_or_default();
         let removed = before.removed.into_iter().filter(|removed| removed.daemon != own.daemon).collect();
-        let above = |version: u64| begun_above(version, at_ms).min(VERSION_MAX);
+        // Of daemons that are restored within one second, the later one has the higher version, too.
+        let above = |version: u64| begun_above(version, at_ms).saturating_add((at_ms % 1000) << 10).min(VERSION_MAX);
         let roster = Roster { version: above(before.version), members: vec![own], removed };
         Self { version: above(self.version), roster: Some(roster), tokens: BTreeMap::new(), ..self.clone() }
     }
