@@ -51,8 +51,13 @@ impl Follower {
         // After a break the copy is confirmed at once.
         let mut wait = Duration::ZERO;
         loop {
+            let mut result = self.step(wait).await;
+            // Meanwhile the other region may have been put back, and have given the cursor's revision to another change.
+            if wait.is_zero() && result.is_ok() {
+                result = self.compare().await;
+            }
             let pause;
-            (wait, pause) = match self.step(wait).await {
+            (wait, pause) = match result {
                 Ok(()) => (self.confirm_every, GATHER),
                 Err(PublicationError::Refused(why)) => {
                     tracing::warn!(group = %self.group, why, "the publications of a region are not copied");
@@ -92,6 +97,13 @@ impl Follower {
         self.commit(&fence, operations).await?;
         self.position = Some(page.revision);
         Ok(())
+    }
+
+    /// Lists everything, and commits where the copy differs.
+    async fn compare(&mut self) -> Result<(), PublicationError> {
+        self.position = None;
+        let fence = self.fence(&*self.state().await?);
+        self.list(&fence).await
     }
 
     /// Removes the copy of a group that has left the federation.

@@ -115,3 +115,20 @@ async fn questions_of_version_1_are_answered_and_others_refused() {
         assert_eq!(region.carried(carried).await.status, status, "{body}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_begins_compares_its_copy_though_the_cursor_fits() {
+    let all = tenants().await;
+    let (eu, us) = (&all[0], &all[1]);
+    publish(&all).await;
+    // As if `eu` had lost this binding with its disks.
+    let copied = format!("published/{BINDINGS}");
+    let (state, scope) = (us.home.view(), Scope { resource: copied.clone(), cluster: None, namespace: None });
+    let (key, object) = state.list(&scope, None).next().unwrap();
+    let lost = Key::new(&copied, &key.cluster(), key.namespace(), "lost").unwrap();
+    apply(&us.home, vec![Operation::Put(lost.clone(), object.draft())]);
+    publish(&all).await;
+    assert!(us.home.view().get(&lost).is_some());
+    assert!(tokio::time::timeout(Duration::from_secs(1), follower(us, eu).run()).await.is_err());
+    assert!(us.home.view().get(&lost).is_none());
+}
