@@ -82,12 +82,16 @@ fn a_watch_does_not_go_on_in_another_workspace_that_took_the_name() -> Result<()
             if by_rename {
                 rename("blue", "green").await?;
                 rename("older", "blue").await?;
+                let moved = "/clusters/root:green/api/v1/namespaces/default/configmaps";
+                client.post(moved, &crate::configmap("after-the-move", "x")).await?.ok()?;
             } else {
                 client.delete(&format!("{WORKSPACES}/blue")).await?.ok()?;
                 eventually("it is gone", &client, WORKSPACES, |list| names(list) == ["green"]).await?;
                 make("blue").await?;
             }
-            while open.next_within(std::time::Duration::from_secs(30)).await?.is_some() {}
+            while let Some(event) = open.next_within(std::time::Duration::from_secs(30)).await? {
+                assert_ne!(event["object"]["metadata"]["name"], "after-the-move");
+            }
             assert_eq!(client.watch(&resumed).await?.next().await?.context("an event")?["object"]["code"], 410);
         }
         Ok(())

@@ -37,15 +37,18 @@ pub(super) fn subscribe(home: &dyn Home, cluster: Option<&ClusterId>) -> Subscri
 
 /// Ends when one of them goes offline, or the only one leaves its path. A watch that has fallen behind the window ends by itself.
 pub(super) async fn went_offline(mut changes: Subscription, is_one: bool) {
-    let leaves = |event: &Event| {
-        event.kind == EventKind::Deleted
-            || event
-                .previous
-                .as_ref()
-                .is_some_and(|before| logical_cluster::path(before) != logical_cluster::path(&event.object))
+    let moves = |event: &Event| {
+        event
+            .previous
+            .as_ref()
+            .is_some_and(|before| logical_cluster::path(before) != logical_cluster::path(&event.object))
     };
     while let Ok(batch) = changes.next().await {
-        if is_one && batch.events.iter().any(|event| leaves(event)) {
+        // A later event would give the client a revision from which it can resume in the workspace that takes the path.
+        if is_one && batch.events.iter().any(|event| moves(event)) {
+            return;
+        }
+        if is_one && batch.events.iter().any(|event| event.kind == EventKind::Deleted) {
             return tokio::time::sleep(LAST_EVENTS).await;
         }
         if batch
