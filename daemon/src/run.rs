@@ -30,6 +30,7 @@ use hanse_sync::limit::Limits as MeshLimits;
 use hanse_sync::mesh::{Incoming, Mesh, MeshConfig};
 use hanse_sync::net::MeshNet;
 use hanse_sync::peer::Peer;
+use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
@@ -299,7 +300,8 @@ impl Daemon {
             peers.spawn(audit.run(peers_stop.clone()));
         }
         peers.spawn(follow.run(peers_stop));
-        work.spawn(Arc::clone(api).serve(sockets.api, sockets.tls, ConnectionLimits::default(), stop.clone()));
+        let limits = ConnectionLimits::within(getrlimit(Resource::Nofile).current);
+        work.spawn(Arc::clone(api).serve(sockets.api, sockets.tls, limits, stop.clone()));
         work.spawn(serving.run(stop.clone()));
         work.spawn(credentials.run(Arc::clone(api), stop.clone()));
         let own_address = OwnAddress { config: Arc::clone(config), verbs: Arc::clone(overview.verbs()) };

@@ -31,11 +31,31 @@ pub struct ConnectionLimits {
     pub idle: Duration,
     /// The same while the listener is at its limit, and the life of a reserved connection.
     pub crowded: Duration,
+    /// A connection ends when its peer has taken no byte for this long, though there are some to send.
+    pub stalled: Duration,
+}
+
+impl ConnectionLimits {
+    /// The default limits, lowered so that connections leave a quarter of a process's file descriptors to everything else.
+    #[must_use]
+    pub fn within(descriptors: Option<u64>) -> Self {
+        let (default, all) =
+            (Self::default(), descriptors.and_then(|all| usize::try_from(all).ok()).unwrap_or(usize::MAX));
+        let places = (all / 4 * 3).max(2);
+        let reserved = default.reserved.min(places.div_ceil(8));
+        Self { max: default.max.min(places - reserved), reserved, ..default }
+    }
 }
 
 impl Default for ConnectionLimits {
     fn default() -> Self {
-        Self { max: 16_384, reserved: 512, idle: Duration::from_secs(90), crowded: Duration::from_secs(2) }
+        Self {
+            max: 16_384,
+            reserved: 512,
+            idle: Duration::from_secs(90),
+            crowded: Duration::from_secs(2),
+            stalled: Duration::from_secs(300),
+        }
     }
 }
 
@@ -47,7 +67,7 @@ pub const REQUESTS_IN_FLIGHT_MAX: usize = 4_096;
 pub const REQUESTS_RESERVED: usize = 512;
 /// Watches open at once. Above it: 429 with Retry-After.
 pub const WATCHES_MAX: usize = 65_536;
-/// Streams of one HTTP/2 connection, as kube-apiserver's. Above it the client waits.
+/// Streams of one HTTP/2 connection. Above it the client waits.
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 250;
 /// All headers of a request: long tokens fit, and 1,000 impersonated groups. Above it: 431.
 pub const HEADER_BYTES_MAX: u32 = 128 * 1024;

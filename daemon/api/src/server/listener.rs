@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use hyper::service::service_fn;
@@ -147,9 +148,15 @@ struct Place {
     is_reserved: bool,
 }
 
-async fn handshake(acceptor: TlsAcceptor, stream: TcpStream) -> std::io::Result<TlsStream<TcpStream>> {
+async fn handshake(
+    acceptor: TlsAcceptor,
+    stream: TcpStream,
+    stalled: Duration,
+) -> std::io::Result<TlsStream<TcpStream>> {
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
     SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
+    // It also counts while the peer's window is closed (tcp(7)), when nothing polls a watch for its own time limit.
+    SockRef::from(&stream).set_tcp_user_timeout(Some(stalled))?;
     // Answers are written whole: waiting for more would only delay them.
     stream.set_nodelay(true)?;
     tokio::time::timeout(HANDSHAKE_PATIENCE, acceptor.accept(stream)).await?
@@ -160,7 +167,7 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
     let activity = &Arc::new(Activity::default());
     let idle = || activity.idle(&place.limits, place.crowded.clone());
     let stream = tokio::select! {
-        stream = handshake(acceptor, stream) => stream,
+        stream = handshake(acceptor, stream, place.limits.stalled) => stream,
         () = idle() => Err(std::io::ErrorKind::TimedOut.into()),
     };
     let Ok(stream) = stream.inspect_err(|error| tracing::debug!(%error, "a TLS handshake failed")) else {

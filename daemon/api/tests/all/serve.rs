@@ -389,3 +389,38 @@ async fn a_full_listener_serves_probes_and_administrators_and_closes_silent_conn
         assert!(answer.starts_with(&format!("HTTP/1.1 {code}")), "{answer}");
     }
 }
+
+#[tokio::test]
+async fn a_watch_whose_client_has_stopped_reading_ends() {
+    let server =
+        serve_within(ConnectionLimits { stalled: Duration::from_secs(1), ..ConnectionLimits::default() }).await;
+    for number in 0..16 {
+        server
+            .region
+            .post(MAPS, &json!({"metadata": {"name": format!("m{number}")}, "data": {"k": "x".repeat(900_000)}}))
+            .await
+            .expect(201);
+    }
+    let mut stream = connect(&server, b"http/1.1").await;
+    let request =
+        format!("GET /clusters/root{MAPS}?watch=1 HTTP/1.1\r\nhost: a\r\nauthorization: Bearer admin\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    stream.read_u8().await.unwrap();
+    let ended = async {
+        while server.region.api.at_work().1 > 0 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    assert_eq!(server.region.api.at_work().1, 1);
+    tokio::time::timeout(Duration::from_secs(60), ended).await.unwrap();
+}
+
+#[test]
+fn connections_leave_file_descriptors_to_the_rest_of_the_process() {
+    for (descriptors, places) in
+        [(None, (16_384, 512)), (Some(524_288), (16_384, 512)), (Some(1_024), (672, 96)), (Some(0), (1, 1))]
+    {
+        let limits = ConnectionLimits::within(descriptors);
+        assert_eq!((limits.max, limits.reserved), places);
+    }
+}
