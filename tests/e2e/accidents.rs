@@ -32,6 +32,10 @@ fn data_and_keys_are_for_their_owner_only_and_a_start_repairs_them() -> Result<(
     runtime()?.block_on(federation.ready("eu-1"))?;
     assert_eq!(typed(&federation, "", open)?, "");
     ensure!(fs::read_to_string(federation.path().join("eu-1/hansed.log"))?.contains("for its owner only now"));
+    federation.stop()?;
+    typed(&federation, "", "chmod a+r pki/*.key kubeconfig")?;
+    federation.up_again()?;
+    assert_eq!(typed(&federation, "", "find pki/*.key kubeconfig -perm /077")?, "");
     Ok(())
 }
 

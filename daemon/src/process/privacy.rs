@@ -29,6 +29,13 @@ pub(crate) fn repair(config: &Config) {
     }
 }
 
+/// Takes the rights of others from what `hansed up` keeps beside its daemons. Blocks.
+pub(crate) fn repair_shared(directory: &Path) {
+    let files = fs::read_dir(directory.join("pki")).into_iter().flatten().flatten().map(|entry| entry.path());
+    let keys = files.filter(|path| path.extension().is_some_and(|extension| extension == "key"));
+    keys.chain([directory.join("kubeconfig")]).for_each(|path| restrict(&path));
+}
+
 /// Another user's file stays as it is: its mode may be what lets this daemon read it.
 fn restrict(path: &Path) {
     let own =

@@ -14,6 +14,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
+use crate::process::privacy;
 use crate::setup::balancer;
 use crate::setup::machine::parse_host;
 use crate::setup::prepare::{CONFIG_FILE, DEFAULT_PORT_BASE, PrepareError, Prepared, Wish, check_regions, prepare};
@@ -102,6 +103,7 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
         clap::Error::raw(clap::error::ErrorKind::ValueValidation, format!("--regions: {why}\n")).exit();
     }
     let prepared = prepare(&args.data_dir, &wish)?;
+    privacy::repair_shared(&prepared.directory);
     let (count, plural) = (prepared.daemons.len(), if prepared.daemons.len() == 1 { "" } else { "s" });
     say(format_args!("{count} daemon{plural} in {}", prepared.directory.display()));
     if args.prepare_only {
