@@ -14,7 +14,7 @@ pub(crate) enum Verb {
     List,
     /// Remove a region from the federation for ever, with its name
     ///
-    /// The founding region says so, and the others believe it, and nobody else. Refused while workspaces are at home in the region.
+    /// Only the founding region can remove one for all. It refuses while workspaces are at home in the region.
     #[command(after_help = "Examples:
   hanse region remove ap
   hanse region remove ap --force     a region that is lost, with its workspaces

@@ -163,7 +163,7 @@ async fn forward(replica: &Replica, leader: DaemonId, commands: &Commands) -> At
         biased;
         answer = replica.unless_closing(replica.links.ask(leader, &request, wait)) => answer,
         () = replaced(replica, leader) => {
-            return Attempt::Unknown(format!("another daemon leads now, and {leader} does not answer"));
+            return Attempt::Unknown(format!("another daemon leads now, and daemon {leader} does not answer"));
         }
     };
     let Some(answer) = answer else { return Attempt::Unknown("this replica stopped on the way".to_owned()) };

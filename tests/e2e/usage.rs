@@ -48,6 +48,9 @@ const LINES: &[(&str, &str)] = &[
     ("edited '1i log_format = text'", "double quotes"),
     ("edited 's/^daemon = .*/daemon = 5/'", "peer.crt is not our own certificate"),
     ("edited 's/tokens.csv/root.crt/'", "root.crt"),
+    (": >d/t; edited 's/tokens.csv/t/'", "it has no token"),
+    ("printf 'a,ann,1\\na,bob,2\\n' >d/t; edited 's/tokens.csv/t/'", "have the same token"),
+    ("echo 'a,ann,1,“staff”' >d/t; edited 's/tokens.csv/t/'", "curly quotes"),
     ("iconv -t UTF-16 d/old >d/new; hansed check d/new", "not UTF-8"),
     (
         "cd $HANSE_DATA_DIR; kill $(cat us-1/hansed.pid); while [ -e us-1/hansed.pid ]; do sleep 0.1; done; hanse status | grep -c '[0-9]\\{12\\}'",

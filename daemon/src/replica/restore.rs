@@ -54,10 +54,10 @@ const EXAMPLES: &str = "Examples:
   hansed restore --from eu.backup --config /etc/hanse/hansed.toml
   hansed run --config /etc/hanse/hansed.toml
 
-For a region that has lost all of its daemons. Where the disk of one is whole, `hansed recover` may bring back more. Stop what
-may be left of them first, and never start their old data directories again. The restored daemon is the region's only member;
-the others join it anew. What the backup holds is as it was then; what came later is lost, but for the names of workspaces,
-which other regions know: these come back as workspaces with the condition ContentLost. Clients that watch are told to list
+For a region that has lost all of its daemons. Where the disk of one is whole, `hansed recover` may bring back more. Stop what \
+may be left of them first, and never start their old data directories again. The restored daemon is the region's only member; \
+the others join it anew. What the backup holds is as it was then; what came later is lost, but for the names of workspaces, \
+which other regions know: these come back as workspaces with the condition ContentLost. Clients that watch are told to list \
 again. docs/operate/backup.md tells the rest.";
 
 /// Why a region was not restored or recovered. Nothing was changed, except that a directory may be left behind which the next

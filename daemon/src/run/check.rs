@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hanse_api::auth::token_file;
+
 use super::{RunError, audit_log};
 use crate::config::Config;
 use crate::config::audit::Audit;
@@ -33,11 +35,11 @@ pub(crate) fn check(config: &Config) -> Result<String, RunError> {
             config.api.certificate.display()
         )
     });
+    let rows = token_file::rows(read_file(&config.api.tokens)?.as_bytes()).unwrap_or_default();
+    let doubts = token_file::doubts(&rows)
+        .into_iter()
+        .map(|doubt| format!("warning: {}: {doubt}\n", config.api.tokens.display()));
+    let warnings: String = warning.into_iter().chain(doubts).collect();
     let (path, name) = (config.path.display(), &config.own().name);
-    Ok(format!(
-        "{}{path} is valid: {name} of region {} at {}",
-        warning.unwrap_or_default(),
-        config.region,
-        config.api.url
-    ))
+    Ok(format!("{warnings}{path} is valid: {name} of region {} at {}", config.region, config.api.url))
 }

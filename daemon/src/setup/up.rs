@@ -79,7 +79,7 @@ pub(crate) enum UpError {
         log: PathBuf,
     },
     /// A daemon did not become ready in time.
-    #[error("daemon {name} is not ready after {seconds} s ({why}): see {log}", log = log.display())]
+    #[error("daemon {name} is not ready after {seconds} s: {why}\n  see {log}", log = log.display())]
     Late {
         /// The daemon.
         name: String,
@@ -181,7 +181,7 @@ async fn wait_ready(daemons: &mut Daemons, prepared: &Prepared, probe: &Probe) -
                 }
                 Some(Ok(Err((position, why)))) => {
                     let name = daemons.config(position).own().name.clone();
-                    let why = daemons.last_line(position).map_or_else(|| why.clone(), |line| format!("{why}; it logged: {line}"));
+                    let why = daemons.last_line(position).map_or_else(|| why.clone(), |line| format!("{why}\n  it logged: {line}"));
                     return Err(UpError::Late { name, seconds: READY_WITHIN.as_secs(), why, log: log(daemons, position) });
                 }
                 Some(Err(error)) => return Err(UpError::Start(io::Error::other(error))),

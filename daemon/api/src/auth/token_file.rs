@@ -51,6 +51,27 @@ pub fn rows(file: &[u8]) -> Result<Vec<(String, User)>, FileError> {
     Ok(rows)
 }
 
+/// What the file's author has probably not meant. It names users, and no token.
+#[must_use]
+pub fn doubts(rows: &[(String, User)]) -> Vec<String> {
+    let (mut doubts, mut users) = (Vec::new(), HashMap::new());
+    if rows.is_empty() {
+        doubts.push("it has no token".to_owned());
+    }
+    for (token, user) in rows {
+        if let Some(before) = users.insert(hash_of(token), &user.name) {
+            doubts.push(format!("{before:?} and {:?} have the same token, and only the later line counts", user.name));
+        }
+        if user.groups.iter().chain([&user.name]).any(|name| name.contains(['“', '”', '„'])) {
+            doubts.push(format!(
+                "the line of {:?} has curly quotes, which count as letters: use straight ones",
+                user.name
+            ));
+        }
+    }
+    doubts
+}
+
 /// The file with hashes in place of its tokens: who reads it cannot log in.
 ///
 /// # Errors
