@@ -15,6 +15,7 @@ use time::format_description::well_known::Rfc3339;
 use tokio::sync::watch;
 
 use crate::error::{AgentError, explained};
+use crate::self_signed;
 
 /// How all users and groups begin that the agent impersonates.
 pub(crate) const PREFIX: &str = "hanse:";
@@ -149,7 +150,8 @@ impl Cluster {
                 Default::default();
             // Retries and time limits are the users' matter.
             (config.default_retry, config.read_timeout, config.write_timeout) = Default::default();
-            Client::try_from(config).map_err(said)
+            // What is wrong with the kubeconfig, kube-client says in words that show no credentials.
+            self_signed::client(&config).ok().flatten().map_or_else(|| Client::try_from(config).map_err(said), Ok)
         });
         made.await.map_err(explained)?
     }
