@@ -4,10 +4,11 @@
 //! cursor, and commits them as ordinary objects of a `system:` logical cluster. So a copy survives what its region survives, and
 //! a region can spoil the copies of its own logical clusters only.
 //!
-//! Reading order: `excerpt`, `message`, `source`, [`copy`], [`follower`].
+//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], [`follower`].
 
 pub(crate) mod excerpt;
 pub(crate) mod message;
+pub(crate) mod parameters;
 pub(crate) mod source;
 
 pub mod copy;

@@ -150,7 +150,7 @@ fn compile_binding(key: &Key, object: &Object) -> Binding {
         name: key.name().to_owned(),
         policy: spec["policyName"].as_str().unwrap_or_default().to_owned(),
         criteria: spec.get("matchResources").filter(|resources| resources.is_object()).map(Criteria::of_policy),
-        param_ref: ParamRef::of(spec.get("paramRef")),
+        param_ref: ParamRef::of(&value),
         actions: actions.map(str::to_owned).collect(),
     }
 }

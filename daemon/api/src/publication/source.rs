@@ -7,6 +7,7 @@ use futures_util::future::select_all;
 use hanse_base::id::{ClusterId, Revision};
 use hanse_store::history::{Compacted, EventKind};
 use hanse_store::home::Home;
+use hanse_store::hub::Subscription;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use tokio::sync::watch;
@@ -14,8 +15,10 @@ use tokio::sync::watch;
 use crate::federation::CarriedAnswer;
 use crate::http::body::Body;
 use crate::http::status::Failure;
+use crate::kinds::definitions::Definitions;
 use crate::publication::excerpt::{CLUSTER_ROLES, DECIDING, EXPORTS, OF_PROVIDERS, PUBLISHED, excerpt, scope};
 use crate::publication::message::{ANSWER_BYTES_MAX, Item, Page, Question};
+use crate::publication::parameters::{self, Reference};
 
 /// A page ends with the object that takes it above one of these.
 const PAGE_BYTES: usize = 1 << 20;
@@ -24,9 +27,14 @@ const PAGE_ITEMS: usize = 1_000;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The answer to a question; 503 as soon as `closing` turns true.
-pub(crate) async fn answer(home: &dyn Home, question: &[u8], mut closing: watch::Receiver<bool>) -> CarriedAnswer {
+pub(crate) async fn answer(
+    home: &dyn Home,
+    definitions: &Definitions,
+    question: &[u8],
+    mut closing: watch::Receiver<bool>,
+) -> CarriedAnswer {
     let page = tokio::select! {
-        page = page(home, question) => page,
+        page = page(home, definitions, question) => page,
         _ = closing.wait_for(|closing| *closing) => Err(Failure::Unavailable("the server is shutting down".to_owned())),
     };
     let bytes = page.and_then(|page| serde_json::to_vec(&page).map_err(|error| Failure::Internal(error.to_string())));
@@ -34,9 +42,9 @@ pub(crate) async fn answer(home: &dyn Home, question: &[u8], mut closing: watch:
     CarriedAnswer { status, headers: Vec::new(), body: Body::whole(body) }
 }
 
-async fn page(home: &dyn Home, question: &[u8]) -> Result<Page, Failure> {
+async fn page(home: &dyn Home, definitions: &Definitions, question: &[u8]) -> Result<Page, Failure> {
     match serde_json::from_slice(question).map_err(|error| Failure::BadRequest(error.to_string()))? {
-        Question::Cluster { cluster, known } => of_cluster(&*home.read().await?, &cluster, known),
+        Question::Cluster { cluster, known } => of_cluster(definitions, &*home.read().await?, &cluster, known),
         Question::List { after } => {
             let after = after.map(|(resource, cluster, name)| {
                 let (namespace, name) = name.split_once('/').unwrap_or(("", &name));
@@ -46,29 +54,34 @@ async fn page(home: &dyn Home, question: &[u8]) -> Result<Page, Failure> {
             let (state, scopes) =
                 (home.read().await?, PUBLISHED.iter().map(|resource| scope(resource, None)).collect::<Vec<_>>());
             let keys = scopes.iter().flat_map(|scope| state.list(scope, after.as_ref())).map(|(key, _)| key);
-            Ok(filled(&state, keys, (PAGE_ITEMS, PAGE_BYTES)))
+            Ok(filled(definitions, &state, keys, (PAGE_ITEMS, PAGE_BYTES)))
         }
         Question::Changes { after, wait_ms } => {
-            changes(home, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
+            changes(home, definitions, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
         }
     }
 }
 
-fn of_cluster(state: &State, cluster: &ClusterId, known: Option<Revision>) -> Result<Page, Failure> {
+fn of_cluster(
+    definitions: &Definitions,
+    state: &State,
+    cluster: &ClusterId,
+    known: Option<Revision>,
+) -> Result<Page, Failure> {
     let revision = DECIDING.iter().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default();
     if known == Some(revision) {
         return Ok(Page { revision, items: Vec::new(), more: false });
     }
     let scopes = DECIDING.map(|resource| scope(resource, Some(cluster)));
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
-    match filled(state, keys, (usize::MAX, ANSWER_BYTES_MAX)) {
+    match filled(definitions, state, keys, (usize::MAX, ANSWER_BYTES_MAX)) {
         Page { more: true, .. } => Err(Failure::TooLarge(format!("{cluster} publishes more than one answer holds"))),
         page => Ok(Page { revision, ..page }),
     }
 }
 
 /// Sends what stands at each changed key now, so that it does not matter whether a page of a list has held it already.
-async fn changes(home: &dyn Home, after: Revision, wait: Duration) -> Result<Page, Failure> {
+async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wait: Duration) -> Result<Page, Failure> {
     let expired = |error: Compacted| Failure::Expired(error.to_string());
     let mut subscriptions: Vec<_> =
         PUBLISHED.iter().map(|resource| home.hub().subscribe(scope(resource, None), after)).collect();
@@ -80,7 +93,14 @@ async fn changes(home: &dyn Home, after: Revision, wait: Duration) -> Result<Pag
         }
         Ok(())
     };
-    tokio::time::timeout(wait, waiting).await.unwrap_or(Ok(())).map_err(expired)?;
+    let references = Reference::all(definitions, &home.view());
+    let of_parameters = references.iter().flat_map(Reference::scopes).map(|scope| home.hub().subscribe(scope, after));
+    let of_parameters: Vec<Subscription> = of_parameters.collect();
+    tokio::select! {
+        biased;
+        waited = tokio::time::timeout(wait, waiting) => waited.unwrap_or(Ok(())).map_err(expired)?,
+        () = any_event(of_parameters) => {}
+    }
     let state = home.read().await?;
     if after > state.revision() {
         return Err(expired(Compacted { oldest: state.oldest() }));
@@ -96,7 +116,7 @@ async fn changes(home: &dyn Home, after: Revision, wait: Duration) -> Result<Pag
     }
     events.retain(|event| event.revision <= revision);
     events.sort_by_key(|event| event.revision);
-    let mut page = filled(&state, events.iter().map(|event| &event.key), (PAGE_ITEMS, PAGE_BYTES));
+    let mut page = filled(definitions, &state, events.iter().map(|event| &event.key), (PAGE_ITEMS, PAGE_BYTES));
     let last = events.iter().take(page.items.len()).next_back().filter(|_| page.more);
     // A logical cluster publishes more from its first export on, and less after its last.
     let turning = events
@@ -108,9 +128,14 @@ async fn changes(home: &dyn Home, after: Revision, wait: Duration) -> Result<Pag
         OF_PROVIDERS.into_iter().chain([CLUSTER_ROLES]).map(|resource| scope(resource, Some(cluster)))
     });
     let scopes: Vec<_> = scopes.collect();
+    // A follower does not wait after a break. The daemon that answered before it may be of a version that publishes no parameters.
+    let mut references = Reference::all(definitions, &state);
+    references.retain(|reference| wait.is_zero() || reference.is_newer(&state, after));
+    let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
     let further = filled(
+        definitions,
         &state,
-        scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key),
+        keys.chain(references.iter().map(|reference| &reference.key)),
         (PAGE_ITEMS, PAGE_BYTES),
     );
     if further.more {
@@ -120,8 +145,26 @@ async fn changes(home: &dyn Home, after: Revision, wait: Duration) -> Result<Pag
     Ok(Page { revision: last.map_or(revision, |event| event.revision), ..page })
 }
 
+/// Ends at the first event of any subscription, or when one has lost events.
+async fn any_event(mut subscriptions: Vec<Subscription>) {
+    if subscriptions.is_empty() {
+        return std::future::pending().await;
+    }
+    loop {
+        let batch = select_all(subscriptions.iter_mut().map(|subscription| Box::pin(subscription.next()))).await.0;
+        if !batch.is_ok_and(|batch| batch.events.is_empty()) {
+            return;
+        }
+    }
+}
+
 /// One item for each key, as far as the limits reach.
-fn filled<'a>(state: &State, keys: impl Iterator<Item = &'a Key>, (items_max, bytes_max): (usize, usize)) -> Page {
+fn filled<'a>(
+    definitions: &Definitions,
+    state: &State,
+    keys: impl Iterator<Item = &'a Key>,
+    (items_max, bytes_max): (usize, usize),
+) -> Page {
     let (mut page, mut bytes) = (Page { revision: state.revision(), items: Vec::new(), more: false }, 0);
     for key in keys {
         if page.items.len() >= items_max || bytes >= bytes_max {
@@ -129,7 +172,8 @@ fn filled<'a>(state: &State, keys: impl Iterator<Item = &'a Key>, (items_max, by
         }
         let stored = state.get(key);
         bytes += stored.map_or(0, |object| object.size());
-        let object = stored.and_then(|object| excerpt(state, key, object));
+        let mut object = stored.and_then(|object| excerpt(state, key, object));
+        bytes += object.as_mut().map_or(0, |object| parameters::add(definitions, state, key, object));
         page.items.push(Item {
             resource: key.resource().to_owned(),
             cluster: key.cluster(),

@@ -301,7 +301,8 @@ impl Api {
     pub async fn answer_carried(self: &Arc<Self>, from: &GroupId, carried: Carried) -> CarriedAnswer {
         if carried.target == publication::message::TARGET {
             let (home, closing) = (self.services.federation.local(), self.services.closing.subscribe());
-            return Box::pin(publication::source::answer(&**home, &carried.body, closing)).await;
+            return Box::pin(publication::source::answer(&**home, &self.services.definitions, &carried.body, closing))
+                .await;
         }
         if carried.target == presence::TARGET {
             return presence::answer(&self.services.tunnels, &carried.body);

@@ -4,14 +4,18 @@ use std::sync::Arc;
 
 use hanse_schema::cause::aggregate;
 use hanse_schema::convert::from_stored;
+use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
 use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::admission::attributes::Attributes;
 use crate::kinds::definitions::Found;
+use crate::kinds::stored_object::parsed;
 use crate::kinds::view::View;
+use crate::publication::parameters::{self, Parameters};
 
 /// The kind of the parameters.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +33,16 @@ pub(crate) struct ParamRef {
     selector: Option<Result<Selector, String>>,
     /// Whether a request is refused when there are none.
     denies: bool,
+    /// What the provider's region has selected, in the copy of a binding.
+    copy: Option<Parameters>,
+}
+
+/// Where the parameters of a policy are.
+pub(crate) enum Source {
+    /// In this group, as objects of this kind.
+    Stored(Found),
+    /// In the copies of its bindings.
+    Copied,
 }
 
 impl ParamKind {
@@ -42,19 +56,33 @@ impl ParamKind {
 }
 
 impl ParamRef {
-    /// Reads `paramRef`.
-    pub(crate) fn of(reference: Option<&Value>) -> Option<Self> {
-        let reference = reference.filter(|reference| reference.is_object())?;
+    /// Reads the `paramRef` of a binding.
+    pub(crate) fn of(binding: &Value) -> Option<Self> {
+        let reference = binding["spec"].get("paramRef").filter(|reference| reference.is_object())?;
         let text = |field: &str| reference.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
         let selector = reference.get("selector").filter(|selector| selector.is_object());
         let selector =
             selector.map(|selector| Selector::from_object(selector, "").map_err(|causes| aggregate(&causes)));
         let denies = text("parameterNotFoundAction") == "Deny";
-        Some(Self { name: text("name"), namespace: text("namespace"), selector, denies })
+        let copy = Parameters::deserialize(&binding[parameters::FIELD]).ok();
+        Some(Self { name: text("name"), namespace: text("namespace"), selector, denies, copy })
+    }
+
+    /// The namespace of the parameters for a request; empty for a kind without namespaces.
+    fn namespace<'a>(&'a self, namespaced: bool, attributes: &'a Attributes<'_>) -> Result<&'a str, String> {
+        match (namespaced, self.namespace.as_str(), attributes.namespace.as_str()) {
+            (false, "", _) => Ok(""),
+            (false, ..) => Err("paramRef.namespace must not be provided for a cluster-scoped `paramKind`".to_owned()),
+            (true, "", "") => {
+                Err("cannot use namespaced paramRef in policy binding that matches cluster-scoped resources".to_owned())
+            }
+            (true, "", own) => Ok(own),
+            (true, chosen, _) => Ok(chosen),
+        }
     }
 }
 
-/// The kind that the parameters have in the logical cluster; nothing for a policy without parameters.
+/// Where the parameters are; nothing for a policy without parameters.
 ///
 /// # Errors
 /// There is no such kind.
@@ -62,16 +90,16 @@ pub(crate) fn find(
     attributes: &Attributes<'_>,
     state: &State,
     kind: Option<&ParamKind>,
-) -> Result<Option<Found>, String> {
+) -> Result<Option<Source>, String> {
     let (Some(kind), cluster) = (kind, &attributes.origin.cluster) else { return Ok(None) };
     if attributes.origin.elsewhere.is_some() {
-        return Err("the parameters of a provider's policy are not known outside the provider's region".to_owned());
+        return Ok(Some(Source::Copied));
     }
     let ParamKind { group, version, kind } = kind;
     let found = attributes.context.services.definitions.by_kind(state, cluster, (group, version, kind));
     let version = if group.is_empty() { format!("/{version}") } else { format!("{group}/{version}") };
     let absent = || format!("failed to find resource referenced by paramKind: '{version}, Kind={kind}'");
-    found.map(Some).ok_or_else(absent)
+    found.map(Source::Stored).map(Some).ok_or_else(absent)
 }
 
 /// The parameters with which a policy is evaluated, once with each; null stands for none, where that is how it is meant.
@@ -81,26 +109,40 @@ pub(crate) fn find(
 pub(crate) async fn collect(
     attributes: &Attributes<'_>,
     state: &State,
-    found: Option<&Found>,
+    source: Option<&Source>,
     reference: Option<&ParamRef>,
 ) -> Result<Vec<Value>, String> {
-    let (Some(found), Some(reference), cluster) = (found, reference, &attributes.origin.cluster) else {
-        return Ok(vec![Value::Null]);
+    let (Some(source), Some(reference)) = (source, reference) else { return Ok(vec![Value::Null]) };
+    let params = match source {
+        Source::Stored(found) => stored(attributes, state, found, reference).await?,
+        Source::Copied => copied(attributes, reference)?,
     };
-    let kind = &found.kind;
-    let namespace = match (kind.namespaced, reference.namespace.as_str(), attributes.namespace.as_str()) {
-        (false, "", _) => "",
-        (false, ..) => {
-            return Err("paramRef.namespace must not be provided for a cluster-scoped `paramKind`".to_owned());
+    if params.is_empty() && reference.denies {
+        return Err("no params found for policy binding with `Deny` parameterNotFoundAction".to_owned());
+    }
+    Ok(params)
+}
+
+fn copied(attributes: &Attributes<'_>, reference: &ParamRef) -> Result<Vec<Value>, String> {
+    match &reference.copy {
+        None => Err("the provider's region has not published the parameters yet".to_owned()),
+        Some(Parameters::Withheld(why)) => Err(why.clone()),
+        Some(Parameters::Selected { namespaced, objects }) => {
+            let namespace = reference.namespace(*namespaced, attributes)?;
+            let objects = objects.iter().filter_map(|object| parsed(object.as_bytes()).ok());
+            Ok(objects.filter(|object| metadata::namespace(object) == namespace).collect())
         }
-        (true, "", "") => {
-            return Err(
-                "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources".to_owned()
-            );
-        }
-        (true, "", own) => own,
-        (true, chosen, _) => chosen,
-    };
+    }
+}
+
+async fn stored(
+    attributes: &Attributes<'_>,
+    state: &State,
+    found: &Found,
+    reference: &ParamRef,
+) -> Result<Vec<Value>, String> {
+    let (kind, cluster) = (&found.kind, &attributes.origin.cluster);
+    let namespace = reference.namespace(kind.namespaced, attributes)?;
     let resource = kind.storage_name();
     let mut objects = Vec::new();
     match &reference.selector {
@@ -122,9 +164,6 @@ pub(crate) async fn collect(
             });
             objects.extend(chosen.map(Arc::clone));
         }
-    }
-    if objects.is_empty() && reference.denies {
-        return Err("no params found for policy binding with `Deny` parameterNotFoundAction".to_owned());
     }
     let view = View::new(found.clone(), attributes.context.converter());
     let mut params = Vec::with_capacity(objects.len());

@@ -1,11 +1,12 @@
 //! The provider's side: his virtual workspace, his claims and his rules.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use super::*;
 use crate::fixture::{MAPS, map};
 use crate::hook::Hook;
-use crate::tenants::named;
+use crate::tenants::{follower, named};
 
 #[tokio::test(start_paused = true)]
 async fn a_controller_that_starts_first_sees_everything_while_its_own_region_is_away() {
@@ -142,4 +143,42 @@ async fn rules_of_a_provider_hold_for_his_kinds_only_also_while_his_region_is_aw
             && asked[0]["userInfo"]["username"] == "bob"
             && asked[0]["object"]["metadata"]["annotations"]["kcp.io/cluster"] == id
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_parameters_of_a_providers_policy_hold_in_other_regions() {
+    let all = bound(&Value::Null).await;
+    let (eu, us, admission) = (&all[0], &all[1], format!("{ACME}/apis/admissionregistration.k8s.io/v1"));
+    let rules = json!([{"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["boats"], "operations": ["CREATE"]}]);
+    let policy = json!({"metadata": {"name": "rule"}, "spec": {
+        "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}, "matchConstraints": {"resourceRules": rules},
+        "validations": [{"expression": "object.metadata.name != params.data.k", "message": "banned"}],
+    }});
+    let binding = json!({"metadata": {"name": "rule"}, "spec": {
+        "policyName": "rule", "validationActions": ["Deny"], "paramRef": {"name": "ban", "parameterNotFoundAction": "Deny"},
+    }});
+    eu.post(&format!("{admission}/validatingadmissionpolicies"), &policy).await.expect(201);
+    eu.post(&format!("{admission}/validatingadmissionpolicybindings"), &binding).await.expect(201);
+    settle(&all).await;
+    let create = async |name: &str| us.post(&format!("{GLOBEX}{BOATS}?dryRun=All"), &boat(name)).await;
+    assert!(create("hulk").await.failure(422).contains("no params found"));
+    // A change of the parameters alone ends the wait of a follower.
+    let (mut follower, begun) = (follower(us, eu), tokio::time::Instant::now());
+    follower.step(Duration::ZERO).await.unwrap();
+    let (maps, ban) = (format!("{ACME}{MAPS}"), map("ban", &Value::Null));
+    let (stepped, made) = tokio::join!(follower.step(Duration::from_secs(30)), eu.post(&maps, &ban));
+    assert!(stepped.is_ok() && made.status == 201 && begun.elapsed() < Duration::from_secs(30));
+    eu.link.cut.store(true, Ordering::Relaxed);
+    create("hulk").await.expect(201);
+    assert!(create("v").await.failure(422).contains("banned"));
+    eu.link.cut.store(false, Ordering::Relaxed);
+    for (value, why) in [("hulk".to_owned(), "banned"), ("x".repeat(200_000), "more than 131072 bytes")] {
+        eu.merge(&format!("{maps}/ban"), &json!({"data": {"k": value}})).await.expect(200);
+        follower.step(Duration::from_secs(30)).await.unwrap();
+        assert!(create("hulk").await.failure(422).contains(why), "{why}");
+    }
+    let secrets = json!({"spec": {"paramKind": {"kind": "Secret"}}});
+    eu.merge(&format!("{admission}/validatingadmissionpolicies/rule"), &secrets).await.expect(200);
+    follower.step(Duration::from_secs(30)).await.unwrap();
+    assert!(create("hulk").await.failure(422).contains("Secrets do not leave"));
 }
