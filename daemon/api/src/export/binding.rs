@@ -22,6 +22,7 @@ use crate::publication::excerpt::{EXPORTS, EXTRA};
 /// Holds a binding until its objects are deleted or handed over.
 pub(super) const FINALIZER: &str = "apis.kcp.io/apibinding-finalizer";
 pub(super) const COMPLETED: &str = "InitialBindingCompleted";
+const SUCCEEDS: &str = "; this binding is its successor, and takes the objects over when that one is deleted";
 
 /// One binding, while it is decided.
 struct Party<'a> {
@@ -60,8 +61,7 @@ pub(super) fn settle(changes: &mut Changes<'_>, bindings: &mut [Value]) {
 fn release(changes: &mut Changes<'_>, parties: &mut [Party<'_>], at: usize) {
     let Party { wanted: Some(wanted), bound, .. } = &parties[at] else { return };
     for storage in bound.keys().filter(|storage| !wanted.contains(*storage)).cloned().collect::<Vec<_>>() {
-        let schema =
-            |party: &Party<'_>| changes.state.get(&definition_key(&storage, &party.export)?)?.label(SCHEMA_UID);
+        let schema = |party: &Party<'_>| party.schema(changes, &storage);
         let own = schema(&parties[at]).unwrap_or_else(|| text(&parties[at].bound[&storage]["schema"]["UID"]));
         let takes = |other: &Party<'_>| {
             other.wanted.as_ref().is_some_and(|wanted| wanted.contains(&storage)) && schema(other) == Some(own)
@@ -95,6 +95,11 @@ impl<'a> Party<'a> {
         Self { object, export, offer, wanted, bound }
     }
 
+    /// The uid of the schema that its export has for a storage name.
+    fn schema<'s>(&self, changes: &Changes<'s>, storage: &str) -> Option<&'s str> {
+        changes.state.get(&definition_key(storage, &self.export)?)?.label(SCHEMA_UID)
+    }
+
     /// Takes each resource of its export whose names are free. Returns the first problem.
     fn acquire(&mut self, changes: &Changes<'_>, names: &mut Names) -> Option<Problem> {
         let offer = self.offer.as_ref().filter(|_| !metadata::is_deleting(self.object))?;
@@ -111,7 +116,8 @@ impl<'a> Party<'a> {
             if !self.bound.contains_key(storage)
                 && let Err(why) = names.take(changes, &resource, metadata::name(self.object))
             {
-                problems.push(("NamingConflicts", format!("unable to bind {}: {why}", shown_name(storage))));
+                let outlook = names.outlook(storage, definition.label(SCHEMA_UID).unwrap_or_default());
+                problems.push(("NamingConflicts", format!("unable to bind {}: {why}{outlook}", shown_name(storage))));
                 continue;
             }
             let [served, uid, versions] =
@@ -128,7 +134,8 @@ impl<'a> Party<'a> {
             );
             self.bound.insert(storage.to_owned(), json!({"group": resource.group, "resource": resource.plural, "schema": schema, "storageVersions": versions}));
         }
-        problems.into_iter().min_by_key(|(reason, _)| *reason == "SchemaHeldBack")
+        // One resource without a successor goes before all that have one.
+        problems.into_iter().min_by_key(|(reason, why)| (*reason == "SchemaHeldBack", why.ends_with(SUCCEEDS)))
     }
 
     fn write(&mut self, changes: &mut Changes<'_>, problem: Option<Problem>) {
@@ -174,6 +181,8 @@ struct Names {
     taken: BTreeMap<String, String>,
     /// The groups whose definitions and built-in kinds are among them.
     groups: BTreeSet<String>,
+    /// The storage name and the uid of the schema of each bound resource, by `<plural>.<group>`.
+    bound: BTreeMap<String, (String, String)>,
 }
 
 impl Names {
@@ -181,7 +190,9 @@ impl Names {
         let mut names = Self::default();
         for party in parties {
             let holder = format!("APIBinding {}", json!(metadata::name(party.object)));
-            for storage in party.bound.keys() {
+            for (storage, entry) in &party.bound {
+                let schema = party.schema(changes, storage).unwrap_or_else(|| text(&entry["schema"]["UID"]));
+                names.bound.insert(shown_name(storage).to_owned(), (storage.clone(), schema.to_owned()));
                 let definition = definition_key(storage, &party.export)
                     .and_then(|key| changes.services.definitions.holder(changes.state, &key));
                 let all = definition
@@ -213,6 +224,19 @@ impl Names {
         }
         self.taken.extend(names_of(&own).map(|name| (name, format!("APIBinding {}", json!(binding)))));
         Ok(())
+    }
+
+    /// What the deletion of the binding that serves a resource does to its objects, for a binding that waits for it.
+    fn outlook(&self, storage: &str, schema: &str) -> String {
+        let other = match self.bound.get(shown_name(storage)) {
+            None => return String::new(),
+            Some((held, _)) if held != storage => "identity",
+            Some((_, held)) if held != schema => "schema",
+            Some(_) => return SUCCEEDS.to_owned(),
+        };
+        format!(
+            "; this binding is no successor, because its export has another {other}: deleting that binding deletes the objects"
+        )
     }
 }
 

@@ -132,15 +132,18 @@ async fn consumers_keep_the_objects_of_a_deleted_export_and_its_claims_end() {
 
 #[tokio::test(start_paused = true)]
 async fn a_successor_needs_the_same_identity_and_schema() {
-    for (successor, takes) in [
-        (sibling("next", &["a.boats"]), true),
-        (export_of("next", &["a.boats"]), false),
-        (sibling("next", &["b.boats"]), false),
+    for (successor, takes, outlook) in [
+        (sibling("next", &["a.boats"]), true, "is its successor"),
+        (export_of("next", &["a.boats"]), false, "no successor, because its export has another identity"),
+        (sibling("next", &["b.boats"]), false, "no successor, because its export has another schema"),
     ] {
         let all = bound(&Value::Null).await;
         let (us, old) = (&all[1], format!("{GLOBEX}{BINDINGS}/boats"));
         all[0].define(ACME, &schema("b", "Boat")).await;
         all[0].post(&format!("{ACME}{EXPORTS}"), &successor).await.expect(201);
+        rest(&all).await;
+        let early = us.post(&format!("{GLOBEX}{BINDINGS}?dryRun=All"), &binding_of("next")).await.expect(201);
+        assert!(condition(&early, "Ready")["message"].as_str().unwrap().contains(outlook), "{early}");
         us.merge(&old, &json!({"spec": {"deletionPolicy": "WaitForSuccessor"}})).await.expect(200);
         us.delete(&old).await.expect(200);
         rest(&all).await;
