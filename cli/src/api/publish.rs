@@ -18,6 +18,9 @@ pub(super) struct Publish {
     /// Name of the export
     #[arg(long, value_name = "NAME")]
     export: String,
+    /// Use the identity of this export, to take over its objects in a rename or a split
+    #[arg(long, value_name = "EXPORT")]
+    identity_of: Option<String>,
     /// What the provider asks of consumers: RESOURCE[.GROUP], with @PATH:EXPORT for an exported one [default: as published]
     #[arg(long, value_delimiter = ',', value_name = "RESOURCES")]
     claim: Option<Vec<String>>,
@@ -34,6 +37,9 @@ impl Publish {
         let (base, objects, name) = (format!("/clusters/{workspace}{APIS}"), self.read(kubectl)?, &self.export);
         let (schemas, exports) = (format!("{base}/v1alpha1/apiresourceschemas"), format!("{base}/v1alpha2/apiexports"));
         let mut export = stored(kubectl, &exports, name)?;
+        if let Some(other) = &self.identity_of {
+            share_identity(&mut export, &stored(kubectl, &exports, other)?)?;
+        }
         let before = export["spec"]["resources"].take();
         let (mut lines, mut resources, mut new) = (Vec::new(), Vec::new(), Vec::new());
         for definition in objects.iter().filter(|object| object["kind"] == "CustomResourceDefinition") {
@@ -129,6 +135,24 @@ fn stored(kubectl: &Kubectl, collection: &str, name: &str) -> Result<Value, Clie
         .unwrap_or_else(|| json!({"metadata": {"name": name}})))
 }
 
+/// An export keeps the identity that it began with.
+fn share_identity(export: &mut Value, other: &Value) -> Result<(), ClientError> {
+    let (name, from) = (text(&export["metadata"]["name"]), text(&other["metadata"]["name"]));
+    let (own, wanted) = (text(&export["status"]["identityHash"]), text(&other["status"]["identityHash"]));
+    if wanted.is_empty() {
+        return Err(ClientError::Refused(format!(
+            "this workspace has no export {from} with an identity: `kubectl get apiexports` lists its exports"
+        )));
+    }
+    if !own.is_empty() && own != wanted {
+        return Err(ClientError::Refused(format!(
+            "{name} exists with another identity than {from}: publish under a new name, or delete {name} first"
+        )));
+    }
+    export["spec"]["identity"] = other["spec"]["identity"].clone();
+    Ok(())
+}
+
 /// It is named by its content, so that the same files give the same schema, also for another export.
 fn schema_of(definition: &Value, conversion: Option<&Value>) -> Value {
     let from = &definition["spec"];
@@ -172,3 +196,22 @@ fn claims_of(kubectl: &Kubectl, workspace: &str, typed: &[String]) -> Result<Val
 }
 
 const APPROVAL: &str = "api-approved.kubernetes.io";
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::share_identity;
+
+    #[test]
+    fn only_an_export_without_another_identity_takes_one() {
+        let identity = json!({"secretRef": {"namespace": "kcp-system", "name": "boats"}});
+        let boats = json!({"spec": {"identity": identity}, "status": {"identityHash": "a"}});
+        for (own, takes) in [(None, true), (Some("a"), true), (Some("b"), false)] {
+            let mut ships = json!({"status": {"identityHash": own}});
+            assert_eq!(share_identity(&mut ships, &boats).is_ok(), takes);
+            assert_eq!(ships["spec"]["identity"] == identity, takes);
+        }
+        assert!(share_identity(&mut json!({}), &json!({"metadata": {"name": "missing"}})).is_err());
+    }
+}
