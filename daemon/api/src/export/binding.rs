@@ -54,7 +54,22 @@ pub(super) fn settle(changes: &mut Changes<'_>, bindings: &mut [Value]) {
         let problem = (is_late && !binding.claims.is_empty())
             .then(|| ("Applying", "the claimed objects are being labelled".to_owned()));
         changes.set_condition(object, "PermissionClaimsApplied", problem.as_ref());
+        // Objects are reached through their binding only, also by those who must remove their finalizers.
+        let is_needed = !metadata::is_deleting(object) || !remaining(changes, binding).is_empty();
+        if is_needed && !is_held(object) {
+            object["metadata"]["finalizers"] = metadata::finalizers(object).chain([FINALIZER]).collect();
+        }
     }
+}
+
+pub(super) fn is_held(binding: &Value) -> bool {
+    metadata::finalizers(binding).any(|own| own == FINALIZER)
+}
+
+/// What keeps a binding whose deletion has begun, in words.
+pub(super) fn remaining(changes: &Changes<'_>, binding: &Binding) -> Vec<String> {
+    let own = |storage: &String| format!("{} has {} resource instances", shown_name(storage), changes.count(storage));
+    binding.resources.iter().map(own).collect()
 }
 
 /// A binding gives up what it is not to serve: to a successor with the same schema and identity, or when no object is left.
@@ -156,9 +171,6 @@ impl<'a> Party<'a> {
             changes.set_condition(object, COMPLETED, problem.as_ref());
             changes.set_condition(object, "Ready", problem.as_ref());
             object["status"]["phase"] = if problem.is_some() { "Binding" } else { "Bound" }.into();
-            if !metadata::finalizers(object).any(|own| own == FINALIZER) {
-                object["metadata"]["finalizers"] = metadata::finalizers(object).chain([FINALIZER]).collect();
-            }
         }
         object["status"]["boundResources"] = listed(std::mem::take(&mut self.bound).into_values().collect());
         claims::settle(changes, object, offer.as_ref());

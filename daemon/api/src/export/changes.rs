@@ -52,7 +52,7 @@ impl<'a> Changes<'a> {
         let kind = by_storage(group, plural).ok_or(Failure::NoSuchPath)?;
         let key = self.key(resource, metadata::namespace(&object), metadata::name(&object))?;
         if self.state.get(&key).is_none() {
-            if self.state.cluster(self.cluster).is_some_and(|cluster| cluster.deleting) {
+            if self.is_ending() {
                 return Ok(());
             }
             self.txn.preconditions.push(Precondition::ClusterLive(self.cluster.clone()));
@@ -107,6 +107,11 @@ impl<'a> Changes<'a> {
             .collect();
         all.sort_by_cached_key(|one| (one["type"] != "Ready", text(&one["type"]).to_owned()));
         object["status"]["conditions"] = all.into();
+    }
+
+    /// Whether the deletion of the logical cluster has begun.
+    pub(super) fn is_ending(&self) -> bool {
+        self.state.cluster(self.cluster).is_some_and(|cluster| cluster.deleting)
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -277,7 +277,10 @@ impl Reconciler {
 
 /// The next transaction for one logical cluster. Labels get one of their own, so that no key is written twice.
 fn reconcile(changes: &mut Changes<'_>) -> Result<(), Failure> {
-    claims::relabel(changes);
+    unbinding::remove_unserved(changes);
+    if changes.txn.operations.is_empty() {
+        claims::relabel(changes);
+    }
     if !changes.txn.operations.is_empty() {
         return Ok(());
     }

@@ -1,11 +1,11 @@
 //! A binding whose deletion has begun, after successors have taken what they can (kcp contract §6).
 
-use hanse_schema::export::{BINDINGS, shown_name};
+use hanse_schema::export::{BINDINGS, provider_of};
 use hanse_schema::metadata;
 use hanse_store::object::{Draft, take_over};
 use serde_json::Value;
 
-use super::binding::FINALIZER;
+use super::binding::{FINALIZER, remaining};
 use super::changes::Changes;
 use crate::http::status::Failure;
 use crate::kinds::binding::Binding;
@@ -15,12 +15,7 @@ use crate::publication::excerpt::scope;
 /// Deletes its objects or waits, as its policy says, and lets it go when it serves nothing. The deletion of a workspace deletes them anyway.
 pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), Failure> {
     let binding = Binding::of(&object);
-    let left: Vec<String> = binding
-        .resources
-        .iter()
-        .map(|storage| format!("{} has {} resource instances", shown_name(storage), changes.count(storage)))
-        .collect();
-    let problem = match left.join(", ") {
+    let problem = match remaining(changes, &binding).join(", ") {
         left if left.is_empty() => None,
         left if binding.deletes => Some(("SomeResourcesRemain", format!("Some resources are remaining: {left}"))),
         left => Some((
@@ -38,6 +33,24 @@ pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), F
     }
     binding.resources.iter().filter(|_| binding.deletes).try_for_each(|storage| delete_all(changes, storage))?;
     changes.put(BINDINGS, object)
+}
+
+/// Removes the objects that no binding serves from a logical cluster that is being deleted. Nobody can reach their finalizers.
+pub(super) fn remove_unserved(changes: &mut Changes<'_>) {
+    if !changes.is_ending() {
+        return;
+    }
+    let (state, cluster) = (changes.state, changes.cluster);
+    let bindings = changes.services.definitions.bindings(state, cluster);
+    let is_served = |storage: &str| bindings.iter().any(|binding| binding.resources.iter().any(|own| own == storage));
+    for storage in state.cluster_resources(cluster).filter(|own| provider_of(own).is_some() && !is_served(own)) {
+        for (key, _) in state.list(&scope(storage, Some(cluster)), None) {
+            if changes.is_full() {
+                return;
+            }
+            changes.delete(key);
+        }
+    }
 }
 
 fn delete_all(changes: &mut Changes<'_>, storage: &str) -> Result<(), Failure> {

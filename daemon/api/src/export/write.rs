@@ -137,11 +137,18 @@ async fn own_kind(
             ));
         }
         BINDINGS => {
+            let is_forced = metadata::is_deleting(object) && !binding::is_held(object);
             let mut all = changes.all(BINDINGS);
             all.retain(|other| metadata::name(other) != metadata::name(object));
             all.push(object.take());
             binding::settle(&mut changes, &mut all);
             *object = all.pop().unwrap_or_default();
+            if is_forced && binding::is_held(object) {
+                warnings.push(format!(
+                    "{} stays while objects need the binding: delete them, or their finalizers",
+                    binding::FINALIZER
+                ));
+            }
             all.into_iter().try_for_each(|other| changes.put(BINDINGS, other))?;
         }
         EXPORTS => {
