@@ -69,7 +69,7 @@ pub(super) fn is_held(binding: &Value) -> bool {
 /// What keeps a binding whose deletion has begun, in words.
 pub(super) fn remaining(changes: &Changes<'_>, binding: &Binding) -> Vec<String> {
     let own = |storage: &String| format!("{} has {} resource instances", shown_name(storage), changes.count(storage));
-    binding.resources.iter().map(own).collect()
+    binding.resources.iter().map(own).chain(claims::awaiting_provider(changes, binding)).collect()
 }
 
 /// A binding gives up what it is not to serve: to a successor with the same schema and identity, or when no object is left.

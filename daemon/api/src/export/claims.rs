@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use hanse_schema::export::resource_of;
-use hanse_schema::metadata;
+use hanse_schema::export::{resource_of, shown_name};
+use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::object::{Draft, Object, take_over};
@@ -17,8 +17,9 @@ use serde_json::{Value, json};
 use super::changes::{Changes, Problem, listed};
 use super::offer::Offer;
 use crate::http::status::qualified;
-use crate::kinds::binding::{Binding, CLAIMED, claimed_storage, definition_by_identity, hashed};
+use crate::kinds::binding::{Binding, CLAIMED, Claim, claimed_storage, definition_by_identity, hashed};
 use crate::kinds::stored_object::{parsed, set_label};
+use crate::publication::excerpt::scope;
 
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
 
@@ -111,6 +112,34 @@ pub(super) fn mislabelled<'a>(
     let state = changes.state;
     let objects = state.cluster_content(changes.cluster, None).filter_map(|key| Some((key, &**state.get(key)?)));
     objects.filter(|(key, object)| is_mislabelled(bindings, key, object))
+}
+
+/// The claimed resources with finalizers that the provider may have to remove, in words. Only in a logical cluster that is being deleted:
+/// elsewhere the consumer ends the claims by deleting the binding.
+pub(super) fn awaiting_provider(changes: &Changes<'_>, binding: &Binding) -> Vec<String> {
+    if !changes.is_ending() {
+        return Vec::new();
+    }
+    let awaits = |claim: &Claim, key: &Key, object: &Object| {
+        claim.covers((key.namespace(), key.name()), |label| object.label(label))
+            && parsed(&object.bytes()).is_ok_and(|value| metadata::finalizers(&value).any(|own| !is_of_server(own)))
+    };
+    let mut left = Vec::new();
+    for claim in binding.claims.iter().filter(|claim| claim.allows("update") || claim.allows("patch")) {
+        for storage in changes.state.cluster_resources(changes.cluster).filter(|storage| claim.is_on(storage)) {
+            let all = scope(storage, Some(changes.cluster));
+            if storage != WORKSPACES && changes.state.list(&all, None).any(|(key, object)| awaits(claim, key, object)) {
+                left.push(format!("claimed {} have finalizers", shown_name(storage)));
+            }
+        }
+    }
+    left
+}
+
+/// The server removes these itself, and may wait for the binding before it does.
+fn is_of_server(finalizer: &str) -> bool {
+    [FINALIZER_FOREGROUND, FINALIZER_ORPHAN].contains(&finalizer)
+        || ["apis.kcp.io/", "core.kcp.io/", "kcp.io/"].iter().any(|domain| finalizer.starts_with(domain))
 }
 
 /// Corrects the labels of a logical cluster's objects.

@@ -202,6 +202,7 @@ impl Reconciler {
             LOGICAL_CLUSTERS if event.kind == EventKind::Modified => true,
             "secrets" if state.count(&scope(EXPORTS, Some(&cluster))) > 0 => true,
             DEFINITIONS if self.waiting.contains(&cluster) => true,
+            _ if self.waiting.contains(&cluster) && state.cluster(&cluster).is_some_and(|own| own.deleting) => true,
             storage if event.kind == EventKind::Deleted => {
                 provider_of(storage).is_some() && self.waiting.contains(&cluster)
             }

@@ -17,7 +17,9 @@ pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), F
     let binding = Binding::of(&object);
     let problem = match remaining(changes, &binding).join(", ") {
         left if left.is_empty() => None,
-        left if binding.deletes => Some(("SomeResourcesRemain", format!("Some resources are remaining: {left}"))),
+        left if binding.deletes || changes.is_ending() => {
+            Some(("SomeResourcesRemain", format!("Some resources are remaining: {left}")))
+        }
         left => Some((
             "WaitingForSuccessor",
             format!("{left}: bind an export with the same schema and identity, or set deletionPolicy to Delete"),

@@ -45,3 +45,23 @@ async fn objects_without_a_binding_do_not_hold_a_deleted_workspace() {
     us.reconcile().await;
     assert!(!has_boats());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_workspace_lets_the_provider_remove_his_finalizers_from_claimed_objects() {
+    for ends in [true, false] {
+        let all = bound(&json!([claim("secrets", "*")])).await;
+        let (us, binding) = (&all[1], format!("{GLOBEX}{BINDINGS}/boats"));
+        let secrets = format!("{}/api/v1/namespaces/default/secrets", us.virtual_workspace("boats").await.1);
+        us.decide(&json!([decided("secrets", "*", "Accepted")])).await;
+        let secret = json!({"metadata": {"name": "key", "finalizers": ["sea.example.com/key"]}});
+        us.by("alice", &format!("POST {secrets}"), &secret).await.expect(201);
+        if ends {
+            us.delete(&format!("{WORKSPACES}/globex")).await.expect(200);
+        }
+        us.delete(&binding).await.expect(200);
+        us.reconcile().await;
+        us.by("alice", &format!("PATCH {secrets}/key"), &finalizers(&[])).await.expect(if ends { 200 } else { 403 });
+        us.reconcile().await;
+        us.get(&binding).await.failure(404);
+    }
+}
