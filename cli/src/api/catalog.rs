@@ -64,6 +64,7 @@ pub(super) fn explained(claim: &Value) -> String {
         ("", "namespaces", _) if has(&["delete"]) => ": a namespace goes with everything in it",
         ("rbac.authorization.k8s.io", _, true) => ": with that he can give anybody any right here",
         ("admissionregistration.k8s.io", _, true) => ": with that he can see, change or refuse every write here",
+        ("apis.kcp.io", "apibindings", true) => ": with that he can accept any claim here, his own too",
         ("apiextensions.k8s.io", _, true) => ": with that he can read or remove your own custom resources",
         ("authentication.k8s.io", ..) => return format!("ask whose a token is ({})", resource_name(claim)),
         ("authorization.k8s.io", ..) => return format!("ask what a user may do here ({})", resource_name(claim)),

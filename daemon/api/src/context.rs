@@ -63,9 +63,7 @@ impl Context<'_> {
     /// Hides from a provider what his claim does not open.
     pub(crate) fn expect_visible(&self, key: &Key, object: &Object) -> Result<(), Failure> {
         match self.claim {
-            Some(claim) if !claim.covers((key.namespace(), key.name()), |label| object.label(label)) => {
-                Err(Failure::NotFound(self.subject(key.name())))
-            }
+            Some(claim) if !claim.opens(key, object) => Err(Failure::NotFound(self.subject(key.name()))),
             _ => Ok(()),
         }
     }

@@ -121,7 +121,7 @@ pub(super) fn awaiting_provider(changes: &Changes<'_>, binding: &Binding) -> Vec
         return Vec::new();
     }
     let awaits = |claim: &Claim, key: &Key, object: &Object| {
-        claim.covers((key.namespace(), key.name()), |label| object.label(label))
+        claim.opens(key, object)
             && parsed(&object.bytes()).is_ok_and(|value| metadata::finalizers(&value).any(|own| !is_of_server(own)))
     };
     let mut left = Vec::new();
@@ -165,7 +165,7 @@ fn wanted<'a, 'l>(
     let opening = bindings
         .iter()
         .flat_map(|binding| &binding.claims)
-        .filter(|claim| claim.is_on(storage) && claim.covers(place, &label));
+        .filter(|claim| storage != WORKSPACES && claim.is_on(storage) && claim.covers(place, &label));
     let value = |lists, watches| match (lists, watches) {
         (true, true) => "list-watch",
         (true, false) => "list",

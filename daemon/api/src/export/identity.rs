@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use super::changes::Changes;
 use super::offer::Offer;
-use super::system::identity_hash;
 use super::{claims, endpoints};
 use crate::http::status::Failure;
+use crate::kinds::binding::identity_hash;
 
 /// The namespace of the Secrets that the server makes.
 const NAMESPACE: &str = "kcp-system";

@@ -14,7 +14,7 @@ use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::kinds::binding::{EXPORT_LABEL, hashed};
+use crate::kinds::binding::{EXPORT_LABEL, hashed, identity_hash};
 use crate::kinds::logical_cluster;
 use crate::kinds::stored_object::{CLUSTER_ANNOTATION, parsed, uuid_of};
 use crate::kinds::workspace_type::SYSTEM_EXPORTS;
@@ -68,10 +68,6 @@ pub(super) fn default_binding(cluster: &ClusterId, (provider, path): (&str, &str
         "spec": {"reference": {"export": {"path": path, "name": name}}, "deletionPolicy": "Delete"},
         "status": {"apiExportClusterName": provider},
     })
-}
-
-pub(super) fn identity_hash(key: &[u8]) -> String {
-    Sha256::digest(key).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn binding(cluster: &ClusterId, name: &str) -> Value {

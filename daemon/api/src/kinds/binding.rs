@@ -1,5 +1,6 @@
 //! What a request needs to know of an APIBinding: the resources that it serves, and the claims that are in force.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
@@ -12,9 +13,10 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::Value;
-use sha2::{Digest, Sha224};
+use sha2::{Digest, Sha224, Sha256};
 
 use crate::http::status::qualified;
+use crate::kinds::workspace_type::SYSTEM_EXPORTS;
 
 /// Label of bindings and endpoint slices: the [`hashed`] export.
 pub(crate) const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";
@@ -46,6 +48,25 @@ pub(crate) struct Claim {
     pub(crate) labels: Value,
     /// `resourceSelector` of v1alpha1.
     pub(crate) places: Vec<Value>,
+    /// For a read that no label selector describes.
+    pub(crate) reach: Option<Arc<Reach>>,
+}
+
+/// The objects that several claims open together.
+#[derive(Debug)]
+pub(crate) enum Reach {
+    AnyOf(Vec<Claim>),
+    /// By logical cluster.
+    ByConsumer(BTreeMap<String, Claim>),
+}
+
+impl Reach {
+    pub(crate) fn opens(&self, key: &Key, object: &Object) -> bool {
+        match self {
+            Self::AnyOf(claims) => claims.iter().any(|claim| claim.opens(key, object)),
+            Self::ByConsumer(claims) => claims.get(key.cluster_str()).is_some_and(|claim| claim.opens(key, object)),
+        }
+    }
 }
 
 impl Binding {
@@ -61,6 +82,7 @@ impl Binding {
                 selector: Selector::from_object(&claim["selector"], "").ok()?,
                 labels: claim["selector"]["matchLabels"].clone(),
                 places: accepted.flat_map(|own| export::claimed_places(object, own)).collect(),
+                reach: None,
             })
         };
         Self {
@@ -91,6 +113,12 @@ impl Claim {
         self.verbs.iter().any(|own| own == "*" || own == verb)
     }
 
+    /// Whether it opens a stored object.
+    pub(crate) fn opens(&self, key: &Key, object: &Object) -> bool {
+        self.covers((key.namespace(), key.name()), |label| object.label(label))
+            && self.reach.as_ref().is_none_or(|reach| reach.opens(key, object))
+    }
+
     /// Whether it opens the object with this namespace, name and labels.
     pub(crate) fn covers<'a>(&self, (namespace, name): (&str, &str), label: impl Fn(&str) -> Option<&'a str>) -> bool {
         let fits = |place: &Value| {
@@ -105,16 +133,21 @@ pub(crate) fn claimed_storage(claim: &Value) -> Option<String> {
     let resource @ (group, plural) = resource_of(claim);
     match text(&claim["identityHash"]) {
         "" => claimable(resource).map(|kind| kind.storage_name()),
+        identity if SYSTEM_EXPORTS.contains(&group) && identity == identity_hash(group.as_bytes()) => {
+            claimable(resource).map(|kind| kind.storage_name())
+        }
         identity => Some(format!("{}:{identity}:", qualified(group, plural))),
     }
 }
 
 /// A built-in kind that providers can claim (kcp contract §8).
 pub(crate) fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
+    const OF_KCP: [&str; 6] =
+        ["apibindings", "logicalclusters", "partitions", "partitionsets", "workspaces", "workspacetypes"];
     let is_closed = plural.starts_with("selfsubject")
         || group.starts_with("flowcontrol.")
         || group == "mounts.hanse.dev"
-        || group.ends_with(".kcp.io") && plural != "logicalclusters";
+        || group.ends_with(".kcp.io") && !OF_KCP.contains(&plural);
     by_storage(group, plural).filter(|_| !is_closed)
 }
 
@@ -138,6 +171,11 @@ pub(crate) fn definition_by_identity(state: &State, start: &str) -> Option<Key> 
         )
     };
     keys.max_by_key(weight).map(|(key, _)| key.clone())
+}
+
+/// The `identityHash` of a key. The key of a built-in export is its name.
+pub(crate) fn identity_hash(key: &[u8]) -> String {
+    Sha256::digest(key).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// SHA-224 in base 62 (kcp contract §8).

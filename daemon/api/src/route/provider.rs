@@ -1,15 +1,17 @@
 //! The virtual workspace of an export (kcp contract §8): what a provider may see and do in one consumer, or in all of this region.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
-use hanse_schema::export::{GROUP, resource_of};
+use hanse_schema::export::{BINDINGS, GROUP, resource_of};
 use hanse_schema::kind::{Kind, by_plural};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::selector::label::Selector;
 use hanse_schema::value::texts;
 use hanse_store::key::Key;
 use hanse_store::state::State;
+use hanse_store::workspace::WORKSPACES;
 
 use crate::access::decision::{DENIED, Rights};
 use crate::access::impersonation;
@@ -21,10 +23,11 @@ use crate::export::{claims, definition, maximum};
 use crate::http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use crate::http::status::{Failure, Subject, qualified};
 use crate::kinds::binding::{
-    Binding, Claim, EXPORT_LABEL, claimable, claimed_storage, definition_by_identity, definition_key, hashed,
+    Binding, Claim, EXPORT_LABEL, Reach, claimable, claimed_storage, definition_by_identity, definition_key, hashed,
 };
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::definitions::Found;
+use crate::publication::excerpt;
 use crate::route::inquiry::Inquiry;
 
 /// What a provider's request is answered from.
@@ -132,15 +135,9 @@ impl Scope<'_> {
     fn resource(&self, path: &ResourcePath) -> Option<(Found, Claim, Option<String>)> {
         let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
         let built_in = || by_plural(&path.group, &path.version, &path.resource).map(Found::built_in);
-        let with =
-            |verbs: &[&str]| Claim { verbs: verbs.iter().copied().map(str::to_owned).collect(), ..Claim::default() };
         if resource == (GROUP, "apibindings") {
-            let own = format!("{EXPORT_LABEL}={}", hashed(&id));
-            return Some((
-                built_in()?,
-                Claim { selector: Selector::parse(&own).ok()?, ..with(&["get", "list", "watch"]) },
-                Some(own),
-            ));
+            let (claim, requirement) = self.on_bindings(path)?;
+            return Some((built_in()?, claim, requirement));
         }
         let bound = self
             .bindings
@@ -152,13 +149,23 @@ impl Scope<'_> {
         {
             return Some((self.services.definitions.at(self.state, &key, &path.version)?, with(verbs), None));
         }
-        let asked = self.offer.claims().iter().find(|claim| resource_of(claim) == resource)?;
-        let (storage, verb) = (claimed_storage(asked)?, path.verb.as_str());
+        let (storage, claim, requirement) = self.claim(path)?;
+        if storage == WORKSPACES {
+            return Some((built_in()?, self.on_workspaces(path, claim), None));
+        }
         let found = if storage.ends_with(':') {
             self.services.definitions.at(self.state, &self.claimed(resource, &storage)?, &path.version)
         } else {
             built_in()
         };
+        Some((found?, claim, requirement))
+    }
+
+    /// The export's claim on the resource of a path: its storage, what it opens, and the label selector for many objects.
+    fn claim(&self, path: &ResourcePath) -> Option<(String, Claim, Option<String>)> {
+        let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
+        let asked = self.offer.claims().iter().find(|claim| resource_of(claim) == resource)?;
+        let (storage, verb) = (claimed_storage(asked)?, path.verb.as_str());
         let asked = Claim { verbs: texts(&asked["verbs"]), ..Claim::default() };
         let mut requirement = claims::requirement(&id, verb);
         let claim = match self.consumer {
@@ -173,7 +180,48 @@ impl Scope<'_> {
         if self.consumer.is_some() && claim.places.is_empty() && path.verb != Verb::Watch {
             requirement = claim.selector.to_string();
         }
-        Some((found?, claim, Some(requirement).filter(|requirement| !requirement.is_empty())))
+        Some((storage, claim, Some(requirement).filter(|requirement| !requirement.is_empty())))
+    }
+
+    /// A provider reads the bindings of his export without a claim. A claim adds others, and writes.
+    fn on_bindings(&self, path: &ResourcePath) -> Option<(Claim, Option<String>)> {
+        let reading = |selector: &str| {
+            Some(Claim { selector: Selector::parse(selector).ok()?, ..with(&["get", "list", "watch"]) })
+        };
+        let own = format!("{EXPORT_LABEL}={}", hashed(&self.offer.id()));
+        let claimed = match self.claim(path).filter(|(_, claim, _)| claim.allows(path.verb.as_str())) {
+            None => return Some((reading(&own)?, Some(own))),
+            Some((_, claim, requirement)) if !path.verb.reads() => return Some((claim, requirement)),
+            Some((_, claim, _)) if self.consumer.is_some() && path.verb != Verb::Watch => claim,
+            Some((.., requirement)) => reading(&requirement?)?,
+        };
+        let reach = Reach::AnyOf(vec![reading(&own)?, claimed]);
+        Some((Claim { reach: Some(Arc::new(reach)), ..with(&["get", "list", "watch"]) }, None))
+    }
+
+    /// Workspaces are rows of the tree. Other regions own them, so they carry no label of a claim for a watch to follow, and a claim
+    /// cannot stand in for roles in a write.
+    fn on_workspaces(&self, path: &ResourcePath, claim: Claim) -> Claim {
+        // A GET of `~` creates a home workspace.
+        if !matches!(path.verb, Verb::Get | Verb::List) || path.name.as_deref() == Some("~") {
+            return Claim::default();
+        }
+        let verbs = claim.verbs.clone();
+        let reach = match self.consumer {
+            Some(_) => Reach::AnyOf(vec![claim]),
+            None => {
+                let (id, mut by_consumer) = (self.offer.id(), BTreeMap::new());
+                let (label, all) = (hashed(&id), excerpt::scope(BINDINGS, None));
+                for (key, _) in self.state.list(&all, None).filter(|(_, own)| own.label(EXPORT_LABEL) == Some(&label)) {
+                    let bindings = self.services.definitions.bindings(self.state, &key.cluster());
+                    let mut claims = bindings.iter().filter(|own| own.export == id).flat_map(|own| &own.claims);
+                    let accepted = claims.find(|claim| claim.storage == WORKSPACES && claim.allows("list"));
+                    by_consumer.extend(accepted.map(|claim| (key.cluster_str().to_owned(), claim.clone())));
+                }
+                Reach::ByConsumer(by_consumer)
+            }
+        };
+        Claim { verbs, reach: Some(Arc::new(reach)), ..Claim::default() }
     }
 
     fn accepted(&self, storage: &str) -> impl Iterator<Item = &Claim> {
@@ -203,10 +251,16 @@ impl Scope<'_> {
         {
             match storage.ends_with(':') {
                 _ if self.consumer.is_some() && self.accepted(&storage).next().is_none() => {}
+                _ if storage == BINDINGS => {}
                 true => keys.extend(self.claimed(resource, &storage)),
                 false => kinds.extend(claimable(resource).cloned()),
             }
         }
         self.services.definitions.catalogue_of(self.state, &keys, Some(&kinds))
     }
+}
+
+/// Opens all objects for these verbs.
+fn with(verbs: &[&str]) -> Claim {
+    Claim { verbs: verbs.iter().copied().map(str::to_owned).collect(), ..Claim::default() }
 }

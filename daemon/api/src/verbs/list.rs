@@ -31,7 +31,7 @@ pub(crate) struct Page {
 pub(crate) async fn list(call: &Call<'_>) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = ListOptions::parse(call.query, false)?;
-    let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?;
+    let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?.within(call.claim);
     let page = page(call, &options, &selection).await?;
     answer(call, &form, &page).await
 }

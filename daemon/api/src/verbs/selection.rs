@@ -9,6 +9,7 @@ use hanse_store::key::Key;
 use hanse_store::object::Object;
 
 use crate::http::status::Failure;
+use crate::kinds::binding::{Claim, Reach};
 use crate::kinds::stored_object::parsed;
 use crate::kinds::view::View;
 
@@ -22,6 +23,8 @@ pub(crate) struct Selection {
     fields: field::Selector,
     /// What the field selector needs of an object.
     needs: Needs,
+    /// What a provider may see, beside the selectors.
+    reach: Option<Arc<Reach>>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -52,12 +55,17 @@ impl Selection {
         } else {
             Needs::Json
         };
-        Ok(Self { labels, fields, needs })
+        Ok(Self { labels, fields, needs, reach: None })
+    }
+
+    /// Leaves out what a provider's claim does not reach.
+    pub(crate) fn within(self, claim: Option<&Claim>) -> Self {
+        Self { reach: claim.and_then(|claim| claim.reach.clone()), ..self }
     }
 
     /// Whether everything is wanted.
     pub(crate) fn is_everything(&self) -> bool {
-        self.labels.is_empty() && self.needs == Needs::Nothing
+        self.labels.is_empty() && self.needs == Needs::Nothing && self.reach.is_none()
     }
 
     /// The one name that can be wanted, where there is only one.
@@ -68,7 +76,7 @@ impl Selection {
     /// Whether the object at the key is wanted, by what is stored of it and by the defaults of today. What a webhook makes of it is
     /// for [`Selection::chosen`] to know.
     pub(crate) fn wants(&self, key: &Key, object: &Object) -> bool {
-        self.wants_labels(object) && self.wants_fields(key, object)
+        self.wants_labels(key, object) && self.wants_fields(key, object)
     }
 
     /// Whether fields are asked for that a request may see otherwise than they are stored.
@@ -85,7 +93,7 @@ impl Selection {
             if self.tells(view, object) {
                 self.wants(key, object)
             } else {
-                self.wants_labels(object) && self.fields.name().is_none_or(|name| name == key.name())
+                self.wants_labels(key, object) && self.fields.name().is_none_or(|name| name == key.name())
             }
         });
         let others = objects.iter().filter(|(_, object)| !self.tells(view, object));
@@ -102,8 +110,9 @@ impl Selection {
         !self.needs_view(view) || view.passes(object)
     }
 
-    fn wants_labels(&self, object: &Object) -> bool {
-        self.labels.is_empty() || self.labels.matches_with(|key| object.label(key))
+    fn wants_labels(&self, key: &Key, object: &Object) -> bool {
+        (self.labels.is_empty() || self.labels.matches_with(|key| object.label(key)))
+            && self.reach.as_ref().is_none_or(|reach| reach.opens(key, object))
     }
 
     fn wants_fields(&self, key: &Key, object: &Object) -> bool {

@@ -57,7 +57,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
         let comma = if fields.is_empty() { "" } else { "," };
         fields.push_str(&format!("{comma}metadata.name={name}"));
     }
-    let selection = Selection::parse(call.kind, &options.label_selector, &fields)?;
+    let selection = Selection::parse(call.kind, &options.label_selector, &fields)?.within(call.claim);
     let slot = Slot::watch(call.services)?;
     let media_type = form.accepted.format.stream_media_type();
     let lines = Lines {

@@ -1,0 +1,80 @@
+//! What a claim opens, and what it does not.
+
+use super::*;
+use crate::tenants::{SHOP, WORKSPACES, named};
+
+fn accepted(claim: &Value) -> Value {
+    let mut decision = claim.clone();
+    (decision["state"], decision["selector"]) = (json!("Accepted"), json!({"matchAll": true}));
+    decision
+}
+
+impl Region {
+    /// The names that the provider lists.
+    async fn listed(&self, path: &str) -> String {
+        field(&self.get_by("alice", path).await.expect(200), "name").join(" ")
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_on_bindings_adds_to_the_providers_own_and_needs_bind() {
+    let asked = json!({"group": "apis.kcp.io", "resource": "apibindings", "verbs": ["*"]});
+    let all = bound(&json!([asked])).await;
+    let (us, (every, one)) = (&all[1], all[1].virtual_workspace("boats").await);
+    us.bind("other").await;
+    let mut watch =
+        us.open_as(&format!("GET {every}{BINDINGS}?watch=1&fieldSelector=metadata.name=other"), "alice").await;
+    assert_eq!(us.listed(&format!("{every}{BINDINGS}")).await, "boats");
+    us.by("alice", &format!("POST {one}{BINDINGS}"), &binding_of("third")).await.failure(403);
+    assert_eq!(says(&us.decide(&json!([accepted(&asked)])).await, "PermissionClaimsValid"), "True");
+    us.get_by("alice", &format!("{one}{BINDINGS}/other")).await.expect(200);
+    us.by("alice", &format!("POST {one}{BINDINGS}"), &binding_of("third")).await.expect(201);
+    let mut foreign = binding_of("foreign");
+    foreign["spec"]["reference"]["export"]["path"] = "root:globex".into();
+    assert!(
+        us.by("alice", &format!("POST {one}{BINDINGS}"), &foreign).await.failure(403).contains("no permission to bind")
+    );
+    rest(&all).await;
+    assert_eq!(says(&us.binding("boats").await, "PermissionClaimsApplied"), "True");
+    assert_eq!(us.listed(&format!("{every}{V1}/apibindings")).await, "boats other third");
+    assert_eq!(watch.shown(1).await, ["ADDED other"]);
+    us.decide(&json!([])).await;
+    assert_eq!(us.listed(&format!("{one}{BINDINGS}")).await, "boats");
+    us.reconcile().await;
+    assert_eq!(us.listed(&format!("{every}{BINDINGS}")).await, "boats");
+}
+
+#[tokio::test(start_paused = true)]
+async fn types_and_workspaces_are_claimed_by_the_identity_of_the_built_in_export() {
+    let tenancy = json!({"path": "root", "name": "tenancy.kcp.io"});
+    let asked = ["workspacetypes", "workspaces"]
+        .map(|resource| json!({"group": "tenancy.kcp.io", "resource": resource, "verbs": ["*"], "export": tenancy}));
+    let all = bound(&json!(asked)).await;
+    let (us, (every, one)) = (&all[1], all[1].virtual_workspace("boats").await);
+    us.post(&format!("{SHOP}{BINDINGS}"), &binding_of("boats")).await.expect(201);
+    for (parent, name) in [(GLOBEX, "open"), (SHOP, "closed")] {
+        us.post(&format!("{parent}{WORKSPACES}"), &named(name)).await.expect(201);
+    }
+    assert_eq!(us.listed(&format!("{every}{WORKSPACES}")).await, "");
+    us.get_by("alice", &format!("{one}{WORKSPACES}")).await.failure(403);
+    let binding = us.decide(&asked.iter().map(accepted).collect()).await;
+    assert_eq!(says(&binding, "PermissionClaimsValid"), "True");
+    assert!(binding["status"]["appliedPermissionClaims"][0]["identityHash"].is_string());
+    let types = "/apis/tenancy.kcp.io/v1alpha1/workspacetypes";
+    us.by("alice", &format!("POST {one}{types}"), &named("port")).await.expect(201);
+    us.get(&format!("{GLOBEX}{types}/port")).await.expect(200);
+    rest(&all).await;
+    for place in [&every, &one] {
+        assert_eq!(us.listed(&format!("{place}{types}")).await, "port");
+        assert_eq!(us.listed(&format!("{place}{WORKSPACES}")).await, "open");
+    }
+    for (method, end, status) in [
+        ("GET", "/open", 200),
+        ("GET", "/~", 403),
+        ("GET", "?watch=1", 403),
+        ("DELETE", "/open", 403),
+        ("POST", "", 403),
+    ] {
+        us.by("alice", &format!("{method} {one}{WORKSPACES}{end}"), &Value::Null).await.expect(status);
+    }
+}
