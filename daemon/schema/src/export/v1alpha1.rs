@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::cause::Cause;
 use crate::metadata::{self, annotate};
 use crate::value::{items, text};
 
@@ -16,11 +17,16 @@ const CLAIM_LISTS: [(&str, &str); 3] = [
 const DELETION_POLICY: &str = "apis.v1alpha2.kcp.io/deletion-policy";
 /// In v1alpha2: the claims that have a `resourceSelector`.
 const SELECTING_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-permission-claims";
+/// In v1alpha2: `<field>: <why>` of a claim that does not say which objects it means. Validation refuses the object, so it is never stored.
+const UNCLEAR_CLAIM: &str = "apis.v1alpha2.kcp.io/v1alpha1-unclear-claim";
 
 /// To v1alpha2. Also takes what somebody applies: fields that are absent or of a wrong type stay so.
 pub(crate) fn up(mut object: Value) -> Value {
     let claims = items(&object["spec"]["permissionClaims"]).iter();
     let selecting: Vec<Value> = claims.filter(|claim| !items(&claim["resourceSelector"]).is_empty()).cloned().collect();
+    if let Some(why) = items(&object["spec"]["permissionClaims"]).iter().enumerate().find_map(unclear) {
+        annotate(&mut object, UNCLEAR_CLAIM, Some(why.into()));
+    }
     for (list, key) in CLAIM_LISTS {
         let (kept, is_scoped) = (carried(&object, key), is_scoped(&object, list));
         each_claim(&mut object, list, |claim| {
@@ -82,6 +88,21 @@ pub(crate) fn down(mut object: Value) -> Value {
 /// The `resourceSelector` that a claim of a stored object was written with.
 pub(super) fn resource_selector(object: &Value, claim: &Value) -> Value {
     same_claim(&carried(object, SELECTING_CLAIMS), claim).map(|own| own["resourceSelector"].clone()).unwrap_or_default()
+}
+
+/// What was wrong with the claims before [`up`] made them claims on all objects.
+pub(super) fn refusal(object: &Value) -> Option<Cause> {
+    let (field, why) = metadata::annotation(object, UNCLEAR_CLAIM)?.split_once(": ")?;
+    Some(Cause::required(field, why))
+}
+
+fn unclear((index, claim): (usize, &Value)) -> Option<String> {
+    let places = items(&claim["resourceSelector"]);
+    if (claim["all"] == true) != places.is_empty() {
+        return Some(format!(r#"spec.permissionClaims[{index}]: either "all" or "resourceSelector" must be set"#));
+    }
+    let at = places.iter().position(|place| text(&place["name"]).is_empty() && text(&place["namespace"]).is_empty())?;
+    Some(format!("spec.permissionClaims[{index}].resourceSelector[{at}]: at least one field must be set"))
 }
 
 fn raise(claim: &mut Value, is_scoped: bool) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::conversion::Rules;
-use super::v1alpha1::ITEMS_MAX;
+use super::v1alpha1::{self, ITEMS_MAX};
 use super::{GROUP, definition, resource_of};
 use crate::cause::Cause;
 use crate::format::dns_1035_label;
@@ -68,6 +68,7 @@ pub(crate) fn export(object: &Value, causes: &mut Vec<Cause>) {
         }
     });
     each(spec, ("permissionClaims", &["resource", "group"]), causes, claim);
+    causes.extend(v1alpha1::refusal(object));
     if let Some(secret) = spec["identity"].get("secretRef") {
         causes.extend(
             ["name", "namespace"].into_iter().filter_map(|part| required(secret, "spec.identity.secretRef", part)),
@@ -78,6 +79,7 @@ pub(crate) fn export(object: &Value, causes: &mut Vec<Cause>) {
 pub(crate) fn binding(object: &Value, causes: &mut Vec<Cause>) {
     let spec = &object["spec"];
     export_reference(&spec["reference"]["export"], "spec.reference.export", causes);
+    causes.extend(v1alpha1::refusal(object));
     causes.extend(one_of("spec.deletionPolicy", &spec["deletionPolicy"], &["Delete", "WaitForSuccessor"]));
     each(spec, ("permissionClaims", &["resource", "group", "identityHash"]), causes, |decision, field, causes| {
         claim(decision, field, causes);

@@ -78,3 +78,20 @@ async fn types_and_workspaces_are_claimed_by_the_identity_of_the_built_in_export
         us.by("alice", &format!("{method} {one}{WORKSPACES}{end}"), &Value::Null).await.expect(status);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_of_v1alpha1_must_say_which_objects_it_means() {
+    let all = bound(&Value::Null).await;
+    for (mut claim, why) in [
+        (json!({}), "either"),
+        (json!({"all": false}), "either"),
+        (json!({"all": true, "resourceSelector": [{"name": "one"}]}), "either"),
+        (json!({"resourceSelector": [{}]}), "at least one field"),
+    ] {
+        (claim["resource"], claim["state"]) = (json!("secrets"), json!("Accepted"));
+        for path in [format!("{GLOBEX}{V1}/apibindings/boats"), format!("{ACME}{V1}/apiexports/boats")] {
+            let message = all[0].merge(&path, &json!({"spec": {"permissionClaims": [claim]}})).await.failure(422);
+            assert!(message.contains(why), "{message}");
+        }
+    }
+}
