@@ -21,6 +21,8 @@ pub const BINDINGS: &str = "apibindings.apis.kcp.io";
 pub const BOUND_DEFINITIONS: &str = "bound/definitions";
 /// Their logical cluster. The namespace of one is its [`storage_name`], and its name is [`bound_export`].
 pub const BOUND_CLUSTER: &str = "system:bound-crds";
+/// Annotation of a stored export or binding: its claims that have a `resourceSelector` of v1alpha1.
+pub const SELECTING_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-permission-claims";
 
 /// The resource that the objects of an exported kind are stored under. The provider's logical cluster is part of it, because any region
 /// can publish any hash.
@@ -86,6 +88,17 @@ pub fn definition(schema: &Value) -> Result<Value, DecodeError> {
 #[must_use]
 pub fn claimed_places(binding: &Value, claim: &Value) -> Vec<Value> {
     items(&v1alpha1::resource_selector(binding, claim)).to_vec()
+}
+
+/// As [`claimed_places`], by the `resourceSelector` of the binding's export.
+#[must_use]
+pub fn asked_places(binding: &Value, claim: &Value) -> Vec<Value> {
+    items(&v1alpha1::export_selector(binding, claim)).to_vec()
+}
+
+/// Writes on a binding what [`asked_places`] reads.
+pub fn set_asked_places(binding: &mut Value, export: &Value) {
+    v1alpha1::copy_selectors(export, binding);
 }
 
 /// The condition of this type; null where there is none.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use hanse_schema::export::{resource_of, shown_name};
+use hanse_schema::export::{resource_of, set_asked_places, shown_name};
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
@@ -71,6 +71,7 @@ pub(super) fn settle(changes: &mut Changes<'_>, binding: &mut Value, offer: Opti
     changes.set_condition(binding, "PermissionClaimsValid", problem(changes.state, asked, unasked).as_ref());
     binding["status"]["appliedPermissionClaims"] = applied;
     binding["status"]["exportPermissionClaims"] = listed(asked.to_vec());
+    set_asked_places(binding, offer.map_or(&Value::Null, |offer| &*offer.object));
 }
 
 /// A decision without a hash is about the export's claim on that resource, whatever its hash.

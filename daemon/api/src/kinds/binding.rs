@@ -46,8 +46,8 @@ pub(crate) struct Claim {
     pub(crate) selector: Selector,
     /// `matchLabels`: the provider's objects get them.
     pub(crate) labels: Value,
-    /// `resourceSelector` of v1alpha1.
-    pub(crate) places: Vec<Value>,
+    /// Each `resourceSelector` of v1alpha1 that limits it: the binding's, the export's.
+    pub(crate) places: Vec<Vec<Value>>,
     /// For a read that no label selector describes.
     pub(crate) reach: Option<Arc<Reach>>,
 }
@@ -75,13 +75,15 @@ impl Binding {
         let claim = |claim: &Value| {
             let accepted =
                 items(&object["spec"]["permissionClaims"]).iter().filter(|own| resource_of(own) == resource_of(claim));
+            let accepted = accepted.flat_map(|own| export::claimed_places(object, own)).collect();
+            let places: [Vec<Value>; 2] = [accepted, export::asked_places(object, claim)];
             Some(Claim {
                 storage: claimed_storage(claim)?,
                 verbs: texts(&claim["verbs"]),
                 label: format!("{CLAIMED}{}", hashed(&export)),
                 selector: Selector::from_object(&claim["selector"], "").ok()?,
                 labels: claim["selector"]["matchLabels"].clone(),
-                places: accepted.flat_map(|own| export::claimed_places(object, own)).collect(),
+                places: places.into_iter().filter(|places| !places.is_empty()).collect(),
                 reach: None,
             })
         };
@@ -124,7 +126,7 @@ impl Claim {
         let fits = |place: &Value| {
             ["", namespace].contains(&text(&place["namespace"])) && ["", name].contains(&text(&place["name"]))
         };
-        self.selector.matches_with(label) && (self.places.is_empty() || self.places.iter().any(fits))
+        self.selector.matches_with(label) && self.places.iter().all(|places| places.iter().any(fits))
     }
 }
 

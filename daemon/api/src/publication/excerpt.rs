@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use hanse_base::id::ClusterId;
+use hanse_schema::export::SELECTING_CLAIMS;
 use hanse_schema::metadata;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
@@ -95,8 +96,10 @@ pub(crate) fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value
         SHARDS => object,
         AGENTS | MOUNTS => json!({"metadata": metadata, "spec": object["spec"], "status": object["status"]}),
         EXPORTS => {
-            let annotations =
-                metadata::annotations(&object).into_iter().flatten().filter(|(key, _)| key.starts_with(EXTRA));
+            let annotations = metadata::annotations(&object)
+                .into_iter()
+                .flatten()
+                .filter(|(key, _)| key.starts_with(EXTRA) || *key == SELECTING_CLAIMS);
             metadata["annotations"] = annotations.map(|(key, value)| (key.clone(), value.clone())).collect();
             json!({"metadata": metadata, "spec": object["spec"], "status": {"identityHash": object["status"]["identityHash"]}})
         }

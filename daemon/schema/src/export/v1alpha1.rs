@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::{SELECTING_CLAIMS, resource_of};
 use crate::cause::Cause;
 use crate::metadata::{self, annotate};
 use crate::value::{items, text};
@@ -15,8 +16,8 @@ const CLAIM_LISTS: [(&str, &str); 3] = [
     ("/status/exportPermissionClaims", "apis.v1alpha2.kcp.io/status-export-permission-claims"),
 ];
 const DELETION_POLICY: &str = "apis.v1alpha2.kcp.io/deletion-policy";
-/// In v1alpha2: the claims that have a `resourceSelector`.
-const SELECTING_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-permission-claims";
+/// On a binding, written by the server: the claims of its export that have a `resourceSelector`.
+const SELECTING_EXPORT_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-export-permission-claims";
 /// In v1alpha2: `<field>: <why>` of a claim that does not say which objects it means. Validation refuses the object, so it is never stored.
 const UNCLEAR_CLAIM: &str = "apis.v1alpha2.kcp.io/v1alpha1-unclear-claim";
 
@@ -56,7 +57,7 @@ pub(crate) fn up(mut object: Value) -> Value {
 
 /// To v1alpha1.
 pub(crate) fn down(mut object: Value) -> Value {
-    let selecting = carried(&object, SELECTING_CLAIMS);
+    let (selecting, of_export) = (carried(&object, SELECTING_CLAIMS), carried(&object, SELECTING_EXPORT_CLAIMS));
     for (list, key) in CLAIM_LISTS {
         let (mut kept, is_scoped) = (Vec::new(), is_scoped(&object, list));
         each_claim(&mut object, list, |claim| {
@@ -65,7 +66,8 @@ pub(crate) fn down(mut object: Value) -> Value {
             let mut raised = claim.clone();
             raise(&mut raised, is_scoped);
             kept.extend(Some(whole).filter(|whole| *whole != raised));
-            match same_claim(&selecting, claim) {
+            let own = same_claim(&selecting, claim).filter(|_| list != "/status/exportPermissionClaims");
+            match own.or_else(|| on_same_resource(&of_export, claim).filter(|_| list != "/spec/permissionClaims")) {
                 Some(own) => claim["resourceSelector"] = own["resourceSelector"].clone(),
                 None => claim["all"] = true.into(),
             }
@@ -88,6 +90,16 @@ pub(crate) fn down(mut object: Value) -> Value {
 /// The `resourceSelector` that a claim of a stored object was written with.
 pub(super) fn resource_selector(object: &Value, claim: &Value) -> Value {
     same_claim(&carried(object, SELECTING_CLAIMS), claim).map(|own| own["resourceSelector"].clone()).unwrap_or_default()
+}
+
+/// The `resourceSelector` that a binding's export has for a claim.
+pub(super) fn export_selector(binding: &Value, claim: &Value) -> Value {
+    let of_export = carried(binding, SELECTING_EXPORT_CLAIMS);
+    on_same_resource(&of_export, claim).map(|own| own["resourceSelector"].clone()).unwrap_or_default()
+}
+
+pub(super) fn copy_selectors(export: &Value, binding: &mut Value) {
+    carry(binding, SELECTING_EXPORT_CLAIMS, items(&carried(export, SELECTING_CLAIMS)).to_vec());
 }
 
 /// What was wrong with the claims before [`up`] made them claims on all objects.
@@ -136,6 +148,11 @@ fn same_claim<'a>(claims: &'a Value, claim: &Value) -> Option<&'a Value> {
         ["group", "resource", "identityHash"].iter().all(|field| text(&other[field]) == text(&claim[field]))
     };
     items(claims).iter().take(ITEMS_MAX).find(is_same)
+}
+
+/// An export has one claim on a resource, whatever its hash.
+fn on_same_resource<'a>(claims: &'a Value, claim: &Value) -> Option<&'a Value> {
+    items(claims).iter().take(ITEMS_MAX).find(|other| resource_of(other) == resource_of(claim))
 }
 
 fn remove(claim: &mut Value, fields: &[&str]) {

@@ -95,3 +95,27 @@ async fn a_claim_of_v1alpha1_must_say_which_objects_it_means() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_resource_selector_of_an_export_limits_its_claim() {
+    let all = bound(&Value::Null).await;
+    let (us, (every, one)) = (&all[1], all[1].virtual_workspace("boats").await);
+    let (secrets, asked) =
+        ("/api/v1/namespaces/default/secrets", json!([{"resource": "secrets", "resourceSelector": [{"name": "one"}]}]));
+    all[0]
+        .merge(&format!("{ACME}{V1}/apiexports/boats"), &json!({"spec": {"permissionClaims": asked}}))
+        .await
+        .expect(200);
+    for name in ["one", "two"] {
+        us.post(&format!("{GLOBEX}{secrets}"), &named(name)).await.expect(201);
+    }
+    rest(&all).await;
+    us.decide(&json!([decided("secrets", "*", "Accepted")])).await;
+    us.reconcile().await;
+    for place in [&every, &one] {
+        assert_eq!(us.listed(&format!("{place}{secrets}")).await, "one");
+    }
+    us.get_by("alice", &format!("{one}{secrets}/two")).await.failure(404);
+    let status = us.get(&format!("{GLOBEX}{V1}/apibindings/boats")).await.expect(200)["status"].take();
+    assert_eq!([&status["exportPermissionClaims"], &status["appliedPermissionClaims"]], [&asked; 2]);
+}
