@@ -88,18 +88,8 @@ pub(super) fn wanted(state: &State, offer: &Offer, resource: &Resource<'_>) -> O
     if label(SCHEMA_UID) == Some(&uid) && (revision.is_none() || label(CONVERSION_REVISION) == revision.as_deref()) {
         return None;
     }
-    let schema = parsed(&schema.bytes()).ok()?;
-    let mut spec = export::definition(&schema).ok()?["spec"].take();
-    if (text(&spec["group"]), text(&spec["names"]["plural"])) != (resource.group, resource.plural)
-        || by_storage(resource.group, resource.plural).is_some()
-    {
-        return None;
-    }
-    spec["boundAs"] = resource.key.namespace().into();
-    spec["nameValidation"] = schema["spec"]["nameValidation"].clone();
-    spec["conversions"] =
-        conversion.and_then(|object| parsed(&object.bytes()).ok()).unwrap_or_default()["spec"]["conversions"].clone();
-    Definition::compile(&spec).ok()?;
+    let conversion = conversion.and_then(|object| parsed(&object.bytes()).ok()).unwrap_or_default();
+    let spec = spec_of(resource, &parsed(&schema.bytes()).ok()?, &conversion)?;
     let before: BTreeSet<&str> = label(STORAGE_VERSIONS).unwrap_or_default().split(',').collect();
     let stored = items(&spec["versions"])
         .iter()
@@ -108,6 +98,21 @@ pub(super) fn wanted(state: &State, offer: &Offer, resource: &Resource<'_>) -> O
     let labels = json!({CONVERSION_REVISION: revision.unwrap_or_default(), SCHEMA_NAME: resource.schema, SCHEMA_UID: uid, STORAGE_VERSIONS: versions});
     let status = json!({"acceptedNames": spec["names"], "conditions": [{"type": "Established", "status": "True"}]});
     Some(json!({"metadata": {"labels": labels}, "spec": spec, "status": status}))
+}
+
+/// The spec of a resource's definition, by a schema and its APIConversion, which may be null. `None` where the schema is unfit.
+pub(super) fn spec_of(resource: &Resource<'_>, schema: &Value, conversion: &Value) -> Option<Value> {
+    let mut spec = export::definition(schema).ok()?["spec"].take();
+    if (text(&spec["group"]), text(&spec["names"]["plural"])) != (resource.group, resource.plural)
+        || by_storage(resource.group, resource.plural).is_some()
+    {
+        return None;
+    }
+    spec["boundAs"] = resource.key.namespace().into();
+    spec["nameValidation"] = schema["spec"]["nameValidation"].clone();
+    spec["conversions"] = conversion["spec"]["conversions"].clone();
+    Definition::compile(&spec).ok()?;
+    Some(spec)
 }
 
 /// Removes a definition that its export offers no more, unless a binding names it. Whether it is settled by that.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::export::storage_name;
+use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::state::State;
@@ -34,6 +35,11 @@ pub(crate) struct Resource<'a> {
 }
 
 impl Offer {
+    /// An export that need not be stored yet.
+    pub(super) fn of(state: &State, cluster: &ClusterId, export: Value) -> Self {
+        Self { origin: Origin::of(state, cluster), name: metadata::name(&export).to_owned(), object: Arc::new(export) }
+    }
+
     pub(crate) fn find(services: &Services, state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
         let stored = services.policies.held(state, cluster).object(EXPORTS, name).cloned();
         let object = stored.or_else(|| system::is_export(cluster, name).then(|| Arc::new(system::export(name))))?;

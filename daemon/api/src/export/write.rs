@@ -1,7 +1,5 @@
 //! What exports add to the write path: the status of their own kinds, the labels of claims, and that a bound kind is still bound.
 
-use std::sync::Arc;
-
 use hanse_base::id::ClusterId;
 use hanse_schema::cause::Cause;
 use hanse_schema::export::{BINDINGS, GROUP, bound_export};
@@ -23,8 +21,7 @@ use crate::http::status::Failure;
 use crate::kinds::binding::{Binding, Claim};
 use crate::kinds::definitions::Settled;
 use crate::kinds::stored_object::set_label;
-use crate::publication::copy::Origin;
-use crate::publication::excerpt::EXPORTS;
+use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS};
 
 /// Bindings of one workspace: each write of one decides all. Above it: 403.
 const BINDINGS_MAX: u64 = 1_000;
@@ -52,6 +49,8 @@ pub(crate) async fn settle(
         let own = Box::pin(own_kind(context, cluster, (object, old), warnings)).await?;
         settled.conditions.extend(own.conditions);
         (settled.operations, settled.lock) = (own.operations, own.lock);
+    } else if [SCHEMAS, CONVERSIONS].contains(&&*storage) {
+        Box::pin(refuse_breakage_in_use(context, cluster, (&*object, old), warnings)).await?;
     }
     Ok(())
 }
@@ -190,8 +189,7 @@ async fn refuse_breakage(
     warnings: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let (name, state) = (metadata::name(export), changes.state);
-    let offer =
-        Offer { origin: Origin::of(state, changes.cluster), name: name.to_owned(), object: Arc::new(export.clone()) };
+    let offer = Offer::of(state, changes.cluster, export.clone());
     let mut causes = Vec::new();
     for (index, resource) in offer.resources().enumerate() {
         let is_same = items(&old["spec"]["resources"]).iter().any(|before| before["schema"] == resource.schema);
@@ -201,11 +199,47 @@ async fn refuse_breakage(
         let Some(definition) = definition::wanted(state, &offer, &resource) else { continue };
         let broken = breakage::everywhere(changes.services, state, (&offer.id(), &definition["spec"]), warnings).await;
         if !broken.is_empty() {
-            let why = format!("it would break stored objects; change or delete them first: {}", broken.join("; "));
+            let why = would_break(&broken);
             causes.push(Cause::invalid(format!("spec.resources[{index}].schema"), resource.schema, why));
         }
     }
     if causes.is_empty() { Ok(()) } else { Err(Failure::invalid(GROUP, "APIExport", name, causes)) }
+}
+
+/// As [`refuse_breakage`], for a schema or an APIConversion that an export names already.
+async fn refuse_breakage_in_use(
+    context: &Context<'_>,
+    cluster: &ClusterId,
+    (object, old): (&Value, &Value),
+    warnings: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let (state, storage, name) = (context.home.read().await?, context.storage(), metadata::name(object));
+    let changes = Changes::new(context.services, &state, cluster);
+    let is_new = match old.is_null() {
+        true => changes.get(&storage, "", name).is_none(),
+        false => storage == CONVERSIONS && object["spec"] != old["spec"],
+    };
+    if !is_new {
+        return Ok(());
+    }
+    for export in changes.all(EXPORTS) {
+        let offer = Offer::of(&state, cluster, export);
+        let resource = offer.resources().find(|resource| resource.schema == name && state.get(&resource.key).is_some());
+        let Some(resource) = resource else { continue };
+        let [schema, conversion] = [SCHEMAS, CONVERSIONS]
+            .map(|kind| if storage == kind { object.clone() } else { changes.get(kind, "", name).unwrap_or_default() });
+        let Some(spec) = definition::spec_of(&resource, &schema, &conversion) else { continue };
+        let broken = breakage::everywhere(context.services, &state, (&offer.id(), &spec), warnings).await;
+        if !broken.is_empty() {
+            let why = format!("the export {} uses it, and {}", offer.name, would_break(&broken));
+            return Err(Failure::invalid(GROUP, &context.kind.kind, name, vec![Cause::forbidden("spec", why)]));
+        }
+    }
+    Ok(())
+}
+
+fn would_break(broken: &[String]) -> String {
+    format!("it would break stored objects; change or delete them first: {}", broken.join("; "))
 }
 
 fn forbidden(context: &Context<'_>, object: &Value, why: String) -> Failure {

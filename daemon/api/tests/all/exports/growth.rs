@@ -29,6 +29,10 @@ async fn rules_convert_between_versions_and_preserve_what_one_lacks() {
     all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await.expect(200);
     rest(&all).await;
     assert_eq!(all[1].binding("boats").await["status"]["boundResources"][0]["storageVersions"], json!(["v1", "v2"]));
+    let mut breaking = conversion.clone();
+    breaking["spec"]["conversions"][0]["rules"][0]["destination"] = ".spec.nowhere".into();
+    let refused = all[0].merge(&format!("{ACME}{V1}/apiconversions/b.boats.sea.example.com"), &breaking).await;
+    assert!(refused.failure(422).contains("default/cog in root:globex"));
     let old = format!("{GLOBEX}{BOATS}/cog");
     let new = old.replace("/v1/", "/v2/");
     all[1].by("bob", &format!("PATCH {new}"), &json!({"spec": {"flag": "red"}})).await.expect(200);
@@ -118,4 +122,22 @@ async fn a_webhook_converts_for_consumers_and_for_the_provider() {
             "h"
         );
     }
+}
+
+/// A schema of boats without `spec.port`.
+fn portless(prefix: &str) -> Value {
+    let mut next = schema(prefix, "Boat");
+    next["spec"]["versions"] = json!([version("v1", true, &json!({"crew": {"type": "integer"}}))]);
+    next
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schema_that_is_made_anew_under_its_name_must_fit_the_objects() {
+    let all = bound(&Value::Null).await;
+    let schemas = format!("{ACME}{V1}/apiresourceschemas");
+    rest(&all).await;
+    all[0].post(&schemas, &portless("a")).await.failure(409);
+    all[0].delete(&format!("{schemas}/a.boats.sea.example.com")).await.expect(200);
+    assert!(all[0].post(&schemas, &portless("a")).await.failure(422).contains(".spec.port would be dropped"));
+    all[0].define(ACME, &schema("a", "Boat")).await;
 }
