@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::changes::{Changes, Problem, listed};
 use super::claims;
-use super::definition::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS};
+use super::definition::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
 use super::offer::{Offer, Resource};
 use crate::http::status::qualified;
 use crate::kinds::binding::{Binding, EXPORT_LABEL, definition_key, hashed};
@@ -137,10 +137,10 @@ impl<'a> Party<'a> {
             }
             let [served, uid, versions] =
                 [SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS].map(|key| definition.label(key).unwrap_or_default());
-            if served != schema {
+            if is_behind(changes.state, offer, &resource) {
                 problems.push((
                     "SchemaHeldBack",
-                    format!("this region serves {served}: {schema} is missing, or would break stored objects"),
+                    format!("this region keeps {served} as it was: {schema} is missing, or it or its APIConversion would break stored objects"),
                 ));
             }
             let (schema, versions) = (

@@ -15,7 +15,7 @@ use hanse_store::txn::Outcome;
 use serde_json::{Value, json};
 
 use super::breakage;
-use super::changes::Changes;
+use super::changes::{Changes, Problem};
 use super::offer::{Offer, Resource};
 use crate::access::policies::Freshness;
 use crate::auth::user::User;
@@ -98,6 +98,34 @@ pub(super) fn wanted(state: &State, offer: &Offer, resource: &Resource<'_>) -> O
     let labels = json!({CONVERSION_REVISION: revision.unwrap_or_default(), SCHEMA_NAME: resource.schema, SCHEMA_UID: uid, STORAGE_VERSIONS: versions});
     let status = json!({"acceptedNames": spec["names"], "conditions": [{"type": "Established", "status": "True"}]});
     Some(json!({"metadata": {"labels": labels}, "spec": spec, "status": status}))
+}
+
+/// Whether this group serves a resource by another schema or APIConversion than the export has. Cheap enough for each binding.
+pub(super) fn is_behind(state: &State, offer: &Offer, resource: &Resource<'_>) -> bool {
+    let Some(held) = state.get(&resource.key) else { return false };
+    let get = |kind| state.get(&offer.origin.key(kind, resource.schema)?);
+    let Some(schema) = get(SCHEMAS) else { return held.label(SCHEMA_NAME) != Some(resource.schema) };
+    held.label(SCHEMA_NAME) != Some(resource.schema)
+        || schema.revision() > held.revision() && schema.uid().as_deref() != held.label(SCHEMA_UID)
+        || get(CONVERSIONS).is_some_and(|own| held.label(CONVERSION_REVISION) != Some(&own.revision().to_string()))
+}
+
+/// What is wrong with the schemas of an export, as far as this group knows. `old` is the stored export: what it does not name yet has
+/// just been checked, and is served in a moment.
+pub(super) fn problem(state: &State, offer: &Offer, old: &Value) -> Option<Problem> {
+    offer.resources().find_map(|resource| {
+        let schema = resource.schema;
+        let is_named = || items(&old["spec"]["resources"]).iter().any(|before| before["schema"] == schema);
+        if offer.origin.key(SCHEMAS, schema).is_none_or(|key| state.get(&key).is_none()) {
+            Some(("APIResourceSchemaNotFound", format!("the APIResourceSchema {schema} is missing")))
+        } else if by_storage(resource.group, resource.plural).is_some() {
+            Some(("APIResourceSchemaInvalid", format!("{schema} defines a built-in resource")))
+        } else if is_behind(state, offer, &resource) && is_named() {
+            Some(("SchemaHeldBack", format!("{schema} or its APIConversion would break stored objects of this region")))
+        } else {
+            None
+        }
+    })
 }
 
 /// The spec of a resource's definition, by a schema and its APIConversion, which may be null. `None` where the schema is unfit.

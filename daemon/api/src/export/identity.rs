@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::changes::Changes;
 use super::offer::Offer;
-use super::{claims, endpoints};
+use super::{claims, definition, endpoints};
 use crate::http::status::Failure;
 use crate::kinds::binding::identity_hash;
 
@@ -50,6 +50,8 @@ pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value)
     }
     let problem = claims::problem(changes.state, items(&export["spec"]["permissionClaims"]), Vec::new());
     changes.set_condition(export, "PermissionClaimsValid", problem.as_ref());
+    let problem = definition::problem(changes.state, &Offer::of(changes.state, changes.cluster, export.clone()), old);
+    changes.set_condition(export, "SchemasValid", problem.as_ref());
     changes.set_path(export);
     endpoints::default_slice(changes, export)
 }

@@ -105,6 +105,8 @@ impl Reconciler {
         let after = self.last.take().map_or(Bound::Unbounded, Bound::Excluded);
         let in_turn = self.due.range((after, Bound::Unbounded)).chain(&self.due).map(|(cluster, _)| cluster.clone());
         let in_turn: Vec<ClusterId> = in_turn.take(CLUSTERS_AT_ONCE.min(self.due.len())).collect();
+        // The definitions of a provider go first, or his export would call its schema held back.
+        let in_turn: Vec<ClusterId> = in_turn.into_iter().filter(|cluster| !self.providers.contains(cluster)).collect();
         let mut submissions = Vec::new();
         for cluster in in_turn {
             let refusals = self.due.remove(&cluster).unwrap_or_default();
@@ -182,6 +184,7 @@ impl Reconciler {
         }
         match resource {
             EXPORTS => drop(self.exports.insert(format!("{origin}:{}", key.name()))),
+            SCHEMAS | CONVERSIONS => self.all_naming(state, origin, key.name()),
             BOUND_DEFINITIONS => {
                 self.exports.insert(key.name().to_owned());
                 if event.kind == EventKind::Deleted {
@@ -198,7 +201,7 @@ impl Reconciler {
             _ => {}
         }
         let is_due = match key.resource() {
-            BINDINGS | EXPORTS | SLICES | PARTITION_SETS | PARTITIONS => true,
+            BINDINGS | EXPORTS | SCHEMAS | CONVERSIONS | SLICES | PARTITION_SETS | PARTITIONS => true,
             LOGICAL_CLUSTERS if event.kind == EventKind::Modified => true,
             "secrets" if state.count(&scope(EXPORTS, Some(&cluster))) > 0 => true,
             DEFINITIONS if self.waiting.contains(&cluster) => true,
@@ -216,6 +219,16 @@ impl Reconciler {
     fn all_with(&mut self, state: &State, resources: &[&str]) {
         for resource in resources {
             self.due.extend(state.list(&scope(resource, None), None).map(|(key, _)| (key.cluster(), 0)));
+        }
+    }
+
+    /// Notes the exports of a provider that name a schema.
+    fn all_naming(&mut self, state: &State, provider: &str, schema: &str) {
+        let Ok(provider) = ClusterId::new(provider) else { return };
+        for (key, _) in state.list(&Origin::of(state, &provider).scope(EXPORTS), None) {
+            let offer = Offer::find(&self.services, state, &provider, key.name());
+            let offer = offer.filter(|offer| offer.resources().any(|resource| resource.schema == schema));
+            self.exports.extend(offer.map(|offer| offer.id()));
         }
     }
 

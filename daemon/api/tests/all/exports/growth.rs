@@ -141,3 +141,25 @@ async fn a_schema_that_is_made_anew_under_its_name_must_fit_the_objects() {
     assert!(all[0].post(&schemas, &portless("a")).await.failure(422).contains(".spec.port would be dropped"));
     all[0].define(ACME, &schema("a", "Boat")).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn conditions_tell_of_a_schema_that_is_missing_or_held_back() {
+    let all = bound(&Value::Null).await;
+    let export_says = async |word: &str| {
+        tokio::time::advance(std::time::Duration::from_secs(2)).await;
+        rest(&all).await;
+        assert_eq!(says(&all[0].get(&format!("{ACME}{EXPORTS}/boats")).await.expect(200), "SchemasValid"), word);
+    };
+    export_says("True").await;
+    all[0].post(&format!("{ACME}{BINDINGS}"), &binding_of("boats")).await.expect(201);
+    all[0].delete(&format!("{ACME}{V1}/apiresourceschemas/a.boats.sea.example.com")).await.expect(200);
+    export_says("APIResourceSchemaNotFound").await;
+    all[1].link.cut.store(true, Ordering::Relaxed);
+    all[0].define(ACME, &portless("a")).await;
+    all[1].link.cut.store(false, Ordering::Relaxed);
+    all[0].post(&format!("{ACME}{BOATS}"), &boat("hulk")).await.expect(201);
+    export_says("SchemaHeldBack").await;
+    assert_eq!(says(&all[1].binding("boats").await, "BindingUpToDate"), "SchemaHeldBack");
+    all[0].delete(&format!("{ACME}{BOATS}/hulk")).await.expect(200);
+    export_says("True").await;
+}
