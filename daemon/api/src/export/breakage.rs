@@ -1,9 +1,9 @@
 //! Finds the stored objects that a new schema would break, here and in the other regions.
 
 use futures_util::future::join_all;
-use hanse_base::id::{ClusterId, GroupId};
+use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_schema::definition::compile::Definition;
-use hanse_schema::export::{change, provider_of};
+use hanse_schema::export::{BINDINGS, change, provider_of};
 use hanse_schema::value::text;
 use hanse_store::state::State;
 use http_body_util::{BodyExt, Limited};
@@ -21,18 +21,28 @@ pub(crate) const TARGET: &str = "/exports/v1/broken";
 const NAMED_MAX: usize = 10;
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// The first objects of the export's consumers in this group that the definition would break, each with the reason.
-pub(super) async fn here(services: &Services, state: &State, export: &str, spec: &Value) -> Vec<String> {
+/// The first objects of the export's consumers in this group that the definition would break, each with the reason. It passes over what
+/// was written and bound up to `after`.
+pub(super) async fn here(
+    services: &Services,
+    state: &State,
+    export: &str,
+    spec: &Value,
+    after: Revision,
+) -> Vec<String> {
     let (all, mut broken) = (scope(text(&spec["boundAs"]), None), Vec::new());
     if state.count(&all) == 0 {
         return broken;
     }
     let kinds = Definition::compile(spec).map(|definition| definition.kinds()).unwrap_or_default();
-    for (key, object) in
-        state.list(&all, None).filter(|(key, _)| binds(services, state, &key.cluster(), (&all.resource, export)))
-    {
+    for (key, object) in state.list(&all, None) {
+        let cluster = key.cluster();
+        let is_new = object.revision() > after || state.last_change(&cluster, BINDINGS) > after;
+        if !is_new || !binds(services, state, &cluster, (&all.resource, export)) {
+            continue;
+        }
         if let Some(why) = change::breaks(&kinds, &parsed(&object.bytes()).unwrap_or_default()) {
-            let place = state.tree().path(&key.cluster()).unwrap_or_else(|| key.cluster_str().to_owned());
+            let place = state.tree().path(&cluster).unwrap_or_else(|| key.cluster_str().to_owned());
             let name = [key.namespace(), key.name()].join("/");
             broken.push(format!("{} in {place}: {why:.300}", name.trim_start_matches('/')));
         }
@@ -54,7 +64,7 @@ pub(super) async fn everywhere(
     let others: Vec<_> = services.federation.regions().into_iter().filter(|region| !region.local).collect();
     let question = json!({"export": export, "spec": spec}).to_string();
     let asking = join_all(others.iter().map(|region| ask(services, &region.group, &question)));
-    let (answers, mut broken) = tokio::join!(asking, here(services, state, export, spec));
+    let (answers, mut broken) = tokio::join!(asking, here(services, state, export, spec, Revision::default()));
     for (region, answer) in others.iter().zip(answers) {
         match answer {
             Some(named) => broken.extend(named.into_iter().take(NAMED_MAX)),
@@ -73,7 +83,7 @@ pub(crate) async fn answer(services: &Services, from: &GroupId, question: &[u8])
     let provider = provider_of(text(&question["spec"]["boundAs"])).and_then(|cluster| ClusterId::new(cluster).ok());
     let (status, broken) = match services.federation.local().read().await {
         Ok(state) if provider.is_some_and(|cluster| state.home_of(&cluster) == Some(from)) => {
-            (200, here(services, &state, text(&question["export"]), &question["spec"]).await)
+            (200, here(services, &state, text(&question["export"]), &question["spec"], Revision::default()).await)
         }
         Ok(_) => (403, Vec::new()),
         Err(_) => (503, Vec::new()),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::definition::compile::Definition;
 use hanse_schema::export::{self, BINDINGS};
 use hanse_schema::kind::by_storage;
@@ -22,7 +22,7 @@ use crate::auth::user::User;
 use crate::context::services::Services;
 use crate::http::status::Failure;
 use crate::kinds::binding::{EXPORT_LABEL, hashed};
-use crate::kinds::stored_object::parsed;
+use crate::kinds::stored_object::{parsed, set_label};
 use crate::publication::copy::Origin;
 use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
@@ -31,6 +31,10 @@ pub(super) const SCHEMA_NAME: &str = "schema";
 pub(super) const SCHEMA_UID: &str = "uid";
 pub(super) const STORAGE_VERSIONS: &str = "versions";
 const CONVERSION_REVISION: &str = "conversion";
+/// When a [`switch`] began, in milliseconds since 1970.
+const FENCE: &str = "fence";
+/// How long a fence holds writes back.
+const FENCE_PATIENCE: Duration = Duration::from_secs(5);
 /// How long a request waits for the copy of an export that its home has just changed.
 const COPY_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -72,10 +76,48 @@ pub(super) async fn update(services: &Services, state: &State, offer: &Offer) ->
     let mut is_done = true;
     for resource in offer.resources() {
         let Some(definition) = wanted(state, offer, &resource) else { continue };
-        let broken = breakage::here(services, state, &offer.id(), &definition["spec"]).await;
-        is_done &= broken.is_empty() && store(services, state, &resource.key, &definition).await?;
+        let broken = breakage::here(services, state, &offer.id(), &definition["spec"], Revision::default()).await;
+        is_done &= broken.is_empty() && switch(services, state, &resource.key, &definition).await?;
     }
     Ok(is_done)
+}
+
+/// Stores a definition that fits the objects of `checked`, if it fits those written since.
+///
+/// No precondition covers the objects of all consumers. But each write rests on the revision of its definition: so a fence on the old
+/// definition refuses the writes that are under way, and makes new ones wait until the rest is checked.
+async fn switch(services: &Services, checked: &State, key: &Key, definition: &Value) -> Result<bool, Failure> {
+    let Some(held) = checked.get(key) else { return store(services, checked, key, definition).await };
+    let old = parsed(&held.bytes())?;
+    let mut fenced = old.clone();
+    set_label(&mut fenced, FENCE, &services.clock.wall_ms().to_string());
+    if !store(services, checked, key, &fenced).await? {
+        return Ok(false);
+    }
+    let state = services.federation.local().read().await?;
+    let fits = breakage::here(services, &state, key.name(), &definition["spec"], checked.revision()).await.is_empty();
+    Ok(store(services, &state, key, if fits { definition } else { &old }).await? && fits)
+}
+
+/// Whether writes must wait for a [`switch`]. A fence that a lost leader has left ends by its age.
+pub(super) fn is_fenced(services: &Services, state: &State, key: &Key) -> bool {
+    let since_ms = state.get(key).and_then(|held| held.label(FENCE)?.parse::<u64>().ok());
+    since_ms.is_some_and(|since_ms| Duration::from_millis(services.clock.wall_ms().abs_diff(since_ms)) < FENCE_PATIENCE)
+}
+
+/// Waits until the fence of a definition is gone.
+pub(super) async fn switched(services: &Services, key: &Key) {
+    let home = services.federation.local();
+    let gone = async {
+        loop {
+            let state = home.view();
+            if !is_fenced(services, &state, key) {
+                return;
+            }
+            home.hub().reached(state.revision().next()).await;
+        }
+    };
+    tokio::time::timeout(FENCE_PATIENCE, gone).await.unwrap_or_default();
 }
 
 /// The definition that a resource is to have; `None` where it has it, or where its schema is missing or unfit.

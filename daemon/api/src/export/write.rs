@@ -37,6 +37,11 @@ pub(crate) async fn settle(
     warnings: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let Some(cluster) = context.cluster else { return Ok(()) };
+    if let Some(key) = context.kind.bound_as().and(context.view.found().definition.as_ref())
+        && definition::is_fenced(context.services, &context.home.view(), key)
+    {
+        Box::pin(definition::switched(context.services, key)).await;
+    }
     let (state, storage) = (context.home.view(), context.storage());
     let bindings = context.services.definitions.bindings(&state, cluster);
     if let Some(claim) = context.claim {

@@ -2,6 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
+use hanse_schema::export::BOUND_DEFINITIONS;
+use hanse_store::home::Home;
+use hanse_store::key::Scope;
+
 use super::*;
 use crate::definitions::converter;
 use crate::tenants::SHOP;
@@ -162,4 +166,42 @@ async fn conditions_tell_of_a_schema_that_is_missing_or_held_back() {
     assert_eq!(says(&all[1].binding("boats").await, "BindingUpToDate"), "SchemaHeldBack");
     all[0].delete(&format!("{ACME}{BOATS}/hulk")).await.expect(200);
     export_says("True").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_that_is_written_between_check_and_switch_holds_the_schema_back() {
+    let all = offered(&Value::Null).await;
+    let us = &all[1];
+    us.bind("boats").await;
+    all[0].define(ACME, &portless("b")).await;
+    all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await.expect(200);
+    settle(&all).await;
+    // The leader checks a state without the boat.
+    us.freeze();
+    us.post(&format!("{GLOBEX}{BOATS}"), &boat("cog")).await.expect(201);
+    us.reconciler.lock().await.step().await.unwrap();
+    let state = us.home.view();
+    let definitions = Scope { resource: BOUND_DEFINITIONS.to_owned(), cluster: None, namespace: None };
+    let (_, served) = state.list(&definitions, None).next().unwrap();
+    assert_eq!((served.label("schema"), served.label("fence")), (Some("a.boats.sea.example.com"), None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_waits_for_a_switch_and_goes_on_with_the_new_schema() {
+    let all = offered(&Value::Null).await;
+    let us = &all[1];
+    us.bind("boats").await;
+    all[0].define(ACME, &portless("b")).await;
+    all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await.expect(200);
+    settle(&all).await;
+    us.gate.others_between.store(true, Ordering::Relaxed);
+    let (before, begun) = (us.home_revision(), tokio::time::Instant::now());
+    let write = async {
+        while us.home_revision() == before {
+            tokio::task::yield_now().await;
+        }
+        us.post(&format!("{GLOBEX}{BOATS}"), &boat("cog")).await.expect(201)
+    };
+    let ((), cog) = tokio::join!(us.reconcile(), write);
+    assert_eq!((&cog["spec"], begun.elapsed().as_secs()), (&json!({}), 0));
 }
