@@ -16,7 +16,7 @@ use crate::structural::schema::Schema;
 pub type Text = Cow<'static, str>;
 
 /// A kind that the API serves in one group and version.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Kind {
     /// API group, empty for the core group.
     pub group: Text,

@@ -89,13 +89,7 @@ fn still_bound(
             .iter()
             .find(|binding| binding.resources.iter().any(|own| own == key.namespace()))
             .ok_or(Failure::NoSuchPath)?;
-        if binding.deletes {
-            return Err(forbidden(
-                context,
-                object,
-                format!("create not allowed while APIBinding {} is being deleted", binding.name),
-            ));
-        }
+        expect_open(context, binding, object)?;
         conditions.push(Precondition::ResourceUnchanged {
             cluster: cluster.clone(),
             resource: BINDINGS.to_owned(),
@@ -103,6 +97,24 @@ fn still_bound(
         });
     }
     Ok(conditions)
+}
+
+/// Refuses a new object of a binding that is being deleted. As in kcp, this goes before validation.
+///
+/// # Errors
+/// 403.
+pub(crate) fn may_create(context: &Context<'_>, object: &Value) -> Result<(), Failure> {
+    let Some((cluster, storage)) = context.cluster.zip(context.kind.bound_as()) else { return Ok(()) };
+    let bindings = context.services.definitions.bindings(&context.home.view(), cluster);
+    let binding = bindings.iter().find(|binding| binding.resources.iter().any(|own| own == storage));
+    binding.map_or(Ok(()), |binding| expect_open(context, binding, object))
+}
+
+fn expect_open(context: &Context<'_>, binding: &Binding, object: &Value) -> Result<(), Failure> {
+    if !binding.deletes {
+        return Ok(());
+    }
+    Err(forbidden(context, object, format!("create not allowed while APIBinding {} is being deleted", binding.name)))
 }
 
 async fn own_kind(

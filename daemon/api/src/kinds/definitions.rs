@@ -11,7 +11,7 @@ use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::definition::compile::Definition;
 use hanse_schema::definition::status;
 use hanse_schema::export::{BINDINGS, BOUND_DEFINITIONS};
-use hanse_schema::kind::Kind;
+use hanse_schema::kind::{Kind, Verb};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
 use hanse_store::home::Home;
@@ -75,6 +75,13 @@ struct Compiled {
 impl Compiled {
     fn defined(&self) -> impl Iterator<Item = Defined> {
         self.kinds.iter().map(|kind| Defined { kind: Arc::clone(kind), digest: self.digest })
+    }
+
+    /// As [`Compiled::defined`], without the verb `create`.
+    fn closed(&self) -> impl Iterator<Item = Defined> {
+        const VERBS: &[Verb] =
+            &[Verb::Delete, Verb::DeleteCollection, Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch];
+        self.defined().map(|own| Defined { kind: Arc::new(Kind { verbs: VERBS, ..Kind::clone(&own.kind) }), ..own })
     }
 }
 
@@ -199,25 +206,49 @@ impl Definitions {
             return catalogue;
         }
         let keys = self.all(state, cluster);
-        let catalogue =
-            if keys.is_empty() { Arc::clone(&self.built_in) } else { self.catalogue_of(state, &keys, None) };
+        let catalogue = if keys.is_empty() {
+            Arc::clone(&self.built_in)
+        } else {
+            self.catalogue_of(state, &keys, &self.bindings(state, cluster), None)
+        };
         self.latest.put(cluster.clone(), (changed, Arc::clone(&catalogue)));
         catalogue
     }
 
-    /// The catalogue of these definitions, with all built-in kinds or with some.
-    pub(crate) fn catalogue_of(&self, state: &State, keys: &[Key], only: Option<&[Arc<Kind>]>) -> Arc<Catalogue> {
-        let all: Vec<Arc<Compiled>> = keys.iter().filter_map(|key| self.known(key, state.get(key)?).compiled).collect();
+    /// The catalogue of these definitions, with all built-in kinds or with some. `bindings` are those of the logical cluster: one that is
+    /// being deleted takes no new objects.
+    pub(crate) fn catalogue_of(
+        &self,
+        state: &State,
+        keys: &[Key],
+        bindings: &[Binding],
+        only: Option<&[Arc<Kind>]>,
+    ) -> Arc<Catalogue> {
+        let closed: Vec<Key> =
+            bindings.iter().filter(|binding| binding.deletes).flat_map(Binding::definitions).collect();
+        let all: Vec<(Arc<Compiled>, bool)> = keys
+            .iter()
+            .filter_map(|key| Some((self.known(key, state.get(key)?).compiled?, closed.contains(key))))
+            .collect();
         let names: Vec<String> = only.into_iter().flatten().map(|kind| kind.qualified_resource()).collect();
         let digest: Digested = all
             .iter()
-            .fold(Sha256::new_with_prefix(names.join(" ")), |hash, compiled| hash.chain_update(compiled.digest))
+            .fold(Sha256::new_with_prefix(names.join(" ")), |hash, (compiled, is_closed)| {
+                hash.chain_update(compiled.digest).chain_update([u8::from(*is_closed)])
+            })
             .finalize()
             .into();
         if let Some(catalogue) = self.catalogues.get(&digest) {
             return catalogue;
         }
-        let kinds: Vec<Defined> = all.iter().flat_map(|compiled| compiled.defined()).collect();
+        let mut kinds: Vec<Defined> = Vec::new();
+        for (compiled, is_closed) in &all {
+            if *is_closed {
+                kinds.extend(compiled.closed());
+            } else {
+                kinds.extend(compiled.defined());
+            }
+        }
         let catalogue = Arc::new(only.map_or_else(|| Catalogue::new(&kinds), |only| Catalogue::of_some(only, &kinds)));
         self.catalogues.put(digest, Arc::clone(&catalogue));
         catalogue

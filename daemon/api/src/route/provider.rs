@@ -256,7 +256,9 @@ impl Scope<'_> {
                 false => kinds.extend(claimable(resource).cloned()),
             }
         }
-        self.services.definitions.catalogue_of(self.state, &keys, Some(&kinds))
+        let definitions = &self.services.definitions;
+        let bindings = self.consumer.map(|consumer| definitions.bindings(self.state, consumer)).unwrap_or_default();
+        definitions.catalogue_of(self.state, &keys, &bindings, Some(&kinds))
     }
 }
 

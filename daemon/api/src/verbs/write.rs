@@ -157,6 +157,9 @@ impl<'a> Write<'a> {
             )));
         }
         write_rules::may_change(call, object, old)?;
+        if old.is_none() {
+            export::write::may_create(call, object)?;
+        }
         let causes = match old {
             Some(old) => validate::update(call.kind, call.part, object, old),
             None => validate::create(call.kind, object),

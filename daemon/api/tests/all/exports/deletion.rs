@@ -65,3 +65,17 @@ async fn a_deleted_workspace_lets_the_provider_remove_his_finalizers_from_claime
         us.get(&binding).await.failure(404);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_binding_that_is_being_deleted_offers_no_create() {
+    let all = moored().await;
+    let (us, one) = (&all[1], all[1].virtual_workspace("boats").await.1);
+    let creates = async |place: &str| {
+        let served = us.get(&format!("{place}/apis/sea.example.com/v1")).await.expect(200);
+        served["resources"][0]["verbs"].as_array().unwrap().contains(&json!("create"))
+    };
+    assert!(creates(GLOBEX).await && creates(&one).await);
+    us.delete(&format!("{GLOBEX}{BINDINGS}/boats")).await.expect(200);
+    assert!(!creates(GLOBEX).await && !creates(&one).await);
+    assert!(us.post(&format!("{GLOBEX}{BOATS}"), &boat("no:name")).await.failure(403).contains("is being deleted"));
+}
