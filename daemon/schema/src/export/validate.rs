@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::conversion::Rules;
 use super::v1alpha1::{self, ITEMS_MAX};
-use super::{GROUP, definition, resource_of};
+use super::{GROUP, definition};
 use crate::cause::Cause;
 use crate::format::dns_1035_label;
 use crate::kind::Part;
@@ -95,24 +95,6 @@ pub(crate) fn binding_update(object: &Value, old: &Value, _: Part, causes: &mut 
         &object["spec"]["reference"]["export"],
         &old["spec"]["reference"]["export"],
     ));
-    for (index, claim) in items(&object["spec"]["permissionClaims"]).iter().take(ITEMS_MAX).enumerate() {
-        let is_same = |other: &&Value| {
-            resource_of(other) == resource_of(claim) && text(&other["identityHash"]) == text(&claim["identityHash"])
-        };
-        let selector = |claim: &Value| Selector::from_object(&claim["selector"], "").ok();
-        if items(&old["spec"]["permissionClaims"])
-            .iter()
-            .find(is_same)
-            .is_some_and(|before| selector(before) != selector(claim))
-        {
-            let field = format!("spec.permissionClaims[{index}].selector");
-            causes.push(Cause::invalid_value(
-                field,
-                claim.get("selector"),
-                "is immutable: remove the claim, and add it again",
-            ));
-        }
-    }
 }
 
 pub(crate) fn slice(object: &Value, causes: &mut Vec<Cause>) {

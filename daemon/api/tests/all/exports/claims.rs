@@ -119,3 +119,20 @@ async fn the_resource_selector_of_an_export_limits_its_claim() {
     let status = us.get(&format!("{GLOBEX}{V1}/apibindings/boats")).await.expect(200)["status"].take();
     assert_eq!([&status["exportPermissionClaims"], &status["appliedPermissionClaims"]], [&asked; 2]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn labels_follow_a_changed_selector() {
+    let all = bound(&json!([claim("secrets", "*")])).await;
+    let (us, every) = (&all[1], all[1].virtual_workspace("boats").await.0);
+    for name in ["one", "two"] {
+        let secret = json!({"metadata": {"name": name, "labels": {"is": name}}});
+        us.post(&format!("{GLOBEX}/api/v1/namespaces/default/secrets"), &secret).await.expect(201);
+    }
+    let mut decision = decided("secrets", "*", "Accepted");
+    for (selector, names) in [(json!({"matchAll": true}), "one two"), (json!({"matchLabels": {"is": "two"}}), "two")] {
+        decision["selector"] = selector;
+        us.decide(&json!([decision])).await;
+        us.reconcile().await;
+        assert_eq!(us.listed(&format!("{every}/api/v1/secrets")).await, names);
+    }
+}
