@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use hanse_schema::export::resource_of;
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
@@ -41,6 +42,9 @@ pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value)
     };
     changes.set_condition(export, "IdentityValid", why.map(|why| ("IdentityVerificationFailed", why)).as_ref());
     for claim in export["spec"].get_mut("permissionClaims").and_then(Value::as_array_mut).into_iter().flatten() {
+        if is_repointed(claim, old) {
+            claim["identityHash"] = Value::Null;
+        }
         let named = claim.get("export").filter(|_| text(&claim["identityHash"]).is_empty());
         if let Some(offer) =
             named.and_then(|named| Offer::referred(changes.services, changes.state, changes.cluster, named))
@@ -54,6 +58,18 @@ pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value)
     changes.set_condition(export, "SchemasValid", problem.as_ref());
     changes.set_path(export);
     endpoints::default_slice(changes, export)
+}
+
+/// Whether a claim names another export than before, and still has the hash of the former one.
+fn is_repointed(claim: &Value, old: &Value) -> bool {
+    let mut before = items(&old["spec"]["permissionClaims"]).iter();
+    claim["export"].is_object()
+        && before.any(|before| {
+            resource_of(before) == resource_of(claim)
+                && before["export"].is_object()
+                && before["export"] != claim["export"]
+                && before["identityHash"] == claim["identityHash"]
+        })
 }
 
 fn make_secret(changes: &mut Changes<'_>, name: &str) -> Result<Value, Failure> {

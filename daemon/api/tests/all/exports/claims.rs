@@ -136,3 +136,22 @@ async fn labels_follow_a_changed_selector() {
         assert_eq!(us.listed(&format!("{every}/api/v1/secrets")).await, names);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_hash_of_a_claim_follows_the_export_that_it_names() {
+    let all = offered(&Value::Null).await;
+    let (eu, path) = (&all[0], format!("{ACME}{EXPORTS}/boats"));
+    eu.define(ACME, &schema("a", "Net")).await;
+    let mut claim = json!({"group": "sea.example.com", "resource": "nets", "verbs": ["*"]});
+    for name in ["nets", "other", "missing"] {
+        let mut hash = Value::Null;
+        if name != "missing" {
+            let export = eu.post(&format!("{ACME}{EXPORTS}"), &export_of(name, &["a.nets"])).await.expect(201);
+            hash = export["status"]["identityHash"].clone();
+        }
+        claim["export"] = json!({"name": name});
+        let export = eu.merge(&path, &json!({"spec": {"permissionClaims": [claim]}})).await.expect(200);
+        claim = export["spec"]["permissionClaims"][0].clone();
+        assert_eq!(claim["identityHash"], hash, "{name}");
+    }
+}
