@@ -1,10 +1,10 @@
 //! The virtual workspace of an export (kcp contract §8): what a provider may see and do in one consumer, or in all of this region.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
-use hanse_schema::export::{BINDINGS, GROUP, resource_of};
+use hanse_schema::export::{BINDINGS, GROUP, resource_of, shown_name, storage_name};
 use hanse_schema::kind::{Kind, by_plural};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::selector::label::Selector;
@@ -23,7 +23,8 @@ use crate::export::{claims, definition, maximum};
 use crate::http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use crate::http::status::{Failure, Subject, qualified};
 use crate::kinds::binding::{
-    Binding, Claim, EXPORT_LABEL, Reach, claimable, claimed_storage, definition_by_identity, definition_key, hashed,
+    Binding, Claim, EXPORT_LABEL, Reach, claimable, claimed_storage, definition_by_identity, definition_key,
+    definitions_scope, hashed,
 };
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::definitions::Found;
@@ -149,7 +150,11 @@ impl Scope<'_> {
         {
             return Some((self.services.definitions.at(self.state, &key, &path.version)?, with(verbs), None));
         }
-        let (storage, claim, requirement) = self.claim(path)?;
+        let Some((storage, claim, requirement)) = self.claim(path) else {
+            let name = qualified(resource.0, resource.1);
+            let key = self.former().into_iter().find(|key| shown_name(key.namespace()) == name)?;
+            return Some((self.services.definitions.at(self.state, &key, &path.version)?, with(verbs), None));
+        };
         if storage == WORKSPACES {
             return Some((built_in()?, self.on_workspaces(path, claim), None));
         }
@@ -224,6 +229,25 @@ impl Scope<'_> {
         Claim { verbs, reach: Some(Arc::new(reach)), ..Claim::default() }
     }
 
+    /// For all consumers: the definitions of resources that have left the export, and that a binding still serves. A claim on such a
+    /// resource goes first.
+    fn former(&self) -> Vec<Key> {
+        if self.consumer.is_some() {
+            return Vec::new();
+        }
+        let (offer, id, all) = (self.offer, self.offer.id(), definitions_scope());
+        let end = storage_name(("", ""), offer.identity(), offer.origin.cluster.as_str());
+        let offered = offer.resources().map(|resource| (resource.group, resource.plural));
+        let present: BTreeSet<String> = offered
+            .chain(offer.claims().iter().map(resource_of))
+            .map(|(group, plural)| qualified(group, plural))
+            .collect();
+        let is_former = |key: &&Key| {
+            key.name() == id && key.namespace().ends_with(&end) && !present.contains(shown_name(key.namespace()))
+        };
+        self.state.list(&all, None).map(|(key, _)| key).filter(is_former).cloned().collect()
+    }
+
     fn accepted(&self, storage: &str) -> impl Iterator<Item = &Claim> {
         self.bindings.iter().flat_map(|binding| &binding.claims).filter(move |claim| claim.storage == storage)
     }
@@ -243,7 +267,7 @@ impl Scope<'_> {
     fn catalogue(&self) -> Arc<Catalogue> {
         let mut keys: Vec<Key> = match self.consumer {
             Some(_) => self.bindings.iter().flat_map(|binding| binding.definitions()).collect(),
-            None => self.offer.resources().map(|resource| resource.key).collect(),
+            None => self.offer.resources().map(|resource| resource.key).chain(self.former()).collect(),
         };
         let mut kinds: Vec<Arc<Kind>> = KINDS.iter().filter(|kind| kind.plural == "apibindings").cloned().collect();
         for (resource, storage) in

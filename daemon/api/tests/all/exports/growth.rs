@@ -97,9 +97,13 @@ async fn a_resource_that_leaves_its_export_stays_where_it_has_objects() {
     all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &[])).await.expect(200);
     rest(&all).await;
     all[1].get(&format!("{SHOP}{BOATS}")).await.failure(404);
+    let every = all[1].virtual_workspace("boats").await.0;
+    all[1].get_by("alice", &format!("{every}/apis/sea.example.com/v1")).await.expect(200);
+    assert_eq!(field(&all[1].get_by("alice", &format!("{every}{ALL_BOATS}")).await.expect(200), "name"), ["cog"]);
     all[1].delete(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200);
     rest(&all).await;
     all[1].get(&format!("{GLOBEX}{BOATS}")).await.failure(404);
+    all[1].get_by("alice", &format!("{every}{ALL_BOATS}")).await.failure(404);
 }
 
 #[tokio::test]
