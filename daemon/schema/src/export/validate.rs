@@ -10,7 +10,7 @@ use super::{GROUP, definition};
 use crate::cause::Cause;
 use crate::format::dns_1035_label;
 use crate::kind::Part;
-use crate::metadata::{self, IS_IMMUTABLE};
+use crate::metadata;
 use crate::selector::label::Selector;
 use crate::value::{items, text};
 
@@ -144,7 +144,7 @@ fn export_reference(export: &Value, field: &str, causes: &mut Vec<Cause>) {
 
 fn same_export(field: &str, new: &Value, old: &Value) -> Option<Cause> {
     let differs = ["path", "name"].iter().any(|part| text(&new[part]) != text(&old[part]));
-    differs.then(|| Cause::invalid_value(field, Some(new), IS_IMMUTABLE))
+    differs.then(|| Cause::invalid_value(field, Some(new), "APIExport reference must not be changed"))
 }
 
 fn schema_name(field: &str, name: &str, (group, plural): (&str, &str)) -> Option<Cause> {

@@ -122,6 +122,7 @@ async fn wrong_objects_are_refused_with_their_field() {
     let (binding, export) = (format!("{GLOBEX}{BINDINGS}/boats"), format!("{ACME}{EXPORTS}/boats"));
     for (path, spec, field) in [
         (&binding, json!({"reference": {"export": {"name": "other"}}}), "spec.reference"),
+        (&binding, json!({"reference": {"export": {"path": "root"}}}), "APIExport reference must not be changed"),
         (&binding, json!({"deletionPolicy": "Keep"}), "spec.deletionPolicy"),
         (&binding, json!({"permissionClaims": [claim("secrets", "get")]}), "[0].selector"),
         (&export, json!({"permissionClaims": [claim("secrets", "get"), claim("secrets", "*")]}), "Duplicate"),
