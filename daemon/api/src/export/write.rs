@@ -197,6 +197,10 @@ async fn may_bind(
     let may = |rights: &Rights<'_>| if rights.grant(&Action::bind(name)) { Ok(()) } else { Err(refused()) };
     context.services.policies.decide(&provider, context.user, may).await?;
     definition::catch_up(context.services, context.user, &provider, name).await?;
+    // As in kcp, a slice waits only for an export of its own workspace that it names without a path.
+    if context.storage() == SLICES && !text(&reference["path"]).is_empty() {
+        Offer::find(context.services, &*context.home.read().await?, &provider, name).ok_or_else(refused)?;
+    }
     Ok(provider)
 }
 

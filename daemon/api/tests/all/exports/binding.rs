@@ -196,3 +196,12 @@ async fn a_slice_has_an_address_for_each_region_of_its_partition() {
     rest(&all).await;
     assert_eq!(says(&eu.get(&slice).await.expect(200), "PartitionValid"), "PartitionInvalidReference");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slice_needs_the_export_that_it_names_by_path() {
+    let all = offered(&Value::Null).await;
+    for (name, path, status) in [("boats", "root:acme", 201), ("missing", "root:acme", 403), ("missing", "", 201)] {
+        let slice = json!({"metadata": {"name": name}, "spec": {"export": {"path": path, "name": name}}});
+        all[1].by("bob", &format!("POST {GLOBEX}{V1}/apiexportendpointslices"), &slice).await.expect(status);
+    }
+}
