@@ -180,6 +180,8 @@ pub enum OpenApiPath {
     V3Index,
     /// `/openapi/v3/api/<version>` (group empty) or `/openapi/v3/apis/<group>/<version>`.
     V3(String, String),
+    /// `/openapi/v3/` and `api`, `apis`, `apis/<group>` or `version`.
+    V3Outline(String),
 }
 
 /// A page of OpenID Connect Discovery: how tokens of service accounts are checked.
@@ -417,6 +419,10 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["openapi", "v3", "apis", group, version] => {
             RequestKind::OpenApi(OpenApiPath::V3((*group).to_owned(), (*version).to_owned()))
         }
+        ["openapi", "v3", page @ ("api" | "apis" | "version")] => {
+            RequestKind::OpenApi(OpenApiPath::V3Outline((*page).to_owned()))
+        }
+        ["openapi", "v3", "apis", group] => RequestKind::OpenApi(OpenApiPath::V3Outline(format!("apis/{group}"))),
         [".well-known", "openid-configuration"] => RequestKind::OpenId(OpenIdPath::Configuration),
         ["openid", "v1", "jwks"] => RequestKind::OpenId(OpenIdPath::Keys),
         ["access", "workspaces"] => RequestKind::MyWorkspaces,

@@ -42,11 +42,11 @@ impl Catalogue {
         Arc::new(Self::of_some(&kinds, &[]))
     }
 
-    /// The catalogue of a virtual workspace. Its OpenAPI describes the other built-in kinds, too.
+    /// The catalogue of a virtual workspace. Its OpenAPI describes the built-in groups that it serves as a whole.
     pub(crate) fn of_some(built_in: &[Arc<Kind>], custom: &[Defined]) -> Self {
         let kinds: Vec<Arc<Kind>> =
             built_in.iter().chain(custom.iter().map(|defined| &defined.kind)).cloned().collect();
-        Self { discovery: Discovery::new(&kinds), openapi: BUILT_IN.openapi.with(custom) }
+        Self { discovery: Discovery::new(&kinds), openapi: BUILT_IN.openapi.only(built_in, custom) }
     }
 
     /// Answers a GET of discovery.

@@ -9,7 +9,7 @@ mod chapter;
 mod protobuf;
 mod shelf;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use bytes::Bytes;
@@ -95,6 +95,23 @@ impl OpenApi {
             chapters.insert(path, Arc::new(chapter));
         }
         Self { chapters, hash: OnceLock::new(), v2: None }
+    }
+
+    /// The documents of a virtual workspace: the chapters of these built-in kinds and of further ones. As in kcp, the pages of discovery
+    /// have documents, too.
+    pub(crate) fn only(&self, built_in: &[Arc<Kind>], further: &[Defined]) -> Self {
+        let served: BTreeSet<String> =
+            built_in.iter().map(|kind| hanse_schema::openapi::path(&kind.group, &kind.version)).collect();
+        let mut chapters = self.chapters.clone();
+        chapters.retain(|path, _| served.contains(path));
+        let mut all = Self { chapters, hash: OnceLock::new(), v2: None }.with(further);
+        let groups = all.chapters.keys().filter_map(|path| Some(path.rsplit_once('/')?.0));
+        let pages: BTreeSet<String> = groups.chain(["api", "apis", "version"]).map(str::to_owned).collect();
+        for page in pages {
+            let chapter = Arc::new(Chapter::outline(&page));
+            all.chapters.insert(page, chapter);
+        }
+        all
     }
 
     /// Answers a GET of one of the documents. The prefix stands before the paths in the index: that of the logical cluster, or

@@ -81,12 +81,13 @@ async fn described(catalogue: Arc<Catalogue>, path: OpenApiPath, inquiry: &Inqui
         let document = match &path {
             OpenApiPath::V3(group, version) if group.is_empty() => format!("api/{version}"),
             OpenApiPath::V3(group, version) => format!("apis/{group}/{version}"),
+            OpenApiPath::V3Outline(path) => path.clone(),
             OpenApiPath::V2 | OpenApiPath::V3Index => String::new(),
         };
         let place = match path {
             OpenApiPath::V2 => openapi::Place::V2,
             OpenApiPath::V3Index => openapi::Place::Index,
-            OpenApiPath::V3(..) => openapi::Place::Document(&document, hash.as_deref()),
+            OpenApiPath::V3(..) | OpenApiPath::V3Outline(_) => openapi::Place::Document(&document, hash.as_deref()),
         };
         catalogue.openapi(place, &prefix, accept.as_deref(), known.as_deref())
     };

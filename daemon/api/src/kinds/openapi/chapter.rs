@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 use hanse_schema::openapi::{self, group_versions, v2::Share};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{Form, Kept, SHELF, book, hex};
@@ -26,6 +27,8 @@ enum Source {
     Kept(Box<Kept>),
     /// From the digests of the kinds.
     Derived(String),
+    /// From the document of a page that has no kinds.
+    Outline(String, Value),
 }
 
 /// The chapters of the built-in kinds, by their path.
@@ -66,11 +69,19 @@ impl Chapter {
         Self { kinds, source: Source::Derived(hex(&digest.finalize())) }
     }
 
+    /// The chapter of a page of discovery, or of `/version`.
+    pub(super) fn outline(path: &str) -> Self {
+        let get = json!({"description": "what is served here", "responses": {"200": {"description": "OK"}}});
+        let info = json!({"title": "Hanse", "version": "unversioned"});
+        let document = json!({"openapi": "3.0.0", "info": info, "paths": {format!("/{path}/"): {"get": get}}});
+        Self { kinds: Vec::new(), source: Source::Outline(hex(&Sha256::digest(document.to_string())), document) }
+    }
+
     /// What the document's URL carries: another one whenever the document is another.
     pub(super) fn hash(&self) -> &str {
         match &self.source {
             Source::Kept(kept) => kept.get(Form::Json, || self.made(Form::Json, None)).hash(),
-            Source::Derived(hash) => hash,
+            Source::Derived(hash) | Source::Outline(hash, _) => hash,
         }
     }
 
@@ -84,6 +95,7 @@ impl Chapter {
                 kept.get(form, || self.made(form, Some(hash))).clone()
             }
             (Source::Derived(hash), _) => SHELF.get((hash.clone(), form), || self.made(form, Some(hash))),
+            (Source::Outline(hash, document), _) => book::v3(document, Some(hash), form),
         }
     }
 

@@ -182,3 +182,21 @@ async fn the_parameters_of_a_providers_policy_hold_in_other_regions() {
     follower.step(Duration::from_secs(30)).await.unwrap();
     assert!(create("hulk").await.failure(422).contains("Secrets do not leave"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn openapi_of_a_provider_describes_the_groups_that_he_is_served() {
+    let all = bound(&Value::Null).await;
+    let (us, one) = (&all[1], all[1].virtual_workspace("boats").await.1);
+    let index = us.get_by("alice", &format!("{one}/openapi/v3")).await.expect(200);
+    let paths = index["paths"].as_object().unwrap();
+    assert_eq!(
+        paths.keys().map(String::as_str).collect::<Vec<_>>().join(" "),
+        "api apis apis/apis.kcp.io apis/apis.kcp.io/v1alpha1 apis/apis.kcp.io/v1alpha2 apis/sea.example.com \
+         apis/sea.example.com/v1 version"
+    );
+    for entry in paths.values() {
+        let url = entry["serverRelativeURL"].as_str().unwrap();
+        assert_eq!(us.get_by("alice", &format!("/{url}")).await.expect(200)["openapi"], "3.0.0");
+    }
+    us.get_by("alice", &format!("{one}/openapi/v2")).await.expect(200);
+}
