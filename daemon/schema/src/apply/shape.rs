@@ -377,5 +377,11 @@ fn type_key_default(descriptor: &TypeDescriptor, name: &str) -> Option<Value> {
     }
 }
 
-/// Defaults of key fields that are published and not zero: type, field, default.
-const KEY_DEFAULTS: &[(&str, &str, &str)] = &[("ContainerPort", "protocol", "TCP"), ("ServicePort", "protocol", "TCP")];
+/// Defaults of key fields that are not zero, or of fields that may be left out: type, field, default.
+const KEY_DEFAULTS: &[(&str, &str, &str)] = &[
+    ("ContainerPort", "protocol", "TCP"),
+    ("ServicePort", "protocol", "TCP"),
+    ("PermissionClaim", "group", ""),
+    ("AcceptablePermissionClaim", "group", ""),
+    ("AcceptablePermissionClaim", "identityHash", ""),
+];

@@ -32,7 +32,11 @@ static API_BINDING_SPEC: TypeDescriptor = TypeDescriptor {
             .required(),
         field(
             "permissionClaims",
-            FieldKind::List(List::of(&FieldKind::Object(&ACCEPTABLE_PERMISSION_CLAIM))),
+            FieldKind::List(List::of(&FieldKind::Object(&ACCEPTABLE_PERMISSION_CLAIM)).map(&[
+                "group",
+                "resource",
+                "identityHash",
+            ])),
             Presence::Optional,
             "decisions about the claims of the export",
         ),

@@ -47,7 +47,7 @@ static API_EXPORT_SPEC: TypeDescriptor = TypeDescriptor {
         ),
         field(
             "permissionClaims",
-            FieldKind::List(List::of(&FieldKind::Object(&PERMISSION_CLAIM))),
+            FieldKind::List(List::of(&FieldKind::Object(&PERMISSION_CLAIM)).map(&["group", "resource"])),
             Presence::Optional,
             "other resources of consumers that the provider asks for",
         ),

@@ -1,5 +1,7 @@
 //! What a claim opens, and what it does not.
 
+use std::collections::BTreeSet;
+
 use super::*;
 use crate::tenants::{SHOP, WORKSPACES, named};
 
@@ -153,5 +155,24 @@ async fn the_hash_of_a_claim_follows_the_export_that_it_names() {
         let export = eu.merge(&path, &json!({"spec": {"permissionClaims": [claim]}})).await.expect(200);
         claim = export["spec"]["permissionClaims"][0].clone();
         assert_eq!(claim["identityHash"], hash, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_managers_apply_their_own_claims() {
+    let all = bound(&Value::Null).await;
+    let apply = [("content-type", "application/apply-patch+yaml")];
+    for (path, kind) in [(format!("{ACME}{EXPORTS}"), "APIExport"), (format!("{GLOBEX}{BINDINGS}"), "APIBinding")] {
+        for (manager, resource, all_of_them) in
+            [("a", "secrets", "secrets"), ("b", "events", "secrets events"), ("a", "configmaps", "configmaps events")]
+        {
+            let own = if kind == "APIExport" { claim(resource, "*") } else { decided(resource, "*", "Accepted") };
+            let body = json!({"apiVersion": "apis.kcp.io/v1alpha2", "kind": kind, "spec": {"permissionClaims": [own]}});
+            let line = format!("PATCH {path}/boats?fieldManager={manager}");
+            let object = all[0].send(&line, &apply, body.to_string()).await.expect(200);
+            let claims = object["spec"]["permissionClaims"].as_array().unwrap();
+            let resources: BTreeSet<&str> = claims.iter().map(|claim| claim["resource"].as_str().unwrap()).collect();
+            assert_eq!(resources, all_of_them.split(' ').collect::<BTreeSet<_>>());
+        }
     }
 }
