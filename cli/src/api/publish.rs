@@ -192,7 +192,17 @@ fn claims_of(kubectl: &Kubectl, workspace: &str, typed: &[String]) -> Result<Val
             json!({"group": group, "resource": resource, "verbs": ["*"], "export": export.map(|(path, name)| json!({"path": path, "name": name}))}),
         )
     };
-    typed.iter().filter(|typed| !typed.is_empty()).map(claim).collect()
+    let claims = typed.iter().filter(|typed| !typed.is_empty()).map(claim).collect::<Result<_, ClientError>>()?;
+    Ok(with_both_events(claims).into())
+}
+
+/// Events are served in two groups, and a controller's library chooses one.
+fn with_both_events(mut claims: Vec<Value>) -> Vec<Value> {
+    let has = |group: &str| claims.iter().any(|claim| claim["group"] == group && claim["resource"] == "events");
+    if has("") && !has("events.k8s.io") {
+        claims.push(json!({"group": "events.k8s.io", "resource": "events", "verbs": ["*"]}));
+    }
+    claims
 }
 
 const APPROVAL: &str = "api-approved.kubernetes.io";
@@ -201,7 +211,14 @@ const APPROVAL: &str = "api-approved.kubernetes.io";
 mod tests {
     use serde_json::json;
 
-    use super::share_identity;
+    use super::{share_identity, with_both_events};
+
+    #[test]
+    fn events_are_claimed_in_both_groups_once() {
+        let both = with_both_events(vec![json!({"group": "", "resource": "events"})]);
+        assert_eq!(both[1]["group"], "events.k8s.io");
+        assert_eq!(with_both_events(both).len(), 2);
+    }
 
     #[test]
     fn only_an_export_without_another_identity_takes_one() {
