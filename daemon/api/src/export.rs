@@ -24,6 +24,7 @@ pub(crate) mod defaults;
 mod endpoints;
 mod identity;
 pub(crate) mod maximum;
+pub(crate) mod review;
 mod unbinding;
 
 pub mod reconciler;

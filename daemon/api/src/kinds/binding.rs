@@ -38,6 +38,8 @@ pub(crate) struct Binding {
 /// What a provider may do with one resource of one consumer.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Claim {
+    /// As [`Binding::export`].
+    pub(crate) export: String,
     /// See [`claimed_storage`].
     pub(crate) storage: String,
     pub(crate) verbs: Vec<String>,
@@ -78,6 +80,7 @@ impl Binding {
             let accepted = accepted.flat_map(|own| export::claimed_places(object, own)).collect();
             let places: [Vec<Value>; 2] = [accepted, export::asked_places(object, claim)];
             Some(Claim {
+                export: export.clone(),
                 storage: claimed_storage(claim)?,
                 verbs: texts(&claim["verbs"]),
                 label: format!("{CLAIMED}{}", hashed(&export)),

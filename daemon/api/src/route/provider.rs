@@ -140,6 +140,9 @@ impl Scope<'_> {
             let (claim, requirement) = self.on_bindings(path)?;
             return Some((built_in()?, claim, requirement));
         }
+        if resource == ("authorization.k8s.io", "selfsubjectaccessreviews") {
+            return Some((built_in()?, Claim { export: id, ..with(&["create"]) }, None));
+        }
         let bound = self
             .bindings
             .iter()

@@ -16,7 +16,7 @@ use crate::access::policies::Freshness;
 use crate::access::policy::Policy;
 use crate::access::rule::{Action, Rule};
 use crate::auth::user::User;
-use crate::export::maximum;
+use crate::export::{self, maximum};
 use crate::http::answer;
 use crate::http::body::Answer;
 use crate::http::headers::DEEP_REVIEW;
@@ -37,7 +37,14 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     let status = match &*call.kind.kind {
         "SelfSubjectReview" => json!({"userInfo": call.user.to_json()}),
         "TokenReview" => token_review::status(call, &review).await?,
-        "SelfSubjectAccessReview" => access(call, call.user, &review["spec"]).await?,
+        "SelfSubjectAccessReview" => match call.claim {
+            Some(claim) => {
+                let allowed =
+                    export::review::allows(call, &claim.export, &review["spec"]["resourceAttributes"]).await?;
+                json!({"allowed": allowed})
+            }
+            None => access(call, call.user, &review["spec"]).await?,
+        },
         "SelfSubjectRulesReview" => rules(call, text(&review["spec"]["namespace"])).await?,
         "SubjectAccessReview" | "LocalSubjectAccessReview" => {
             access(call, &User::from_json(&review["spec"], "user"), &review["spec"]).await?

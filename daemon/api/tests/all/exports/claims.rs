@@ -176,3 +176,22 @@ async fn two_managers_apply_their_own_claims() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_provider_asks_what_he_may_do_in_a_consumer() {
+    let all = bound(&json!([claim("secrets", "get list"), claim("configmaps", "*")])).await;
+    let one = all[1].virtual_workspace("boats").await.1;
+    all[1].decide(&json!([decided("secrets", "get delete", "Accepted")])).await;
+    for (verb, group, resource, allowed) in [
+        ("delete", "sea.example.com", "boats", true),
+        ("get", "", "secrets", true),
+        ("list", "", "secrets", false),
+        ("get", "", "configmaps", false),
+        ("list", "apis.kcp.io", "apibindings", true),
+        ("delete", "apis.kcp.io", "apibindings", false),
+    ] {
+        let review = json!({"spec": {"resourceAttributes": {"verb": verb, "group": group, "resource": resource}}});
+        let line = format!("POST {one}/apis/authorization.k8s.io/v1/selfsubjectaccessreviews");
+        assert_eq!(all[0].by("alice", &line, &review).await.expect(201)["status"]["allowed"], allowed, "{review}");
+    }
+}

@@ -1,0 +1,39 @@
+//! Answers a provider who asks what he may do in one consumer.
+
+use hanse_schema::export::{GROUP, resource_of};
+use hanse_schema::value::text;
+use hanse_store::workspace::WORKSPACES;
+use serde_json::Value;
+
+use super::offer::Offer;
+use crate::access::decision::Rights;
+use crate::access::rule::Action;
+use crate::context::Context;
+use crate::http::status::{Failure, qualified};
+use crate::kinds::binding::{Binding, Claim, claimed_storage};
+
+/// Whether the export opens the `resourceAttributes` of a review to the user. A claim counts whatever its selector.
+///
+/// # Errors
+/// The export is gone, or its roles cannot be known.
+pub(crate) async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Result<bool, Failure> {
+    let (services, state) = (context.services, context.home.read().await?);
+    let (offer, cluster) = Offer::named(services, &state, export).zip(context.cluster).ok_or(Failure::NoSuchPath)?;
+    let (verb, resource) = (text(&asked["verb"]), resource_of(asked));
+    let name = qualified(resource.0, resource.1);
+    let claimed = offer.claims().iter().find(|claim| resource_of(claim) == resource).and_then(claimed_storage);
+    let is_accepted = |claim: &Claim| {
+        claimed.as_ref() == Some(&claim.storage)
+            && claim.allows(verb)
+            && (claim.storage != WORKSPACES || matches!(verb, "get" | "list"))
+    };
+    let opens = |binding: &Binding| binding.storage(&name).is_some() || binding.claims.iter().any(is_accepted);
+    let is_open = resource == (GROUP, "apibindings") && matches!(verb, "get" | "list" | "watch")
+        || services.definitions.bindings(&state, cluster).iter().any(|own| own.export == export && opens(own));
+    if !is_open || !matches!(text(&asked["subresource"]), "" | "status" | "scale") {
+        return Ok(false);
+    }
+    let content = Action { subresource: "content", ..Action::new(verb, GROUP, "apiexports", &offer.name) };
+    let granted = |rights: &Rights<'_>| Ok(rights.grant(&content));
+    services.policies.decide_nearby(&offer.origin.cluster, context.user, granted).await
+}
