@@ -97,6 +97,16 @@ pub(crate) fn binding_update(object: &Value, old: &Value, _: Part, causes: &mut 
     ));
 }
 
+/// Warns of verbs in claims that no request has.
+pub(crate) fn claim_warnings(object: &Value, _: Option<&Value>) -> Vec<String> {
+    const VERBS: [&str; 9] = ["*", "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
+    let unknown = |(index, claim): (usize, &Value)| {
+        let verb = items(&claim["verbs"]).iter().find(|verb| !VERBS.contains(&text(verb)))?;
+        Some(format!("spec.permissionClaims[{index}].verbs: {verb} opens nothing; the verbs are {}", VERBS.join(", ")))
+    };
+    items(&object["spec"]["permissionClaims"]).iter().enumerate().find_map(unknown).into_iter().collect()
+}
+
 pub(crate) fn slice(object: &Value, causes: &mut Vec<Cause>) {
     export_reference(&object["spec"]["export"], "spec.export", causes);
 }

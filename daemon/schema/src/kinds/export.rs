@@ -62,6 +62,7 @@ fn binding(object: &'static TypeDescriptor) -> Kind {
             default: crate::export::default_binding,
             validate: validate::binding,
             validate_update: validate::binding_update,
+            warn: validate::claim_warnings,
             ..NO_RULES
         },
         ..plain_kind(GROUP, object)
@@ -70,7 +71,12 @@ fn binding(object: &'static TypeDescriptor) -> Kind {
 
 fn export(object: &'static TypeDescriptor) -> Kind {
     Kind {
-        rules: &Rules { default: crate::export::default_export, validate: validate::export, ..NO_RULES },
+        rules: &Rules {
+            default: crate::export::default_export,
+            validate: validate::export,
+            warn: validate::claim_warnings,
+            ..NO_RULES
+        },
         ..plain_kind(GROUP, object)
     }
 }

@@ -195,3 +195,11 @@ async fn a_provider_asks_what_he_may_do_in_a_consumer() {
         assert_eq!(all[0].by("alice", &line, &review).await.expect(201)["status"]["allowed"], allowed, "{review}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_unknown_verb_in_a_claim_gets_a_warning() {
+    let all = offered(&Value::Null).await;
+    let patch = json!({"spec": {"permissionClaims": [claim("secrets", "get reed")]}});
+    let warned = all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &patch).await;
+    assert!(warned.status == 200 && warned.header("warning").contains("reed"), "{warned:?}");
+}
