@@ -32,7 +32,7 @@ pub(crate) fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind)
             BINDINGS => {
                 (binding(cluster, name), &["Ready", "APIExportValid", "BindingUpToDate", "InitialBindingCompleted"])
             }
-            EXPORTS if cluster.as_str() == ROOT => (export(name), &["IdentityValid"]),
+            EXPORTS if cluster.as_str() == ROOT => (with_resources(export(name)), &["IdentityValid"]),
             _ => return None,
         };
         let key = Key::new(&resource, cluster, "", metadata::name(&object)).ok()?;
@@ -70,9 +70,23 @@ pub(super) fn default_binding(cluster: &ClusterId, (provider, path): (&str, &str
     })
 }
 
+/// Only reads show the resources of a built-in export: they have no bound definitions.
+fn with_resources(mut export: Value) -> Value {
+    let offered = KINDS.iter().filter(|kind| kind.group == metadata::name(&export)).map(
+        |kind| json!({"name": kind.plural, "group": kind.group, "schema": schema_name(kind), "storage": {"crd": {}}}),
+    );
+    let offered: Value = offered.collect();
+    export["spec"]["resources"] = offered;
+    export
+}
+
+fn schema_name(kind: &Kind) -> String {
+    format!("built-in.{}", kind.qualified_resource())
+}
+
 fn binding(cluster: &ClusterId, name: &str) -> Value {
     let bound = KINDS.iter().filter(|kind| kind.group == name).map(|kind| {
-        let schema = format!("built-in.{}", kind.qualified_resource());
+        let schema = schema_name(kind);
         let schema =
             json!({"name": schema, "UID": uid(schema.as_bytes()), "identityHash": identity_hash(name.as_bytes())});
         json!({"group": name, "resource": kind.plural, "schema": schema, "storageVersions": [kind.version]})

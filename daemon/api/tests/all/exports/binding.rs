@@ -205,3 +205,9 @@ async fn a_slice_needs_the_export_that_it_names_by_path() {
         all[1].by("bob", &format!("POST {GLOBEX}{V1}/apiexportendpointslices"), &slice).await.expect(status);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_built_in_export_names_its_resources() {
+    let export = crate::fixture::region().get(&format!("{V1}/apiexports/topology.kcp.io")).await.expect(200);
+    assert_eq!(export["spec"]["latestResourceSchemas"][0], "built-in.partitions.topology.kcp.io");
+}
