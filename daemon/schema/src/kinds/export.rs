@@ -12,6 +12,7 @@ const TOPOLOGY: &str = "topology.kcp.io";
 /// All of them. Of two versions, the stored one is first.
 pub(super) fn all() -> [Kind; 9] {
     let text = |name, about, path| column(name, about, Cell::OptionalText(path));
+    let owner = Cell::Made(|partition, _| partition["metadata"]["ownerReferences"][0]["name"].clone());
     [
         Kind { version: "v1alpha2".into(), ..binding(&api_binding::API_BINDING) },
         Kind { version: "v1alpha2".into(), ..export(&api_export::API_EXPORT) },
@@ -36,6 +37,7 @@ pub(super) fn all() -> [Kind; 9] {
             ..plain_kind(GROUP, &api_schema::API_RESOURCE_SCHEMA)
         },
         Kind {
+            columns: vec![name(), column("Owner", "The PartitionSet that made it.", owner), date()],
             rules: &Rules { validate: validate::partition, ..NO_RULES },
             ..plain_kind(TOPOLOGY, &topology::PARTITION)
         },

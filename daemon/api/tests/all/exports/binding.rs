@@ -190,6 +190,11 @@ async fn a_slice_has_an_address_for_each_region_of_its_partition() {
     let set = json!({"metadata": {"name": "by"}, "spec": {"dimensions": ["name"]}});
     assert_eq!(eu.post(&format!("{topology}/partitionsets"), &set).await.expect(201)["status"]["count"], 2);
     let partitions = eu.get(&format!("{topology}/partitions")).await.expect(200);
+    let table = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
+    assert_eq!(
+        eu.send(&format!("GET {topology}/partitions"), &table, "").await.expect(200)["rows"][0]["cells"][1],
+        "by"
+    );
     let chosen = eu.merge(&slice, &json!({"spec": {"partition": field(&partitions, "name")[1]}})).await.expect(200);
     assert_eq!(chosen["status"]["endpoints"], json!([urls[1]]));
     eu.merge(&format!("{topology}/partitionsets/by"), &json!({"spec": {"dimensions": ["survives"]}})).await.expect(200);
