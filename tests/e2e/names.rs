@@ -83,7 +83,7 @@ fn a_watch_does_not_go_on_in_another_workspace_that_took_the_name() -> Result<()
                 rename("blue", "green").await?;
                 rename("older", "blue").await?;
                 let moved = "/clusters/root:green/api/v1/namespaces/default/configmaps";
-                client.post(moved, &crate::configmap("after-the-move", "x")).await?.ok()?;
+                client.post(moved, &configmap("after-the-move", "x")).await?.ok()?;
             } else {
                 client.delete(&format!("{WORKSPACES}/blue")).await?.ok()?;
                 eventually("it is gone", &client, WORKSPACES, |list| names(list) == ["green"]).await?;

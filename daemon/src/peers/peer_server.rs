@@ -231,7 +231,7 @@ impl PeerServer {
         // The other region goes on with the successor, once it has this daemon's last roster.
         let replaced = async {
             lineage::succeeded(&self.config, &self.group).await;
-            tokio::time::sleep(LAST_ROSTER).await;
+            sleep(LAST_ROSTER).await;
         };
         tokio::select! {
             () = ended(stop) => {}
