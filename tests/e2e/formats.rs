@@ -106,8 +106,11 @@ fn the_backups_of_every_released_format_are_restored() -> Result<()> {
             ensure!(secrets["items"][0]["data"] == was[0]["data"] && was[0]["data"].is_object(), "{secrets}");
             let backup = federation.path().join("org.backup").display().to_string();
             let restored = ["restore", "workspace", "--from", &backup, "--to", "root:again", "-o", "json"];
-            crate::eventually("us reaches eu", &federation.client("us-1")?, crate::CONFIGMAPS, |_| true).await?;
-            federation.hanse("us-1", &restored)?;
+            // It is refused until both links between the regions are up, and can be repeated.
+            let refusal = |error| println!("{error:#}");
+            crate::members::until("us restores it", || {
+                Ok(federation.hanse("us-1", &restored).map_err(refusal).is_ok())
+            })?;
             let boats =
                 federation.client("us-1")?.get("/clusters/root:again/apis/harbour.example.com/v1/boats").await?.ok()?;
             ensure!(names(&boats) == ["cog"], "{boats}");
