@@ -36,6 +36,8 @@ pub(crate) enum Request {
     Forward(Vec<Bytes>),
     /// A follower asks for the index that a read must wait for.
     ReadIndex,
+    /// The same, by a follower that was in this term after the read had begun. An older leader refuses it, and is asked the other way.
+    WitnessedReadIndex { term: u64 },
     /// A follower asks whether the leader can be reached.
     Ping,
     /// The leader says that the daemon lacks an entry which it had told this leader to hold durably.
@@ -172,6 +174,7 @@ impl Request {
             }
             Self::Forward(commands) => put_commands(&mut to, commands),
             Self::ReadIndex | Self::Ping => {}
+            Self::WitnessedReadIndex { term } => to.u64(*term),
             Self::Lost { vote, acknowledged } => {
                 put_vote(&mut to, vote);
                 put_log_id(&mut to, acknowledged);
@@ -231,6 +234,7 @@ impl Request {
                 }
                 Self::Lost { vote, acknowledged }
             }
+            9 => Self::WitnessedReadIndex { term: reader.u64()? },
             _ => return Err(Malformed("unknown kind of request")),
         };
         reader.end()?;
@@ -247,6 +251,7 @@ impl Request {
             Self::ReadIndex => 6,
             Self::Ping => 7,
             Self::Lost { .. } => 8,
+            Self::WitnessedReadIndex { .. } => 9,
         }
     }
 

@@ -37,6 +37,7 @@ fn requests() -> Vec<Request> {
         Request::Forward(vec![Bytes::from_static(b"command")]),
         Request::ReadIndex,
         Request::Ping,
+        Request::WitnessedReadIndex { term: 5 },
         Request::Lost { vote: Vote::new_committed(5, FROM), acknowledged: log_id(5, 9) },
     ]
 }

@@ -64,6 +64,7 @@ pub fn requests() -> Vec<Bytes> {
         Request::Forward(vec![Bytes::from_static(b"command")]),
         Request::ReadIndex,
         Request::Ping,
+        Request::WitnessedReadIndex { term: 5 },
     ];
     let mut frames: Vec<Bytes> = requests.iter().map(|request| request.encode(&address())).collect();
     frames.push(UploadHead { vote, bytes: 300 }.encode(&address()));

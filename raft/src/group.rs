@@ -31,7 +31,7 @@ use crate::machine::{Machine, Picture};
 use crate::network::Links;
 use crate::propose::{self, Proposal, Proposed};
 use crate::read::{self, Waiter};
-use crate::replica::Replica;
+use crate::replica::{ReadWays, Replica};
 use crate::segment::Identity;
 use crate::snapshots::Snapshots;
 use crate::state::StateMachine;
@@ -114,7 +114,7 @@ impl Group {
             full: AtomicBool::new(false),
             successor: OnceLock::new(),
             astray: AtomicUsize::new(0),
-            lease_end_ms: 0.into(),
+            read_ways: ReadWays::default(),
             pulse: Pulse::default(),
             closing: watch::Sender::new(false),
             resting: watch::Sender::new(false),
@@ -302,13 +302,13 @@ impl Group {
     }
 
     /// Neither writes nor reads any more, for nobody, until the daemon is started again, and tells so everybody who asks: another
-    /// group has taken the place of this one, and what this one acknowledged would be lost. False when it has retired before.
-    pub fn retire(&self, successor: GroupId) -> bool {
+    /// group has taken the place of this one, and what this one acknowledged would be lost.
+    pub fn retire(&self, successor: GroupId) {
         let replica = &self.inner.replica;
         let settings = replica.raft.runtime_config();
         settings.elect(false);
         settings.heartbeat(false);
-        replica.successor.set(successor).is_ok()
+        replica.successor.get_or_init(|| successor);
     }
 
     /// The group that this one has retired for.

@@ -8,7 +8,7 @@
 //! ```text
 //! propose ─▶ propose::run ─▶ (frame::Forward ─▶ leader's serve) ─▶ openraft ─▶ storage ─▶ log ─▶ writer ─▶ disk
 //!                                                                    │
-//! read_index ─▶ read::run ─▶ (frame::ReadIndex) ─▶ openraft          ├─▶ network ─▶ Net ─▶ followers' serve
+//! read_index ─▶ read::run ─▶ read::index ─▶ openraft, a witness      ├─▶ network ─▶ Net ─▶ followers' serve
 //!                                                                    └─▶ state ─▶ Machine ─▶ outcome, publish
 //! ```
 //!

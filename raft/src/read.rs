@@ -1,7 +1,8 @@
 //! Linearizable reads: many callers share one round to the leader.
 
+pub(crate) mod index;
+
 use std::sync::Arc;
-use std::time::Duration;
 
 use hanse_base::id::LogIndex;
 use tokio::sync::{mpsc, oneshot};
@@ -9,7 +10,6 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::error::ReadError;
-use crate::frame::{Answer, Request};
 use crate::replica::{Replica, Route};
 
 /// A read that waits for the index of a round that begins after it.
@@ -51,17 +51,12 @@ pub(crate) async fn run(replica: Arc<Replica>, mut waiters: mpsc::Receiver<Waite
 async fn round(replica: &Replica) -> Result<LogIndex, ReadError> {
     let waited = replica.config.limits.leader_wait;
     let deadline = Instant::now() + waited;
-    // A leader that cannot reach a majority says so after its lease at the latest.
-    let wait = Duration::from_millis(replica.config.election_ms_max * 2);
     let mut known = replica.leadership.subscribe();
     loop {
         known.borrow_and_update();
         let index = match replica.route() {
-            Route::Here => replica.leader_read_index().await,
-            Route::There(leader) => match replica.links.ask(leader, &Request::ReadIndex, wait).await {
-                Ok(Answer::ReadIndex(index)) => Some(LogIndex(index)),
-                Ok(_) | Err(_) => None,
-            },
+            Route::Here => index::as_leader(replica, None).await,
+            Route::There(leader) => index::from_leader(replica, leader).await,
             Route::Nowhere => None,
         };
         if let Some(index) = index {

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, LogIndex, Term};
-use hanse_base::mutant::Mutant;
 use hanse_base::pulse::Pulse;
 use hanse_base::random::Random;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
-use openraft::{LogIdOptionExt, Raft, RaftMetrics, ReadPolicy, ServerState};
+use openraft::errors::{ClientWriteError, RaftError};
+use openraft::{LogIdOptionExt, Raft, RaftMetrics, ServerState};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -50,8 +49,7 @@ pub(crate) struct Replica {
     pub(crate) successor: std::sync::OnceLock<hanse_base::id::GroupId>,
     /// Tries that went to a replica which does not lead, while this one cannot know who does.
     pub(crate) astray: AtomicUsize,
-    /// For [`Mutant::WallClockLease`] only.
-    pub(crate) lease_end_ms: AtomicU64,
+    pub(crate) read_ways: ReadWays,
     /// Beats while the loop beside the disk lives.
     pub(crate) pulse: Pulse,
     pub(crate) forwards: Semaphore,
@@ -59,6 +57,17 @@ pub(crate) struct Replica {
     pub(crate) receiving: tokio::sync::Mutex<()>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Arc<dyn Random>,
+}
+
+/// What a replica has learned about the cheapest way to the index of a read.
+#[derive(Default)]
+pub(crate) struct ReadWays {
+    /// Which of the other voters is asked as a witness, counted round and round.
+    pub(crate) witness: AtomicUsize,
+    /// The term whose leader does not know `Request::WitnessedReadIndex`.
+    pub(crate) term_of_older_leader: AtomicU64,
+    /// For `Mutant::WallClockLease` only.
+    pub(crate) lease_end_ms: AtomicU64,
 }
 
 /// Where the leader is.
@@ -202,32 +211,6 @@ impl Replica {
                 && published.is_some_and(|id| id.leader_id.term == metrics.current_term)
         });
         published.filter(|_id| is_ready).map(|id| LogIndex(id.index))
-    }
-
-    /// The index for a read, when this replica leads: asks a majority whether it still does.
-    pub(crate) async fn leader_read_index(&self) -> Option<LogIndex> {
-        let asked_ms = Mutant::WallClockLease.lives().then(|| self.clock.wall_ms());
-        if Mutant::ReadWithoutQuorum.lives()
-            || asked_ms.is_some_and(|now| now < self.lease_end_ms.load(Ordering::Relaxed))
-        {
-            return self.published.borrow().map(|id| LogIndex(id.index));
-        }
-        if self.is_retired() {
-            return None;
-        }
-        // An engine that waits for its disk does not answer at all.
-        let wait = Duration::from_millis(self.config.election_ms_max * 2);
-        let answer = timeout(wait, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await.ok()?;
-        if let Some(asked_ms) = asked_ms.filter(|_| answer.is_ok()) {
-            self.lease_end_ms.store(asked_ms + 1, Ordering::Relaxed);
-        }
-        match answer {
-            Ok(linearizer) => Some(LogIndex(linearizer.read_log_id().index())),
-            Err(RaftError::APIError(
-                LinearizableReadError::ForwardToLeader(_) | LinearizableReadError::QuorumNotEnough(_),
-            ))
-            | Err(RaftError::Fatal(_)) => None,
-        }
     }
 
     /// Writes as the leader and waits until the entry is applied.

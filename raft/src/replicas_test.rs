@@ -1,5 +1,7 @@
 //! Three replicas in one process.
 
+mod reads;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

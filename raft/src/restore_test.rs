@@ -136,7 +136,7 @@ async fn a_replica_of_the_group_that_was_replaced_is_refused_both_ways_and_both_
     let answer = Answer::decode(old[0].receive_call(DaemonId(1), frame).await);
     assert!(matches!(answer, Ok(Answer::Refused(Refusal::Group, _))), "{answer:?}");
     // One that was told so does nothing more, though it has a majority; nor for others, who hear of it.
-    assert!(leader.retire(successor().group) && !leader.retire(successor().group));
+    leader.retire(successor().group);
     for group in &old {
         heard(group, "eu-1").await;
     }

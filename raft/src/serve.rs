@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use crate::consensus::{Commands, Kind, LogId, SnapshotMeta, Vote};
 use crate::error::Failure;
 use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead, group_of};
+use crate::read::index::{self, Witness};
 use crate::replica::{Attempt, Replica, Route};
 use crate::snapshots::{SnapshotData, Unfinished, check};
 use crate::status::DiskCondition;
@@ -27,7 +28,7 @@ type Refused = (Refusal, String);
 /// Carries out a request.
 pub(crate) async fn call(replica: &Replica, from: DaemonId, request: Bytes) -> Bytes {
     let answer = match admitted(replica, from, request.clone()) {
-        Ok(request) => carry_out(replica, request).await,
+        Ok(request) => carry_out(replica, from, request).await,
         Err((refusal, why)) => {
             if refusal == Refusal::Group {
                 replica.links.spoke_of(group_of(&request));
@@ -52,7 +53,10 @@ fn admitted(replica: &Replica, from: DaemonId, request: Bytes) -> Result<Request
     }
     // What a leader is asked for is for members only: its own log names all of them, and whoever was removed must neither
     // write nor read through it.
-    let asks_a_leader = matches!(request, Request::Forward(_) | Request::ReadIndex | Request::Ping);
+    let asks_a_leader = matches!(
+        request,
+        Request::Forward(_) | Request::ReadIndex | Request::WitnessedReadIndex { .. } | Request::Ping
+    );
     if asks_a_leader && !replica.is_member(from) {
         return Err((Refusal::Member, format!("daemon {from} is no member of the group")));
     }
@@ -93,7 +97,7 @@ fn disk_refuses(replica: &Replica, request: &Request) -> Option<&'static str> {
     }
 }
 
-async fn carry_out(replica: &Replica, request: Request) -> Answer {
+async fn carry_out(replica: &Replica, from: DaemonId, request: Request) -> Answer {
     let stopped = |error: String| Answer::Refused(Refusal::Stopped, error);
     match request {
         Request::Append(append) => {
@@ -129,13 +133,20 @@ async fn carry_out(replica: &Replica, request: Request) -> Answer {
             }
         }
         Request::Forward(commands) => forwarded(replica, commands).await,
-        Request::ReadIndex if replica.route() == Route::Here => match replica.leader_read_index().await {
-            Some(index) => Answer::ReadIndex(index.0),
-            None => Answer::Refused(Refusal::NotLeader, "this replica does not lead a majority".to_owned()),
-        },
-        Request::ReadIndex => Answer::Refused(Refusal::NotLeader, "this replica does not lead".to_owned()),
+        Request::ReadIndex => read_index(replica, None).await,
+        Request::WitnessedReadIndex { term } => read_index(replica, Some(Witness { daemon: from, term })).await,
         Request::Ping => Answer::Done,
         Request::Lost { vote, acknowledged } => lost(replica, vote, acknowledged),
+    }
+}
+
+async fn read_index(replica: &Replica, witness: Option<Witness>) -> Answer {
+    if replica.route() != Route::Here {
+        return Answer::Refused(Refusal::NotLeader, "this replica does not lead".to_owned());
+    }
+    match index::as_leader(replica, witness).await {
+        Some(index) => Answer::ReadIndex(index.0),
+        None => Answer::Refused(Refusal::NotLeader, "this replica does not lead a majority".to_owned()),
     }
 }
 

@@ -24,6 +24,8 @@ struct State {
     /// Leaders' offers of their place are lost, and how many were.
     loses_offers: bool,
     offers_lost: u64,
+    /// Leaders are of a version that knows no witnessed reads, and how many of those they have refused.
+    refused_witnesses: Option<u64>,
 }
 
 /// The net as one daemon sees it.
@@ -78,6 +80,25 @@ impl Hub {
         self.0.lock().unwrap().offers_lost
     }
 
+    /// From now on every daemon refuses witnessed reads, as the versions before them do.
+    pub(crate) fn refuse_witnesses(&self) {
+        self.0.lock().unwrap().refused_witnesses = Some(0);
+    }
+
+    pub(crate) fn refused_witnesses(&self) -> Option<u64> {
+        self.0.lock().unwrap().refused_witnesses
+    }
+
+    /// The request as its receiver understands it.
+    fn understood(&self, request: Bytes) -> Bytes {
+        let mut state = self.0.lock().unwrap();
+        let Some(refused) = state.refused_witnesses.as_mut().filter(|_| request[1] == WITNESSED_READ) else {
+            return request;
+        };
+        *refused += 1;
+        [&request[..1], &[u8::MAX], &request[2..]].concat().into()
+    }
+
     fn loses(&self, request: &Bytes) -> bool {
         let mut state = self.0.lock().unwrap();
         let is_lost = state.loses_offers && request[1] == TAKE_OVER;
@@ -115,6 +136,7 @@ impl Net for HubNet {
             if self.hub.loses(&request) {
                 return Err(NetError::Unanswered { daemon: to, why: "it is lost".to_owned() });
             }
+            let request = self.hub.understood(request);
             let answer = tokio::time::timeout(wait, group.receive_call(self.here, request)).await;
             if !self.hub.is_there(to) {
                 return Err(NetError::Unanswered { daemon: to, why: "it hung up".to_owned() });
@@ -147,3 +169,5 @@ impl Net for HubNet {
 
 /// The kind of request that offers a leader's place.
 const TAKE_OVER: u8 = 4;
+/// The kind of request in which a follower is the witness of its own read.
+const WITNESSED_READ: u8 = 9;

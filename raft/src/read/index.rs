@@ -1,0 +1,126 @@
+//! The index that a read must wait for, and the proof that its leader still leads (Ongaro 2014, §6.4).
+//!
+//! No other leader was elected before a read began, if a majority was still in the leader's term after that. Among three voters the
+//! leader and one witness are a majority. A follower that asks is its own witness, and a leader asks one follower: one message and its
+//! answer, where the engine's round to all voters takes two or three. The proof needs no clock.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use hanse_base::id::{DaemonId, LogIndex};
+use hanse_base::mutant::Mutant;
+use openraft::ReadPolicy;
+use openraft::raft::AppendEntriesRequest;
+use tokio::time::{sleep, timeout};
+
+use crate::consensus::Vote;
+use crate::frame::{Answer, Appended, Refusal, Request};
+use crate::replica::Replica;
+
+/// A replica that was in a term after the read had begun.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Witness {
+    pub(crate) daemon: DaemonId,
+    pub(crate) term: u64,
+}
+
+/// Asks the leader.
+pub(super) async fn from_leader(replica: &Replica, leader: DaemonId) -> Option<LogIndex> {
+    let (wait, older) = (patience(replica), &replica.read_ways.term_of_older_leader);
+    // The log has a vote before any other daemon hears of it. The engine's metrics may have it later.
+    let term = replica.log.vote().map(|vote| vote.leader_id.term);
+    if let Some(term) = term.filter(|term| *term != older.load(Ordering::Relaxed) && !replica.is_retired()) {
+        match replica.links.ask(leader, &Request::WitnessedReadIndex { term }, wait).await {
+            Ok(Answer::Refused(Refusal::Malformed, _)) => older.store(term, Ordering::Relaxed),
+            answer => return index_in(answer.ok()?),
+        }
+    }
+    index_in(replica.links.ask(leader, &Request::ReadIndex, wait).await.ok()?)
+}
+
+fn index_in(answer: Answer) -> Option<LogIndex> {
+    if let Answer::ReadIndex(index) = answer { Some(LogIndex(index)) } else { None }
+}
+
+/// The index, if this replica leads a majority.
+pub(crate) async fn as_leader(replica: &Replica, witness: Option<Witness>) -> Option<LogIndex> {
+    let lease_end_ms = &replica.read_ways.lease_end_ms;
+    let asked_ms = Mutant::WallClockLease.lives().then(|| replica.clock.wall_ms());
+    if Mutant::ReadWithoutQuorum.lives() || asked_ms.is_some_and(|now| now < lease_end_ms.load(Ordering::Relaxed)) {
+        return replica.published.borrow().map(|id| LogIndex(id.index));
+    }
+    if replica.is_retired() {
+        return None;
+    }
+    // An engine that waits for its disk does not answer at all.
+    let index = timeout(patience(replica), proven(replica, witness)).await.ok()??;
+    if let Some(asked_ms) = asked_ms {
+        lease_end_ms.store(asked_ms + 1, Ordering::Relaxed);
+    }
+    Some(index)
+}
+
+async fn proven(replica: &Replica, witness: Option<Witness>) -> Option<LogIndex> {
+    // This asks nobody. It says what is committed and in which term; that the engine's lease holds is not relied on.
+    let Ok(unproven) = replica.raft.get_read_linearizer(ReadPolicy::LeaseRead).await else {
+        return by_round(replica).await;
+    };
+    let (index, term) = (LogIndex(unproven.read_log_id().index()), unproven.read_log_id().committed_leader_id().term);
+    let witnesses = witnesses(replica);
+    if witness.is_some_and(|witness| witness.term == term && witnesses.contains(&witness.daemon)) {
+        return Some(index);
+    }
+    let chosen = replica.read_ways.witness.load(Ordering::Relaxed);
+    let Some(daemon) = chosen.checked_rem(witnesses.len()).map(|at| witnesses[at]) else {
+        return by_round(replica).await;
+    };
+    let late_round = async {
+        sleep(WITNESS_PATIENCE).await;
+        by_round(replica).await
+    };
+    let by_others = tokio::select! {
+        biased;
+        follows = follows(replica, daemon, term) => if follows { return Some(index) } else { by_round(replica).await },
+        index = late_round => index,
+    };
+    replica.read_ways.witness.store(chosen.wrapping_add(1), Ordering::Relaxed);
+    by_others
+}
+
+/// The voters of which each is a majority with this replica. None while the membership changes.
+///
+/// The metrics can be one change behind the engine. Majorities of neighbouring memberships overlap (Ongaro 2014, §4.1).
+fn witnesses(replica: &Replica) -> Vec<DaemonId> {
+    let here = replica.config.daemon;
+    replica.with_metrics(|metrics| {
+        let is_settled = metrics.membership_config.log_id() == metrics.committed_membership_config.log_id();
+        match metrics.membership_config.membership().get_joint_config().as_slice() {
+            [voters] if is_settled && voters.len() <= 3 && voters.contains(&here) => {
+                voters.iter().copied().filter(|voter| *voter != here).collect()
+            }
+            _ => Vec::new(),
+        }
+    })
+}
+
+/// Whether the daemon takes a heartbeat of this replica's term.
+async fn follows(replica: &Replica, daemon: DaemonId, term: u64) -> bool {
+    let vote = Vote::new_committed(term, replica.config.daemon);
+    let heartbeat = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    let answer = replica.links.ask(daemon, &Request::Append(heartbeat), patience(replica)).await;
+    matches!(answer, Ok(Answer::Append(Appended::Success)))
+}
+
+/// Has the engine ask all voters.
+async fn by_round(replica: &Replica) -> Option<LogIndex> {
+    let linearizer = replica.raft.get_read_linearizer(ReadPolicy::ReadIndex).await.ok()?;
+    Some(LogIndex(linearizer.read_log_id().index()))
+}
+
+/// A leader that cannot reach a majority says so after its lease at the latest.
+fn patience(replica: &Replica) -> Duration {
+    Duration::from_millis(replica.config.election_ms_max * 2)
+}
+
+/// After so long all voters are asked. If they are faster, the next read has another witness.
+const WITNESS_PATIENCE: Duration = Duration::from_millis(5);
