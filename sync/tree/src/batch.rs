@@ -7,7 +7,9 @@ use hanse_base::id::GroupId;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use crate::change;
 use crate::document::{CHANGE_BYTES_MAX, Document, DocumentId};
+use crate::row::Row;
 
 /// One change of a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +20,15 @@ pub struct NewChange {
     pub sequence: u64,
     /// The change in automerge's encoding.
     pub bytes: Bytes,
+}
+
+impl NewChange {
+    /// The rows that it writes. Their contents are parts of its bytes.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = Row> + '_ {
+        let writes = change::read(&self.bytes).into_iter().flat_map(|claims| claims.writes);
+        // Forgotten rows and the beginning of a generation are writes that are no rows.
+        writes.filter_map(|(_, value)| Row::decode_shared(&self.bytes.slice(value)).ok())
+    }
 }
 
 /// The changes that a copy is to merge next, in this order.

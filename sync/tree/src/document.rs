@@ -293,6 +293,12 @@ impl Document {
         self.live_registers().map(|(_, register)| decode(&self.read(register)))
     }
 
+    /// As [`Self::rows`], with contents that are parts of the changes.
+    pub(crate) fn shared_rows(&self) -> impl Iterator<Item = Row> + '_ {
+        let row = |(_, register)| Row::decode_shared(&self.read(register)).expect("a row is checked before it is held");
+        self.live_registers().map(row)
+    }
+
     /// The ids of all committed rows, sorted.
     pub fn ids(&self) -> impl Iterator<Item = &ClusterId> + '_ {
         self.live_registers().map(|(id, _)| id)

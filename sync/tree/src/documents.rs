@@ -244,6 +244,11 @@ impl Documents {
         self.current.values().flat_map(Document::rows)
     }
 
+    /// As [`Self::rows`], with contents that take no memory of their own while their generation lasts.
+    pub fn shared_rows(&self) -> impl Iterator<Item = Row> + '_ {
+        self.current.values().flat_map(Document::shared_rows)
+    }
+
     /// The documents, by ordinal.
     pub fn documents(&self) -> impl Iterator<Item = &Document> + '_ {
         self.current.values()

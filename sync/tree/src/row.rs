@@ -88,6 +88,15 @@ impl Row {
     /// # Errors
     /// The bytes are not a row, or one that breaks a limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, RowError> {
+        Self::decode_with(bytes, Bytes::copy_from_slice)
+    }
+
+    /// As [`Row::decode`], without a copy of the content: the row keeps the whole allocation of the bytes alive.
+    pub(crate) fn decode_shared(bytes: &Bytes) -> Result<Self, RowError> {
+        Self::decode_with(bytes, |content| bytes.slice_ref(content))
+    }
+
+    fn decode_with(bytes: &[u8], keep: impl FnOnce(&[u8]) -> Bytes) -> Result<Self, RowError> {
         if bytes.len() > ROW_BYTES_MAX {
             return Err(RowError::TooLarge(bytes.len()));
         }
@@ -99,7 +108,7 @@ impl Row {
         if !rest.is_empty() {
             return Err(RowError::Malformed);
         }
-        let row = Self::try_from(row)?;
+        let row = row.owned(keep)?;
         row.check()?;
         Ok(row)
     }
@@ -179,12 +188,10 @@ mod v1 {
         }
     }
 
-    impl TryFrom<Row<'_>> for super::Row {
-        type Error = RowError;
-
-        fn try_from(row: Row<'_>) -> Result<Self, RowError> {
-            let mut placements = Vec::with_capacity(row.placements.len());
-            for placement in row.placements {
+    impl Row<'_> {
+        pub(super) fn owned(self, keep: impl FnOnce(&[u8]) -> Bytes) -> Result<super::Row, RowError> {
+            let mut placements = Vec::with_capacity(self.placements.len());
+            for placement in self.placements {
                 placements.push(super::Placement {
                     lamport: placement.lamport,
                     group: GroupId::new(placement.group).ok().ok_or(RowError::Grammar("group"))?,
@@ -193,13 +200,13 @@ mod v1 {
                     reserved: placement.reserved,
                 });
             }
-            Ok(Self {
-                id: ClusterId::new(row.id).ok().ok_or(RowError::Grammar("id"))?,
-                epoch: Epoch(row.epoch),
-                version: row.version,
+            Ok(super::Row {
+                id: ClusterId::new(self.id).ok().ok_or(RowError::Grammar("id"))?,
+                epoch: Epoch(self.epoch),
+                version: self.version,
                 placements,
-                deleted: row.deleted,
-                content: Bytes::copy_from_slice(row.content),
+                deleted: self.deleted,
+                content: keep(self.content),
             })
         }
     }

@@ -9,6 +9,7 @@ use hanse_base::id::{ClusterId, GroupId};
 use imbl::{OrdMap, OrdSet};
 
 use self::update::Work;
+use crate::batch::NewChange;
 use crate::name::{Bid, Bids};
 use crate::row::{Placement, Row};
 use crate::structure::{self, Effect, Key};
@@ -97,6 +98,16 @@ impl Tree {
             self.stage(&group, &id, Some(row), &mut work);
         }
         self.settle(work)
+    }
+
+    /// Lets rows that it has keep their content in the changes that have just written them, and not a second time. The tree says what
+    /// it said. A restarted document writes all its rows, so that none holds on to the generation before.
+    pub fn share(&mut self, changes: &[NewChange]) {
+        for row in changes.iter().flat_map(NewChange::rows) {
+            if let Some(entry) = self.nodes.get_mut(&row.id).filter(|entry| entry.node.row.content == row.content) {
+                Arc::make_mut(&mut Arc::make_mut(entry).node.row).content = row.content;
+            }
+        }
     }
 
     /// Takes a group's row of a workspace out.
