@@ -181,8 +181,9 @@ impl State {
     /// Makes the rows that were put since the last commit part of the own documents. Whether there were any. Called once
     /// for each entry of the log, on every replica alike.
     pub(crate) fn commit(&mut self) -> bool {
-        let grown = !self.own.commit().is_empty();
-        std::mem::take(&mut self.restarted) || grown
+        let changes = self.own.commit();
+        self.tree.share(&changes);
+        std::mem::take(&mut self.restarted) || !changes.is_empty()
     }
 
     /// Looks whether the preconditions hold in this state: what a dry run does instead of a transaction.

@@ -85,7 +85,7 @@ impl Object {
         let at = draft.place()?;
         let (line, bytes) = announce(kind, &draft.bytes[..at], revision, &draft.bytes[at..]);
         let Draft { revision_at, labels, deleting, owners, held, .. } = draft;
-        let body = pool.body_at(key, bytes);
+        let body = pool.filled(key, &bytes).unwrap_or_else(|| pool.body(bytes));
         let line = Some(line).filter(|_| !matches!(body, Body::Filled(..)));
         Some((Self { revision, body, revision_at, labels: pool.labels(labels), deleting, owners, held }, line))
     }

@@ -5,11 +5,10 @@
 //! again. What an object is does not depend on it: the pieces of an object are its bytes, and nothing of the pool is written
 //! to a snapshot or asked when a transaction is applied.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
-use sha2::{Digest, Sha256};
 
 use crate::key::Key;
 use crate::object::{Labels, SharedLabels};
@@ -26,6 +25,8 @@ const PIECE_BYTES_MAX: usize = 8 * 1024;
 const CUT_MASK: u64 = ((1 << 10) - 1) << 54;
 /// Pieces that are known before those that nobody holds any more are looked for.
 const SWEEP_PIECES_MIN: usize = 4_096;
+/// Skeletons that are tried before an object is taken apart. A new workspace has eight.
+const RECENT_SKELETONS_MAX: usize = 16;
 /// Sets of labels that are remembered, and the labels in one.
 const LABEL_SETS_MAX: usize = 256;
 const SHARED_LABELS_MAX: usize = 32;
@@ -90,10 +91,12 @@ impl Body {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Pool(Arc<Mutex<Known>>);
 
-/// By the hash of their bytes.
 #[derive(Debug, Default)]
 struct Known {
-    pieces: BTreeMap<[u8; 32], Weak<Piece>>,
+    /// By checksum and length. Of different pieces that agree in both, the first is shared.
+    pieces: BTreeMap<(u32, usize), Weak<Piece>>,
+    /// The newest first.
+    recent_skeletons: VecDeque<Weak<Piece>>,
     /// The number of pieces at which those that are gone are forgotten.
     sweep_at: usize,
     /// Of the last objects.
@@ -101,15 +104,22 @@ struct Known {
 }
 
 impl Pool {
-    /// The body of the object at a key.
-    pub(crate) fn body_at(&self, key: &Key, bytes: Bytes) -> Body {
-        let Some((shared, values)) = skeleton::is_repeated(key).then(|| skeleton::split(&bytes)).flatten() else {
-            return self.body(bytes);
-        };
-        let hash = Sha256::digest(&shared).into();
+    /// The body of an object that every workspace has alike; nothing for other objects.
+    pub(crate) fn filled(&self, key: &Key, bytes: &[u8]) -> Option<Body> {
+        if !skeleton::is_repeated(key) {
+            return None;
+        }
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let fill = |shared: Arc<Piece>| skeleton::values(&shared.0, bytes).map(|values| Body::Filled(shared, values));
+        if let Some(body) = known.recent_skeletons.iter().filter_map(Weak::upgrade).find_map(fill) {
+            return Some(body);
+        }
+        let (shared, values) = skeleton::split(bytes)?;
         known.sweep();
-        Body::Filled(known.piece(hash, &shared), values)
+        let shared = known.piece(&shared);
+        known.recent_skeletons.truncate(RECENT_SKELETONS_MAX - 1);
+        known.recent_skeletons.push_front(Arc::downgrade(&shared));
+        Some(Body::Filled(shared, values))
     }
 
     /// Objects that come one after the other often have the same few labels.
@@ -129,13 +139,12 @@ impl Pool {
     }
 
     /// Small bytes as they are, large ones in pieces.
-    fn body(&self, bytes: Bytes) -> Body {
+    pub(crate) fn body(&self, bytes: Bytes) -> Body {
         if bytes.len() < CUT_BYTES_MIN {
             return Body::Whole(bytes);
         }
-        let hashed: Vec<_> = Cuts(&bytes).map(|piece| (<[u8; 32]>::from(Sha256::digest(piece)), piece)).collect();
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let pieces = hashed.into_iter().map(|(hash, piece)| known.piece(hash, piece)).collect();
+        let pieces = Cuts(&bytes).map(|piece| known.piece(piece)).collect();
         known.sweep();
         Body::Cut(pieces)
     }
@@ -149,13 +158,18 @@ impl Pool {
 }
 
 impl Known {
-    fn piece(&mut self, hash: [u8; 32], bytes: &[u8]) -> Arc<Piece> {
-        if let Some(piece) = self.pieces.get(&hash).and_then(Weak::upgrade) {
-            return piece;
+    fn piece(&mut self, bytes: &[u8]) -> Arc<Piece> {
+        let known = self.pieces.entry((crc32fast::hash(bytes), bytes.len())).or_default();
+        let new = || Arc::new(Piece(Box::from(bytes)));
+        match known.upgrade() {
+            Some(piece) if *piece.0 == *bytes => piece,
+            Some(_other) => new(),
+            None => {
+                let piece = new();
+                *known = Arc::downgrade(&piece);
+                piece
+            }
         }
-        let piece = Arc::new(Piece(Box::from(bytes)));
-        self.pieces.insert(hash, Arc::downgrade(&piece));
-        piece
     }
 
     /// Forgets pieces that nobody holds, when there may be as many of them as others: a small cost for each new piece.
@@ -252,6 +266,17 @@ mod tests {
             drop(pool.body(Bytes::from(text(number, CUT_BYTES_MIN))));
         }
         assert!(pool.0.lock().unwrap().pieces.len() <= SWEEP_PIECES_MIN + 64);
+    }
+
+    #[test]
+    fn pieces_with_one_checksum_are_not_taken_for_each_other() {
+        // Bytes that end with their own CRC-32 all have the same one.
+        let [one, other] =
+            [b"one".as_slice(), b"two"].map(|text| [text, &crc32fast::hash(text).to_le_bytes()].concat());
+        assert_eq!(crc32fast::hash(&one), crc32fast::hash(&other));
+        let mut known = super::Known::default();
+        let pieces = [known.piece(&one), known.piece(&other)];
+        assert_eq!([&*pieces[0].0, &*pieces[1].0], [&one[..], &other[..]]);
     }
 
     proptest! {

@@ -130,7 +130,7 @@ impl State {
         self.staged.clear();
         self.membership = Arc::new(self.membership.revived(own, at_ms));
         self.restored = Some(Restored { at_ms, backup, begun, lost: 0, learned: OrdSet::new() });
-        self.own.restart_above(&[]);
+        self.tree.share(&self.own.restart_above(&[]));
     }
 
     /// That the group was restored from a backup; `None` for one that never was.
@@ -253,7 +253,7 @@ impl State {
             .positions()
             .any(|(ordinal, generation, _)| own.get(ordinal).is_none_or(|(held, _)| held <= generation));
         if taken {
-            self.own.restart_above(std::slice::from_ref(seen));
+            self.tree.share(&self.own.restart_above(std::slice::from_ref(seen)));
             self.restarted = true;
         }
     }

@@ -56,6 +56,20 @@ pub(crate) fn split(bytes: &[u8]) -> Option<(Vec<u8>, Box<[u8]>)> {
     Some((skeleton, values.as_slice().into()))
 }
 
+/// The values with which the skeleton gives these bytes, if there are any.
+pub(crate) fn values(skeleton: &[u8], bytes: &[u8]) -> Option<Box<[u8]>> {
+    let (mut values, mut rest, mut done) = (Vec::new(), bytes, 0);
+    for hole in memchr::memchr_iter(HOLE, skeleton) {
+        rest = rest.strip_prefix(&skeleton[done..hole])?;
+        let (value, after) = rest.split_at(memchr::memchr2(b'"', HOLE, rest)?);
+        values.reserve(256_usize.saturating_sub(values.len()));
+        values.extend_from_slice(value);
+        values.push(HOLE);
+        (rest, done) = (after, hole + 1);
+    }
+    (*rest == skeleton[done..]).then(|| values.as_slice().into())
+}
+
 /// The opposite of [`split`].
 pub(crate) fn join(skeleton: &[u8], values: &[u8]) -> Vec<u8> {
     let (mut bytes, mut done) = (Vec::with_capacity(length(skeleton, values)), 0);
@@ -75,7 +89,7 @@ pub(crate) fn length(skeleton: &[u8], values: &[u8]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{join, length, split};
+    use super::{join, length, split, values};
 
     proptest::proptest! {
         #[test]
@@ -83,6 +97,15 @@ mod tests {
             if let Some((skeleton, values)) = split(text.as_bytes()) {
                 assert_eq!((join(&skeleton, &values), length(&skeleton, &values)), (text.clone().into_bytes(), text.len()));
             }
+        }
+
+        #[test]
+        fn a_skeleton_fits_the_bytes_that_it_would_be_made_of(
+            [one, other] in [r#"("uid":"a?a?"|"b"|:){0,3}"#, r#"("uid":"a?a?"|"b"|:|\x00){0,3}"#],
+        ) {
+            let skeleton = split(one.as_bytes()).unwrap().0;
+            let own = split(other.as_bytes()).filter(|own| own.0 == skeleton).map(|own| own.1);
+            assert_eq!(values(&skeleton, other.as_bytes()), own);
         }
     }
 

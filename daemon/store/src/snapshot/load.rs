@@ -267,7 +267,7 @@ impl Loading {
         let Some(group) = saved.first().map(|document| document.id.group.clone()) else { return Ok(()) };
         let documents = Documents::load(group.clone(), ROWS_PER_DOCUMENT_MAX, saved)
             .map_err(|error| SnapshotError::Document { document: group.to_string(), error })?;
-        self.state.tree.put_all(documents.rows().map(|row| (group.clone(), row)));
+        self.state.tree.put_all(documents.shared_rows().map(|row| (group.clone(), row)));
         let others = &mut self.state.others;
         if group == self.state.group {
             // The own documents come first, and once.
@@ -308,7 +308,7 @@ impl Loading {
         }
         let object = Object {
             revision: Revision(revision),
-            body: state.pool.body_at(&key, Bytes::copy_from_slice(bytes.0)),
+            body: state.pool.filled(&key, bytes.0).unwrap_or_else(|| state.pool.body(Bytes::copy_from_slice(bytes.0))),
             revision_at,
             labels: state.pool.labels(labels.iter().map(|(key, value)| (Box::from(*key), Box::from(*value))).collect()),
             deleting,
@@ -339,7 +339,7 @@ impl Loading {
     /// Checks that the parts belong together, and makes what can be had from them.
     fn finish(self, version: u8) -> Result<State, SnapshotError> {
         let mut state = self.state;
-        let living = state.own.rows().filter(|row| !row.deleted).map(|row| row.id);
+        let living = state.own.shared_rows().filter(|row| !row.deleted).map(|row| row.id);
         let homes = state.clusters.keys().filter(|id| id.as_str() != ROOT);
         let mut living: Vec<_> = living.collect();
         living.sort();

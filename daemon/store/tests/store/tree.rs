@@ -166,3 +166,23 @@ fn a_hostile_row_spoils_nobody_elses() {
     done(&mut eu, txn(vec![update("w1", 1, "x", false)]));
     assert!(revision(&eu).0 > 0);
 }
+
+#[test]
+fn the_content_of_a_row_is_held_once_and_keeps_no_older_generation() {
+    let mut eu = machine("eu");
+    let is_shared = |machine: &hanse_store::machine::Machine, workspace: &str| {
+        let content = machine.state().tree().get(&id(workspace)).unwrap().row.content.as_ptr();
+        let changes = machine.state().changes().changes_after(&Default::default(), usize::MAX, usize::MAX).changes;
+        changes.iter().any(|change| change.bytes.as_ptr_range().contains(&content))
+    };
+    done(&mut eu, txn(vec![create("quiet", "root", "quiet"), create("busy", "root", "busy")]));
+    assert!(is_shared(&eu, "quiet"));
+    for version in 1..20 {
+        done(&mut eu, txn(vec![update("busy", version, &format!("{version:8000}"), false)]));
+    }
+    assert_ne!(eu.state().cursor(&group("eu")).get(0).unwrap().0, 0, "the document was restarted");
+    assert!(is_shared(&eu, "quiet") && is_shared(&eu, "busy"));
+    let bytes = snapshot(&eu);
+    eu.restore(&mut bytes.as_slice()).unwrap();
+    assert!(is_shared(&eu, "quiet") && is_shared(&eu, "busy"));
+}
