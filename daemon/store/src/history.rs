@@ -11,7 +11,7 @@ use imbl::Vector;
 
 use crate::key::{Key, Scope};
 use crate::object::{Draft, Object};
-use crate::piece::Pool;
+use crate::piece::{Body, Pool};
 use retained::Retained;
 
 /// What happened to an object.
@@ -79,10 +79,19 @@ impl Event {
         }
     }
 
-    /// The event as one line of a watch: `{"type":"ADDED","object":{..}}` and a line feed. Watchers share it, unless the object has a skeleton.
+    /// The event as one line of a watch: `{"type":"ADDED","object":{..}}` and a line feed. Watchers share it, unless the object has a skeleton, or is large and has left the window.
     #[must_use]
     pub fn line(&self) -> Bytes {
         self.line.clone().unwrap_or_else(|| self.object.line(self.kind))
+    }
+
+    /// The event without the line of a large object, which is a second copy of it. Few watchers come for an old event.
+    fn lean(self: Arc<Self>) -> Arc<Self> {
+        if matches!(self.object.body, Body::Cut(_)) {
+            Arc::new(Self { line: None, ..Self::clone(&self) })
+        } else {
+            self
+        }
     }
 
     /// What the event counts for in the window's limit: its key and its line, once.
@@ -145,7 +154,7 @@ impl History {
             let Some(event) = self.events.pop_front() else { break };
             self.bytes -= event.bytes();
             self.oldest = event.revision;
-            self.retained.push(event, self.limits.retained_bytes_max);
+            self.retained.push(event.lean(), self.limits.retained_bytes_max);
         }
     }
 
@@ -258,6 +267,20 @@ mod tests {
         assert_eq!(revisions(&history, 999), Ok(vec![1000]));
         assert_eq!(revisions(&history, 1000), Ok(vec![]));
         assert_eq!(revisions(&history, u64::MAX), Ok(vec![]));
+    }
+
+    #[test]
+    fn a_large_event_that_leaves_the_window_drops_its_line_and_says_the_same() {
+        let bytes = format!(r#"{{"metadata":{{"resourceVersion":""}},"data":"{}"}}"#, "x".repeat(20_000));
+        let draft = Draft { bytes: bytes.into(), revision_at: 32, ..Draft::default() };
+        let large = Arc::new(Event::put(event(2).key.clone(), draft, None, (Revision(2), &Pool::default())).unwrap());
+        let mut history =
+            History::new(Revision(1), HistoryLimits { history_events_max: 1, ..HistoryLimits::default() });
+        history.push(Arc::clone(&large));
+        history.push(event(3));
+        history.check();
+        let retained = history.retained.after("root", "configmaps", Revision(1)).unwrap().next().unwrap();
+        assert_eq!((&retained.line, retained.line()), (&None, large.line()));
     }
 
     #[test]
