@@ -16,7 +16,7 @@ use crate::batch::Batch;
 use crate::managed::{CONTROLLER_MANAGER, Write};
 use crate::misplaced::{hash, uid_of};
 use crate::namespace::NAMESPACES;
-use crate::object::{CLUSTER_ANNOTATION, draft, fields_of, parse, written_time};
+use crate::object::{CLUSTER_ANNOTATION, contains, draft, fields_of, parse, written_time};
 use crate::settings::Settings;
 use crate::task::{Item, Now, Step, Task};
 
@@ -92,11 +92,24 @@ fn certificates<'a>(state: &'a State, namespace: &Key, settings: &Settings) -> O
     let wanted = settings.root_ca.as_deref()?;
     let key = Key::new(CONFIG_MAPS, &namespace.cluster(), namespace.name(), ROOT_CA).ok()?;
     let Some(object) = state.get(&key) else { return Some((key, None)) };
-    let value = parse(&object.bytes());
+    let bytes = object.bytes();
+    if is_as_made(&bytes, key.cluster_str(), wanted) {
+        return None;
+    }
+    let value = parse(&bytes);
     let described = metadata::annotation(&value, DESCRIPTION_ANNOTATION).is_some_and(|text| !text.is_empty());
     let data = value["data"].as_object();
     let same = data.is_some_and(|data| data.len() == 1 && data.get(ROOT_CA_KEY).is_some_and(|text| *text == *wanted));
     (!described || !same).then_some((key, Some(&**object)))
+}
+
+/// Whether the config map is as it comes with a namespace: described, and with these certificates and no other data at its end. Parses
+/// nothing. No text can stand in for the fields, because its quotes are escaped.
+fn is_as_made(bytes: &[u8], cluster: &str, root_ca: &str) -> bool {
+    let described =
+        format!(r#""annotations":{{"{CLUSTER_ANNOTATION}":"{cluster}","{DESCRIPTION_ANNOTATION}":"Certificates"#);
+    let data = format!(r#","data":{{"{ROOT_CA_KEY}":{}}}}}"#, serde_json::to_string(root_ca).unwrap_or_default());
+    bytes.strip_suffix(data.as_bytes()).is_some_and(|before| contains(before, described.as_bytes()))
 }
 
 fn certify(value: &mut Value, settings: &Settings) {

@@ -32,7 +32,7 @@ pub(crate) fn finalizers(object: &Object) -> Vec<String> {
 }
 
 pub(crate) fn contains(bytes: &[u8], word: &[u8]) -> bool {
-    bytes.windows(word.len()).any(|window| window == word)
+    memchr::memmem::find(bytes, word).is_some()
 }
 
 /// A time as metadata hold it.

@@ -28,7 +28,8 @@ pub(crate) fn noticed(state: &State, event: &Event) -> Option<Item> {
     let id = match key.resource() {
         _ if event.kind == EventKind::Deleted => return None,
         WORKSPACES => state.workspace_row(key)?.0,
-        LOGICAL_CLUSTERS => key.cluster(),
+        // A new one comes in one commit with its Workspace.
+        LOGICAL_CLUSTERS if event.kind == EventKind::Modified => key.cluster(),
         _ => return None,
     };
     item(state, id)

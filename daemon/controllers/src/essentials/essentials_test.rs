@@ -125,3 +125,24 @@ fn without_certificates_there_is_no_config_map() {
     group.settle();
     assert!(group.exists(&account("a")) && !group.exists(&certificates("a")));
 }
+
+#[test]
+fn only_a_config_map_that_is_right_is_passed_without_parsing() {
+    let made = json!({
+        "metadata": {"annotations": {"kcp.io/cluster": "root", "kubernetes.io/description": "Certificates of the API."}},
+        "data": {"ca.crt": "P\nEM"},
+    });
+    let passes = |value: &Value| super::is_as_made(&draft(value).bytes, "root", "P\nEM");
+    assert!(passes(&made));
+    let edits: [fn(&mut Value); 4] = [
+        |value| value["data"]["ca.crt"] = "evil P\nEM".into(),
+        |value| value["data"] = json!({"a": "x", "ca.crt": "P\nEM"}),
+        |value| value["metadata"]["annotations"]["kubernetes.io/description"] = "".into(),
+        |value| value["metadata"] = json!({"annotations": {"a": value["metadata"].to_string()}}),
+    ];
+    for edit in edits {
+        let mut value = made.clone();
+        edit(&mut value);
+        assert!(!passes(&value), "{value}");
+    }
+}
