@@ -78,9 +78,9 @@ impl Program {
     ///
     /// # Panics
     ///
-    /// If the system starts no thread: long expressions are compiled on a stack of their own.
+    /// If the system starts no thread: expressions that may nest deeply are compiled on a stack of their own.
     pub fn compile(environment: &Environment, source: &str, result: &[Type]) -> Result<Self, CompileError> {
-        if source.len() <= SHORT_BYTES_MAX {
+        if levels_at_most(source) <= SHALLOW_LEVELS_MAX {
             return Self::compile_here(environment, source, result);
         }
         thread::scope(|scope| {
@@ -134,7 +134,13 @@ impl Program {
     }
 }
 
-/// How long an expression is at most that is compiled on the caller's stack: it cannot nest deeply.
-const SHORT_BYTES_MAX: usize = 100;
+/// Each level of an expression begins with a bracket or an operator, and `in` is the only operator that is a word.
+fn levels_at_most(source: &str) -> usize {
+    let signs = source.bytes().filter(|byte| byte.is_ascii_punctuation() && !b")]}'\"_".contains(byte));
+    signs.count() + source.matches("in").count()
+}
+
+/// What nests no deeper is compiled on the caller's stack: a thread costs ten times as much as compiling an ordinary rule.
+const SHALLOW_LEVELS_MAX: usize = 64;
 /// Enough for what nests as deeply as the limits let it, also in builds without optimization. Memory is taken as it is used.
 const STACK_BYTES: usize = 64 << 20;

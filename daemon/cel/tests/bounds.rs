@@ -387,3 +387,20 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn every_way_to_nest_is_compiled_at_every_depth_on_the_stack_of_a_test() {
+    let ways =
+        [("(", ")"), ("[", "]"), ("{1:", "}"), ("!", ""), ("size(", ")"), ("object in ", ""), ("", ".a"), ("", "[0]")];
+    for (before, after) in ways.into_iter().chain([("true ? 1 : ", ""), ("object.map(x, ", ")")]) {
+        assert!(Program::compile(&environment(), &format!("{before}object{after}"), &[]).is_ok(), "{before}{after}");
+        for depth in [21, 32, 64, 65, 249, 1_000] {
+            // It compiles or is refused. An overflow of the stack would end the process.
+            drop(Program::compile(
+                &environment(),
+                &format!("{}object{}", before.repeat(depth), after.repeat(depth)),
+                &[],
+            ));
+        }
+    }
+}
