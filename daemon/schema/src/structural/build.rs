@@ -124,9 +124,11 @@ impl Builder {
             atomic_map: props.text("x-kubernetes-map-type") == "atomic",
             ..Schema::default()
         };
-        for (name, property) in props.named("properties") {
-            schema.properties.insert(name.into(), self.node(property, depth + 1)?);
-        }
+        let properties = props
+            .named("properties")
+            .into_iter()
+            .map(|(name, property)| Ok((name.into(), self.node(property, depth + 1)?)));
+        schema.properties = properties.collect::<Result<_, _>>()?;
         schema.validation = self.validation(props, depth)?.map(Box::new);
         Ok(schema)
     }
@@ -210,7 +212,7 @@ fn prune_defaults(schema: &mut Schema) {
         prune(&mut default, schema, root);
         schema.default = Some(default);
     }
-    schema.properties.values_mut().for_each(prune_defaults);
+    schema.properties.iter_mut().for_each(|(_, property)| prune_defaults(property));
     schema.items.as_deref_mut().into_iter().for_each(prune_defaults);
     if let Additional::Schema(next) = &mut schema.additional {
         prune_defaults(next);

@@ -59,9 +59,9 @@ fn fill(value: &mut Value, schema: &Schema, budget: &mut Budget) -> Result<(), T
 
 fn fill_map(map: &mut Map<String, Value>, schema: &Schema, budget: &mut Budget) -> Result<(), TooLarge> {
     let mut inserted = false;
-    for (name, property) in &schema.properties {
+    for (name, property) in schema.properties.iter() {
         let Some(default) = &property.default else { continue };
-        match map.get_mut(name.as_ref()) {
+        match map.get_mut(name) {
             None => {
                 map.insert(name.to_string(), budget.copy(default)?);
                 inserted = true;

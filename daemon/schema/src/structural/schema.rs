@@ -3,8 +3,6 @@
 //! Source: the API conventions of CustomResourceDefinitions ("Specifying a structural schema") and KEP-1693. Descriptions are not
 //! kept here: documents are made from the definition itself.
 
-use std::collections::BTreeMap;
-
 use serde_json::Value;
 
 /// One node of a structural schema. The schemas inside `allOf`, `anyOf`, `oneOf` and `not` are nodes too, which have nothing
@@ -19,7 +17,7 @@ pub struct Schema {
     /// has set.
     pub default: Option<Value>,
     /// `properties`
-    pub properties: BTreeMap<Box<str>, Self>,
+    pub properties: Properties,
     /// `additionalProperties`
     pub additional: Additional,
     /// `items`
@@ -47,6 +45,42 @@ impl Schema {
     #[must_use]
     pub fn field(&self, name: &str) -> Option<&Self> {
         self.properties.get(name).or_else(|| self.additional.schema())
+    }
+}
+
+/// The schemas of an object's fields, sorted by name. A `BTreeMap` would take 2 KiB for an object of one field.
+#[derive(Debug, Default)]
+pub struct Properties(Box<[(Box<str>, Schema)]>);
+
+impl Properties {
+    /// The schema of a field.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&Schema> {
+        Some(&self.0[self.0.binary_search_by(|(own, _)| (**own).cmp(name)).ok()?].1)
+    }
+
+    /// Whether there is no field.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Names and schemas, in order.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &Schema)> {
+        self.0.iter().map(|(name, schema)| (&**name, schema))
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&str, &mut Schema)> {
+        self.0.iter_mut().map(|(name, schema)| (&**name, schema))
+    }
+}
+
+/// Of fields whose names differ, as the keys of a JSON object do.
+impl FromIterator<(Box<str>, Schema)> for Properties {
+    fn from_iter<I: IntoIterator<Item = (Box<str>, Schema)>>(fields: I) -> Self {
+        let mut fields: Box<[_]> = fields.into_iter().collect();
+        fields.sort_unstable_by(|(left, _), (right, _)| left.cmp(right));
+        Self(fields)
     }
 }
 

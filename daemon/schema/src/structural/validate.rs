@@ -271,7 +271,7 @@ impl<'p> Validator<'p> {
             self.fail(path, outcome, sentence, |field, _| too_many(field, map.len(), max));
         }
         for (key, value) in map {
-            if schema.properties.contains_key(key.as_str()) {
+            if schema.properties.get(key).is_some() {
                 continue;
             }
             match &schema.additional {

@@ -55,8 +55,8 @@ impl Walk<'_> {
             self.node(items, inner, Root::Value, &path.child("items"));
         }
         let properties = path.child("properties");
-        for (name, property) in &schema.properties {
-            let enters = is_resource && META.contains(&name.as_ref());
+        for (name, property) in schema.properties.iter() {
+            let enters = is_resource && META.contains(&name);
             let steps = Steps { before: resource.steps, name: Some(name) };
             let inside = enters || resource.steps.is_some();
             let inner = Resource { steps: inside.then_some(&steps), ..resource };

@@ -83,7 +83,7 @@ impl Check<'_> {
             self.node(next, raw, Place { path: &path.child("additionalProperties"), cardinality, ..place });
         }
         let properties = path.child("properties");
-        for (name, property) in &schema.properties {
+        for (name, property) in schema.properties.iter() {
             if let Some(raw) = raw.property(name) {
                 self.node(property, raw, Place { path: &properties.key(name), cardinality, ..place });
             }

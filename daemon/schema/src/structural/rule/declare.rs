@@ -75,7 +75,7 @@ impl Declarer {
         schema.rules_inside = rules.peek().is_some()
             || schema.items.as_deref().is_some_and(|items| items.rules_inside)
             || schema.additional.schema().is_some_and(|next| next.rules_inside)
-            || schema.properties.values().any(|property| property.rules_inside);
+            || schema.properties.iter().any(|(_, property)| property.rules_inside);
         if rules.peek().is_some() {
             schema.rules = compile(rules, raw, declared.as_ref());
         }
@@ -101,12 +101,12 @@ impl Declarer {
             _ => None,
         };
         let mut fields = BTreeMap::new();
-        for (key, property) in &mut schema.properties {
+        for (key, property) in schema.properties.iter_mut() {
             let Some(raw) = raw.property(key) else { continue };
             let root = IsRoot::below(property);
             let name = self.name(name, key);
             if let Some(declared) = self.node(property, raw, root, &name) {
-                fields.insert(key.clone(), declared);
+                fields.insert(key.into(), declared);
             }
         }
         let validation = schema.validation.as_deref();
