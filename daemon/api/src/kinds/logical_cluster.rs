@@ -7,6 +7,7 @@ use hanse_schema::quantity::Quantity;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::{ROOT, State};
+use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
 use sha2::{Digest, Sha224};
 
@@ -15,8 +16,6 @@ use crate::kinds::stored_object::set_label;
 
 /// Where LogicalClusters are stored.
 pub(crate) const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
-/// Label that mirrors the phase, of Workspaces too.
-pub(crate) const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
 /// Annotation with the path of the object's workspace.
 pub(crate) const PATH_ANNOTATION: &str = "kcp.io/path";
 /// With `true`, these annotations take a ready logical cluster offline. The second is kcp's older name.

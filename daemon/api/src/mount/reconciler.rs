@@ -12,6 +12,7 @@ use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Precondition, Txn};
+use hanse_store::workspace::PHASE_LABEL;
 use hanse_tunnel::message::TEXT_CHARS_MAX;
 use serde_json::{Value, json};
 
@@ -19,7 +20,6 @@ use super::object::{Agent, Mount, reference, time, unix_ms};
 use super::presence::Presence;
 use super::tunnels::Tunnels;
 use crate::federation::Federation;
-use crate::kinds::logical_cluster::PHASE_LABEL;
 use crate::kinds::stored_object::{draft, parsed, set_label};
 use crate::publication::excerpt::{MOUNTS, scope};
 

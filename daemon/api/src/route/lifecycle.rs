@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hanse_base::id::ClusterId;
 use hanse_schema::cause::quote;
 use hanse_schema::value::text;
+use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
 
 use crate::access::decision::{DENIED, Rights};
@@ -20,7 +21,7 @@ use crate::federation::locate::locate;
 use crate::http::lifecycle::{Lifecycle, Stage};
 use crate::http::request::{ClusterText, RequestKind};
 use crate::http::status::{Failure, Subject};
-use crate::kinds::logical_cluster::{PHASE_LABEL, awaits, label};
+use crate::kinds::logical_cluster::{awaits, label};
 use crate::route::inquiry::Inquiry;
 
 /// The initializer or terminator that a user may act as.

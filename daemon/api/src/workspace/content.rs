@@ -11,7 +11,7 @@ use hanse_schema::value::text;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::state::ROOT;
-use hanse_store::workspace::is_implied;
+use hanse_store::workspace::{PHASE_LABEL, is_implied};
 use serde_json::{Map, Value, json};
 
 use super::types::Inherited;
@@ -21,7 +21,7 @@ use crate::admission::write_rules::is_reserved;
 use crate::auth::user::User;
 use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;
-use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, PATH_ANNOTATION, PHASE_LABEL, set_phase};
+use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, PATH_ANNOTATION, set_phase};
 use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use crate::kinds::workspace_type::TYPE_CLUSTER;
 use crate::mount::object as mount;
