@@ -12,7 +12,6 @@ use crate::http::body::{Answer, Body};
 pub(crate) struct Document {
     content_type: HeaderValue,
     bytes: Bytes,
-    hash: String,
     etag: HeaderValue,
 }
 
@@ -21,26 +20,20 @@ impl Document {
     #[must_use]
     pub(crate) fn new(content_type: &'static str, bytes: Bytes) -> Self {
         let hash = Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02X}")).collect::<String>();
-        Self::named(content_type, hash, bytes)
+        Self::named(content_type, &hash, bytes)
     }
 
     /// A document whose hash is known without its bytes: hexadecimal digits that differ wherever the bytes differ.
     #[must_use]
-    pub(crate) fn named(content_type: &'static str, hash: String, bytes: Bytes) -> Self {
-        let etag = etag(&hash);
-        Self { content_type: HeaderValue::from_static(content_type), bytes, hash, etag }
+    pub(crate) fn named(content_type: &'static str, hash: &str, bytes: Bytes) -> Self {
+        let etag = etag(hash);
+        Self { content_type: HeaderValue::from_static(content_type), bytes, etag }
     }
 
     /// A JSON document.
     #[must_use]
     pub(crate) fn json(value: &serde_json::Value) -> Self {
         Self::new("application/json", Bytes::from(value.to_string()))
-    }
-
-    /// The hash of the bytes, in hexadecimal digits.
-    #[must_use]
-    pub(crate) fn hash(&self) -> &str {
-        &self.hash
     }
 
     /// The bytes.
@@ -103,7 +96,7 @@ mod tests {
     #[test]
     fn a_client_that_has_the_document_is_not_sent_it_again() {
         let document = Document::new("application/json", Bytes::from_static(b"{}"));
-        let etag = format!("\"{}\"", document.hash());
+        let etag = document.etag.to_str().unwrap().to_owned();
         let table = [
             (None, 200),
             (Some(etag.clone()), 304),
@@ -111,7 +104,7 @@ mod tests {
             (Some(format!("\"other\", {etag}")), 304),
             (Some("*".into()), 304),
             (Some("\"other\"".into()), 200),
-            (Some(document.hash().into()), 200),
+            (Some(etag.trim_matches('"').into()), 200),
             (Some(String::new()), 200),
         ];
         for (header, status) in table {

@@ -132,7 +132,7 @@ impl OpenApi {
                 let chapter = self.chapters.get(path).ok_or(Failure::NoSuchPath)?;
                 let form = negotiate::one_of(accept, V3_FORMS)?;
                 match hash.filter(|hash| !hash.is_empty()) {
-                    Some(hash) if hash != chapter.hash() => Ok(moved(path, chapter.hash())),
+                    Some(hash) if hash != chapter.hash => Ok(moved(path, &chapter.hash)),
                     Some(_) => {
                         let mut answer = chapter.document(form).answer(if_none_match);
                         answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(UNTIL_IT_CHANGES));
@@ -154,18 +154,18 @@ impl OpenApi {
         let mut text = r#"{"paths":{"#.to_owned();
         for (position, (path, chapter)) in self.chapters.iter().enumerate() {
             let comma = if position > 0 { "," } else { "" };
-            let url = Value::from(format!("{prefix}/openapi/v3/{path}?hash={}", chapter.hash()));
+            let url = Value::from(format!("{prefix}/openapi/v3/{path}?hash={}", chapter.hash));
             text.push_str(&format!(r#"{comma}{}:{{"serverRelativeURL":{url}}}"#, Value::from(path.as_str())));
         }
         text.push_str("}}");
-        Document::named(JSON, hash, Bytes::from(text)).answer(if_none_match)
+        Document::named(JSON, &hash, Bytes::from(text)).answer(if_none_match)
     }
 
     fn hash(&self) -> &str {
         self.hash.get_or_init(|| {
             let mut digest = Sha256::new();
             for (path, chapter) in &self.chapters {
-                digest.update(format!("{path} {}\n", chapter.hash()));
+                digest.update(format!("{path} {}\n", chapter.hash));
             }
             hex(&digest.finalize())
         })

@@ -11,16 +11,13 @@ use super::{Form, JSON, PROTOBUF_V2, PROTOBUF_V3};
 use crate::http::version;
 use crate::kinds::document::Document;
 
-/// A document of v3, whose hash is that of its bytes where none is given.
-pub(super) fn v3(document: &Value, hash: Option<&str>, form: Form) -> Document {
+/// A document of v3.
+pub(super) fn v3(document: &Value, hash: &str, form: Form) -> Document {
     let (content_type, bytes) = match (form, document) {
         (Form::Protobuf, Value::Object(document)) => (PROTOBUF_V3, protobuf::v3::DOCUMENT.written(document).into()),
         _ => (JSON, Bytes::from(document.to_string())),
     };
-    match hash {
-        Some(hash) => Document::named(content_type, hash.to_owned(), bytes),
-        None => Document::new(content_type, bytes),
-    }
+    Document::named(content_type, hash, bytes)
 }
 
 /// The document of v2: what all groups and versions add to it, one after the other. Of schemas with one name the first stays.
@@ -40,7 +37,7 @@ pub(super) fn v2(shares: impl Iterator<Item = Option<Share>>, hash: &str, form: 
         Form::Json => (JSON, parts.json(&info)),
         Form::Protobuf => (PROTOBUF_V2, parts.protobuf(&info)),
     };
-    Document::named(content_type, hash.to_owned(), Bytes::from(bytes))
+    Document::named(content_type, hash, Bytes::from(bytes))
 }
 
 /// The two large parts of a document of v2 under way, as they are written.

@@ -17,26 +17,29 @@ use crate::kinds::openapi::Defined;
 #[derive(Debug)]
 pub(super) struct Chapter {
     kinds: Vec<Arc<Kind>>,
+    /// What the document's URL carries: another one whenever the document is another.
+    pub(super) hash: String,
     source: Source,
 }
 
-/// Where the hash of the document comes from.
+/// Where the document comes from.
 #[derive(Debug)]
 enum Source {
-    /// From its bytes, which are kept.
+    /// It is made once, and kept for good.
     Kept(Box<Kept>),
-    /// From the digests of the kinds.
-    Derived(String),
-    /// From the document of a page that has no kinds.
-    Outline(String, Value),
+    /// It is made again when it has left the shelf.
+    Shelf,
+    /// It is that of a page that has no kinds.
+    Outline(Value),
 }
 
 /// The chapters of the built-in kinds, by their path.
 pub(super) fn built_in() -> BTreeMap<String, Arc<Chapter>> {
     let chapters = group_versions(KINDS.iter()).into_iter().map(|(group, version)| {
         let kinds = KINDS.iter().filter(|kind| kind.group == group && kind.version == version).cloned().collect();
-        let chapter = Chapter { kinds, source: Source::Kept(Box::default()) };
-        (openapi::path(group, version), Arc::new(chapter))
+        let path = openapi::path(group, version);
+        let hash = hex(&Sha256::digest(format!("{BUILT_IN_DIGEST} {path}")));
+        (path, Arc::new(Chapter { kinds, hash, source: Source::Kept(Box::default()) }))
     });
     chapters.collect()
 }
@@ -57,7 +60,7 @@ impl Chapter {
         let mut kinds = base.map(|base| base.kinds.clone()).unwrap_or_default();
         further.sort_by(|left, right| left.kind.plural.cmp(&right.kind.plural));
         let mut digest = Sha256::new();
-        digest.update(format!("{FORM} {path} {}\n", base.map(|base| base.hash()).unwrap_or_default()));
+        digest.update(format!("{FORM} {path} {}\n", base.map_or("", |base| &base.hash)));
         for defined in further {
             if kinds.iter().any(|kind| kind.plural == defined.kind.plural) {
                 continue;
@@ -66,7 +69,7 @@ impl Chapter {
             digest.update(defined.digest);
             kinds.push(Arc::clone(&defined.kind));
         }
-        Self { kinds, source: Source::Derived(hex(&digest.finalize())) }
+        Self { kinds, hash: hex(&digest.finalize()), source: Source::Shelf }
     }
 
     /// The chapter of a page of discovery, or of `/version`.
@@ -74,28 +77,15 @@ impl Chapter {
         let get = json!({"description": "what is served here", "responses": {"200": {"description": "OK"}}});
         let info = json!({"title": "Hanse", "version": "unversioned"});
         let document = json!({"openapi": "3.0.0", "info": info, "paths": {format!("/{path}/"): {"get": get}}});
-        Self { kinds: Vec::new(), source: Source::Outline(hex(&Sha256::digest(document.to_string())), document) }
+        Self { kinds: Vec::new(), hash: hex(&Sha256::digest(document.to_string())), source: Source::Outline(document) }
     }
 
-    /// What the document's URL carries: another one whenever the document is another.
-    pub(super) fn hash(&self) -> &str {
-        match &self.source {
-            Source::Kept(kept) => kept.get(Form::Json, || self.made(Form::Json, None)).hash(),
-            Source::Derived(hash) | Source::Outline(hash, _) => hash,
-        }
-    }
-
-    /// The document of v3.
+    /// The document of v3. It has the same hash in every form.
     pub(super) fn document(&self, form: Form) -> Document {
-        match (&self.source, form) {
-            (Source::Kept(kept), Form::Json) => kept.get(form, || self.made(form, None)).clone(),
-            (Source::Kept(kept), Form::Protobuf) => {
-                // In whatever form, the document has the hash of the first.
-                let hash = self.hash();
-                kept.get(form, || self.made(form, Some(hash))).clone()
-            }
-            (Source::Derived(hash), _) => SHELF.get((hash.clone(), form), || self.made(form, Some(hash))),
-            (Source::Outline(hash, document), _) => book::v3(document, Some(hash), form),
+        match &self.source {
+            Source::Kept(kept) => kept.get(form, || self.made(form)).clone(),
+            Source::Shelf => SHELF.get((self.hash.clone(), form), || self.made(form)),
+            Source::Outline(document) => book::v3(document, &self.hash, form),
         }
     }
 
@@ -105,10 +95,10 @@ impl Chapter {
         openapi::v2::share(&self.kinds, &first.group, &first.version)
     }
 
-    fn made(&self, form: Form, hash: Option<&str>) -> Document {
+    fn made(&self, form: Form) -> Document {
         let first = self.kinds.first();
         let document = first.and_then(|kind| openapi::document(&self.kinds, &kind.group, &kind.version));
-        book::v3(&document.unwrap_or_default(), hash, form)
+        book::v3(&document.unwrap_or_default(), &self.hash, form)
     }
 }
 
@@ -121,3 +111,23 @@ fn served(kind: &Kind) -> String {
 
 /// To be raised when a release makes other documents of the same kinds: URLs with a hash are kept for a year.
 const FORM: u32 = 1;
+/// The SHA-256 of all built-in documents, so that the index need not make them. A test names the new value when one changes.
+const BUILT_IN_DIGEST: &str = "0FA1031960EA0D9D09AF22BE5F9D09B532ADD4C7CDA6D6AE5C3DF492B5BB9034";
+
+#[cfg(test)]
+mod tests {
+    use sha2::{Digest, Sha256};
+
+    use super::{BUILT_IN_DIGEST, Form, built_in, hex};
+
+    #[test]
+    fn the_digest_is_that_of_the_built_in_documents() {
+        let mut digest = Sha256::new();
+        built_in().values().for_each(|chapter| digest.update(chapter.document(Form::Json).bytes()));
+        assert_eq!(
+            hex(&digest.finalize()),
+            BUILT_IN_DIGEST,
+            "a document has changed: write the left value into the constant"
+        );
+    }
+}
