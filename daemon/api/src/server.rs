@@ -12,3 +12,4 @@ pub mod listener;
 mod pages;
 mod socket;
 mod websocket;
+mod window_updates;

@@ -15,6 +15,8 @@ use bytes::{Buf, BytesMut};
 use futures_util::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::server::window_updates::WindowUpdates;
+
 /// A stream whose writes are gathered. Clones are the same stream: the HTTP library holds one, [`Gathering`] the other.
 pub(crate) struct Socket<S>(Arc<Mutex<Inner<S>>>);
 
@@ -32,11 +34,18 @@ struct Inner<S> {
     draining: bool,
     /// Set when no [`Gathering`] polls the connection any more.
     flushes_itself: bool,
+    updates: WindowUpdates,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
     pub(crate) fn new(stream: S) -> Self {
-        Self(Arc::new(Mutex::new(Inner { stream, gathered: BytesMut::new(), draining: false, flushes_itself: false })))
+        Self(Arc::new(Mutex::new(Inner {
+            stream,
+            gathered: BytesMut::new(),
+            draining: false,
+            flushes_itself: false,
+            updates: WindowUpdates::default(),
+        })))
     }
 
     /// Polls a connection that writes to this socket, and writes what it has gathered.
@@ -75,7 +84,14 @@ impl<S: AsyncWrite + Unpin> Inner<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Pin::new(&mut inner.stream).poll_read(context, into)
+        ready!(inner.updates.poll_pause(context));
+        let before = into.filled().len();
+        let read = Pin::new(&mut inner.stream).poll_read(context, into);
+        match read {
+            Poll::Ready(_) => inner.updates.read(&into.filled()[before..]),
+            Poll::Pending => inner.updates.drained(),
+        }
+        read
     }
 }
 
