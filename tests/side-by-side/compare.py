@@ -7,7 +7,7 @@ import threading, time, zlib
 import yaml
 
 sys.dont_write_bytecode = True
-import hook
+import entered, hook
 from servers import Servers, free_ports, give_up, make_certificate, start_hanse, start_kubernetes
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -125,7 +125,7 @@ class Names:
     def __init__(self, server):
         now = datetime.datetime.now(datetime.timezone.utc)
         self.days = [(now + datetime.timedelta(days)).strftime("%Y-%m-%d") for days in (-1, 0, 1)]
-        self.address = re.compile(re.escape(server.url.geturl()) + r"|127\.0\.0\.1:\d+")
+        self.address = re.compile(re.escape(server.address) + r"|127\.0\.0\.1:\d+")
         self.uids, self.versions = {}, {}
 
     def replace(self, value, key=""):
@@ -188,7 +188,7 @@ def lines(value, path=""):
 
 def below(paths):
     """Tells whether a line stands at or below one of these paths. `*` is anything."""
-    return re.compile("(" + "|".join(re.escape(path).replace(r"\*", ".*") for path in paths) + r")($|: |\.|\[)").match
+    return re.compile("(" + "|".join(["(?!)", *(re.escape(path).replace(r"\*", ".*") for path in paths)]) + r")($|: |\.|\[)").match
 
 
 def compare(step, known, sides):
@@ -243,9 +243,9 @@ def run(wish, scenarios, play, recorded):
     return 2 if total[3] else 1 if total[2] else 0
 
 
-def declare_differences(scenarios):
-    """Adds what differences.yaml says to each step."""
-    for difference in yaml.safe_load((HERE / "differences.yaml").read_text()):
+def declare(scenarios, differences):
+    """Adds the differences that stay to their steps."""
+    for difference in differences:
         for name in difference["steps"].keys() & scenarios.keys():
             for number in difference["steps"][name]:
                 step = scenarios[name]["steps"][number - 1]
@@ -261,32 +261,40 @@ def main():
     path("--scenarios", HERE / "scenarios", "folder of scenarios")
     path("--record", None, "write kube-apiserver's answers to this file")
     path("--replay", None, "compare with the answers in this file: needs no kube-apiserver, and is fast")
+    parser.add_argument("--entered", action="store_true", help="compare with a second kube-apiserver that is mounted by `hanse agent`")
     parser.add_argument("--jobs", default=6, type=int, help="scenarios at a time")
     parser.add_argument("--stay", action="store_true", help="leave the servers to you at the end, until Ctrl-C")
     parser.add_argument("-v", "--verbose", action="store_true", help="show all of kube-apiserver's answers")
     wish = parser.parse_args()
     scenarios = {path.stem: yaml.load(path.read_text().replace("$ns", path.stem), Loader) for path in sorted(wish.scenarios.glob("*.yaml"))
                  if not wish.words or any(word in path.stem for word in wish.words)}
-    declare_differences(scenarios)
+    declare(scenarios, entered.differences(scenarios) if wish.entered else yaml.safe_load((HERE / "differences.yaml").read_text()))
+    if wish.entered and (wish.replay or wish.record):
+        give_up("--entered asks as another user than the recorded answers do: leave out --replay and --record")
     hansed = shutil.which(wish.hansed)
     if not scenarios or not hansed:
         give_up(f"no {wish.hansed}: build it, or name it with --hansed" if scenarios else "no scenario has such a name")
     if not wish.replay and not (wish.programs / "kube-controller-manager").exists():
         give_up(f"no kube-apiserver in {wish.programs}: run build.sh once, or compare with recorded answers (--replay)")
     recorded = json.loads(wish.replay.read_text()) if wish.replay else None
-    known = yaml.safe_load((HERE / "known.yaml").read_text())
+    known = {} if wish.entered else yaml.safe_load((HERE / "known.yaml").read_text())
     sys.setrecursionlimit(10000)  # for deep objects
     threading.stack_size(2**26)
     with tempfile.TemporaryDirectory(prefix="side-by-side-") as folder:
-        servers, port = Servers(pathlib.Path(folder)), free_ports(20)
+        servers, port = Servers(pathlib.Path(folder)), free_ports(50)
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, lambda *_: (servers.stop(), shutil.rmtree(folder), os._exit(130)))  # no step is waited for
         stranger = make_certificate(servers.folder, "hook")
-        values = {"hook": hook.start(port + 19, *stranger), "ca": base64.b64encode(stranger[0].read_bytes()).decode()}
+        values = {"hook": hook.start(port + 49, *stranger), "ca": base64.b64encode(stranger[0].read_bytes()).decode()}
         try:
-            sides = {"hanse": start_hanse(servers, pathlib.Path(hansed).resolve(), port)}
-            if recorded is None:
-                sides["kubernetes"] = start_kubernetes(servers, wish.programs.resolve(), port + 10)
+            hansed, programs = pathlib.Path(hansed).resolve(), wish.programs.resolve()
+            if wish.entered:
+                sides = {"hanse": entered.start_entered(servers, hansed, programs, port),
+                         "kubernetes": entered.start_cluster(servers, programs, port + 40, "kube")}
+            else:
+                sides = {"hanse": start_hanse(servers, hansed, port)}
+                if recorded is None:
+                    sides["kubernetes"] = start_kubernetes(servers, programs, port + 40)
             play = lambda side, name: side in sides and Player(sides[side], name, known, values, stranger).play(scenarios[name])
             status = run(wish, scenarios, play, recorded)
             if wish.stay:
