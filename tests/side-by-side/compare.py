@@ -118,6 +118,7 @@ class Names:
 
     UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
     AGE = re.compile(r"(\d+[smhd]){1,2}")
+    YEARS = re.compile(r"\d+y(\d+d)?")
     CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.*-----END CERTIFICATE-----|LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS[\\w+/=]+", re.DOTALL)
     GENERATED = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{5}(?![\w-])|(?<=\.)(?=\d*[a-f])[0-9a-f]{16}(?![\w-])")  # of objects and events
     TIME = re.compile(r"(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?Z")
@@ -140,6 +141,8 @@ class Names:
             return sorted(items, key=json.dumps) if key in ("managedFields", "causes") else items  # upstream's order is by chance
         if not isinstance(value, str):
             return value
+        if key == "cells" and self.YEARS.fullmatch(value):  # the age of a date in a scenario, which grows after the recording
+            return "<years>"
         hidden = value and key == "continue" or key == "cells" and self.AGE.fullmatch(value)
         return f"<{key}>" if hidden else self.text(value)
 
