@@ -290,6 +290,9 @@ fn answers_are_those_that_were_recorded_of_kube_apiserver() -> Result<()> {
     python.current_dir(project().join("tests/side-by-side")).env("HANSED", hanse_tests::binary::binary("hansed")?);
     let _turn = Federation::turn();
     let output = python.args(["compare.py", "--jobs=1", "--replay=answers.json"]).output()?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    let (said, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    // The table of all scenarios would push the differences out of sight.
+    let differences = said.split("- kube-apiserver, + Hanse").next().unwrap_or_default();
+    ensure!(output.status.success(), "{differences}{errors}");
     Ok(())
 }
