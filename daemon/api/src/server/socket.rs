@@ -4,6 +4,7 @@
 //! call. A watch event is such a frame, and wakes every stream of a connection at once. So a flush only marks bytes as
 //! ready here, and [`Gathering`], which polls the connection, writes them when the runtime has gone through the tasks
 //! that are ready: many events leave in one record. A single answer waits for nothing but that round.
+//! A long answer leaves four records at a time.
 
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
@@ -28,7 +29,7 @@ impl<S> Clone for Socket<S> {
 
 struct Inner<S> {
     stream: S,
-    /// At most [`GATHERED_BYTES_MAX`] bytes and one write of less than [`LARGE_WRITE_BYTES`].
+    /// At most [`BATCH_BYTES`] and a record.
     gathered: BytesMut,
     /// Whether the bytes are on their way out and only the peer is waited for.
     draining: bool,
@@ -65,15 +66,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
 }
 
 impl<S: AsyncWrite + Unpin> Inner<S> {
+    /// Writes some of the first `length` bytes.
+    fn poll_write_gathered(&mut self, context: &mut Context<'_>, length: usize) -> Poll<io::Result<()>> {
+        let written = ready!(Pin::new(&mut self.stream).poll_write(context, &self.gathered[..length]))?;
+        self.gathered.advance(written);
+        Poll::Ready(if written == 0 { Err(io::ErrorKind::WriteZero.into()) } else { Ok(()) })
+    }
+
     /// Writes everything that was gathered.
     fn poll_drain(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.draining = true;
         while !self.gathered.is_empty() {
-            let written = ready!(Pin::new(&mut self.stream).poll_write(context, &self.gathered))?;
-            if written == 0 {
-                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
-            }
-            self.gathered.advance(written);
+            ready!(self.poll_write_gathered(context, self.gathered.len()))?;
+        }
+        // A connection that has had a long answer does not keep the room for one.
+        if self.gathered.try_reclaim(BATCH_BYTES) {
+            self.gathered = BytesMut::new();
         }
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         self.draining = false;
@@ -106,24 +114,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut inner = self.inner();
-        let length = parts.iter().map(|part| part.len()).sum();
-        let large = length >= LARGE_WRITE_BYTES;
-        if inner.gathered.len() >= GATHERED_BYTES_MAX || (large && !inner.gathered.is_empty()) {
-            ready!(inner.poll_drain(context))?;
+        while inner.gathered.len() >= BATCH_BYTES {
+            ready!(inner.poll_write_gathered(context, BATCH_BYTES))?;
         }
-        if large {
-            // A copy would cost more than a record of its own does.
-            return Pin::new(&mut inner.stream).poll_write_vectored(context, parts);
+        let before = inner.gathered.len();
+        let length = parts.iter().map(|part| part.len()).sum::<usize>();
+        if before + length > RECORD_BYTES {
+            inner.gathered.reserve(BATCH_BYTES + RECORD_BYTES - before);
         }
-        parts.iter().for_each(|part| inner.gathered.extend_from_slice(part));
-        Poll::Ready(Ok(length))
+        for part in parts {
+            let room = BATCH_BYTES + RECORD_BYTES - inner.gathered.len();
+            inner.gathered.extend_from_slice(&part[..part.len().min(room)]);
+        }
+        Poll::Ready(Ok(inner.gathered.len() - before))
     }
 
     fn is_write_vectored(&self) -> bool {
         true
     }
 
-    /// Done by [`Gathering`]. Where nothing is gathered, the stream itself may still hold a large write.
+    /// Done by [`Gathering`]. Where nothing is gathered, the stream itself may still hold a batch.
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.inner();
         if inner.flushes_itself {
@@ -206,10 +216,10 @@ where
     }
 }
 
-/// One TLS record.
-const GATHERED_BYTES_MAX: usize = 16 << 10;
-/// Writes of this size are not copied.
-const LARGE_WRITE_BYTES: usize = 8 << 10;
+/// The most that one TLS record carries (RFC 8446 §5.1).
+const RECORD_BYTES: usize = 16 << 10;
+/// The most that rustls takes in one write (`DEFAULT_BUFFER_LIMIT`), and so sends with one system call.
+const BATCH_BYTES: usize = 4 * RECORD_BYTES;
 
 #[cfg(test)]
 mod tests {
@@ -229,7 +239,7 @@ mod tests {
         let expected = sent.clone();
         let connection = Box::pin(async move {
             let mut rest = sent.as_slice();
-            for size in [1, 300, 9, 16_000, 8_191, 8_192, 20_000, 5, 40_000].into_iter().cycle() {
+            for size in [1, 300, 9, 16_000, 8_191, 100_000, 20_000, 5, 40_000].into_iter().cycle() {
                 let (now, later) = rest.split_at(rest.len().min(size));
                 writer.write_all(now).await?;
                 writer.flush().await?;
