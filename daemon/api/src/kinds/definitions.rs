@@ -19,6 +19,8 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Precondition};
+use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -274,9 +276,10 @@ impl Definitions {
         if let Some(known) = self.known.get(&place) {
             return known;
         }
-        let definition = parsed(&object.bytes()).unwrap_or_default();
-        let compiled = self.compile(key, &definition);
-        let holder = compiled.as_ref().map_or_else(|| holder_of(&definition), |compiled| Arc::clone(&compiled.holder));
+        let bytes = object.bytes();
+        let compiled = self.compile(key, &bytes);
+        let unserved = || holder_of(&parsed(&bytes).unwrap_or_default());
+        let holder = compiled.as_ref().map_or_else(unserved, |compiled| Arc::clone(&compiled.holder));
         let known = Known { holder, compiled };
         self.known.put(place, known.clone());
         known
@@ -300,22 +303,33 @@ impl Definitions {
         holders
     }
 
-    fn compile(&self, key: &Key, definition: &Value) -> Option<Arc<Compiled>> {
-        let spec = served_spec(definition)?;
-        let digest: Digested = Sha256::digest(spec.to_string()).into();
+    /// Nothing when the definition is not established. The schemas of one that is compiled already are not parsed.
+    fn compile(&self, key: &Key, stored: &[u8]) -> Option<Arc<Compiled>> {
+        let Stored { spec, status } = serde_json::from_slice(stored).ok()?;
+        let mut definition = Value::from_iter([("status", status)]);
+        if !status::is_true(&definition, status::ESTABLISHED) {
+            return None;
+        }
+        let names = definition["status"]["acceptedNames"].clone();
+        let digest: Digested = Sha256::new_with_prefix(spec.get()).chain_update(names.to_string()).finalize().into();
         let mut by_content = self.by_content.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(compiled) = by_content.get(&digest).and_then(Weak::upgrade) {
             return Some(compiled);
         }
         drop(by_content);
-        let kinds = match Definition::compile(&spec) {
+        let mut spec = parsed(spec.get().as_bytes()).ok().filter(Value::is_object)?;
+        if names.is_object() {
+            spec["names"] = names;
+        }
+        definition["spec"] = spec;
+        let kinds = match Definition::compile(&definition["spec"]) {
             Ok(definition) => definition.kinds(),
             Err(error) => {
                 tracing::error!(definition = key.name(), %error, "a stored definition cannot be compiled");
                 return None;
             }
         };
-        let compiled = Arc::new(Compiled { digest, kinds, holder: holder_of(definition) });
+        let compiled = Arc::new(Compiled { digest, kinds, holder: holder_of(&definition) });
         by_content = self.by_content.lock().unwrap_or_else(PoisonError::into_inner);
         if by_content.len() >= 2 * DEFINITIONS_CACHED {
             by_content.retain(|_, compiled| compiled.strong_count() > 0);
@@ -394,14 +408,10 @@ pub(crate) struct Settled {
     pub(crate) lock: Option<ClusterLock>,
 }
 
-/// The spec of an established definition, with the names that were accepted; nothing when it is not established.
-fn served_spec(definition: &Value) -> Option<Value> {
-    if !status::is_true(definition, status::ESTABLISHED) {
-        return None;
-    }
-    let mut spec = definition["spec"].clone();
-    if let Some(names) = definition["status"]["acceptedNames"].as_object() {
-        spec["names"] = Value::Object(names.clone());
-    }
-    Some(spec)
+/// The parts of a stored definition that say what it serves.
+#[derive(Deserialize)]
+struct Stored<'a> {
+    #[serde(borrow)]
+    spec: &'a RawValue,
+    status: Value,
 }
