@@ -298,9 +298,10 @@ impl Subscription {
             drop(ring);
             return self.scan();
         }
-        let behind = ring.events.partition_point(|event| event.revision <= self.position);
-        let events: Vec<_> =
-            ring.events.iter().skip(behind).filter(|event| self.scope.contains(&event.key)).cloned().collect();
+        // A watcher that keeps up has missed only the last few.
+        let new = ring.events.iter().rev().take_while(|event| event.revision > self.position).count();
+        let new = ring.events.range(ring.events.len() - new..);
+        let events: Vec<_> = new.filter(|event| self.scope.contains(&event.key)).cloned().collect();
         let last = ring.events.back().map_or(tip, |event| event.revision.max(tip));
         drop(ring);
         self.position = self.position.max(last);

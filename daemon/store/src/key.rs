@@ -259,9 +259,13 @@ impl Scope {
     /// Whether the object at the key belongs to the scope.
     #[must_use]
     pub fn contains(&self, key: &Key) -> bool {
-        key.resource() == self.resource
-            && self.cluster.as_ref().is_none_or(|cluster| cluster.as_str() == key.part(1))
-            && self.namespace.as_ref().is_none_or(|namespace| namespace == key.namespace())
+        let parts =
+            [Some(self.resource.as_str()), self.cluster.as_ref().map(ClusterId::as_str), self.namespace.as_deref()];
+        let behind = parts.into_iter().try_fold(key.as_bytes(), |rest, part| {
+            let (own, rest) = rest.split_at(memchr::memchr(NUL, rest)?);
+            part.is_none_or(|part| part.as_bytes() == own).then(|| &rest[1..])
+        });
+        behind.is_some()
     }
 }
 
