@@ -11,7 +11,7 @@ use imbl::Vector;
 
 use crate::key::{Key, Scope};
 use crate::object::{Draft, Object};
-use crate::piece::{Body, Pool};
+use crate::piece::Pool;
 use retained::Retained;
 
 /// What happened to an object.
@@ -50,7 +50,6 @@ pub struct Event {
     pub previous: Option<Arc<Object>>,
     /// The group's revision since this event, and of no other event.
     pub revision: Revision,
-    line: Option<Bytes>,
 }
 
 impl Event {
@@ -62,41 +61,25 @@ impl Event {
         (revision, pool): (Revision, &Pool),
     ) -> Option<Self> {
         let kind = if previous.is_some() { EventKind::Modified } else { EventKind::Added };
-        let (object, line) = Object::announced(draft, revision, kind, (pool, &key))?;
-        Some(Self { kind, key, object: Arc::new(object), previous, revision, line })
+        let object = Object::announced(draft, revision, kind, (pool, &key))?;
+        Some(Self { kind, key, object: Arc::new(object), previous, revision })
     }
 
     /// The object at the key goes.
     pub(crate) fn deleted(key: Key, previous: Arc<Object>, revision: Revision) -> Self {
-        let (object, line) = previous.farewell(revision);
-        Self {
-            kind: EventKind::Deleted,
-            key,
-            object: Arc::new(object),
-            previous: Some(previous),
-            revision,
-            line: Some(line),
-        }
+        let object = Arc::new(previous.farewell(revision));
+        Self { kind: EventKind::Deleted, key, object, previous: Some(previous), revision }
     }
 
-    /// The event as one line of a watch: `{"type":"ADDED","object":{..}}` and a line feed. Watchers share it, unless the object has a skeleton, or is large and has left the window.
+    /// The event as one line of a watch: `{"type":"ADDED","object":{..}}` and a line feed. Watchers share it, unless the object has a skeleton.
     #[must_use]
     pub fn line(&self) -> Bytes {
-        self.line.clone().unwrap_or_else(|| self.object.line(self.kind))
+        self.object.body.line(self.kind)
     }
 
-    /// The event without the line of a large object, which is a second copy of it. Few watchers come for an old event.
-    fn lean(self: Arc<Self>) -> Arc<Self> {
-        if matches!(self.object.body, Body::Cut(_)) {
-            Arc::new(Self { line: None, ..Self::clone(&self) })
-        } else {
-            self
-        }
-    }
-
-    /// What the event counts for in the window's limit: its key and its line, once.
+    /// What the event counts for in the window's limit: its key and its object, once.
     fn bytes(&self) -> usize {
-        self.key.as_bytes().len() + self.line.as_ref().map_or_else(|| self.object.size(), Bytes::len)
+        self.key.as_bytes().len() + self.object.size()
     }
 }
 
@@ -154,7 +137,7 @@ impl History {
             let Some(event) = self.events.pop_front() else { break };
             self.bytes -= event.bytes();
             self.oldest = event.revision;
-            self.retained.push(event.lean(), self.limits.retained_bytes_max);
+            self.retained.push(event, self.limits.retained_bytes_max);
         }
     }
 
@@ -270,17 +253,14 @@ mod tests {
     }
 
     #[test]
-    fn a_large_event_that_leaves_the_window_drops_its_line_and_says_the_same() {
-        let bytes = format!(r#"{{"metadata":{{"resourceVersion":""}},"data":"{}"}}"#, "x".repeat(20_000));
-        let draft = Draft { bytes: bytes.into(), revision_at: 32, ..Draft::default() };
-        let large = Arc::new(Event::put(event(2).key.clone(), draft, None, (Revision(2), &Pool::default())).unwrap());
-        let mut history =
-            History::new(Revision(1), HistoryLimits { history_events_max: 1, ..HistoryLimits::default() });
-        history.push(Arc::clone(&large));
-        history.push(event(3));
-        history.check();
-        let retained = history.retained.after("root", "configmaps", Revision(1)).unwrap().next().unwrap();
-        assert_eq!((&retained.line, retained.line()), (&None, large.line()));
+    fn watchers_share_the_line_of_a_large_object() {
+        let object =
+            |revision| format!(r#"{{"metadata":{{"resourceVersion":"{revision}"}},"data":"{}"}}"#, "x".repeat(20_000));
+        let draft = Draft { bytes: object("").into(), revision_at: 32, ..Draft::default() };
+        let large = Event::put(event(2).key.clone(), draft, None, (Revision(2), &Pool::default())).unwrap();
+        let line = large.line();
+        assert_eq!(line, format!("{{\"type\":\"ADDED\",\"object\":{}}}\n", object("2")));
+        assert_eq!(large.line().as_ptr(), line.as_ptr());
     }
 
     #[test]

@@ -14,9 +14,6 @@ use crate::piece::{Body, Pool};
 /// Labels as pairs, sorted by key, so that a selector needs no look into the JSON.
 pub type Labels = Box<[(Box<str>, Box<str>)]>;
 
-/// Labels that other objects may hold, too.
-pub(crate) type SharedLabels = Arc<[(Box<str>, Box<str>)]>;
-
 /// Uids of an object's owners, sorted, each once: what the index of dependents is made from.
 pub type Owners = Box<[Box<str>]>;
 
@@ -58,10 +55,16 @@ pub struct Object {
     pub(crate) revision: Revision,
     pub(crate) body: Body,
     pub(crate) revision_at: u32,
-    pub(crate) labels: SharedLabels,
+    pub(crate) relations: Arc<Relations>,
     pub(crate) deleting: bool,
-    pub(crate) owners: Owners,
     pub(crate) held: bool,
+}
+
+/// What an object is found by. Other objects may hold it, too.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Relations {
+    pub(crate) labels: Labels,
+    pub(crate) owners: Owners,
 }
 
 impl Object {
@@ -70,37 +73,31 @@ impl Object {
     pub fn new(draft: &Draft, revision: Revision) -> Option<Self> {
         let bytes = draft.at(revision)?;
         let Draft { revision_at, labels, deleting, owners, held, .. } = draft.clone();
-        Some(Self { revision, body: Body::Whole(bytes), revision_at, labels: labels.into(), deleting, owners, held })
+        let relations = Arc::new(Relations { labels, owners });
+        Some(Self { revision, body: Body::Whole(bytes), revision_at, relations, deleting, held })
     }
 
-    /// As [`Object::new`], and the line that watchers are sent. A small object's bytes are a part of the line's: there is
-    /// one copy of them in memory, however many readers and watchers hold it. A large one's are shared with equal objects,
-    /// and the line goes with the window. One with a skeleton has no line: it would take what the skeleton saves.
+    /// As [`Object::new`], for an event of this kind. The object shares with others what the pool finds.
     pub(crate) fn announced(
         draft: Draft,
         revision: Revision,
         kind: EventKind,
         (pool, key): (&Pool, &Key),
-    ) -> Option<(Self, Option<Bytes>)> {
-        let at = draft.place()?;
-        let (line, bytes) = announce(kind, &draft.bytes[..at], revision, &draft.bytes[at..]);
+    ) -> Option<Self> {
+        let (before, after) = draft.bytes.split_at(draft.place()?);
+        let own = Body::in_line(kind, [before, revision.to_string().as_bytes(), after]);
+        let body = pool.shared(key, &own.joined()).unwrap_or(own);
         let Draft { revision_at, labels, deleting, owners, held, .. } = draft;
-        let body = pool.filled(key, &bytes).unwrap_or_else(|| pool.body(bytes));
-        let line = Some(line).filter(|_| !matches!(body, Body::Filled(..)));
-        Some((Self { revision, body, revision_at, labels: pool.labels(labels), deleting, owners, held }, line))
+        let relations = pool.relations(Relations { labels, owners });
+        Some(Self { revision, body, revision_at, relations, deleting, held })
     }
 
-    /// The line of an event that keeps none.
-    pub(crate) fn line(&self, kind: EventKind) -> Bytes {
-        [LINE_START, kind.as_str().as_bytes(), LINE_MIDDLE, &self.bytes(), LINE_END].concat().into()
-    }
-
-    /// The same object under another revision, and the line that watchers are sent when it is deleted.
-    pub(crate) fn farewell(&self, revision: Revision) -> (Self, Bytes) {
+    /// The same object under the revision of its deletion.
+    pub(crate) fn farewell(&self, revision: Revision) -> Self {
         let old = self.bytes();
         let (before, after) = self.around_revision(&old);
-        let (line, bytes) = announce(EventKind::Deleted, before, revision, after);
-        (Self { revision, body: Body::Whole(bytes), ..self.clone() }, line)
+        let body = Body::in_line(EventKind::Deleted, [before, revision.to_string().as_bytes(), after]);
+        Self { revision, body, relations: Arc::clone(&self.relations), ..*self }
     }
 
     /// The object without its revision, as a transaction would bring it.
@@ -109,8 +106,8 @@ impl Object {
         let bytes = self.bytes();
         let (before, after) = self.around_revision(&bytes);
         let bytes = Bytes::from([before, after].concat());
-        let Self { revision_at, labels, deleting, owners, held, .. } = self.clone();
-        Draft { bytes, revision_at, labels: Box::from(&*labels), deleting, owners, held }
+        let Relations { labels, owners } = Relations::clone(&self.relations);
+        Draft { bytes, revision_at: self.revision_at, labels, deleting: self.deleting, owners, held: self.held }
     }
 
     /// Whether the object is what the draft would make, but for the revision.
@@ -123,8 +120,8 @@ impl Object {
             && draft.bytes.len() == before.len() + after.len()
             && draft.bytes.starts_with(before)
             && draft.bytes.ends_with(after)
-            && *self.labels == *draft.labels
-            && self.owners == draft.owners
+            && self.relations.labels == draft.labels
+            && self.relations.owners == draft.owners
             && self.held == draft.held
     }
 
@@ -157,13 +154,14 @@ impl Object {
     /// `metadata.labels`, sorted by key.
     #[must_use]
     pub fn labels(&self) -> &[(Box<str>, Box<str>)] {
-        &self.labels
+        &self.relations.labels
     }
 
     /// The value of one label.
     #[must_use]
     pub fn label(&self, key: &str) -> Option<&str> {
-        Some(&self.labels[self.labels.binary_search_by(|(own, _)| (**own).cmp(key)).ok()?].1)
+        let labels = self.labels();
+        Some(&labels[labels.binary_search_by(|(own, _)| (**own).cmp(key)).ok()?].1)
     }
 
     /// Whether `metadata.deletionTimestamp` is set.
@@ -175,7 +173,7 @@ impl Object {
     /// Uids of the owners that `metadata.ownerReferences` names, sorted, each once. One that is longer than any object's
     /// uid is cut.
     pub fn owners(&self) -> impl ExactSizeIterator<Item = &str> {
-        self.owners.iter().map(|uid| &**uid)
+        self.relations.owners.iter().map(|uid| &**uid)
     }
 
     /// Whether it waits for the garbage collector: its deletion has begun, and the finalizer `foregroundDeletion` or
@@ -253,21 +251,6 @@ const BEFORE_UID: &[u8] = b"\"uid\":\"";
 /// As above.
 const BEHIND_UID: &[u8] = b"\",\"resourceVersion\":\"";
 
-/// Writes `{"type":"ADDED","object":<object>}` and a line feed; returns it and the part that is the object.
-fn announce(kind: EventKind, before: &[u8], revision: Revision, after: &[u8]) -> (Bytes, Bytes) {
-    let digits = revision.to_string();
-    let start = LINE_START.len() + kind.as_str().len() + LINE_MIDDLE.len();
-    let end = start + before.len() + digits.len() + after.len();
-    let parts = [LINE_START, kind.as_str().as_bytes(), LINE_MIDDLE, before, digits.as_bytes(), after, LINE_END];
-    let line = Bytes::from(parts.concat());
-    let object = line.slice(start..end);
-    (line, object)
-}
-
-const LINE_START: &[u8] = b"{\"type\":\"";
-const LINE_MIDDLE: &[u8] = b"\",\"object\":";
-const LINE_END: &[u8] = b"}\n";
-
 #[cfg(test)]
 mod tests {
     use super::{Draft, Object, take_over};
@@ -339,15 +322,16 @@ mod tests {
 
     #[test]
     fn the_watch_line_and_the_object_share_their_bytes() {
-        let (object, line) =
+        let object =
             Object::announced(draft(), Revision(7), EventKind::Added, (&Pool::default(), &super::Key::lowest()))
                 .unwrap();
-        let line = line.unwrap();
+        let line = object.body.line(EventKind::Added);
         let bytes = object.bytes();
         let text = std::str::from_utf8(&bytes).unwrap();
         assert_eq!(line, format!("{{\"type\":\"ADDED\",\"object\":{text}}}\n"));
         assert_eq!(Some(bytes.as_ptr()), line.get(25..).map(<[u8]>::as_ptr));
-        let (gone, line) = object.farewell(Revision(12));
+        let gone = object.farewell(Revision(12));
+        let line = gone.body.line(EventKind::Deleted);
         assert_eq!(gone.revision(), Revision(12));
         assert!(line.starts_with(br#"{"type":"DELETED","object":{"metadata":{"name":"a","resourceVersion":"12"}}}"#));
     }

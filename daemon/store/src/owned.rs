@@ -37,7 +37,7 @@ impl Dependent {
 impl Owned {
     /// The object at the key is another one, has come, or has gone.
     pub(crate) fn replace(&mut self, key: &Key, old: Option<&Object>, new: Option<&Object>) {
-        if old.map(|old| &old.owners) != new.map(|new| &new.owners) {
+        if old.map(|old| &old.relations.owners) != new.map(|new| &new.relations.owners) {
             for uid in old.into_iter().flat_map(Object::owners) {
                 self.dependents.remove(&Dependent { owner: owner(key.cluster_str(), uid), key: key.clone() });
             }

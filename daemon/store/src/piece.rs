@@ -10,8 +10,10 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
 
+use crate::history::EventKind;
 use crate::key::Key;
-use crate::object::{Labels, SharedLabels};
+use crate::line::{self, InFlight};
+use crate::object::Relations;
 use crate::skeleton;
 
 /// Objects of as many bytes are cut. Most are smaller, and cost what they did: one allocation, and no copy when they are
@@ -27,32 +29,57 @@ const CUT_MASK: u64 = ((1 << 10) - 1) << 54;
 const SWEEP_PIECES_MIN: usize = 4_096;
 /// Skeletons that are tried before an object is taken apart. A new workspace has eight.
 const RECENT_SKELETONS_MAX: usize = 16;
-/// Sets of labels that are remembered, and the labels in one.
-const LABEL_SETS_MAX: usize = 256;
-const SHARED_LABELS_MAX: usize = 32;
+/// Relations that are remembered, and the labels and owners in one.
+const RELATIONS_MAX: usize = 256;
+const SHARED_PARTS_MAX: usize = 32;
 
 /// Bytes, whole or in pieces.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) enum Body {
     /// In one place.
     Whole(Bytes),
-    /// In pieces that others may hold, too.
-    Cut(Box<[Arc<Piece>]>),
+    /// Inside the line of their event: there is one copy of them, however many readers and watchers hold it.
+    Line(Bytes, EventKind),
+    /// In pieces that others may hold, too, with the line of their event.
+    Cut(Box<[Arc<Piece>]>, InFlight),
     /// A [`skeleton`] that others may hold, too, and its values.
     Filled(Arc<Piece>, Box<[u8]>),
 }
 
 /// A part of some objects' bytes.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct Piece(Box<[u8]>);
 
+impl PartialEq for Body {
+    fn eq(&self, other: &Self) -> bool {
+        self.joined() == other.joined()
+    }
+}
+
+impl Eq for Body {}
+
 impl Body {
+    /// The bytes that the parts make, for an event of this kind.
+    pub(crate) fn in_line(kind: EventKind, parts: [&[u8]; 3]) -> Self {
+        Self::Line(line::of(kind.as_str(), parts.into_iter()).into(), kind)
+    }
+
+    /// The line of the one event that these bytes belong to. Watchers share it, unless the bytes have a skeleton.
+    pub(crate) fn line(&self, kind: EventKind) -> Bytes {
+        match self {
+            Self::Line(line, _) => line.clone(),
+            Self::Cut(pieces, line) => line.get(|| line::of(kind.as_str(), pieces.iter().map(|piece| &*piece.0))),
+            Self::Whole(_) | Self::Filled(..) => line::of(kind.as_str(), std::iter::once(&*self.joined())).into(),
+        }
+    }
+
     /// The bytes. Without a copy when they are in one place.
     pub(crate) fn joined(&self) -> Bytes {
         match self {
             Self::Whole(bytes) => bytes.clone(),
+            Self::Line(line, kind) => line.slice(line::object(kind.as_str(), line.len())),
             Self::Filled(shared, values) => skeleton::join(&shared.0, values).into(),
-            Self::Cut(pieces) => {
+            Self::Cut(pieces, _) => {
                 let mut bytes = Vec::with_capacity(self.len());
                 pieces.iter().for_each(|piece| bytes.extend_from_slice(&piece.0));
                 bytes.into()
@@ -63,8 +90,8 @@ impl Body {
     /// The first bytes, at least as many as asked for when there are as many.
     pub(crate) fn start(&self, length: usize) -> Bytes {
         match self {
-            Self::Whole(_) | Self::Filled(..) => self.joined(),
-            Self::Cut(pieces) => {
+            Self::Whole(_) | Self::Line(..) | Self::Filled(..) => self.joined(),
+            Self::Cut(pieces, _) => {
                 let mut bytes = Vec::new();
                 for piece in pieces {
                     if bytes.len() >= length {
@@ -81,8 +108,9 @@ impl Body {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Whole(bytes) => bytes.len(),
+            Self::Line(line, kind) => line::object(kind.as_str(), line.len()).len(),
             Self::Filled(shared, values) => skeleton::length(&shared.0, values),
-            Self::Cut(pieces) => pieces.iter().map(|piece| piece.0.len()).sum(),
+            Self::Cut(pieces, _) => pieces.iter().map(|piece| piece.0.len()).sum(),
         }
     }
 }
@@ -100,12 +128,12 @@ struct Known {
     /// The number of pieces at which those that are gone are forgotten.
     sweep_at: usize,
     /// Of the last objects.
-    labels: BTreeSet<SharedLabels>,
+    relations: BTreeSet<Arc<Relations>>,
 }
 
 impl Pool {
     /// The body of an object that every workspace has alike; nothing for other objects.
-    pub(crate) fn filled(&self, key: &Key, bytes: &[u8]) -> Option<Body> {
+    fn filled(&self, key: &Key, bytes: &[u8]) -> Option<Body> {
         if !skeleton::is_repeated(key) {
             return None;
         }
@@ -122,31 +150,36 @@ impl Pool {
         Some(Body::Filled(shared, values))
     }
 
-    /// Objects that come one after the other often have the same few labels.
-    pub(crate) fn labels(&self, labels: Labels) -> SharedLabels {
-        if labels.len() > SHARED_LABELS_MAX {
-            return labels.into();
+    /// Objects that come one after the other often have the same few labels and owners.
+    pub(crate) fn relations(&self, relations: Relations) -> Arc<Relations> {
+        if relations.labels.len() + relations.owners.len() > SHARED_PARTS_MAX {
+            return Arc::new(relations);
         }
-        let known = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).labels;
-        known.get(&*labels).cloned().unwrap_or_else(|| {
-            if known.len() == LABEL_SETS_MAX {
+        let known = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).relations;
+        known.get(&relations).cloned().unwrap_or_else(|| {
+            if known.len() == RELATIONS_MAX {
                 known.clear();
             }
-            let labels = SharedLabels::from(labels);
-            known.insert(Arc::clone(&labels));
-            labels
+            let relations = Arc::new(relations);
+            known.insert(Arc::clone(&relations));
+            relations
         })
     }
 
-    /// Small bytes as they are, large ones in pieces.
-    pub(crate) fn body(&self, bytes: Bytes) -> Body {
+    /// The bytes in the form in which they share the most with others; nothing for bytes that share nothing.
+    pub(crate) fn shared(&self, key: &Key, bytes: &[u8]) -> Option<Body> {
+        self.filled(key, bytes).or_else(|| self.cut(bytes))
+    }
+
+    /// Large bytes in pieces; nothing for small ones.
+    fn cut(&self, bytes: &[u8]) -> Option<Body> {
         if bytes.len() < CUT_BYTES_MIN {
-            return Body::Whole(bytes);
+            return None;
         }
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let pieces = Cuts(&bytes).map(|piece| known.piece(piece)).collect();
+        let pieces = Cuts(bytes).map(|piece| known.piece(piece)).collect();
         known.sweep();
-        Body::Cut(pieces)
+        Some(Body::Cut(pieces, InFlight::default()))
     }
 
     /// How many different pieces are held.
@@ -237,12 +270,10 @@ mod tests {
     #[test]
     fn small_bytes_are_not_touched_and_large_ones_come_back_as_they_were() {
         let pool = Pool::default();
-        let small = Bytes::from(text(1, CUT_BYTES_MIN - 1));
-        let body = pool.body(small.clone());
-        assert_eq!(body.joined().as_ptr(), small.as_ptr());
+        assert!(pool.cut(&text(1, CUT_BYTES_MIN - 1)).is_none());
         let large = Bytes::from(text(1, 300_000));
-        let body = pool.body(large.clone());
-        assert!(matches!(&body, Body::Cut(pieces) if pieces.len() > 50));
+        let body = pool.cut(&large).unwrap();
+        assert!(matches!(&body, Body::Cut(pieces, _) if pieces.len() > 50));
         assert_eq!((body.joined(), body.len()), (large.clone(), large.len()));
         assert!(large.starts_with(&body.start(5_000)) && body.start(5_000).len() >= 5_000);
         assert_eq!(body.start(1_000_000), large);
@@ -254,7 +285,7 @@ mod tests {
         let tail = text(7, 200_000);
         let copy = |number: u64| {
             let head = format!(r#"{{"metadata":{{"name":"x","uid":"{number:036}","resourceVersion":"{number}"}},"#);
-            pool.body(Bytes::from([head.as_bytes(), &tail].concat()))
+            pool.cut(&[head.as_bytes(), &tail].concat()).unwrap()
         };
         let first = copy(0);
         let once = pool.held();
@@ -263,7 +294,7 @@ mod tests {
         drop((first, others));
         assert_eq!(pool.held(), 0);
         for number in 0..SWEEP_PIECES_MIN as u64 / 3 {
-            drop(pool.body(Bytes::from(text(number, CUT_BYTES_MIN))));
+            drop(pool.cut(&text(number, CUT_BYTES_MIN)).unwrap());
         }
         assert!(pool.0.lock().unwrap().pieces.len() <= SWEEP_PIECES_MIN + 64);
     }

@@ -15,7 +15,8 @@ use crate::content::Changes;
 use crate::format::{self, TooNew};
 use crate::history::{History, HistoryLimits};
 use crate::key::{Key, Scope};
-use crate::object::{Draft, Object};
+use crate::object::{Draft, Object, Relations};
+use crate::piece::Body;
 use crate::reservation::{RESERVATIONS_MAX, Reservation};
 use crate::restored::Restored;
 use crate::staged::{STAGED_BYTES_MAX, STAGES_MAX, Staged, staged_bytes};
@@ -308,11 +309,13 @@ impl Loading {
         }
         let object = Object {
             revision: Revision(revision),
-            body: state.pool.filled(&key, bytes.0).unwrap_or_else(|| state.pool.body(Bytes::copy_from_slice(bytes.0))),
+            body: state.pool.shared(&key, bytes.0).unwrap_or_else(|| Body::Whole(Bytes::copy_from_slice(bytes.0))),
             revision_at,
-            labels: state.pool.labels(labels.iter().map(|(key, value)| (Box::from(*key), Box::from(*value))).collect()),
+            relations: state.pool.relations(Relations {
+                labels: labels.iter().map(|(key, value)| (Box::from(*key), Box::from(*value))).collect(),
+                owners: owners.iter().map(|uid| Box::from(*uid)).collect(),
+            }),
             deleting,
-            owners: owners.iter().map(|uid| Box::from(*uid)).collect(),
             held,
         };
         state.content.add(&key, object.size(), object.revision);
