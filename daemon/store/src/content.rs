@@ -1,6 +1,8 @@
 //! How many objects there are of what, and where: so that a whole logical cluster or namespace is found without a
 //! look at anybody else's objects.
 
+mod counts;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,14 +11,14 @@ use imbl::OrdMap;
 use smol_str::SmolStr;
 
 use crate::key::{Key, Scope};
+use counts::{Count, Counts};
 
 /// Numbers of objects, and when they changed. An entry that would be zero is absent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Content {
     /// Of the whole group, by resource.
     totals: OrdMap<Arc<str>, u64>,
-    /// Each sorted by resource.
-    places: OrdMap<Place, Arc<[Count]>>,
+    places: OrdMap<Place, Counts>,
     /// When a logical cluster last lost its last object of some resource: what is known of the changes of all resources
     /// that it holds nothing of, in one number.
     emptied: OrdMap<SmolStr, Revision>,
@@ -25,17 +27,6 @@ pub(crate) struct Content {
 /// A logical cluster, and a namespace or [`WHOLE`].
 type Place = (SmolStr, SmolStr);
 const WHOLE: &str = "";
-
-/// What there is of one resource in one place.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Count {
-    resource: Arc<str>,
-    number: u64,
-    /// Of the objects' JSON; kept for logical clusters only.
-    bytes: u64,
-    /// Revision of the last event of the resource; kept for logical clusters only.
-    changed: Revision,
-}
 
 /// What a logical cluster holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -60,19 +51,16 @@ impl Content {
         self.raise(place(cluster, WHOLE), Count { resource, number: 1, bytes: size as u64, changed: revision });
     }
 
-    fn raise(&mut self, place: Place, by: Count) {
+    fn raise(&mut self, place: Place, mut by: Count) {
         let Some(counts) = self.places.get_mut(&place) else {
-            return drop(self.places.insert(place, Arc::from([by])));
+            return drop(self.places.insert(place, Counts::Few(Arc::from([by]))));
         };
-        match position(counts, &by.resource) {
-            Ok(at) => {
-                let count = &mut Arc::make_mut(counts)[at];
-                count.number += by.number;
-                count.bytes += by.bytes;
-                count.changed = count.changed.max(by.changed);
-            }
-            Err(at) => *counts = counts[..at].iter().cloned().chain([by]).chain(counts[at..].iter().cloned()).collect(),
+        if let Some(count) = counts.get(&by.resource) {
+            by.number += count.number;
+            by.bytes += count.bytes;
+            by.changed = by.changed.max(count.changed);
         }
+        counts.set(by);
     }
 
     /// The object at the key has been replaced, by the event of the revision.
@@ -82,10 +70,10 @@ impl Content {
     pub(crate) fn change(&mut self, key: &Key, (before, after): (usize, usize), revision: Revision) {
         let [resource, cluster, ..] = key.parts();
         let counts = self.places.get_mut(&place(cluster, WHOLE)).expect("each object is counted");
-        let at = position(counts, resource).expect("each object is counted");
-        let count = &mut Arc::make_mut(counts)[at];
+        let mut count = counts.get(resource).expect("each object is counted").clone();
         count.bytes = count.bytes + after as u64 - before as u64;
         count.changed = count.changed.max(revision);
+        counts.set(count);
     }
 
     /// The object at the key has gone, by the event of the revision.
@@ -110,12 +98,11 @@ impl Content {
     /// Returns how many are left.
     fn lower(&mut self, place: &Place, resource: &str) -> u64 {
         let counts = self.places.get_mut(place).expect("each object is counted");
-        let at = position(counts, resource).expect("each object is counted");
-        let left = counts[at].number - 1;
-        match (left, counts.len()) {
-            (0, 1) => drop(self.places.remove(place)),
-            (0, _) => *counts = counts[..at].iter().chain(&counts[at + 1..]).cloned().collect(),
-            _ => Arc::make_mut(counts)[at].number = left,
+        let count = counts.get(resource).expect("each object is counted").clone();
+        let left = count.number - 1;
+        counts.set(Count { number: left, ..count });
+        if counts.len() == 0 {
+            self.places.remove(place);
         }
         left
     }
@@ -146,10 +133,7 @@ impl Content {
 
     /// What a logical cluster holds.
     pub(crate) fn usage(&self, cluster: &ClusterId) -> Usage {
-        self.at(cluster, WHOLE).iter().fold(Usage::default(), |sum, count| Usage {
-            objects: sum.objects + count.number,
-            bytes: sum.bytes + count.bytes,
-        })
+        self.at(cluster, WHOLE).map(Counts::usage).unwrap_or_default()
     }
 
     /// When what changed, for a snapshot: every logical cluster that holds anything or has lost anything, in order.
@@ -171,15 +155,16 @@ impl Content {
     /// Takes back what [`Content::changes`] gave, for one logical cluster whose objects are counted already. Whether it
     /// can be true, in a state of the given revision.
     pub(crate) fn restore(&mut self, changes: &Changes<'_>, newest: Revision) -> bool {
-        let counts = self.places.get_mut(&place(changes.cluster, WHOLE)).map(Arc::make_mut).unwrap_or_default();
-        if counts.len() != changes.resources.len() {
+        let mut none = Counts::default();
+        let counts = self.places.get_mut(&place(changes.cluster, WHOLE)).unwrap_or(&mut none);
+        if !counts.iter().map(|count| &*count.resource).eq(changes.resources.iter().map(|(resource, _)| *resource)) {
             return false;
         }
-        for (count, (resource, changed)) in counts.iter_mut().zip(&changes.resources) {
-            if *count.resource != **resource || !(count.changed..=newest).contains(changed) {
-                return false;
+        for &(resource, changed) in &changes.resources {
+            match counts.get(resource).filter(|count| (count.changed..=newest).contains(&changed)) {
+                Some(count) => counts.set(Count { changed, ..count.clone() }),
+                None => return false,
             }
-            count.changed = *changed;
         }
         if changes.emptied != Revision::default() {
             self.emptied.insert(changes.cluster.into(), changes.emptied);
@@ -198,7 +183,7 @@ impl Content {
         assert!(self.places.keys().eq(counted.places.keys()), "the objects are counted");
         for (known, seen) in self.places.values().zip(counted.places.values()) {
             assert_eq!(known.len(), seen.len(), "the objects are counted");
-            for (known, seen) in known.iter().zip(&**seen) {
+            for (known, seen) in known.iter().zip(seen.iter()) {
                 assert_eq!(*known, Count { changed: known.changed, ..seen.clone() }, "the objects are counted");
                 assert!(known.changed >= seen.changed, "each change is noted");
             }
@@ -212,22 +197,21 @@ impl Content {
 
     /// The group-resources that there are objects of in a logical cluster, in order.
     pub(crate) fn cluster_resources(&self, cluster: &ClusterId) -> impl Iterator<Item = &str> {
-        self.at(cluster, WHOLE).iter().map(|count| &*count.resource)
+        self.at(cluster, WHOLE).into_iter().flat_map(Counts::iter).map(|count| &*count.resource)
     }
 
     /// The group-resources that there are objects of in a namespace, in order.
     pub(crate) fn namespace_resources(&self, cluster: &ClusterId, namespace: &str) -> impl Iterator<Item = &str> {
-        let counts = if namespace == WHOLE { &[] } else { self.at(cluster, namespace) };
-        counts.iter().map(|count| &*count.resource)
+        let counts = self.at(cluster, namespace).filter(|_| namespace != WHOLE);
+        counts.into_iter().flat_map(Counts::iter).map(|count| &*count.resource)
     }
 
-    fn at(&self, cluster: &ClusterId, namespace: &str) -> &[Count] {
-        self.places.get(&place(cluster.as_str(), namespace)).map_or(&[], |counts| counts)
+    fn at(&self, cluster: &ClusterId, namespace: &str) -> Option<&Counts> {
+        self.places.get(&place(cluster.as_str(), namespace))
     }
 
     fn find(&self, cluster: &ClusterId, namespace: &str, resource: &str) -> Option<&Count> {
-        let counts = self.at(cluster, namespace);
-        counts.get(position(counts, resource).ok()?)
+        self.at(cluster, namespace)?.get(resource)
     }
 }
 
@@ -243,10 +227,6 @@ pub(crate) struct Changes<'a> {
 
 fn place(cluster: &str, namespace: &str) -> Place {
     (cluster.into(), namespace.into())
-}
-
-fn position(counts: &[Count], resource: &str) -> Result<usize, usize> {
-    counts.binary_search_by_key(&resource, |count| &count.resource)
 }
 
 #[cfg(test)]
