@@ -1,6 +1,7 @@
 //! Regions as kcp's Shards. Every region holds one object for each region in the logical cluster `system:shards`: its own, and
 //! copies of what the others publish.
 
+use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
 use hanse_schema::quantity::Quantity;
@@ -41,7 +42,11 @@ pub(crate) fn scope() -> Scope {
 
 /// A Shard as this region holds it.
 pub(crate) fn get(state: &State, name: &str) -> Option<Value> {
-    serde_json::from_slice(&state.get(&Key::new(SHARDS, &cluster(), "", name).ok()?)?.bytes()).ok()
+    serde_json::from_slice(&stored(state, name)?).ok()
+}
+
+fn stored(state: &State, name: &str) -> Option<Bytes> {
+    Some(state.get(&Key::new(SHARDS, &cluster(), "", name).ok()?)?.bytes())
 }
 
 /// The workspaces that are at home in this group. `root` is none.
@@ -52,7 +57,10 @@ pub(crate) fn used(state: &State) -> u64 {
 
 /// The room of a region: by the own count for this one, by what it has published for another.
 pub(crate) fn room(state: &State, name: &str) -> Room {
-    let Some(shard) = get(state, name) else { return Room::Free };
+    // Most Shards limit nothing, and are not parsed for each new workspace.
+    let may_limit = |text: &str| text.contains(CORDON) || text.contains("\"resourceLimits\"");
+    let shard = stored(state, name).filter(|bytes| std::str::from_utf8(bytes).is_ok_and(may_limit));
+    let Some(shard) = shard.and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()) else { return Room::Free };
     let used =
         if name == state.group().as_str() { Some(used(state)) } else { number(&shard["status"]["used"]["workspaces"]) };
     let reached = |limit: &str| {

@@ -21,6 +21,12 @@ pub(crate) fn draft(object: &Value) -> Result<Draft, Failure> {
     let Some(draft) = Draft::of(object) else {
         return Err(Failure::Internal("an object without metadata cannot be stored".to_owned()));
     };
+    within_limit(draft)
+}
+
+/// # Errors
+/// 413: it is larger than an object may be.
+pub(crate) fn within_limit(draft: Draft) -> Result<Draft, Failure> {
     if draft.bytes.len() > OBJECT_BYTES_MAX {
         return Err(Failure::TooLarge(format!(
             "the object has {} bytes, the limit is {OBJECT_BYTES_MAX}",

@@ -2,10 +2,8 @@
 
 use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
-use hanse_schema::metadata;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
-use serde_json::{Value, json};
 
 use crate::http::status::Failure;
 use crate::kinds::stored_object;
@@ -23,49 +21,88 @@ pub(crate) struct Beginning<'a> {
     pub(crate) now: &'a str,
 }
 
+/// An object that the server makes in every workspace. It is written as text: a workspace has seven, and values of them would be a
+/// tenth of what its creation costs.
+#[derive(Default)]
+pub(crate) struct Plain<'a> {
+    /// Storage name of its resource.
+    pub(crate) resource: &'a str,
+    pub(crate) kind: &'a str,
+    pub(crate) api_version: &'a str,
+    /// Empty for none.
+    pub(crate) namespace: &'a str,
+    pub(crate) name: &'a str,
+    pub(crate) label: Option<(&'a str, &'a str)>,
+    /// Beside that of its logical cluster.
+    pub(crate) annotation: Option<(&'a str, &'a str)>,
+    /// The fields behind its metadata, as JSON; empty for none.
+    pub(crate) fields: &'a str,
+}
+
 impl Beginning<'_> {
     /// The service account `default`, and the certificates of the API.
     ///
     /// # Errors
     /// Only when an object breaks a limit.
     pub(crate) fn objects(&self, namespace: &str, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
-        let account = json!({"kind": "ServiceAccount", "apiVersion": "v1", "metadata": self.metadata("default", namespace, random)});
-        let mut objects = vec![first_object("serviceaccounts", self.cluster, namespace, &account)?];
+        let core = || Plain { api_version: "v1", namespace, ..Plain::default() };
+        let account = Plain { resource: "serviceaccounts", kind: "ServiceAccount", name: "default", ..core() };
+        let mut objects = vec![self.object(&account, random)?];
         if !self.root_ca.is_empty() {
-            let mut map = json!({
-                "kind": "ConfigMap",
-                "apiVersion": "v1",
-                "metadata": self.metadata(ROOT_CA, namespace, random),
-                "data": {"ca.crt": self.root_ca},
-            });
-            stored_object::set_annotation(&mut map, "kubernetes.io/description", ABOUT);
-            objects.push(first_object("configmaps", self.cluster, namespace, &map)?);
+            let map = Plain {
+                resource: "configmaps",
+                kind: "ConfigMap",
+                name: ROOT_CA,
+                annotation: Some(("kubernetes.io/description", ABOUT)),
+                fields: &format!(r#""data":{{"ca.crt":{}}}"#, quoted(self.root_ca)),
+                ..core()
+            };
+            objects.push(self.object(&map, random)?);
         }
         Ok(objects)
     }
 
-    fn metadata(&self, name: &str, namespace: &str, random: &dyn Random) -> Value {
-        json!({
-            "name": name,
-            "namespace": namespace,
-            "uid": stored_object::uuid(random),
-            "creationTimestamp": self.now,
-            "annotations": {stored_object::CLUSTER_ANNOTATION: self.cluster.as_str()},
-        })
+    /// Key and draft, with the bytes that [`Draft::of`] would write.
+    ///
+    /// # Errors
+    /// Only when the object breaks a limit.
+    pub(crate) fn object(&self, plain: &Plain<'_>, random: &dyn Random) -> Result<(Key, Draft), Failure> {
+        let Plain { resource, kind, api_version, namespace, name, label, annotation, fields } = *plain;
+        let key = Key::new(resource, self.cluster, namespace, name);
+        let key = key.map_err(|error| Failure::Internal(error.to_string()))?;
+        let mut text = String::with_capacity(512 + fields.len());
+        text.extend([
+            r#"{"kind":""#,
+            kind,
+            r#"","apiVersion":""#,
+            api_version,
+            r#"","metadata":{"name":"#,
+            &quoted(name),
+        ]);
+        if !namespace.is_empty() {
+            text.extend([r#","namespace":"#, &quoted(namespace)]);
+        }
+        text.extend([r#","uid":""#, &stored_object::uuid(random), r#"","resourceVersion":""#]);
+        let revision_at = u32::try_from(text.len()).map_err(|error| Failure::Internal(error.to_string()))?;
+        text.extend([r#"","creationTimestamp":"#, &quoted(self.now)]);
+        if let Some((key, value)) = label {
+            text.extend([r#","labels":{"#, &quoted(key), ":", &quoted(value), "}"]);
+        }
+        text.extend([r#","annotations":{""#, stored_object::CLUSTER_ANNOTATION, r#"":""#, self.cluster.as_str(), "\""]);
+        if let Some((key, value)) = annotation {
+            text.extend([",", &quoted(key), ":", &quoted(value)]);
+        }
+        text.extend(["}}", if fields.is_empty() { "" } else { "," }, fields, "}"]);
+        let labels = label.map(|(key, value)| (key.into(), value.into())).into_iter().collect();
+        let draft = Draft { bytes: text.into(), revision_at, labels, ..Draft::default() };
+        Ok((key, stored_object::within_limit(draft)?))
     }
+}
+
+/// A text as JSON.
+pub(crate) fn quoted(text: &str) -> String {
+    serde_json::to_string(text).expect("writing text to memory cannot fail")
 }
 
 /// Tools look for this annotation; the words are ours.
 const ABOUT: &str = "Certificates with which clients inside the platform verify the API server.";
-
-/// Key and draft of an object that the server itself makes.
-pub(crate) fn first_object(
-    resource: &str,
-    cluster: &ClusterId,
-    namespace: &str,
-    object: &Value,
-) -> Result<(Key, Draft), Failure> {
-    let key = Key::new(resource, cluster, namespace, metadata::name(object));
-    let key = key.map_err(|error| Failure::Internal(error.to_string()))?;
-    Ok((key, stored_object::draft(object)?))
-}

@@ -26,7 +26,7 @@ use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use crate::kinds::workspace_type::TYPE_CLUSTER;
 use crate::mount::object as mount;
 use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
-use crate::verbs::namespace_defaults::{Beginning, first_object};
+use crate::verbs::namespace_defaults::{Beginning, Plain, quoted};
 
 /// Finalizer of every Workspace: it goes when its logical cluster is empty.
 pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";
@@ -159,41 +159,36 @@ pub(crate) struct NewCluster<'a> {
 /// # Errors
 /// Only when an object breaks a limit, which these do not.
 pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
-    let cluster = logical_cluster(new, random)?;
-    let mut objects = vec![first_object(LOGICAL_CLUSTERS, new.id, "", &cluster)?];
+    let key = Key::new(LOGICAL_CLUSTERS, new.id, "", metadata::LOGICAL_CLUSTER_NAME);
+    let key = key.map_err(|error| Failure::Internal(error.to_string()))?;
+    let mut objects = vec![(key, stored_object::draft(&logical_cluster(new, random)?)?)];
+    let beginning = Beginning { cluster: new.id, root_ca: new.root_ca, now: new.now };
     if let Some((user, (parent, workspace))) = new.user.zip(new.owner) {
         let named = mount::referred(workspace).and(metadata::annotation(workspace, mount::OWNER_ANNOTATION));
-        let administrator = named.map_or_else(|| global_name(user, parent.as_str()), str::to_owned);
-        let binding = json!({
-            "kind": "ClusterRoleBinding",
-            "apiVersion": "rbac.authorization.k8s.io/v1",
-            "metadata": {
-                "name": "workspace-admin",
-                "uid": stored_object::uuid(random),
-                "creationTimestamp": new.now,
-                "annotations": {CLUSTER_ANNOTATION: new.id.as_str()},
-            },
-            "subjects": [{"kind": "User", "apiGroup": RBAC, "name": administrator}],
-            "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": "cluster-admin"},
-        });
-        objects.push(first_object(CLUSTER_ROLE_BINDINGS, new.id, "", &binding)?);
+        let administrator = quoted(&named.map_or_else(|| global_name(user, parent.as_str()), str::to_owned));
+        let subject = format!(r#"{{"kind":"User","apiGroup":"{RBAC}","name":{administrator}}}"#);
+        let role = format!(r#"{{"apiGroup":"{RBAC}","kind":"ClusterRole","name":"cluster-admin"}}"#);
+        let binding = Plain {
+            resource: CLUSTER_ROLE_BINDINGS,
+            kind: "ClusterRoleBinding",
+            api_version: "rbac.authorization.k8s.io/v1",
+            name: "workspace-admin",
+            fields: &format!(r#""subjects":[{subject}],"roleRef":{role}"#),
+            ..Plain::default()
+        };
+        objects.push(beginning.object(&binding, random)?);
     }
-    let beginning = Beginning { cluster: new.id, root_ca: new.root_ca, now: new.now };
     for name in NAMESPACES {
-        let namespace = json!({
-            "kind": "Namespace",
-            "apiVersion": "v1",
-            "metadata": {
-                "name": name,
-                "uid": stored_object::uuid(random),
-                "creationTimestamp": new.now,
-                "labels": {"kubernetes.io/metadata.name": name},
-                "annotations": {CLUSTER_ANNOTATION: new.id.as_str()},
-            },
-            "spec": {"finalizers": ["kubernetes"]},
-            "status": {"phase": "Active"},
-        });
-        objects.push(first_object(crate::admission::write_rules::NAMESPACES, new.id, "", &namespace)?);
+        let namespace = Plain {
+            resource: crate::admission::write_rules::NAMESPACES,
+            kind: "Namespace",
+            api_version: "v1",
+            name,
+            label: Some(("kubernetes.io/metadata.name", name)),
+            fields: r#""spec":{"finalizers":["kubernetes"]},"status":{"phase":"Active"}"#,
+            ..Plain::default()
+        };
+        objects.push(beginning.object(&namespace, random)?);
         objects.extend(beginning.objects(name, random)?);
     }
     Ok(objects)
@@ -291,10 +286,12 @@ pub(super) fn keep_system_fields(user: &User, object: &mut Value, old: &Value) {
 mod tests {
     use hanse_base::id::{ClusterId, Revision};
     use hanse_base::random::SystemRandom;
-    use hanse_store::object::Object;
+    use hanse_schema::decode::{FieldValidation, decode};
+    use hanse_schema::kinds::KINDS;
+    use hanse_store::object::{Draft, Object};
     use serde_json::{Value, json};
 
-    use super::{of_row, ready, root_objects};
+    use super::{NewCluster, first_objects, of_row, ready, root_objects};
     use crate::auth::user::User;
 
     #[test]
@@ -320,6 +317,31 @@ mod tests {
         let cluster: Value = serde_json::from_slice(&objects[0].1.bytes).unwrap();
         assert_eq!(cluster["status"]["URL"], "https://127.0.0.1:6443/clusters/root");
         assert_eq!(cluster["metadata"]["annotations"]["kcp.io/path"], "root");
+    }
+
+    #[test]
+    fn first_objects_are_what_a_write_of_them_would_store_whatever_the_texts() {
+        let (id, parent) = (ClusterId::new("abc").unwrap(), ClusterId::new("root").unwrap());
+        let user = User { name: "a\"},\\\n\u{1}é".into(), ..User::default() };
+        let workspace =
+            json!({"metadata": {"name": "w", "uid": "u"}, "spec": {"type": {"name": "universal", "path": "root"}}});
+        let new = NewCluster {
+            id: &id,
+            path: "root:w",
+            url: "https://x",
+            root_ca: &user.name,
+            user: Some(&user),
+            owner: Some((&parent, &workspace)),
+            now: "2001-01-01T00:00:00Z",
+        };
+        let mut values = Vec::new();
+        for (key, draft) in first_objects(&new, &SystemRandom).unwrap() {
+            let kind = KINDS.iter().find(|kind| kind.qualified_resource() == key.resource()).unwrap();
+            let value = decode(kind, &draft.bytes, FieldValidation::Strict).unwrap().value;
+            assert_eq!(Draft::of(&value).unwrap(), draft);
+            values.push(value);
+        }
+        assert_eq!([&values[1]["subjects"][0]["name"], &values[4]["data"]["ca.crt"]], [&user.name; 2]);
     }
 
     #[test]
