@@ -16,7 +16,7 @@ use crate::batch::Batch;
 use crate::managed::{CONTROLLER_MANAGER, Write};
 use crate::misplaced::{hash, uid_of};
 use crate::namespace::NAMESPACES;
-use crate::object::{CLUSTER_ANNOTATION, contains, draft, fields_of, parse, written_time};
+use crate::object::{CLUSTER_ANNOTATION, draft, fields_of, parse, written_time};
 use crate::settings::Settings;
 use crate::task::{Item, Now, Step, Task};
 
@@ -106,10 +106,13 @@ fn certificates<'a>(state: &'a State, namespace: &Key, settings: &Settings) -> O
 /// Whether the config map is as it comes with a namespace: described, and with these certificates and no other data at its end. Parses
 /// nothing. No text can stand in for the fields, because its quotes are escaped.
 fn is_as_made(bytes: &[u8], cluster: &str, root_ca: &str) -> bool {
-    let described =
-        format!(r#""annotations":{{"{CLUSTER_ANNOTATION}":"{cluster}","{DESCRIPTION_ANNOTATION}":"Certificates"#);
+    let described = format!(r#""annotations":{{"{CLUSTER_ANNOTATION}":"{cluster}","{DESCRIPTION_ANNOTATION}":""#);
     let data = format!(r#","data":{{"{ROOT_CA_KEY}":{}}}}}"#, serde_json::to_string(root_ca).unwrap_or_default());
-    bytes.strip_suffix(data.as_bytes()).is_some_and(|before| contains(before, described.as_bytes()))
+    let is_described = |before: &[u8]| {
+        let behind = memchr::memmem::find(before, described.as_bytes()).and_then(|at| before.get(at + described.len()));
+        behind.is_some_and(|first| *first != b'"')
+    };
+    bytes.strip_suffix(data.as_bytes()).is_some_and(is_described)
 }
 
 fn certify(value: &mut Value, settings: &Settings) {
