@@ -42,6 +42,7 @@ use crate::peers::peer_server::{Admitted, PeerServer};
 use crate::peers::publications::Publications;
 use crate::peers::tree_exchange::{Contacts, Follower, Source};
 use crate::process::disk_space::Space;
+use crate::process::tasks::SpawnBoxed;
 use crate::replica::bootstrap::Bootstrap;
 use crate::replica::leadership::{Leadership, watch_leadership, while_leading};
 
@@ -185,8 +186,8 @@ impl Node {
             questions: Arc::<Overview>::clone(&self.overview),
             admitted: self.admitted.clone(),
         };
-        peers.spawn(Arc::new(server).run(incoming, stops.peers.clone()));
-        peers.spawn(watch_leadership(self.group.clone(), config.daemon, leads, stops.peers.clone()));
+        peers.spawn_boxed(Arc::new(server).run(incoming, stops.peers.clone()));
+        peers.spawn_boxed(watch_leadership(self.group.clone(), config.daemon, leads, stops.peers.clone()));
         let bootstrap = Bootstrap {
             issuer: self.api.authenticator().issuer().cloned(),
             config: Arc::clone(&config),
@@ -195,7 +196,7 @@ impl Node {
             clock: Arc::clone(&self.clock),
             random: Arc::clone(&self.random),
         };
-        work.spawn(bootstrap.run(led.clone(), stops.work.clone()));
+        work.spawn_boxed(bootstrap.run(led.clone(), stops.work.clone()));
         let settings = Settings {
             root_ca: self.root_ca.clone(),
             service_accounts: true,
@@ -207,27 +208,27 @@ impl Node {
         let mut stop = stops.work.clone();
         let shutdown = async move { drop(stop.wait_for(|stop| *stop).await) };
         let clock = Arc::clone(&self.clock);
-        work.spawn(hanse_controllers::run::run(Arc::clone(&home), clock, leadership, settings, shutdown));
+        work.spawn_boxed(hanse_controllers::run::run(Arc::clone(&home), clock, leadership, settings, shutdown));
         let reconciler = Reconciler { config: Arc::clone(&config), group: self.group.clone(), home: Arc::clone(&home) };
-        work.spawn(reconciler.run(led.clone(), stops.work.clone()));
+        work.spawn_boxed(reconciler.run(led.clone(), stops.work.clone()));
         let raiser = FormatRaiser {
             config: Arc::clone(&config),
             home: Arc::clone(&home),
             forwarding: self.forwarding.clone(),
             clock: Arc::clone(&self.clock),
         };
-        work.spawn(raiser.run(led.clone(), stops.work.clone()));
+        work.spawn_boxed(raiser.run(led.clone(), stops.work.clone()));
         let publications = Publications {
             federation: Arc::clone(&self.federation),
             directories: self.forwarding.directories().clone(),
             clock: Arc::clone(&self.clock),
             copy_age_max: config.workspaces.copy_age_max,
         };
-        work.spawn(while_leading(led.clone(), stops.work.clone(), move || publications.clone().follow()));
+        work.spawn_boxed(while_leading(led.clone(), stops.work.clone(), move || publications.clone().follow()));
         let api = Arc::clone(&self.api);
-        work.spawn(while_leading(led.clone(), stops.work.clone(), move || api.export_reconciler().run()));
+        work.spawn_boxed(while_leading(led.clone(), stops.work.clone(), move || api.export_reconciler().run()));
         let api = Arc::clone(&self.api);
-        work.spawn(while_leading(led.clone(), stops.work.clone(), move || api.mount_reconciler().run()));
+        work.spawn_boxed(while_leading(led.clone(), stops.work.clone(), move || api.mount_reconciler().run()));
         let follower = Follower {
             home,
             forwarding: self.forwarding.clone(),
@@ -237,7 +238,7 @@ impl Node {
             region: config.region.clone(),
             founder: config.founder.clone(),
         };
-        work.spawn(follower.run(led, stops.work.clone()));
+        work.spawn_boxed(follower.run(led, stops.work.clone()));
         Tasks { work, peers }
     }
 }

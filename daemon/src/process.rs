@@ -5,6 +5,7 @@ pub(crate) mod lock;
 pub(crate) mod notify;
 pub(crate) mod owner;
 pub(crate) mod privacy;
+pub(crate) mod tasks;
 pub(crate) mod threads;
 pub(crate) mod usage;
 pub(crate) mod watchdog;

@@ -53,6 +53,7 @@ use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::notify::{Progress, notify, ready};
 use crate::process::privacy;
+use crate::process::tasks::SpawnBoxed;
 use crate::process::watchdog::{BEAT_EVERY, Watchdog, Watched};
 use crate::replica::divergence::{self, Diverged};
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
@@ -145,7 +146,7 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     };
     let watchdog = Watchdog::start(std::mem::take(&mut daemon.watched))?;
     let mut telling = JoinSet::new();
-    telling.spawn(ready());
+    telling.spawn_boxed(ready());
     let mut failure = daemon.group.failure();
     let ended = tokio::select! {
         reason = stops.next() => Ok(reason),
@@ -286,7 +287,7 @@ impl Daemon {
             node.start(incoming, &Stops { work: stop.clone(), peers: peers_stop.clone() });
         let renewal =
             Renewal { config: Arc::clone(config), mesh: mesh.clone(), random: Arc::clone(random), state: renewal };
-        peers.spawn(renewal.run(peers_stop.clone()));
+        peers.spawn_boxed(renewal.run(peers_stop.clone()));
         let follow = Follow {
             config: Arc::clone(config),
             group: group.clone(),
@@ -297,24 +298,24 @@ impl Daemon {
         };
         if let Some(audit) = audit {
             // It stops after the API, so that it writes the events of the last requests.
-            peers.spawn(audit.run(peers_stop.clone()));
+            peers.spawn_boxed(audit.run(peers_stop.clone()));
         }
-        peers.spawn(follow.run(peers_stop));
+        peers.spawn_boxed(follow.run(peers_stop));
         let limits = ConnectionLimits::within(getrlimit(Resource::Nofile).current);
-        work.spawn(Arc::clone(api).serve(sockets.api, sockets.tls, limits, stop.clone()));
-        work.spawn(serving.run(stop.clone()));
-        work.spawn(credentials.run(Arc::clone(api), stop.clone()));
+        work.spawn_boxed(Arc::clone(api).serve(sockets.api, sockets.tls, limits, stop.clone()));
+        work.spawn_boxed(serving.run(stop.clone()));
+        work.spawn_boxed(credentials.run(Arc::clone(api), stop.clone()));
         let own_address = OwnAddress { config: Arc::clone(config), verbs: Arc::clone(overview.verbs()) };
-        work.spawn(own_address.run(stop.clone()));
+        work.spawn_boxed(own_address.run(stop.clone()));
         let join_server = JoinServer { verbs: Arc::clone(overview.verbs()), random: Arc::clone(random) };
-        work.spawn(join_server.run(mesh.take_joins(), stop.clone()));
-        work.spawn(disk_space::watch(space, reserve, group.clone(), stop.clone()));
-        work.spawn(log_position::follow(Arc::clone(config), group.clone(), stop.clone()));
-        work.spawn(lineage::announce(config.region.clone(), group.clone(), mesh.clone(), stop.clone()));
-        work.spawn(Arc::clone(&overview.agreement).run(node.forwarding.clone(), stop.clone()));
+        work.spawn_boxed(join_server.run(mesh.take_joins(), stop.clone()));
+        work.spawn_boxed(disk_space::watch(space, reserve, group.clone(), stop.clone()));
+        work.spawn_boxed(log_position::follow(Arc::clone(config), group.clone(), stop.clone()));
+        work.spawn_boxed(lineage::announce(config.region.clone(), group.clone(), mesh.clone(), stop.clone()));
+        work.spawn_boxed(Arc::clone(&overview.agreement).run(node.forwarding.clone(), stop.clone()));
         let mut beats = JoinSet::new();
         let watched = watched(&mut beats, group, api, overview);
-        work.spawn(socket::serve(
+        work.spawn_boxed(socket::serve(
             sockets.admin,
             (Arc::<Overview>::clone(overview), Some(Arc::clone(&node.files))),
             stop,
@@ -327,7 +328,7 @@ impl Daemon {
     async fn stop(mut self) {
         self.api.close();
         self.stop_work.send_replace(true);
-        self.work.spawn(answered(Arc::clone(&self.api)));
+        self.work.spawn_boxed(answered(Arc::clone(&self.api)));
         finish(&mut self.work, "work", WORK_END_MAX).await;
         let status = self.group.status();
         self.group.shutdown().await;
@@ -373,14 +374,14 @@ async fn start_group(
 fn watched(tasks: &mut JoinSet<()>, group: &Group, api: &Api, overview: &Overview) -> Vec<Watched> {
     let (runtime, engine) = (Pulse::default(), Pulse::default());
     let beating = runtime.clone();
-    tasks.spawn(async move {
+    tasks.spawn_boxed(async move {
         loop {
             beating.beat();
             tokio::time::sleep(BEAT_EVERY).await;
         }
     });
     let (asked, answered) = (group.clone(), engine.clone());
-    tasks.spawn(async move {
+    tasks.spawn_boxed(async move {
         while asked.engine_answers().await {
             answered.beat();
             tokio::time::sleep(BEAT_EVERY).await;
