@@ -137,6 +137,34 @@ fn an_agent_is_killed_frozen_cut_off_and_replaced_under_load() -> Result<()> {
     })
 }
 
+/// kcp contract §9. `ws tree` shows a workspace with `spec.mount` as a leaf, and asks it nothing.
+#[test]
+fn what_kubectl_ws_asks_about_a_mount_is_answered_in_every_region() -> Result<()> {
+    let federation = Federation::up("eu,us,ap", 1)?;
+    runtime()?.block_on(async {
+        let clusters = Clusters::start()?;
+        let clients = &[federation.client("eu-1")?, federation.client("us-1")?, federation.client("ap-1")?];
+        let _agent = Agent::start(&federation, "a", &clusters.kubeconfig(&["prod"]), &[])?;
+        served(clients).await?;
+        let discovery = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json";
+        for client in clients {
+            for path in ["/api", "/apis", "/apis/apis.kcp.io/v1alpha2/apibindings"] {
+                let arrived = client.get_as(discovery, &format!("/clusters/root:prod{path}")).await?.ok()?;
+                ensure!(arrived["path"] == format!("/prod{path}"), "{arrived}");
+                ensure!(arrived["headers"].to_string().contains(&format!("accept: {discovery}")), "{arrived}");
+            }
+            let own = format!("{WORKSPACES}/prod");
+            let own = eventually("it is ready", client, &own, |own| own["status"]["phase"] == "Ready").await?;
+            let listed = client.get(WORKSPACES).await?.ok()?;
+            for spec in [&own["spec"], &listed["items"][0]["spec"]] {
+                ensure!(spec["mount"]["ref"]["kind"] == "ClusterMount", "{spec}");
+                ensure!(spec["URL"].as_str().is_some_and(|url| url.ends_with("/clusters/root:prod")), "{spec}");
+            }
+        }
+        Ok(())
+    })
+}
+
 #[test]
 fn behind_a_balancer_unread_logs_stop_nobody_and_a_dead_cluster_is_named() -> Result<()> {
     let federation = Federation::up("eu", 3)?;
