@@ -39,7 +39,7 @@ pub mod staged;
 mod tenancy;
 pub mod workspace;
 
-mod line;
+pub mod line;
 pub mod machine;
 pub mod snapshot;
 

@@ -10,7 +10,8 @@ const MIDDLE: &[u8] = b"\",\"object\":";
 const END: &[u8] = b"}\n";
 
 /// The line of an event of this type, about the object that the parts make.
-pub(crate) fn of<'a>(event_type: &'a str, parts: impl Iterator<Item = &'a [u8]> + Clone) -> Vec<u8> {
+#[must_use]
+pub fn of<'a>(event_type: &'a str, parts: impl Iterator<Item = &'a [u8]> + Clone) -> Vec<u8> {
     let parts = [START, event_type.as_bytes(), MIDDLE].into_iter().chain(parts).chain([END]);
     let mut line = Vec::with_capacity(parts.clone().map(<[u8]>::len).sum());
     parts.for_each(|part| line.extend_from_slice(part));

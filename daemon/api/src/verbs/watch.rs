@@ -24,6 +24,7 @@ use hanse_schema::types::meta::STATUS;
 use hanse_store::history::{Compacted, Event, EventKind};
 use hanse_store::hub::{Batch, Subscription};
 use hanse_store::key::Key;
+use hanse_store::line;
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -233,7 +234,7 @@ impl Lines {
     fn line_of(&self, event_type: &str, object: &[u8]) -> Bytes {
         match self.format {
             Format::Protobuf => protobuf::watch_frame(event_type, object).into(),
-            Format::Json | Format::Yaml => line(event_type, object),
+            Format::Json | Format::Yaml => line::of(event_type, std::iter::once(object)).into(),
         }
     }
 
@@ -243,7 +244,7 @@ impl Lines {
         match self.format {
             Format::Protobuf => protobuf::encode_type(&STATUS, STATUS_KIND, &status)
                 .map_or_else(|_| Bytes::new(), |status| self.line_of("ERROR", &status)),
-            Format::Json | Format::Yaml => line("ERROR", &status),
+            Format::Json | Format::Yaml => self.line_of("ERROR", &status),
         }
     }
 
@@ -253,15 +254,6 @@ impl Lines {
         let object = format!(r#"{{{},"metadata":{{"resourceVersion":"{revision}"{annotations}}}}}"#, self.kind_line);
         self.made("BOOKMARK", &Bytes::from(object))
     }
-}
-
-/// `{"type":"ADDED","object":<object>}` and a line feed.
-fn line(event_type: &str, object: &[u8]) -> Bytes {
-    let mut line = BytesMut::with_capacity(event_type.len() + object.len() + 24);
-    for part in [br#"{"type":""#.as_slice(), event_type.as_bytes(), br#"","object":"#, object, b"}\n"] {
-        line.put_slice(part);
-    }
-    line.freeze()
 }
 
 /// One stream.
