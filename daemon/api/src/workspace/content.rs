@@ -21,7 +21,7 @@ use crate::admission::write_rules::is_reserved;
 use crate::auth::user::User;
 use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;
-use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, PATH_ANNOTATION, set_phase};
+use crate::kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};
 use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use crate::kinds::workspace_type::TYPE_CLUSTER;
 use crate::mount::object as mount;
@@ -159,8 +159,7 @@ pub(crate) struct NewCluster<'a> {
 /// # Errors
 /// Only when an object breaks a limit, which these do not.
 pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
-    let key = Key::new(LOGICAL_CLUSTERS, new.id, "", metadata::LOGICAL_CLUSTER_NAME);
-    let key = key.map_err(|error| Failure::Internal(error.to_string()))?;
+    let key = logical_cluster::key(new.id).ok_or_else(|| Failure::Internal(format!("{} has no key", new.id)))?;
     let mut objects = vec![(key, stored_object::draft(&logical_cluster(new, random)?)?)];
     let beginning = Beginning { cluster: new.id, root_ca: new.root_ca, now: new.now };
     if let Some((user, (parent, workspace))) = new.user.zip(new.owner) {
