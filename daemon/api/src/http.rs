@@ -5,6 +5,7 @@
 pub mod body;
 pub mod lifecycle;
 pub mod negotiate;
+pub(crate) mod piece;
 pub mod query;
 pub mod request;
 pub mod request_body;

@@ -1,5 +1,6 @@
 //! One stored object: the bytes that every reader is given, and the few facts that the store itself needs of them.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -113,7 +114,7 @@ impl Object {
     /// Whether the object is what the draft would make, but for the revision.
     #[must_use]
     pub fn is_of(&self, draft: &Draft) -> bool {
-        let bytes = self.bytes();
+        let bytes = self.text();
         let (before, after) = self.around_revision(&bytes);
         self.revision_at == draft.revision_at
             && self.deleting == draft.deleting
@@ -143,6 +144,18 @@ impl Object {
     #[must_use]
     pub fn bytes(&self) -> Bytes {
         self.body.joined()
+    }
+
+    /// As [`Object::bytes`], for one who does not keep them. It counts no reference, which in a long list waits for memory at each object.
+    #[must_use]
+    pub fn text(&self) -> Cow<'_, [u8]> {
+        self.body.start(usize::MAX)
+    }
+
+    /// Whether [`Object::bytes`] begin with these.
+    #[must_use]
+    pub fn begins_with(&self, start: &[u8]) -> bool {
+        self.body.start(start.len()).starts_with(start)
     }
 
     /// The length of [`Object::bytes`], without putting them together.

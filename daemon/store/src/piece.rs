@@ -5,6 +5,7 @@
 //! again. What an object is does not depend on it: the pieces of an object are its bytes, and nothing of the pool is written
 //! to a snapshot or asked when a transaction is applied.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -78,21 +79,18 @@ impl Body {
         match self {
             Self::Whole(bytes) => bytes.clone(),
             Self::Line(line, kind) => line.slice(line::object(kind.as_str(), line.len())),
-            Self::Filled(shared, values) => skeleton::join(&shared.0, values).into(),
-            Self::Cut(pieces, _) => {
-                let mut bytes = Vec::with_capacity(self.len());
-                pieces.iter().for_each(|piece| bytes.extend_from_slice(&piece.0));
-                bytes.into()
-            }
+            Self::Filled(..) | Self::Cut(..) => self.start(usize::MAX).into_owned().into(),
         }
     }
 
-    /// The first bytes, at least as many as asked for when there are as many.
-    pub(crate) fn start(&self, length: usize) -> Bytes {
+    /// The first bytes, at least as many as asked for when there are as many. Borrowed when they are in one place.
+    pub(crate) fn start(&self, length: usize) -> Cow<'_, [u8]> {
         match self {
-            Self::Whole(_) | Self::Line(..) | Self::Filled(..) => self.joined(),
+            Self::Whole(bytes) => Cow::Borrowed(bytes),
+            Self::Line(line, kind) => Cow::Borrowed(&line[line::object(kind.as_str(), line.len())]),
+            Self::Filled(shared, values) => skeleton::join(&shared.0, values).into(),
             Self::Cut(pieces, _) => {
-                let mut bytes = Vec::new();
+                let mut bytes = Vec::with_capacity(length.min(self.len()));
                 for piece in pieces {
                     if bytes.len() >= length {
                         break;
@@ -276,7 +274,7 @@ mod tests {
         assert!(matches!(&body, Body::Cut(pieces, _) if pieces.len() > 50));
         assert_eq!((body.joined(), body.len()), (large.clone(), large.len()));
         assert!(large.starts_with(&body.start(5_000)) && body.start(5_000).len() >= 5_000);
-        assert_eq!(body.start(1_000_000), large);
+        assert_eq!(*body.start(1_000_000), *large);
     }
 
     #[test]

@@ -5,12 +5,13 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use futures_util::stream::Stream;
 use hanse_base::net::BoxFuture;
 use http_body::{Frame, SizeHint};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::http::piece::{Piece, written};
 use crate::limits::BODY_CHUNK_BYTES;
 
 /// An answer on its way to the socket.
@@ -27,7 +28,7 @@ pub struct Body(Inner);
 
 enum Inner {
     Whole(Bytes),
-    Pieces { pieces: VecDeque<Bytes>, left: u64 },
+    Pieces { pieces: VecDeque<Piece>, left: u64 },
     Stream(Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>),
     Upgrade(Takeover),
 }
@@ -55,9 +56,9 @@ impl Body {
 
     /// Shared pieces: they are copied only into the chunk that is being sent, so a long list costs its references.
     #[must_use]
-    pub fn pieces(pieces: VecDeque<Bytes>) -> Self {
+    pub(crate) fn pieces(pieces: Vec<Piece>) -> Self {
         let left = pieces.iter().map(|piece| piece.len() as u64).sum();
-        Self(Inner::Pieces { pieces, left })
+        Self(Inner::Pieces { pieces: pieces.into(), left })
     }
 
     /// A stream. Its error cuts the body.
@@ -128,10 +129,10 @@ impl Body {
     }
 
     /// The pieces of a body that is no stream.
-    pub(crate) fn into_pieces(self) -> Result<Vec<Bytes>, Self> {
+    pub(crate) fn into_pieces(self) -> Result<Vec<Piece>, Self> {
         match self.0 {
             Inner::Pieces { pieces, .. } => Ok(pieces.into()),
-            _ => self.into_bytes().map(|bytes| vec![bytes]),
+            _ => self.into_bytes().map(|bytes| vec![bytes.into()]),
         }
     }
 
@@ -142,13 +143,7 @@ impl Body {
     pub fn into_bytes(self) -> Result<Bytes, Self> {
         match self.0 {
             Inner::Whole(bytes) => Ok(bytes),
-            Inner::Pieces { pieces, left } => {
-                let mut joined = BytesMut::with_capacity(usize::try_from(left).unwrap_or_default());
-                for piece in pieces {
-                    joined.extend_from_slice(&piece);
-                }
-                Ok(joined.freeze())
-            }
+            Inner::Pieces { pieces, .. } => Ok(written(0, &pieces).into()),
             Inner::Stream(_) | Inner::Upgrade(_) => Err(self),
         }
     }
@@ -204,21 +199,22 @@ impl http_body::Body for Body {
 }
 
 /// Joins pieces to a chunk of at least [`BODY_CHUNK_BYTES`], or to the end. A piece that is alone is not copied.
-fn next_chunk(pieces: &mut VecDeque<Bytes>) -> Option<Bytes> {
-    let first = pieces.pop_front()?;
-    if first.len() >= BODY_CHUNK_BYTES || pieces.is_empty() {
-        return Some(first);
-    }
+fn next_chunk(pieces: &mut VecDeque<Piece>) -> Option<Bytes> {
     // TLS copies the chunk to a few bytes behind the start of a page. From the start of another page, `rep movsb` is several times
     // slower on AMD's Zen 3 and 4 (glibc's bug 30994). So the chunk begins in the middle of one.
-    let mut chunk = BytesMut::with_capacity(BODY_CHUNK_BYTES + 8192);
-    chunk.resize(2048, 0);
-    chunk.advance(2048);
-    chunk.extend_from_slice(&first);
-    while chunk.len() < BODY_CHUNK_BYTES
-        && let Some(piece) = pieces.pop_front()
-    {
-        chunk.extend_from_slice(&piece);
+    const HALF_PAGE: usize = 2048;
+    let mut length = 0;
+    let has_room = |piece: &&Piece| {
+        let before = length;
+        length += piece.len();
+        before < BODY_CHUNK_BYTES
+    };
+    let count = pieces.iter().take_while(has_room).count();
+    if count <= 1 {
+        return pieces.pop_front().map(|piece| piece.bytes());
     }
-    Some(chunk.freeze())
+    let mut chunk = Bytes::from(written(HALF_PAGE, pieces.range(..count)));
+    chunk.advance(HALF_PAGE);
+    pieces.drain(..count);
+    Some(chunk)
 }

@@ -4,7 +4,6 @@
 //! A list is mostly the bytes of stored objects, which never change. It is compressed in runs of some 30 objects that do not refer
 //! to each other, and the runs are kept: the next list compresses only those in which an object has changed.
 
-use std::collections::VecDeque;
 use std::io::Write;
 use std::sync::{Arc, LazyLock};
 
@@ -17,6 +16,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, VARY};
 use crate::http::body::{Answer, Body};
 use crate::http::derived::{Derived, runs};
 use crate::http::negotiate::takes_gzip;
+use crate::http::piece::{Piece, written};
 
 /// Bodies up to this size are sent as they are: the bytes saved would not be worth the time.
 pub const PLAIN_BYTES_MAX: usize = 128 * 1024;
@@ -36,12 +36,12 @@ pub fn compressed(accept_encoding: Option<&[u8]>, answer: Answer) -> Answer {
         Err(stream) => return Answer::from_parts(head, stream),
     };
     let Some(small) = gzip(&pieces) else {
-        return Answer::from_parts(head, Body::pieces(pieces.into()));
+        return Answer::from_parts(head, Body::pieces(pieces));
     };
     head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     head.headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     head.headers.remove(CONTENT_LENGTH);
-    Answer::from_parts(head, Body::pieces(small))
+    Answer::from_parts(head, Body::pieces(small.into_iter().map(Piece::from).collect()))
 }
 
 /// Whether [`compressed`] would compress: the client takes gzip, the size is known and large, nothing is encoded yet.
@@ -54,16 +54,16 @@ pub fn worthwhile(accept_encoding: Option<&[u8]>, answer: &Answer) -> bool {
 }
 
 /// Writing into memory does not fail; should it, the answer goes out as it is.
-fn gzip(pieces: &[Bytes]) -> Option<VecDeque<Bytes>> {
+fn gzip(pieces: &[Piece]) -> Option<Vec<Bytes>> {
     static KEPT: LazyLock<Derived<(), Arc<Run>>> = LazyLock::new(|| Derived::new(72 << 20));
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
-    let (mut stream, mut sum) = (VecDeque::from([Bytes::from_static(HEAD)]), Crc::new());
+    let (mut stream, mut sum) = (vec![Bytes::from_static(HEAD)], Crc::new());
     for run in runs(pieces) {
         let run = KEPT.get((), run, || Run::of(run, &mut encoder)).ok()?;
         sum.combine(&run.sum);
-        stream.push_back(run.blocks.clone());
+        stream.push(run.blocks.clone());
     }
-    stream.push_back([LAST_BLOCK, &sum.sum().to_le_bytes(), &sum.amount().to_le_bytes()].concat().into());
+    stream.push([LAST_BLOCK, &sum.sum().to_le_bytes(), &sum.amount().to_le_bytes()].concat().into());
     Some(stream)
 }
 
@@ -74,8 +74,8 @@ struct Run {
 }
 
 impl Run {
-    fn of(pieces: &[Bytes], encoder: &mut DeflateEncoder<Vec<u8>>) -> std::io::Result<Arc<Self>> {
-        let plain = if let [only] = pieces { only.clone() } else { pieces.concat().into() };
+    fn of(pieces: &[Piece], encoder: &mut DeflateEncoder<Vec<u8>>) -> std::io::Result<Arc<Self>> {
+        let plain = if let [only] = pieces { only.bytes() } else { written(0, pieces).into() };
         let mut sum = Crc::new();
         sum.update(&plain);
         encoder.write_all(&plain)?;
@@ -93,7 +93,6 @@ const LAST_BLOCK: &[u8] = &[3, 0];
 
 #[cfg(test)]
 mod tests {
-    use std::collections::VecDeque;
     use std::io::Read;
 
     use bytes::Bytes;
@@ -106,7 +105,7 @@ mod tests {
     #[test]
     fn a_large_answer_is_compressed_and_comes_back_whole() {
         let plain = Bytes::from("hanse ".repeat(PLAIN_BYTES_MAX));
-        let pieces = VecDeque::from(vec![plain.clone(), Bytes::from_static(b"end")]);
+        let pieces = vec![plain.clone().into(), Bytes::from_static(b"end").into()];
         for (body, expected) in
             [(Body::whole(plain.clone()), plain.to_vec()), (Body::pieces(pieces), [&plain[..], b"end"].concat())]
         {
@@ -125,13 +124,13 @@ mod tests {
     fn a_list_is_compressed_again_only_around_what_has_changed() {
         let object = |number: usize| Bytes::from(format!("{{\"n\":{number}}},").repeat(20));
         let mut objects: Vec<Bytes> = (0..3_000).map(object).collect();
-        let mut before = VecDeque::new();
+        let mut before = Vec::new();
         for round in 0..20 {
             objects[round * 100] = object(round + 5_000);
-            let shared = objects.clone();
+            let shared: Vec<_> = objects.iter().map(|object| object.clone().into()).collect();
             let stream = super::gzip(&shared).unwrap();
             let mut back = Vec::new();
-            flate2::read::GzDecoder::new(&*Vec::from(stream.clone()).concat()).read_to_end(&mut back).unwrap();
+            flate2::read::GzDecoder::new(&*stream.concat()).read_to_end(&mut back).unwrap();
             assert!(back == objects.concat());
             let new = stream.iter().filter(|run| !before.iter().any(|old: &Bytes| old.as_ptr() == run.as_ptr()));
             assert!(round == 0 || new.count() < stream.len() / 2);

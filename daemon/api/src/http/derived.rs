@@ -3,22 +3,18 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use crate::cache::Cache;
+use crate::http::piece::{Piece, Place};
 
 const RUN_BYTES: usize = 64 << 10;
 /// What is computed from more bytes is not kept.
 const SOURCE_BYTES_MAX: usize = 72 << 10;
 
-/// Address and length of each piece.
-type Places = Vec<(usize, usize)>;
-
 /// A value with its source. While that is held, no other bytes get its addresses.
-type Held<V> = (V, Arc<[Bytes]>);
+type Held<V> = (V, Arc<[Piece]>);
 
 /// Values by their form and their source.
-pub(crate) struct Derived<F, V>(Cache<(F, Places), Held<V>>);
+pub(crate) struct Derived<F, V>(Cache<(F, Vec<Place>), Held<V>>);
 
 impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
     /// Holds at most so many bytes of sources, and their values.
@@ -27,14 +23,14 @@ impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
     }
 
     /// `compute` may depend on nothing but the form and the source.
-    pub(crate) fn get<E>(&self, form: F, source: &[Bytes], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
-        let key = (form, source.iter().map(|piece| (piece.as_ptr().addr(), piece.len())).collect());
+    pub(crate) fn get<E>(&self, form: F, source: &[Piece], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
+        let key = (form, source.iter().map(Piece::place).collect());
         if let Some((value, _)) = self.0.get(&key) {
             return Ok(value);
         }
         let value = compute()?;
         // What only the caller holds never comes again.
-        if source.iter().map(Bytes::len).sum::<usize>() <= SOURCE_BYTES_MAX && !source.iter().any(Bytes::is_unique) {
+        if source.iter().map(Piece::len).sum::<usize>() <= SOURCE_BYTES_MAX && !source.iter().any(Piece::is_unique) {
             self.0.put(key, (value.clone(), source.into()));
         }
         Ok(value)
@@ -43,13 +39,12 @@ impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
 
 /// Cuts a list into runs of some 30 objects. A run ends where the address or the size of a piece says, so that a changed object
 /// moves no other end.
-pub(crate) fn runs(pieces: &[Bytes]) -> impl Iterator<Item = &[Bytes]> {
+pub(crate) fn runs(pieces: &[Piece]) -> impl Iterator<Item = &[Piece]> {
     let mut bytes = 0;
     pieces.chunk_by(move |piece, next| {
         bytes += piece.len();
-        let drawn = || BuildHasherDefault::<DefaultHasher>::new().hash_one(piece.as_ptr()).is_multiple_of(32);
-        let ends =
-            bytes + next.len() > RUN_BYTES || piece.len() >= RUN_BYTES / 2 || (piece.len() > ",{".len() && drawn());
+        let drawn = || BuildHasherDefault::<DefaultHasher>::new().hash_one(piece.place().0).is_multiple_of(32);
+        let ends = bytes + next.len() > RUN_BYTES || piece.len() >= RUN_BYTES / 2 || drawn();
         if ends {
             bytes = 0;
         }
@@ -66,7 +61,8 @@ mod tests {
     #[test]
     fn only_the_same_form_of_small_shared_bytes_is_kept() {
         let derived = Derived::new(1 << 20);
-        let get = |form: u8, source: Bytes, value: u32| derived.get(form, &[source], || Ok::<_, ()>(value)).unwrap();
+        let get =
+            |form: u8, source: Bytes, value: u32| derived.get(form, &[source.into()], || Ok::<_, ()>(value)).unwrap();
         // The allocator would hand the same address out again.
         for round in 0..100 {
             let (small, large) = (Bytes::from(vec![1; 9]), Bytes::from(vec![1; SOURCE_BYTES_MAX + 1]));

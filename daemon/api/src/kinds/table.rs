@@ -6,10 +6,9 @@
 //! those of k8s.io/apiserver/pkg/endpoints/handlers/response.go.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use hanse_base::id::Revision;
 use hanse_schema::convert::{from_stored, is_converted};
 use hanse_schema::kind::Kind;
@@ -21,6 +20,7 @@ use serde_json::{Value, json};
 
 use crate::http::derived::{Derived, runs};
 use crate::http::negotiate::{Format, MetaVersion, Shape};
+use crate::http::piece::Piece;
 use crate::http::status::Failure;
 use crate::kinds::stored_object::parsed;
 use crate::limits::BODY_CHUNK_BYTES;
@@ -162,7 +162,7 @@ impl Shaper {
     ///
     /// # Errors
     /// [`Failure::NotAcceptable`] when the metadata of one object were asked for.
-    pub(crate) fn list(&self, head: &ListHead, stored: Vec<Bytes>) -> Result<VecDeque<Bytes>, Failure> {
+    pub(crate) fn list(&self, head: &ListHead, stored: Vec<Piece>) -> Result<Vec<Piece>, Failure> {
         let metadata = head.to_json();
         if self.is_protobuf {
             return self.protobuf_list(&metadata, &stored);
@@ -189,14 +189,14 @@ impl Shaper {
         let repeated = protobuf::speaks(&self.kind)
             .then(|| format!(r#"{{"kind":"{}","apiVersion":"{api_version}","#, self.kind.kind));
         if pieces.shared {
-            pieces.pieces.reserve(2 * stored.len() + 2);
+            pieces.pieces.reserve(stored.len() + 2);
         }
         for object in stored {
             match self.shape {
                 Shape::Whole if pieces.shared => pieces.whole(object, repeated.as_deref()),
-                Shape::Whole => pieces.whole(self.whole(&object)?, repeated.as_deref()),
-                Shape::PartialMetadataList(version) => pieces.item(&partial(version, &object)?),
-                Shape::Table(version) => pieces.item(&self.row(version, &object)?),
+                Shape::Whole => pieces.whole(self.whole(&object.bytes())?.into(), repeated.as_deref()),
+                Shape::PartialMetadataList(version) => pieces.whole(partial(version, &object.bytes())?.into(), None),
+                Shape::Table(version) => pieces.whole(self.row(version, &object.bytes())?.into(), None),
                 // Answered above.
                 Shape::PartialMetadata(_) => {}
             }
@@ -209,27 +209,25 @@ impl Shaper {
         (!matches!(self.shape, Shape::Table(_))).then(|| (self.kind.api_version(), self.shape, self.is_protobuf))
     }
 
-    fn protobuf_list(&self, metadata: &Value, stored: &[Bytes]) -> Result<VecDeque<Bytes>, Failure> {
+    fn protobuf_list(&self, metadata: &Value, stored: &[Piece]) -> Result<Vec<Piece>, Failure> {
         static KEPT: LazyLock<Derived<ShapedAs, Bytes>> = LazyLock::new(|| Derived::new(72 << 20));
         let encoder = match self.shape {
             Shape::PartialMetadata(_) => return Err(self.is_a_list()),
             Shape::PartialMetadataList(_) => ListEncoder::partial(),
             Shape::Whole | Shape::Table(_) => ListEncoder::of(&self.kind)?,
         };
-        let encode = |run: &[Bytes]| -> Result<Bytes, Failure> {
-            let shown = run.iter().map(|object| self.whole(object)).collect::<Result<Vec<_>, _>>()?;
+        let encode = |run: &[Piece]| -> Result<Bytes, Failure> {
+            let shown = run.iter().map(|object| self.whole(&object.bytes())).collect::<Result<Vec<_>, _>>()?;
             Ok(encoder.items(&shown)?.into_boxed_slice().into())
         };
-        let mut pieces = match self.form() {
+        let pieces = match self.form() {
             Some(form) if stored.len() >= KEPT_ITEMS_MIN => {
                 runs(stored).map(|run| KEPT.get(form.clone(), run, || encode(run))).collect::<Result<_, _>>()?
             }
-            _ => VecDeque::from([encode(stored)?]),
+            _ => vec![encode(stored)?],
         };
         let (head, end) = encoder.around(metadata.to_string().as_bytes(), pieces.iter().map(Bytes::len).sum())?;
-        pieces.push_front(head.into());
-        pieces.push_back(Bytes::from_static(end));
-        Ok(pieces)
+        Ok([head.into()].into_iter().chain(pieces).chain([Bytes::from_static(end)]).map(Piece::from).collect())
     }
 
     fn is_a_list(&self) -> Failure {
@@ -324,7 +322,7 @@ fn partial(version: MetaVersion, stored: &[u8]) -> Result<Bytes, Failure> {
 
 /// A list under way: shared pieces where items are passed on as they are, else chunks that items are copied to.
 struct Pieces {
-    pieces: VecDeque<Bytes>,
+    pieces: Vec<Piece>,
     chunk: Vec<u8>,
     shared: bool,
     items: bool,
@@ -332,29 +330,17 @@ struct Pieces {
 
 impl Pieces {
     fn new(start: String, shared: bool) -> Self {
-        Self { pieces: VecDeque::new(), chunk: start.into_bytes(), shared, items: false }
-    }
-
-    fn item(&mut self, item: &Bytes) {
-        self.whole(item.clone(), None);
+        Self { pieces: Vec::new(), chunk: start.into_bytes(), shared, items: false }
     }
 
     /// Adds an object, without the fields that it begins with.
-    fn whole(&mut self, mut item: Bytes, start: Option<&str>) {
-        let start = start.filter(|start| item.starts_with(start.as_bytes()));
-        item.advance(start.map_or(0, str::len));
-        let before = match (std::mem::replace(&mut self.items, true), start) {
-            (true, Some(_)) => ",{",
-            (true, None) => ",",
-            (false, Some(_)) => "{",
-            (false, None) => "",
-        };
+    fn whole(&mut self, object: Piece, start: Option<&str>) {
+        let item = object.into_item(!std::mem::replace(&mut self.items, true), start);
         if self.shared {
             self.cut();
-            self.pieces.extend([Bytes::from(before), item]);
+            self.pieces.push(item);
         } else {
-            self.chunk.extend_from_slice(before.as_bytes());
-            self.chunk.extend_from_slice(&item);
+            item.write(&mut self.chunk);
             if self.chunk.len() >= BODY_CHUNK_BYTES {
                 self.cut();
             }
@@ -363,11 +349,11 @@ impl Pieces {
 
     fn cut(&mut self) {
         if !self.chunk.is_empty() {
-            self.pieces.push_back(std::mem::take(&mut self.chunk).into());
+            self.pieces.push(Bytes::from(std::mem::take(&mut self.chunk)).into());
         }
     }
 
-    fn end(mut self) -> VecDeque<Bytes> {
+    fn end(mut self) -> Vec<Piece> {
         self.chunk.extend_from_slice(b"]}");
         self.cut();
         self.pieces
@@ -407,8 +393,12 @@ mod tests {
 
     fn list(shape: Shape, include: Include, objects: &[Bytes]) -> Value {
         let head = ListHead { revision: Revision(9), continue_token: Some("t".into()), remaining: Some(3) };
-        let pieces = Shaper::new(config_maps(), shape, include).at(120_000).list(&head, objects.to_vec()).unwrap();
-        json(&pieces.iter().flatten().copied().collect::<Vec<u8>>())
+        json(&pieces(&Shaper::new(config_maps(), shape, include).at(120_000), &head, objects).concat())
+    }
+
+    fn pieces(shaper: &Shaper, head: &ListHead, objects: &[Bytes]) -> Vec<Bytes> {
+        let pieces = shaper.list(head, objects.iter().map(|object| object.clone().into()).collect()).unwrap();
+        pieces.iter().map(super::Piece::bytes).collect()
     }
 
     #[test]
@@ -419,9 +409,9 @@ mod tests {
             [(Shape::Whole, ListEncoder::of(&kind).unwrap()), (Shape::PartialMetadataList(V1), ListEncoder::partial())]
         {
             let shaper = Shaper::new(config_maps(), shape, Include::None).written_as(Format::Protobuf);
-            let before = shaper.list(&head, objects.clone()).unwrap();
+            let before = pieces(&shaper, &head, &objects);
             objects.insert(700, stored("b", 1));
-            let after = Vec::from(shaper.list(&head, objects.clone()).unwrap());
+            let after = pieces(&shaper, &head, &objects);
             let items = encoder.items(&objects).unwrap();
             let (start, end) = encoder.around(br#"{"resourceVersion":"9"}"#, items.len()).unwrap();
             assert!(after.concat() == [&start, &items, end].concat());
@@ -442,9 +432,9 @@ mod tests {
         assert_eq!(list(Shape::Whole, Include::Metadata, &[])["items"], json!([]));
         let head = ListHead { revision: Revision(9), continue_token: None, remaining: None };
         let shaper = Shaper::new(config_maps(), Shape::Whole, Include::Metadata);
-        let pieces = shaper.list(&head, objects.to_vec()).unwrap();
+        let pieces = shaper.list(&head, objects.clone().map(Into::into).to_vec()).unwrap();
         // Not a copy: the same bytes in memory.
-        assert!(shaper.is_identity() && objects[0].as_ptr_range().contains(&pieces[2].as_ptr()));
+        assert!(shaper.is_identity() && objects[0].as_ptr().addr() == pieces[1].place().0);
     }
 
     #[test]
@@ -514,7 +504,7 @@ mod tests {
     fn a_shape_that_cannot_be_is_refused() {
         let partial = Shaper::new(config_maps(), Shape::PartialMetadata(V1), Include::Metadata);
         let head = ListHead { revision: Revision(9), continue_token: None, remaining: None };
-        let failure = partial.list(&head, Vec::new()).unwrap_err();
+        let failure = partial.list(&head, Vec::new()).err().unwrap();
         assert_eq!(
             (failure.code(), failure.message()),
             (406, "you requested PartialObjectMetadata, but the requested object is a list (ConfigMapList)".into())

@@ -17,6 +17,7 @@ use hanse_schema::structural;
 use hanse_store::object::{Object, begin_with_version};
 use serde_json::Value;
 
+use crate::http::piece::Piece;
 use crate::http::status::Failure;
 use crate::kinds::conversion::Converter;
 use crate::kinds::conversion_memo::ConversionMemo;
@@ -124,15 +125,15 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub(crate) async fn all(&self, objects: &[&Arc<Object>]) -> Result<Vec<Bytes>, Failure> {
-        let mut all: Vec<Bytes> = objects.iter().map(|object| object.bytes()).collect();
-        let others: Vec<usize> = (0..objects.len()).filter(|index| !self.passes(objects[*index])).collect();
+    pub(crate) async fn all(&self, objects: Vec<Arc<Object>>) -> Result<Vec<Piece>, Failure> {
+        let others: Vec<usize> = (0..objects.len()).filter(|index| !self.passes(&objects[*index])).collect();
+        let mut all: Vec<Piece> = objects.into_iter().map(Piece::from).collect();
         if others.is_empty() {
             return Ok(all);
         }
-        let values = others.iter().map(|index| parsed(&all[*index])).collect::<Result<Vec<_>, _>>()?;
+        let values = others.iter().map(|index| parsed(&all[*index].bytes())).collect::<Result<Vec<_>, _>>()?;
         for (index, value) in others.into_iter().zip(self.converted(values).await?) {
-            all[index] = Bytes::from(value.to_string());
+            all[index] = Bytes::from(value.to_string()).into();
         }
         Ok(all)
     }

@@ -1,6 +1,5 @@
 //! GET of many objects: the newest, any, not older than, or exactly some state; whole or in pages.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -22,9 +21,9 @@ use crate::verbs::get;
 use crate::verbs::selection::{Objects, Selection};
 
 /// One page of a list.
-pub(crate) struct Page {
+pub(crate) struct Page<T = (Key, Arc<Object>)> {
     pub(crate) head: ListHead,
-    pub(crate) objects: Objects,
+    pub(crate) objects: Vec<T>,
 }
 
 /// The list's bytes: the stored objects with commas between, never parsed for JSON clients.
@@ -32,23 +31,36 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = ListOptions::parse(call.query, false)?;
     let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?.within(call.claim);
-    let page = page(call, &options, &selection).await?;
-    answer(call, &form, &page).await
+    let page = page_of(call, &options, &selection, |_, object| Arc::clone(object)).await?;
+    shown(call, &form, &page.head, page.objects).await
 }
 
 /// The answer with these objects.
 pub(crate) async fn answer(call: &Call<'_>, form: &Form, page: &Page) -> Result<Answer, Failure> {
-    let objects: Vec<&Arc<Object>> = page.objects.iter().map(|(_, object)| object).collect();
-    let shown = call.view.all(&objects).await?;
-    let pieces: VecDeque<_> = form.shaper.list(&page.head, shown)?;
-    form.shaped(StatusCode::OK, Body::pieces(pieces))
+    shown(call, form, &page.head, page.objects.iter().map(|(_, object)| Arc::clone(object)).collect()).await
 }
 
-/// Finds the objects of a page.
+async fn shown(call: &Call<'_>, form: &Form, head: &ListHead, objects: Vec<Arc<Object>>) -> Result<Answer, Failure> {
+    form.shaped(StatusCode::OK, Body::pieces(form.shaper.list(head, call.view.all(objects).await?)?))
+}
+
+/// Finds the objects of a page, with their keys.
 pub(crate) async fn page(call: &Call<'_>, options: &ListOptions, selection: &Selection) -> Result<Page, Failure> {
+    page_of(call, options, selection, |key, object| (key.clone(), Arc::clone(object))).await
+}
+
+/// What a page holds of each object.
+type Keep<T> = fn(&Key, &Arc<Object>) -> T;
+
+async fn page_of<T>(
+    call: &Call<'_>,
+    options: &ListOptions,
+    selection: &Selection,
+    keep: Keep<T>,
+) -> Result<Page<T>, Failure> {
     let scope = call.scope();
     let limit = if options.limit == 0 { usize::MAX } else { usize::try_from(options.limit).unwrap_or(usize::MAX) };
-    let asked = Asked { scope: &scope, selection, view: &call.view, limit, namespaced: call.kind.namespaced };
+    let asked = Asked { scope: &scope, selection, view: &call.view, limit, namespaced: call.kind.namespaced, keep };
     if !options.continue_token.is_empty() {
         if matches!(options.revision, WantedRevision::Given(_)) {
             return Err(Failure::BadRequest(
@@ -70,7 +82,7 @@ pub(crate) async fn page(call: &Call<'_>, options: &ListOptions, selection: &Sel
     page.ok_or_else(|| Failure::Expired("The resourceVersion for the provided list is too old.".to_owned()))
 }
 
-async fn continued(call: &Call<'_>, asked: &Asked<'_>, token: Token) -> Result<Page, Failure> {
+async fn continued<T>(call: &Call<'_>, asked: &Asked<'_, T>, token: Token) -> Result<Page<T>, Failure> {
     let Some(revision) = token.revision else {
         let state = call.home.read().await?;
         let page = asked.at(&state, state.revision(), Some(&token)).await?;
@@ -92,28 +104,34 @@ async fn continued(call: &Call<'_>, asked: &Asked<'_>, token: Token) -> Result<P
 }
 
 /// What is listed.
-struct Asked<'a> {
+struct Asked<'a, T> {
     scope: &'a Scope,
     selection: &'a Selection,
     view: &'a View,
     limit: usize,
     /// Whether the objects live in namespaces.
     namespaced: bool,
+    keep: Keep<T>,
 }
 
 /// Objects that one look gives at once, when a selector may leave some of them out.
 const CHUNK: usize = 1_000;
 
-impl Asked<'_> {
+impl<T> Asked<'_, T> {
     /// The objects as they were at the revision, behind the token's. Nothing when that state is no longer kept.
-    async fn at(&self, state: &State, revision: Revision, token: Option<&Token>) -> Result<Option<Page>, Failure> {
+    async fn at(&self, state: &State, revision: Revision, token: Option<&Token>) -> Result<Option<Page<T>>, Failure> {
         let after = token.map(|token| &token.last);
-        let found = if revision >= state.revision() && !self.selection.needs_view(self.view) {
-            Some(self.now(state, after))
+        let is_now = revision >= state.revision() && !self.selection.needs_view(self.view);
+        let held = if is_now {
+            self.only(state, after)
         } else {
-            self.seen(state, revision, after).await?
+            let Some(seen) = self.seen(state, revision, after).await? else { return Ok(None) };
+            Some(seen)
         };
-        let Some(mut found) = found else { return Ok(None) };
+        let mut found: Vec<_> = match &held {
+            Some(held) => held.iter().map(|(key, object)| (key, object)).collect(),
+            None => self.now(state, after),
+        };
         let more = found.len() > self.limit;
         found.truncate(self.limit);
         let total = match token {
@@ -123,9 +141,10 @@ impl Asked<'_> {
             None => None,
         };
         let remaining = total.and_then(|total| total.checked_sub(found.len() as u64)).filter(|_| more);
-        let last = found.last().filter(|_| more).map(|(key, _)| key.clone());
+        let last = found.last().filter(|_| more).map(|(key, _)| Key::clone(key));
         let continue_token = last.map(|last| Token { revision: Some(revision), remaining, last }.encode());
-        Ok(Some(Page { head: ListHead { revision, continue_token, remaining }, objects: found }))
+        let objects = found.into_iter().map(|(key, object)| (self.keep)(key, object)).collect();
+        Ok(Some(Page { head: ListHead { revision, continue_token, remaining }, objects }))
     }
 
     /// One object more than the limit, so that it is known whether there are more.
@@ -133,21 +152,17 @@ impl Asked<'_> {
         self.limit.saturating_add(1)
     }
 
-    fn now(&self, state: &State, after: Option<&Key>) -> Objects {
-        if let Some(found) = self.only(state) {
-            return found.into_iter().filter(|(key, _)| after.is_none_or(|after| key > after)).collect();
-        }
+    fn now<'s>(&'s self, state: &'s State, after: Option<&Key>) -> Vec<(&'s Key, &'s Arc<Object>)> {
         let everything = self.selection.is_everything();
         state
             .list(self.scope, after)
             .filter(|(key, object)| everything || self.selection.wants(key, object))
             .take(self.wanted())
-            .map(|(key, object)| (key.clone(), Arc::clone(object)))
             .collect()
     }
 
     /// Where only one object can be wanted, it is looked up instead of looked for.
-    fn only(&self, state: &State) -> Option<Objects> {
+    fn only(&self, state: &State, after: Option<&Key>) -> Option<Objects> {
         let (name, cluster) = (self.selection.name()?, self.scope.cluster.as_ref()?);
         let namespace = match &self.scope.namespace {
             Some(namespace) => namespace.as_str(),
@@ -155,7 +170,9 @@ impl Asked<'_> {
             None => return None,
         };
         let key = Key::new(&self.scope.resource, cluster, namespace, name).ok()?;
-        let object = state.get(&key).filter(|object| self.selection.wants(&key, object));
+        let object = state
+            .get(&key)
+            .filter(|object| after.is_none_or(|after| key > *after) && self.selection.wants(&key, object));
         Some(object.map(|object| (key, Arc::clone(object))).into_iter().collect())
     }
 

@@ -214,7 +214,7 @@ impl Lines {
         }
         match self.shaper.form() {
             Some(form) if self.view.passes(&event.object) => {
-                KEPT.get(form, &[event.line()], || self.made(event.kind.as_str(), &event.object.bytes()))
+                KEPT.get(form, &[event.line().into()], || self.made(event.kind.as_str(), &event.object.bytes()))
             }
             _ => self.object(event.kind.as_str(), &event.object).await,
         }
