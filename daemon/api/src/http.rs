@@ -15,5 +15,6 @@ pub(crate) mod answer;
 pub mod compress;
 pub(crate) mod derived;
 pub(crate) mod headers;
+pub(crate) mod indent;
 pub mod version;
 pub mod yaml;

@@ -9,6 +9,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use crate::http::body::{Answer, Body};
 use crate::http::compress;
 use crate::http::headers::ROW_VERSION;
+use crate::http::indent::indented;
 use crate::http::negotiate::{self, Format};
 use crate::http::status::Failure;
 use crate::http::yaml;
@@ -76,12 +77,6 @@ pub(crate) async fn compressed(accept_encoding: Option<HeaderValue>, answer: Ans
 /// The bytes of a body that is no stream.
 pub(crate) fn whole(body: Body) -> Result<Bytes, Failure> {
     body.into_bytes().or(Err(Failure::Internal("a stream cannot be rewritten".to_owned())))
-}
-
-/// JSON for people; what is no JSON stays as it is.
-pub(crate) fn indented(json: &Bytes) -> Bytes {
-    let value = serde_json::from_slice::<serde_json::Value>(json);
-    value.map_or_else(|_| json.clone(), |value| Bytes::from(format!("{value:#}\n")))
 }
 
 /// Adds `Warning: 299 - "text"` headers. Texts that cannot stand in a header, and those beyond the limit, are left out.

@@ -9,8 +9,9 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 
 use crate::context::Context;
-use crate::http::answer::{indented, user_agent, whole};
+use crate::http::answer::{user_agent, whole};
 use crate::http::body::{Answer, Body};
+use crate::http::indent::indented;
 use crate::http::negotiate::{self, Accepted, Format, Spoken};
 use crate::http::status::Failure;
 use crate::http::yaml;
