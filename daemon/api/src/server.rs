@@ -11,5 +11,6 @@ mod host_name;
 pub mod listener;
 mod pages;
 mod socket;
+mod tcp;
 mod websocket;
 mod window_updates;

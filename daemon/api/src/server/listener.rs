@@ -31,6 +31,7 @@ use crate::limits::{
 use crate::server::activity::Activity;
 use crate::server::api::{Api, Reserved};
 use crate::server::socket::Socket;
+use crate::server::tcp::Tcp;
 
 /// Certificates or keys that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -148,22 +149,19 @@ struct Place {
     is_reserved: bool,
 }
 
-async fn handshake(
-    acceptor: TlsAcceptor,
-    stream: TcpStream,
-    stalled: Duration,
-) -> std::io::Result<TlsStream<TcpStream>> {
+async fn handshake(acceptor: TlsAcceptor, stream: TcpStream, stalled: Duration) -> std::io::Result<TlsStream<Tcp>> {
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
     SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
     // It also counts while the peer's window is closed (tcp(7)), when nothing polls a watch for its own time limit.
     SockRef::from(&stream).set_tcp_user_timeout(Some(stalled))?;
     // Answers are written whole: waiting for more would only delay them.
     stream.set_nodelay(true)?;
-    tokio::time::timeout(HANDSHAKE_PATIENCE, acceptor.accept(stream)).await?
+    tokio::time::timeout(HANDSHAKE_PATIENCE, acceptor.accept(Tcp::new(stream))).await?
 }
 
 /// One connection from its handshake to its end.
 async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, place: Place) {
+    let address = api.is_audited().then(|| stream.peer_addr().ok()).flatten();
     let activity = &Arc::new(Activity::default());
     let idle = || activity.idle(&place.limits, place.crowded.clone());
     let stream = tokio::select! {
@@ -176,7 +174,6 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let chain: Vec<Vec<u8>> = chain.iter().map(|certificate| certificate.to_vec()).collect();
     let certificate = api.services().authenticator.certificate(chain, api.services().clock.wall_ms());
-    let address = stream.get_ref().0.peer_addr().ok().filter(|_| api.is_audited());
     let mut stopping = api.stopping();
     let (upgraded, mut upgrades) = mpsc::channel(1);
     let service = service_fn(move |mut request: http::Request<hyper::body::Incoming>| {

@@ -16,6 +16,7 @@ use bytes::{Buf, BytesMut};
 use futures_util::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::server::tcp::Mute;
 use crate::server::window_updates::WindowUpdates;
 
 /// A stream whose writes are gathered. Clones are the same stream: the HTTP library holds one, [`Gathering`] the other.
@@ -89,7 +90,7 @@ impl<S: AsyncWrite + Unpin> Inner<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
+impl<S: AsyncRead + Mute + Unpin> AsyncRead for Socket<S> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         ready!(inner.updates.poll_pause(context));
@@ -97,7 +98,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
         let read = Pin::new(&mut inner.stream).poll_read(context, into);
         match read {
             Poll::Ready(_) => inner.updates.read(&into.filled()[before..]),
-            Poll::Pending => inner.updates.drained(),
+            Poll::Pending => {
+                inner.updates.drained();
+                if inner.updates.poll_pause(context).is_pending() {
+                    inner.stream.mute();
+                }
+            }
         }
         read
     }

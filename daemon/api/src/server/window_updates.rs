@@ -36,7 +36,7 @@ impl WindowUpdates {
         });
     }
 
-    /// Notes that there is nothing more to read. The next byte wakes the connection, which then finds the pause.
+    /// Notes that there is nothing more to read. A pause may begin.
     pub(super) fn drained(&mut self) {
         if self.run.take_if(|(_, count)| *count >= FLOOD_UPDATES_MIN).is_some() {
             self.pause = Some(Box::pin(sleep(PAUSE)));
