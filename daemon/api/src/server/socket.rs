@@ -80,8 +80,10 @@ impl<S: AsyncWrite + Unpin> Inner<S> {
         while !self.gathered.is_empty() {
             ready!(self.poll_write_gathered(context, self.gathered.len()))?;
         }
+        // Back to the buffer's start while it is empty: later that would be a copy.
+        let is_moved = self.gathered.try_reclaim(self.gathered.capacity() + 1);
         // A connection that has had a long answer does not keep the room for one.
-        if self.gathered.try_reclaim(BATCH_BYTES) {
+        if is_moved && self.gathered.capacity() >= BATCH_BYTES {
             self.gathered = BytesMut::new();
         }
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
