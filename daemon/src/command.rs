@@ -10,10 +10,9 @@ use clap_complete::Shell;
 use hanse_base::clock::SystemClock;
 use hanse_base::random::SystemRandom;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tracing_subscriber::EnvFilter;
 
-use crate::config::{Config, LogFormat};
-use crate::process::{privacy, threads};
+use crate::config::Config;
+use crate::process::{log, privacy, threads};
 use crate::replica::recover::RecoverArgs;
 use crate::replica::restore::RestoreArgs;
 use crate::replica::{recover, restore};
@@ -124,7 +123,7 @@ fn start(command: Command) -> anyhow::Result<()> {
             let maximum = getrlimit(Resource::Nofile).maximum;
             setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap_or_default();
             let config = Config::load(&args.config)?;
-            start_log(config.log_format)?;
+            log::start(config.log_format)?;
             let runtime = threads::runtime(workers())?;
             let ended = runtime.block_on(run::run(config, args.stop_with_stdin));
             // A blocking call that still waits for the disk must not hold the process up.
@@ -141,13 +140,13 @@ fn start(command: Command) -> anyhow::Result<()> {
         Command::Authority(args) => join::authority(&args)?,
         Command::Restore(args) => {
             let config = Config::load(&args.config)?;
-            start_log(config.log_format)?;
+            log::start(config.log_format)?;
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
             runtime.block_on(restore::restore(&args, &config, &SystemClock::default(), &SystemRandom))?;
         }
         Command::Recover(args) => {
             let config = Config::load(&args.config)?;
-            start_log(config.log_format)?;
+            log::start(config.log_format)?;
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
             runtime.block_on(recover::recover(&args, &config, &SystemClock::default(), &SystemRandom))?;
         }
@@ -166,26 +165,7 @@ fn workers() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from).clamp(2, THREADS_MAX)
 }
 
-/// Logs to the standard error, as `HANSE_LOG` says.
-fn start_log(format: LogFormat) -> anyhow::Result<()> {
-    let filter = match std::env::var("HANSE_LOG") {
-        Ok(text) => EnvFilter::try_new(&text).map_err(|error| {
-            anyhow::anyhow!("HANSE_LOG={text:?}: {error}: write for example info or info,hanse_raft=debug")
-        })?,
-        Err(_) => EnvFilter::new(LOG_DEFAULT),
-    };
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(false);
-    match format {
-        LogFormat::Text => log.init(),
-        LogFormat::Json => log.json().init(),
-    }
-    Ok(())
-}
-
 const THREADS_MAX: usize = 8;
-/// The libraries below say at `info` what only their authors need; and openraft at `warn`, many times a second, that a peer
-/// does not answer, which the links tell once.
-const LOG_DEFAULT: &str = "info,openraft=error,quinn=warn,quinn_proto=warn,rustls=warn";
 
 /// An error without line breaks: what a supervisor shows is one line. The errors of this program name their sources in
 /// their own words.

@@ -2,6 +2,7 @@
 
 pub(crate) mod disk_space;
 pub(crate) mod lock;
+pub(crate) mod log;
 pub(crate) mod notify;
 pub(crate) mod owner;
 pub(crate) mod privacy;

@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`listener`], [`api`], `pages`.
 
-mod access_log;
+pub mod access_log;
 mod activity;
 pub mod api;
 pub mod fairness;

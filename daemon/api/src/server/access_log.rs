@@ -69,9 +69,16 @@ pub(crate) fn is_valid(id: &HeaderValue) -> bool {
     !bytes.is_empty() && bytes.len() <= AUDIT_ID_BYTES_MAX && bytes.iter().all(is_plain)
 }
 
-/// What every line that is written while a request is at work stands in.
-pub(crate) fn span(id: &HeaderValue) -> tracing::Span {
-    tracing::error_span!("request", audit_id = id.to_str().unwrap_or_default())
+tokio::task_local! {
+    /// The id of the request that is at work.
+    pub(crate) static ID: HeaderValue;
+}
+
+/// The span of the request that is at work, for whoever writes a line. Most requests have no line, and a span for each would cost
+/// a twentieth of a GET.
+#[must_use]
+pub fn request_span() -> Option<tracing::Span> {
+    ID.try_with(|id| tracing::error_span!("request", audit_id = id.to_str().unwrap_or_default())).ok()
 }
 
 /// Keeps lines that outsiders can cause from filling the log.

@@ -14,7 +14,6 @@ use hanse_metrics::exposition::Exposition;
 use hanse_store::txn::NewWorkspace;
 use http::header::CONNECTION;
 use tokio::sync::watch;
-use tracing::Instrument;
 
 use crate::access::policies::Policies;
 use crate::access::workspace_issuers::WorkspaceIssuers;
@@ -193,9 +192,9 @@ impl Api {
         }
         let version = parts.version;
         self.services.metrics.request_bytes.add(body.announced());
-        let audit_id = self.audit_id(parts.headers.get(AUDIT_ID));
+        let mut audit_id = self.audit_id(parts.headers.get(AUDIT_ID));
         parts.headers.insert(AUDIT_ID, audit_id.clone());
-        let (method, uri, span) = (parts.method.clone(), parts.uri.clone(), access_log::span(&audit_id));
+        let (method, uri) = (parts.method.clone(), parts.uri.clone());
         let work = async {
             let mut info = RequestInfo::new();
             info.is_reserved = parts.extensions.get::<Reserved>().is_some();
@@ -204,9 +203,9 @@ impl Api {
             self.services.metrics.sized(http_body::Body::size_hint(answer.body()).exact());
             let (origin, path) = (Origin::Client, uri.path());
             self.note(&Answered { origin, method: &method, path, info: &info, code, took });
-            (answer, audit_id)
+            answer
         };
-        let (mut answer, mut audit_id) = work.instrument(span).await;
+        let mut answer = access_log::ID.scope(audit_id.clone(), work).await;
         // This keeps it out of HPACK's table (RFC 7541 §6.2.3), where it would push out the headers that do come again.
         audit_id.set_sensitive(true);
         answer.headers_mut().insert(AUDIT_ID, audit_id);
@@ -330,7 +329,7 @@ impl Api {
             self.note(&Answered { origin, method, path, info, code, took });
             answer
         };
-        let answer = work.instrument(access_log::span(&audit_id)).await;
+        let answer = access_log::ID.scope(audit_id, work).await;
         let (head, body) = answer.into_parts();
         CarriedAnswer { status: head.status.as_u16(), headers: all_headers(&head.headers), body }
     }
