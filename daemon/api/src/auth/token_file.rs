@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
-use sha2::{Digest, Sha256};
+use ring::digest::SHA256;
 
 use crate::auth::external;
 use crate::auth::user::User;
@@ -180,7 +180,9 @@ fn cells(line: &str, separator: char) -> Option<Vec<String>> {
 }
 
 fn digest(token: &str) -> [u8; 32] {
-    Sha256::digest(token.as_bytes()).into()
+    let mut digest = [0; 32];
+    digest.copy_from_slice(ring::digest::digest(&SHA256, token.as_bytes()).as_ref());
+    digest
 }
 
 /// Before the SHA-256 of a token. No token has a space.
