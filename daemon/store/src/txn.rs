@@ -9,6 +9,7 @@ use std::marker::PhantomData;
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};
 use hanse_tree::document::DocumentId;
+use postcard::ser_flavors::Size;
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -401,7 +402,8 @@ const WITH_RAISING: u8 = 2;
 const BEFORE_FIRST: u8 = 1;
 
 fn encoded<T: Serialize>(format: u8, value: &T) -> Bytes {
-    let start = Vec::from([BEFORE_FIRST.saturating_add(format)]);
+    let mut start = Vec::with_capacity(1 + postcard::serialize_with_flavor(value, Size::default()).unwrap_or(0));
+    start.push(BEFORE_FIRST.saturating_add(format));
     Bytes::from(postcard::to_extend(value, start).expect("writing to memory cannot fail"))
 }
 
