@@ -76,11 +76,11 @@ pub(crate) async fn change(
             None => Ok(None),
         };
         let decided = match step {
-            Ok(Some(Step::Propose(proposal))) if !options.dry_run => match propose(call, &key, proposal).await? {
+            Ok(Some(Step::Propose(proposal))) => match propose(call, &key, proposal).await? {
                 Some(changed) => return shown(call, Ok(Some(changed))).await,
                 None => None,
             },
-            Ok(Some(Step::Propose(Proposal { changed, .. }) | Step::Nothing(changed))) => Some(Ok(Some(changed))),
+            Ok(Some(Step::Nothing(changed))) => Some(Ok(Some(changed))),
             Ok(None) => Some(Ok(None)),
             Err(failure) => Some(Err(failure)),
         };
@@ -108,15 +108,14 @@ pub(crate) async fn is_newest(call: &Call<'_>, key: &Key, state: &State) -> Resu
 }
 
 enum Step {
-    /// The object is already what it is to be.
+    /// The object is already what it is to be, or the run is dry.
     Nothing(Changed),
     Propose(Proposal),
 }
 
 struct Proposal {
     txn: Txn,
-    /// The answer, when the transaction happens; its revision is not known before.
-    changed: Changed,
+    warnings: Vec<String>,
     draft: hanse_store::object::Draft,
     /// Held until the transaction has happened.
     lock: Option<ClusterLock>,
@@ -148,15 +147,17 @@ async fn attempt(
     if !ends && current.is_of(&draft) {
         return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings })));
     }
+    if options.dry_run {
+        // Its answer shows the revision that the object has.
+        return Ok(Some(Step::Nothing(Changed { bytes: stored(&draft, current.revision())?, warnings })));
+    }
     let operation = if ends { Operation::Delete(key.clone()) } else { Operation::Put(key.clone(), draft.clone()) };
     let mut preconditions =
         vec![Precondition::ClusterHome(key.cluster()), Precondition::At(key.clone(), current.revision())];
     preconditions.extend(conditions);
     operations.insert(0, operation);
     let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
-    // A dry run's answer shows the revision that the object has.
-    let bytes = stored(&draft, current.revision())?;
-    Ok(Some(Step::Propose(Proposal { txn, changed: Changed { bytes, warnings }, draft, lock })))
+    Ok(Some(Step::Propose(Proposal { txn, warnings, draft, lock })))
 }
 
 /// The version that a client says it has seen must be the stored one. Some kinds ask for one.
@@ -175,7 +176,7 @@ async fn propose(call: &Call<'_>, key: &Key, proposal: Proposal) -> Result<Optio
     drop(proposal.lock);
     match outcome {
         Outcome::Done { first, .. } => {
-            Ok(Some(Changed { bytes: stored(&proposal.draft, first)?, warnings: proposal.changed.warnings }))
+            Ok(Some(Changed { bytes: stored(&proposal.draft, first)?, warnings: proposal.warnings }))
         }
         Outcome::Refused(
             Refusal::Changed { .. } | Refusal::Missing { .. } | Refusal::Exists { .. } | Refusal::NotEmpty { .. },
