@@ -44,6 +44,7 @@ pub(crate) struct FormatRaiser {
 impl FormatRaiser {
     /// Works while this daemon leads, until the group writes the newest format that this program knows, or `stop` changes.
     pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
+        let mut pause = FIRST_PAUSE;
         while self.home.view().format() < self.config.reads_format {
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
@@ -54,7 +55,7 @@ impl FormatRaiser {
             }
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
-                () = sleep(LOOK_EVERY) => {}
+                () = sleep(pause) => pause = LOOK_EVERY.min(pause * 2),
             }
         }
     }
@@ -92,6 +93,8 @@ impl FormatRaiser {
     }
 }
 
+/// After the first look, which in a new region comes before its roster. Each further pause is twice as long.
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// Between two looks, while some members do not read it.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 const ASK_MAX: Duration = Duration::from_secs(1);
