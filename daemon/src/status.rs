@@ -1,6 +1,8 @@
 //! What a daemon says of itself, and what it collects of the others: the answer behind `hanse status`. And what daemons ask each
 //! other for it.
 
+use std::collections::BTreeMap;
+
 use hanse_base::id::GroupId;
 use serde::{Deserialize, Serialize};
 
@@ -220,6 +222,9 @@ pub(crate) struct TreeStatus {
     /// Its copies of other groups' publications.
     #[serde(default)]
     pub(crate) copies: Vec<CopyStatus>,
+    /// For each other group that has any: its rows that claim the id of another group's workspace.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) ignored_rows: BTreeMap<String, u64>,
     /// Copies of the own documents that stood on another history.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) partings: Vec<Parting>,

@@ -42,11 +42,13 @@ pub enum Mutant {
     WallClockLease,
     /// `daemon`: a member that does not answer counts as upgraded.
     SilenceIsUpgraded,
+    /// `store`: any group's row can take the id of a workspace.
+    AnyRowCounts,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::AckBeforeSync,
         Self::VoteNotSynced,
         Self::LogCutAtStart,
@@ -66,6 +68,7 @@ impl Mutant {
         Self::OlderLogAccepted,
         Self::WallClockLease,
         Self::SilenceIsUpgraded,
+        Self::AnyRowCounts,
     ];
     /// Whether they are compiled in.
     pub const ARE_HERE: bool = cfg!(feature = "mutants");

@@ -354,6 +354,13 @@ impl Found {
                 );
             }
         }
+        for (group, rows) in &tree.ignored_rows {
+            self.warning(
+                format!("region {}", region.region),
+                format!("it ignores {rows} rows of region {group} that claim the ids of other regions' workspaces"),
+                "that region is broken or compromised: compare `hanse tree -o wide` of all regions, and look at its machines",
+            );
+        }
         for lag in &tree.lag {
             let is_there = regions.iter().any(|other| other.group == lag.group && other.reachable);
             let about = format!("region {}", region.region);

@@ -45,7 +45,7 @@ use crate::process::disk_space::{Room, Space};
 use crate::process::usage::rss_bytes;
 use crate::replica::first_start::Founding;
 use crate::replica::lineage;
-use crate::replica::workspace_tree::{PAGE_NODES_MAX, digest, heads, walk};
+use crate::replica::workspace_tree::{PAGE_NODES_MAX, digest, heads, ignored_rows, walk};
 use crate::status::{
     CertificateStatus, CopyStatus, DaemonStatus, FederationStatus, Follower, Head, LinkStatus, Question, RegionStatus,
     TreeStatus,
@@ -203,6 +203,7 @@ impl Overview {
                 heads,
                 lag: self.contacts.lag(),
                 copies: self.copies(&view),
+                ignored_rows: ignored_rows(&view),
                 partings: self.history.partings(),
             }),
             voters: raft.voters.iter().map(|daemon| daemon.0).collect(),

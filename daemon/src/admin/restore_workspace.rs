@@ -1,6 +1,6 @@
 //! One workspace out of a backup, as a new one. Its objects wait in the group's state until all are there, and come to be
 //! with the workspace in one commit. Whoever types the same command again after a crash goes on where it stopped: the new
-//! logical cluster's id is made of the file and the path.
+//! logical cluster's id is made of the file, the path and the region.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -15,7 +15,7 @@ use hanse_api::workspace::restore::{Plan, Rank, Target, derived_id};
 use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::{Reader, verify};
 use hanse_base::clock::Clock;
-use hanse_base::id::{ClusterId, is_segment};
+use hanse_base::id::{ClusterId, GroupId, is_segment};
 use hanse_store::backup::{ClusterReader, Saved, SavedCluster};
 use hanse_store::home::HomeError;
 use hanse_store::key::Key;
@@ -215,15 +215,19 @@ fn place(view: &State, to: &str) -> Result<(ClusterId, String, String), String> 
 }
 
 /// The id of the new logical cluster, and whether it stands at the path already. An id whose workspace was deleted, or has
-/// gone elsewhere, is passed over.
+/// gone elsewhere, is passed over. The group is part of it, so that two regions never make the same id.
 fn choose(view: &State, digest: &[u8; 32], (parent, name): (&ClusterId, &str)) -> (ClusterId, bool) {
     let mut round = 0_u64;
     loop {
         let parts = [b"restore".as_slice(), digest, parent.as_str().as_bytes(), name.as_bytes(), &round.to_le_bytes()];
-        let id = derived_id(&parts);
-        if view.tree().child(parent, name) == Some(&id) {
-            return (id, true);
+        let id_in = |group: &GroupId| derived_id(&[&parts[..], &[group.as_str().as_bytes()]].concat());
+        // Older versions leave the group out.
+        let is_restored =
+            |id: &&ClusterId| **id == derived_id(&parts) || view.home_of(id).is_some_and(|group| **id == id_in(group));
+        if let Some(id) = view.tree().child(parent, name).filter(is_restored) {
+            return (id.clone(), true);
         }
+        let id = id_in(view.group());
         if view.tree().get(&id).is_none() && view.cluster(&id).is_none() {
             return (id, false);
         }

@@ -1,6 +1,8 @@
 //! The workspace tree as an administrator sees it: walked depth first in bounded pages, and digested, so that two
 //! replicas' trees can be compared at a glance.
 
+use std::collections::BTreeMap;
+
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::state::{ROOT, State};
 use hanse_tree::tree::Node as TreeNode;
@@ -125,6 +127,13 @@ fn node(state: &State, id: &ClusterId, path: String) -> Node {
 fn phase(node: &TreeNode) -> String {
     let content: serde_json::Value = serde_json::from_slice(&node.row.content).unwrap_or_default();
     content["status"]["phase"].as_str().unwrap_or_default().to_owned()
+}
+
+/// How many rows of each group claim the id of another group's workspace.
+pub(crate) fn ignored_rows(state: &State) -> BTreeMap<String, u64> {
+    let mut counts = BTreeMap::new();
+    state.ignored_rows().for_each(|(group, _)| *counts.entry(group.to_string()).or_default() += 1);
+    counts
 }
 
 /// How far each group's documents are held, own and others', by group.

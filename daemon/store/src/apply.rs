@@ -12,6 +12,7 @@ use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 use hanse_tree::row::Row;
 use hanse_tree::tree::Changed;
 
+use crate::format;
 use crate::key::{Key, Scope};
 use crate::object::Draft;
 use crate::roster::MembershipChange;
@@ -159,7 +160,11 @@ impl Steps<'_> {
         if current != roster {
             return Err(Refusal::Changed { current });
         }
-        self.state.format = self.state.format.max(to);
+        let before = self.state.format;
+        self.state.format = before.max(to);
+        if before < format::WITH_OWNERS && to >= format::WITH_OWNERS {
+            self.state.settle_owners();
+        }
         Ok(())
     }
 
@@ -340,7 +345,11 @@ impl State {
         if Mutant::MergeSkips.lives() && merged.len() > 1 {
             merged.pop();
         }
-        for Merged { rows, removed } in merged {
+        for Merged { mut rows, removed } in merged {
+            for id in &removed {
+                self.ignored.remove(&(group.clone(), id.clone()));
+            }
+            rows.retain(|row| self.accept_row(group, &row.id));
             for row in &rows {
                 if let Some(placement) = row.placements.last() {
                     self.reservations.fulfil(&placement.parent, &placement.name, &row.id);

@@ -10,13 +10,16 @@
 //! | 1 | the first release |
 //! | 2 | the group knows its format: commands of version 3, snapshots of version 5 |
 //! | 3 | a group salvages rows from a copy that has parted from its documents: commands of version 4 |
+//! | 4 | an id keeps its first owner, and a deletion names its workspaces: commands of version 5, ignored rows in snapshots |
 
 /// The first release's, and that of a group that was never raised.
 pub const FIRST: u8 = 1;
 /// The newest that this program reads, and writes where the group was raised to it.
-pub const NEWEST: u8 = 3;
+pub const NEWEST: u8 = 4;
 /// The first with [`Operation::Salvage`](crate::txn::Operation::Salvage).
 pub const WITH_SALVAGE: u8 = 3;
+/// The first in which an id keeps its first owner.
+pub const WITH_OWNERS: u8 = 4;
 
 /// A committed command that only newer programs read. The replica has to stop: without the command its state would differ from
 /// the others' for good.

@@ -33,6 +33,7 @@ pub mod token;
 mod apply;
 pub mod backup;
 pub mod growth;
+mod ownership;
 mod projection;
 pub mod restored;
 pub mod staged;

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! "hanse state" version | length record | length record | ...        lengths: four bytes, little endian; records: postcard
-//! head, membership, format, restoration, what waits, clusters, reservations, documents, objects, changes, end: in this order, each
+//! head, membership, format, restoration, what waits, clusters, reservations, ignored rows, documents, objects, changes, end: in this order, each
 //! kind sorted
 //! ```
 //!

@@ -40,7 +40,7 @@ pub const ROOT: &str = "root";
 /// - `owned` has exactly the owners of the objects, and the objects that wait for the garbage collector;
 /// - every object's logical cluster is at home here or `system:`, but for Workspace objects: these are the projection of
 ///   the tree, one for each node that has a parent, and `shown` says at which key;
-/// - the tree holds the rows of all documents, own and others';
+/// - the tree holds the rows of all documents, own and others', but for those in `ignored`;
 /// - `ending_namespaces`, `ending_clusters` and `doomed` are what their names say of the objects, clusters and tree.
 #[derive(Debug, Clone)]
 pub struct State {
@@ -70,6 +70,8 @@ pub struct State {
     /// That the group was restored from a backup.
     pub(crate) restored: Option<Restored>,
     pub(crate) tree: Tree,
+    /// Rows of other groups' documents that claim an id which has an owner.
+    pub(crate) ignored: OrdSet<(GroupId, ClusterId)>,
     /// Key of the Workspace object of each logical cluster that has one.
     pub(crate) shown: OrdMap<ClusterId, Key>,
     /// The documents that this group writes.
@@ -108,6 +110,7 @@ impl State {
             staged: OrdMap::new(),
             restored: None,
             tree: Tree::default(),
+            ignored: OrdSet::new(),
             shown: OrdMap::new(),
             own: Documents::new(group.clone(), ROWS_PER_DOCUMENT_MAX),
             restarted: false,
@@ -522,7 +525,7 @@ impl State {
         tree.put_all(self.own.rows().map(|row| (self.group.clone(), row)));
         for (group, documents) in &self.others {
             assert_ne!(*group, self.group);
-            tree.put_all(documents.rows().map(|row| (group.clone(), row)));
+            tree.put_all(self.counting(group, documents.rows()));
         }
         assert_eq!(tree, self.tree, "the tree is that of the documents' rows");
         let placed: OrdMap<_, _> =

@@ -128,6 +128,13 @@ impl Tree {
         self.nodes.iter().map(|(id, entry)| (id, &entry.node))
     }
 
+    /// Each id with the groups that have a row for it, the owner first.
+    pub fn claimants(&self) -> impl Iterator<Item = (&ClusterId, Vec<&GroupId>)> + '_ {
+        self.nodes.iter().map(|(id, entry)| {
+            (id, std::iter::once(&entry.node.owner).chain(entry.others.iter().map(|(group, _)| group)).collect())
+        })
+    }
+
     /// Workspaces, deleted ones included.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -105,6 +105,7 @@ enum Stage {
     Staged,
     Clusters,
     Reservations,
+    Ignored,
     Documents,
     Objects,
     Changes,
@@ -122,6 +123,7 @@ impl Loading {
             Record::Staged { .. } | Record::StagedObject { .. } => Stage::Staged,
             Record::Cluster { .. } => Stage::Clusters,
             Record::Reservation { .. } => Stage::Reservations,
+            Record::Ignored { .. } => Stage::Ignored,
             Record::Document { .. } | Record::Part(_) => Stage::Documents,
             Record::Object { .. } => Stage::Objects,
             Record::Changes { .. } => Stage::Changes,
@@ -147,6 +149,7 @@ impl Loading {
             Record::StagedObject { .. } => self.staged_object(record)?,
             Record::Cluster { id, epoch, deleting } => self.cluster(id, Cluster { epoch: Epoch(epoch), deleting })?,
             Record::Reservation { parent, name, id, made_ms } => self.reservation(parent, name, id, made_ms)?,
+            Record::Ignored { group, id } => self.ignored(group, id)?,
             Record::Document { group, ordinal, generation, incoming, parts } => {
                 let group = GroupId::new(group).or(Err(SnapshotError::Damaged("a document's group is not an id")))?;
                 self.document(DocumentId { group, ordinal, generation }, incoming, parts)?;
@@ -243,6 +246,16 @@ impl Loading {
         Ok(())
     }
 
+    fn ignored(&mut self, group: &str, id: &str) -> Result<(), SnapshotError> {
+        let row = (GroupId::new(group).or(Err(SnapshotError::Damaged("a group is not an id")))?, cluster_id(id)?);
+        let is_ascending = self.state.ignored.get_max().is_none_or(|last| *last < row);
+        if !is_ascending || row.0 == self.state.group || self.state.format < format::WITH_OWNERS {
+            return Err(SnapshotError::Damaged("the ignored rows are out of order"));
+        }
+        self.state.ignored.insert(row);
+        Ok(())
+    }
+
     fn document(&mut self, id: DocumentId, incoming: bool, parts: u32) -> Result<(), SnapshotError> {
         if self.saved.last().is_some_and(|last| last.id.group != id.group) {
             self.load_documents()?;
@@ -268,7 +281,8 @@ impl Loading {
         let Some(group) = saved.first().map(|document| document.id.group.clone()) else { return Ok(()) };
         let documents = Documents::load(group.clone(), ROWS_PER_DOCUMENT_MAX, saved)
             .map_err(|error| SnapshotError::Document { document: group.to_string(), error })?;
-        self.state.tree.put_all(documents.shared_rows().map(|row| (group.clone(), row)));
+        let rows = self.state.counting(&group, documents.shared_rows());
+        self.state.tree.put_all(rows);
         let others = &mut self.state.others;
         if group == self.state.group {
             // The own documents come first, and once.

@@ -119,6 +119,11 @@ pub(super) enum Record<'a> {
     },
     /// What the group writes; behind the membership. Since version 5.
     Format(u8),
+    /// A row of a document that is not in the tree; before the documents. Since [`format::WITH_OWNERS`].
+    Ignored {
+        group: &'a str,
+        id: &'a str,
+    },
 }
 
 /// The version in which a state is written: who has not heard of a newer format reads none.
@@ -169,6 +174,9 @@ pub(super) fn write(state: &State, output: &mut impl Write) -> io::Result<()> {
     for (parent, name, reservation) in state.reservations.iter() {
         let (parent, id) = (parent.as_str(), reservation.id.as_str());
         records.write(&Record::Reservation { parent, name, id, made_ms: reservation.made_ms })?;
+    }
+    for (group, id) in &state.ignored {
+        records.write(&Record::Ignored { group: group.as_str(), id: id.as_str() })?;
     }
     let mut documents = 0;
     for held in std::iter::once(&state.own).chain(state.others.values()) {
