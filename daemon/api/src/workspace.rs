@@ -6,7 +6,7 @@
 //! PUT, PATCH, DELETE, move ──► the row's owner ──┬─► here: one transaction at the row's version
 //!                                                └─► carry, wait as above
 //! ```
-//! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `merge`; beside them `restore`,
+//! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `orphan`, `merge`; beside them `restore`,
 //! and `system_objects` with `shard_write`.
 
 pub mod content;
@@ -17,7 +17,8 @@ pub(crate) mod arrival;
 mod change;
 mod create;
 pub(crate) mod home;
-mod merge;
+pub(crate) mod merge;
+pub(crate) mod orphan;
 mod parent_admission;
 mod placement;
 mod relocate;

@@ -44,11 +44,15 @@ pub enum Mutant {
     SilenceIsUpgraded,
     /// `store`: any group's row can take the id of a workspace.
     AnyRowCounts,
+    /// `store`: a deleted workspace takes along whatever comes to stand below it.
+    DeletionTakesAll,
+    /// `api`: a workspace whose content is lost is deleted with the whole ones below it.
+    LostParentDeleted,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::AckBeforeSync,
         Self::VoteNotSynced,
         Self::LogCutAtStart,
@@ -69,6 +73,8 @@ impl Mutant {
         Self::WallClockLease,
         Self::SilenceIsUpgraded,
         Self::AnyRowCounts,
+        Self::DeletionTakesAll,
+        Self::LostParentDeleted,
     ];
     /// Whether they are compiled in.
     pub const ARE_HERE: bool = cfg!(feature = "mutants");

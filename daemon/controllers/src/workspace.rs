@@ -2,7 +2,7 @@
 //! workspaces below such ones, whose deletion begins.
 //!
 //! Each group does this for the logical clusters at home in it. A workspace with a child elsewhere waits until the
-//! child's home, which sees the same tree, has deleted it. Wording is kcp's (pkg/reconciler/core/logicalclusterdeletion).
+//! child's home, which sees the same order ([`hanse_store::deletion`]), has deleted it. Wording is kcp's (pkg/reconciler/core/logicalclusterdeletion).
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ const LOGICAL_CLUSTER: &str = "core.kcp.io/logicalcluster";
 /// A row's content that is larger is not made larger still: the tree has a limit of 256 KiB for a row.
 const CONTENT_BYTES_MAX: usize = 192 * 1024;
 
-/// Begins the deletion of workspaces whose parent goes.
+/// Begins the deletion of workspaces that go with their parent.
 pub(crate) fn begin(state: &State, task: &Task, now: Now) -> Step {
     let mut batch = task.batch();
     let doomed = state.doomed().count();
@@ -123,9 +123,7 @@ impl<'a> Frame<'a> {
         let scopes = [CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS].map(|resource| scope(id, resource));
         let access = scopes.iter().flat_map(|scope| state.list(scope, None));
         let access = access.map(|(key, object)| (key.clone(), Arc::clone(object), finalizers(object))).collect();
-        // A child that waits for its place in the tree has no object yet.
-        let waiting = u64::from(state.tree().children(id).next().is_some());
-        let children = state.count(&scope(id, WORKSPACES)).max(waiting);
+        let children = state.children_to_delete(id) as u64;
         Self { id, namespaces: parts(state, id, NAMESPACES), descriptions, access, children }
     }
 

@@ -165,6 +165,10 @@ impl Steps<'_> {
         if before < format::WITH_OWNERS && to >= format::WITH_OWNERS {
             self.state.settle_owners();
         }
+        if before < format::WITH_ORDERS && to >= format::WITH_ORDERS {
+            let nodes = self.state.tree.orphans().cloned().collect();
+            self.state.project(Changed { nodes, ..Changed::default() });
+        }
         Ok(())
     }
 

@@ -20,6 +20,8 @@ pub const NEWEST: u8 = 4;
 pub const WITH_SALVAGE: u8 = 3;
 /// The first in which an id keeps its first owner.
 pub const WITH_OWNERS: u8 = 4;
+/// The first in which a deletion names its workspaces, and ends without the others.
+pub const WITH_ORDERS: u8 = 4;
 
 /// A committed command that only newer programs read. The replica has to stop: without the command its state would differ from
 /// the others' for good.

@@ -32,6 +32,7 @@ pub mod token;
 
 mod apply;
 pub mod backup;
+pub mod deletion;
 pub mod growth;
 mod ownership;
 mod projection;

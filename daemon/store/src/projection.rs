@@ -6,10 +6,11 @@ use std::sync::Arc;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_tree::tree::{Changed, Node};
 
+use crate::format;
 use crate::key::Key;
 use crate::object::{Draft, Object};
 use crate::state::State;
-use crate::workspace::{Facts, PHASE_LABEL, WORKSPACES, completed, is_deleting, render};
+use crate::workspace::{Facts, WORKSPACES, completed, is_deleting, render};
 
 impl State {
     /// Brings the Workspace objects of these nodes up to the tree. An object whose bytes stay the same has no event.
@@ -33,13 +34,15 @@ impl State {
                 self.show(id, key, draft);
             }
         }
+        let mut concerned = Vec::new();
         for (took_children, id) in before {
-            self.judge(&id);
-            if self.takes_children(&id) != took_children {
-                let children: Vec<_> = self.tree.children(&id).map(|(_, child)| child.clone()).collect();
-                children.iter().for_each(|child| self.judge(child));
+            concerned.append(&mut self.index_order(&id));
+            if self.takes_children(&id) != took_children || !self.shown.contains_key(&id) {
+                concerned.extend(self.tree.children(&id).map(|(_, child)| child.clone()));
             }
+            concerned.push(id);
         }
+        concerned.iter().for_each(|id| self.judge(id));
     }
 
     /// As [`State::project`], for all nodes: what is added to all objects has changed.
@@ -73,29 +76,8 @@ impl State {
         }
     }
 
-    /// Whether the deletion of a workspace has come to its content, of which its children are a part.
-    pub(crate) fn takes_children(&self, id: &ClusterId) -> bool {
-        self.is_ending(id) && !self.awaits_terminators(id)
-    }
-
-    fn awaits_terminators(&self, id: &ClusterId) -> bool {
-        let object = self.shown.get(id).and_then(|key| self.objects.get(key));
-        object.is_some_and(|object| object.label(PHASE_LABEL) == Some("Terminating"))
-    }
-
     fn shows_deletion(&self, id: &ClusterId) -> bool {
         self.shown.get(id).and_then(|key| self.objects.get(key)).is_some_and(|object| object.deleting())
-    }
-
-    /// Decides whether a logical cluster has to go because what is above it goes.
-    pub(crate) fn judge(&mut self, id: &ClusterId) {
-        let lives = self.clusters.get(id).is_some_and(|cluster| !cluster.deleting);
-        let parent = self.tree.get(id).and_then(|node| node.parent.as_ref());
-        if lives && parent.is_some_and(|parent| self.takes_children(parent)) {
-            self.doomed.insert(id.clone());
-        } else {
-            self.doomed.remove(id);
-        }
     }
 
     fn show(&mut self, id: &ClusterId, key: Key, draft: Draft) {
@@ -127,6 +109,7 @@ impl State {
             region: self.region_of(&node.owner),
             url: format!("{base}/clusters/{path}"),
             conflict: node.conflict.then(|| (&*node.claimed_name, self.tree.child(parent, &node.claimed_name))),
+            is_orphan: self.format >= format::WITH_ORDERS && self.tree.is_orphan(id),
         };
         Some((key, render(&facts, &node.row.content)))
     }

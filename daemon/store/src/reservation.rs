@@ -74,6 +74,11 @@ impl Reservations {
         }
     }
 
+    /// Whether any name is held below a parent, or was until lately.
+    pub(crate) fn any_below(&self, parent: &ClusterId) -> bool {
+        self.by_name.get_next(&(parent.clone(), "".into())).is_some_and(|((held, _), _)| held == parent)
+    }
+
     /// All, in order of parent and name.
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&ClusterId, &str, &Reservation)> {
         self.by_name.iter().map(|((parent, name), reservation)| (parent, &**name, reservation))

@@ -14,6 +14,7 @@ use sha2::{Digest, Sha256};
 
 use crate::content::Content;
 pub use crate::content::Usage;
+use crate::deletion::Order;
 use crate::format;
 use crate::history::{Compacted, Event, History, HistoryLimits};
 use crate::key::{Key, Scope};
@@ -41,7 +42,7 @@ pub const ROOT: &str = "root";
 /// - every object's logical cluster is at home here or `system:`, but for Workspace objects: these are the projection of
 ///   the tree, one for each node that has a parent, and `shown` says at which key;
 /// - the tree holds the rows of all documents, own and others', but for those in `ignored`;
-/// - `ending_namespaces`, `ending_clusters` and `doomed` are what their names say of the objects, clusters and tree.
+/// - `ending_namespaces`, `ending_clusters`, `doomed` and `orders` are what their names say of the objects, clusters and tree.
 #[derive(Debug, Clone)]
 pub struct State {
     pub(crate) group: GroupId,
@@ -60,8 +61,10 @@ pub struct State {
     pub(crate) clusters: OrdMap<ClusterId, Cluster>,
     /// Those whose deletion has begun.
     pub(crate) ending_clusters: OrdSet<ClusterId>,
-    /// Those whose deletion has not begun, but their parent's has.
+    /// Those whose deletion has not begun, but that go with their parent.
     pub(crate) doomed: OrdSet<ClusterId>,
+    /// The orders in the rows of all groups.
+    pub(crate) orders: OrdMap<ClusterId, Arc<Order>>,
     pub(crate) reservations: Reservations,
     /// Who belongs to the federation.
     pub(crate) membership: Arc<Membership>,
@@ -105,6 +108,7 @@ impl State {
             clusters: OrdMap::new(),
             ending_clusters: OrdSet::new(),
             doomed: OrdSet::new(),
+            orders: OrdMap::new(),
             reservations: Reservations::default(),
             membership: Arc::default(),
             staged: OrdMap::new(),
@@ -431,7 +435,7 @@ impl State {
         self.ending_clusters.iter()
     }
 
-    /// Logical clusters at home here whose deletion has not begun, though that of the workspace above them has.
+    /// Logical clusters at home here whose deletion has not begun, but that go with their parent: see [`crate::deletion`].
     pub fn doomed(&self) -> impl Iterator<Item = &ClusterId> {
         self.doomed.iter()
     }
@@ -538,10 +542,10 @@ impl State {
             assert_eq!(self.ending_clusters.contains(id), cluster.deleting);
             let row = self.own.get(id);
             assert!(id.as_str() == ROOT || row.is_some_and(|row| !row.deleted), "{id} has a row");
-            let parent = self.tree.get(id).and_then(|node| node.parent.as_ref());
-            let doomed = !cluster.deleting && parent.is_some_and(|parent| self.takes_children(parent));
-            assert_eq!(self.doomed.contains(id), doomed, "{id}");
+            assert_eq!(self.doomed.contains(id), !cluster.deleting && self.goes_with_parent(id), "{id}");
         }
+        let orders = self.tree.iter().filter_map(|(id, _)| Some((id.clone(), Arc::new(self.order_in_row(id)?))));
+        assert_eq!(self.orders, orders.collect::<OrdMap<_, _>>(), "the orders are those of the rows");
         assert!(self.ending_clusters.iter().chain(&self.doomed).all(|id| self.clusters.contains_key(id)));
     }
 }

@@ -7,9 +7,11 @@ use hanse_base::id::{ClusterId, Epoch, is_segment};
 use hanse_tree::row::{Placement, Row};
 
 use crate::apply::{Steps, malformed};
+use crate::format;
 use crate::reservation::Reservation;
 use crate::state::ROOT;
 use crate::txn::{NewWorkspace, Refusal};
+use crate::workspace::WORKSPACES;
 
 impl Steps<'_> {
     /// A refusal changes nothing.
@@ -37,6 +39,7 @@ impl Steps<'_> {
         deleting: bool,
     ) -> Result<(), Refusal> {
         let row = self.own_row(id, Some(version))?;
+        let content = if deleting { self.state.with_order(id, content) } else { content };
         let cluster = self.state.clusters.get_mut(id).ok_or_else(|| Refusal::NotHome { cluster: id.clone() })?;
         if cluster.deleting && !deleting {
             return Err(malformed("a deletion that has begun does not end"));
@@ -72,7 +75,9 @@ impl Steps<'_> {
             return Err(malformed("the deletion of the workspace has not begun"));
         }
         // Live children are among the objects: each has its Workspace object here.
-        if let Some(resource) = self.state.content.cluster_resources(id).next() {
+        let leaves_orphans = self.state.format >= format::WITH_ORDERS && self.state.children_to_delete(id) == 0;
+        let holds = |resource: &&str| *resource != WORKSPACES || !leaves_orphans;
+        if let Some(resource) = self.state.content.cluster_resources(id).find(holds) {
             return Err(Refusal::NotEmpty { what: format!("{id} ({resource})") });
         }
         self.state.clusters.remove(id);

@@ -165,7 +165,7 @@ pub enum Operation {
         /// Whether the new parent's home has reserved the name.
         reserved: bool,
     },
-    /// Ends a workspace whose deletion has begun and which holds no object and no live child: only its tombstone stays.
+    /// Ends a workspace whose deletion has begun and which holds no object and no child that goes with it: only its tombstone stays.
     FinishWorkspace {
         /// The logical cluster behind the workspace.
         id: ClusterId,

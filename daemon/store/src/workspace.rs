@@ -30,6 +30,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) url: String,
     /// The name that it was given and that another workspace has, with that one's id.
     pub(crate) conflict: Option<(&'a str, Option<&'a ClusterId>)>,
+    /// Whether its parent is deleted.
+    pub(crate) is_orphan: bool,
 }
 
 /// The Workspace object.
@@ -58,6 +60,9 @@ pub(crate) fn render(facts: &Facts<'_>, content: &[u8]) -> Draft {
     spec.insert("URL".into(), facts.url.as_str().into());
     let created = created(&metadata);
     set_implied(&mut status, &created);
+    if facts.is_orphan {
+        add_condition(&mut status, parent_deleted(facts, &created));
+    }
     set_conflict(&mut status, facts, &created);
     let deleting = metadata.contains_key("deletionTimestamp");
     let (bytes, revision_at) = written(&metadata, &spec, &status);
@@ -89,6 +94,13 @@ pub(crate) fn is_deleting(content: &[u8]) -> bool {
     taken(&mut parse(content), "metadata").contains_key("deletionTimestamp")
 }
 
+/// Whether a row's content has the mark of [`lost`].
+pub(crate) fn is_content_lost(content: &[u8]) -> bool {
+    let is_marked = |condition: &Value| condition["type"] == CONTENT_LOST;
+    memchr::memmem::find(content, CONTENT_LOST.as_bytes()).is_some()
+        && Value::Object(parse(content))["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_marked))
+}
+
 /// The content of a row that only others knew of after its group was restored from a backup.
 pub(crate) fn lost(content: &[u8], restored_ms: u64) -> Bytes {
     let mut object = parse(content);
@@ -106,7 +118,7 @@ pub(crate) fn lost(content: &[u8], restored_ms: u64) -> Bytes {
         "status": "True",
         "severity": "Error",
         "reason": "RestoredFromBackup",
-        "message": "the region was restored from a backup that is older than this workspace: its objects are lost; delete it, and make or restore it under this name again",
+        "message": "the region was restored from a backup that is older than this workspace: its objects are lost; move the workspaces below it away, delete it, and make or restore it under this name again",
         "lastTransitionTime": when.unwrap_or_else(|| "1970-01-01T00:00:00Z".into()),
     }));
     status.insert("phase".into(), "Unavailable".into());
@@ -171,6 +183,17 @@ fn add_condition(status: &mut Map<String, Value>, condition: Value) {
     }
 }
 
+fn parent_deleted(Facts { parent, name, .. }: &Facts<'_>, created: &Value) -> Value {
+    json!({
+        "type": PARENT_DELETED,
+        "status": "True",
+        "severity": "Warning",
+        "reason": "NotNamedByDeletion",
+        "message": format!("its parent was deleted without it: its path is {parent}:{name} until you move it below another workspace, or delete it"),
+        "lastTransitionTime": created,
+    })
+}
+
 /// The condition `NameConflict` stands exactly where there is a conflict.
 fn set_conflict(status: &mut Map<String, Value>, facts: &Facts<'_>, created: &Value) {
     drop(taken_conflict(status));
@@ -211,6 +234,8 @@ fn written(metadata: &Map<String, Value>, spec: &Map<String, Value>, status: &Ma
 
 /// The label that repeats `status.phase`.
 pub const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
+/// The condition of an orphan. Each region adds it: no row holds it.
+pub const PARENT_DELETED: &str = "ParentDeleted";
 const CONFLICT: &str = "NameConflict";
 /// See [`is_implied`]; kcp's names.
 const IMPLIED: [&str; 2] = ["WorkspaceScheduled", "WorkspaceInitialized"];
@@ -351,6 +376,7 @@ mod tests {
             region: "eu",
             url: "https://127.0.0.1:6443/clusters/root:org".into(),
             conflict: conflict.map(|name| (name, Some(&winner))),
+            is_orphan: false,
         };
         render(&facts, content)
     }

@@ -78,7 +78,7 @@ impl Bids {
     }
 
     /// The names below a parent with their holders, sorted.
-    pub(crate) fn names(&self, parent: &ClusterId) -> impl Iterator<Item = (&str, &ClusterId)> + '_ {
+    pub(crate) fn names<'a>(&'a self, parent: &ClusterId) -> impl Iterator<Item = (&'a str, &'a ClusterId)> + use<'a> {
         let (.., empty) = &*LOWEST;
         let mut last: Option<&Bid> = None;
         let parent = parent.clone();

@@ -154,19 +154,20 @@ impl Tree {
     }
 
     /// The live nodes below a parent, sorted by name.
-    pub fn children(&self, parent: &ClusterId) -> impl Iterator<Item = (&str, &ClusterId)> + '_ {
+    pub fn children<'a>(&'a self, parent: &ClusterId) -> impl Iterator<Item = (&'a str, &'a ClusterId)> + use<'a> {
         self.bids.names(parent)
     }
 
-    /// The live node that a path names. Its first segment is `root` or the id of any live node, the others are names.
+    /// The live node that a path names. Its first segment is `root` or an id, the others are names. The id may be that of a deleted
+    /// node, so that its orphans have paths.
     #[must_use]
     pub fn resolve(&self, path: &str) -> Option<ClusterId> {
         let mut segments = path.split(':');
-        let mut id = ClusterId::new(segments.next()?).ok().filter(|id| self.is_live(id))?;
+        let mut id = ClusterId::new(segments.next()?).ok()?;
         for segment in segments {
             id = self.child(&id, segment)?.clone();
         }
-        Some(id)
+        (path.contains(':') || self.is_live(&id)).then_some(id)
     }
 
     /// The path of a live node from `root`. None if an ancestor is deleted or not known (yet), or if the path has more
@@ -210,12 +211,9 @@ impl Tree {
         found
     }
 
-    /// Live nodes of a group whose parent is deleted: their home has to delete them too. Nodes further below follow
-    /// when these are deleted.
-    pub fn orphans_of_deleted(&self, group: &GroupId) -> impl Iterator<Item = &ClusterId> + '_ {
-        let group = group.clone();
-        let first = (group.clone(), LOWEST.clone());
-        self.stranded.range(first..).take_while(move |(owner, _)| *owner == group).map(|(_, id)| id)
+    /// The live nodes whose parent is deleted.
+    pub fn orphans(&self) -> impl Iterator<Item = &ClusterId> + '_ {
+        self.stranded.iter().map(|(_, id)| id)
     }
 
     /// The lamport for the next placement: above all in the tree. It saturates, so that a hostile row cannot stop
@@ -255,7 +253,7 @@ impl Tree {
                 assert_eq!(self.child(parent, &node.name), Some(id), "{id} has its name");
                 assert_eq!(node.conflict, node.name != node.claimed_name, "conflict of {id}");
             }
-            if self.is_stranded(id) {
+            if self.is_orphan(id) {
                 stranded.insert((node.owner.clone(), id.clone()));
             }
         }
@@ -266,7 +264,9 @@ impl Tree {
         assert_eq!(self.lamport, self.highest_lamport(), "lamport");
     }
 
-    fn is_stranded(&self, id: &ClusterId) -> bool {
+    /// Whether a node is live, and its parent is deleted.
+    #[must_use]
+    pub fn is_orphan(&self, id: &ClusterId) -> bool {
         let parent = self.get(id).filter(|node| !node.row.deleted).and_then(|node| node.parent.as_ref());
         parent.and_then(|parent| self.get(parent)).is_some_and(|parent| parent.row.deleted)
     }

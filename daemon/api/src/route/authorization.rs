@@ -21,7 +21,7 @@ use crate::route::inquiry::Inquiry;
 use crate::route::lifecycle::Controller;
 use crate::route::provider::{Opened, Provider};
 use crate::route::{agent, mounted};
-use crate::workspace;
+use crate::workspace::{self, orphan};
 
 /// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
 /// clusters without it, and a rename between decision and answer leads nowhere else.
@@ -129,7 +129,12 @@ async fn decide(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit
     }
     if !inquiry.user.is_administrator() && !is_question {
         let action = Action::of(&inquiry.request);
-        services.policies.decide(&located.cluster, &inquiry.user, |rights| rights.expect(&action)).await?;
+        let Inquiry { request, user, .. } = &*inquiry;
+        if let Err(refusal) = services.policies.decide(&located.cluster, user, |rights| rights.expect(&action)).await
+            && !Box::pin(orphan::is_by_owner(services, &located.cluster, request, user)).await
+        {
+            return Err(refusal);
+        }
     }
     Ok(Permit::to(Place::Here(located)))
 }
@@ -271,6 +276,9 @@ async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) ->
     }
     let home = services.federation.local();
     if let Some(located) = locate(&**home, text).await? {
+        return Ok(located);
+    }
+    if let Some(located) = text.id().and_then(|id| orphan::deleted_parent(&home.view(), id, &inquiry.request)) {
         return Ok(located);
     }
     // A child can be placed here before this region has heard of its parent.

@@ -54,7 +54,7 @@ use crate::server::health::Check;
 use crate::server::host_name;
 use crate::server::pages;
 use crate::server::websocket::Handshake;
-use crate::workspace::arrival;
+use crate::workspace::{arrival, merge};
 
 /// Marks a request whose connection has one of the places for health probes and administrators.
 #[derive(Clone, Copy)]
@@ -302,6 +302,9 @@ impl Api {
             let (home, closing) = (self.services.federation.local(), self.services.closing.subscribe());
             return Box::pin(publication::source::answer(&**home, &self.services.definitions, &carried.body, closing))
                 .await;
+        }
+        if carried.target == merge::TARGET {
+            return Box::pin(merge::answer(&**self.services.federation.local())).await;
         }
         if carried.target == presence::TARGET {
             return presence::answer(&self.services.tunnels, &carried.body);

@@ -16,7 +16,7 @@ use super::content;
 use super::create::{self, projected, refused};
 use super::parent_admission::ParentAdmission;
 use super::row_write::{RowWrite, may_set_system_fields};
-use super::{RowView, Sender, merge, row};
+use super::{RowView, Sender, merge, orphan, row};
 use crate::admission::Operation;
 use crate::admission::write_rules;
 use crate::federation::envelope::{carried_answer, with_warnings};
@@ -416,6 +416,11 @@ async fn delete_one(
 ) -> Result<Answer, Failure> {
     let found = find(call, key).await?;
     if found.row.owner == *call.home.group() {
+        let (state, id) = (call.home.view(), &found.row.id);
+        // The order names the descendants that this region knows: it must not miss one that was acknowledged a moment ago.
+        if !metadata::is_deleting(&found.object) && (state.expects_children(id) || state.is_content_lost(id)) {
+            Box::pin(merge::caught_up(&*call.services.federation)).await;
+        }
         return delete_here((call, sender), form, key, options).await;
     }
     options.expect(call, key.name(), &found.object)?;
@@ -447,6 +452,7 @@ async fn delete_here(
         if metadata::is_deleting(&found.object) {
             return answered(form, &Bytes::from(found.object.to_string()), found.row.version, &warnings);
         }
+        orphan::expect_nothing_whole_below(&state, &found.row.id, call.subject(key.name()))?;
         let mut object = found.object.clone();
         set_deleting(call, &mut object);
         if options.dry_run {

@@ -11,7 +11,7 @@ use hanse_schema::value::text;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::state::ROOT;
-use hanse_store::workspace::{PHASE_LABEL, is_implied};
+use hanse_store::workspace::{PARENT_DELETED, PHASE_LABEL, is_implied};
 use serde_json::{Map, Value, json};
 
 use super::types::Inherited;
@@ -38,8 +38,8 @@ const TYPE_ANNOTATION: &str = "internal.tenancy.kcp.io/type";
 const CLUSTER_HINT_ANNOTATION: &str = "internal.tenancy.kcp.io/cluster";
 const SHARD_ANNOTATION: &str = "core.kcp.io/shard";
 const REGION_LABEL: &str = "region";
-/// The condition that the projection adds.
-const NAME_CONFLICT: &str = "NameConflict";
+/// The conditions that the projection adds.
+const PROJECTED: [&str; 2] = ["NameConflict", PARENT_DELETED];
 /// Namespaces that every logical cluster begins with.
 const NAMESPACES: [&str; 2] = ["default", "kube-system"];
 
@@ -120,7 +120,8 @@ pub(crate) fn of_row(object: &Value) -> Bytes {
         if let Some(status) = map.get_mut("status").and_then(Value::as_object_mut)
             && let Some(Value::Array(mut conditions)) = status.shift_remove("conditions")
         {
-            conditions.retain(|condition| condition["type"] != NAME_CONFLICT && !is_implied(condition, &created));
+            conditions
+                .retain(|condition| !PROJECTED.contains(&text(&condition["type"])) && !is_implied(condition, &created));
             if !conditions.is_empty() {
                 status.insert("conditions".to_owned(), conditions.into());
             }

@@ -2,14 +2,24 @@
 
 use std::sync::Arc;
 
-use hanse_base::id::ClusterId;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::home::Home;
 use hanse_store::key::Scope;
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
+use http_body_util::{BodyExt, Limited};
 
+use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
+use crate::http::body::Body;
+use crate::http::status::Failure;
 use crate::limits::MERGE_PATIENCE;
 use crate::publication::excerpt::scope;
+
+/// Where daemons ask how far a group's own documents are. The listener does not serve it.
+pub(crate) const TARGET: &str = "/tree/v1/cursor";
+const CURSOR_BYTES_MAX: usize = 1 << 20;
 
 /// The first state of this replica in which the row has the version, or a later one. `None`: not in time.
 pub(crate) async fn merged(home: &Arc<dyn Home>, id: &ClusterId, version: u64) -> Option<Arc<State>> {
@@ -19,6 +29,46 @@ pub(crate) async fn merged(home: &Arc<dyn Home>, id: &ClusterId, version: u64) -
 /// Whether this replica has heard of the logical cluster, which was made elsewhere a moment ago.
 pub(crate) async fn parent_known(home: &Arc<dyn Home>, id: &ClusterId) -> bool {
     until(home, scope(WORKSPACES, None), |state| state.home_of(id).is_some()).await.is_some()
+}
+
+/// Waits until this replica holds the rows that the other regions have acknowledged. It passes over a region that does not answer in
+/// time, or that runs a version without this request.
+pub(super) async fn caught_up(federation: &dyn Federation) {
+    let follow = async |group: GroupId| {
+        let positions = tokio::time::timeout(MERGE_PATIENCE, cursor_of(federation, &group)).await.ok()??;
+        let holds = |state: &State| {
+            let held = state.cursor(&group);
+            positions.iter().all(|(ordinal, generation, next)| held.get(*ordinal) >= Some((*generation, *next)))
+        };
+        until(federation.local(), scope(WORKSPACES, None), holds).await
+    };
+    let others = federation.regions().into_iter().filter(|region| !region.local && region.reachable);
+    join_all(others.map(|region| follow(region.group))).await;
+}
+
+async fn cursor_of(federation: &dyn Federation, group: &GroupId) -> Option<Vec<(u32, u32, u64)>> {
+    let request = Carried {
+        method: "GET".to_owned(),
+        target: TARGET.to_owned(),
+        headers: Vec::new(),
+        body: Bytes::new(),
+        proof: Proof::Anonymous,
+        purpose: Purpose::Plain,
+    };
+    let answer = federation.carry(group, request).await.ok().filter(|answer| answer.status == 200)?;
+    serde_json::from_slice(&Limited::new(answer.body, CURSOR_BYTES_MAX).collect().await.ok()?.to_bytes()).ok()
+}
+
+/// The response at [`TARGET`].
+pub(crate) async fn answer(home: &dyn Home) -> CarriedAnswer {
+    let (status, body) = match home.read().await.map_err(Failure::from) {
+        Ok(state) => {
+            let positions: Vec<_> = state.cursor(state.group()).positions().collect();
+            (200, serde_json::json!(positions).to_string().into())
+        }
+        Err(failure) => (failure.code(), failure.to_bytes()),
+    };
+    CarriedAnswer { status, headers: Vec::new(), body: Body::whole(body) }
 }
 
 /// Waits for the events of a scope, looking at each new state.

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::change::{Outbound, Submitted, elsewhere, expect_row, rehearse, submit};
 use super::create::reserve;
 use super::row_write::RowWrite;
-use super::{Sender, arrival, content, row, types};
+use super::{Sender, arrival, content, orphan, row, types};
 use crate::access::decision::NO_ENTRY;
 use crate::access::rule::{Action, TENANCY};
 use crate::admission::write_rules;
@@ -106,11 +106,14 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
 /// Who moves a workspace takes it from one parent and gives it to another.
 async fn may_move(call: &Call<'_>, name: &str, to: &ClusterId) -> Result<(), Failure> {
     let Some(from) = call.cluster.filter(|_| !call.user.is_administrator()) else { return Ok(()) };
-    for (parent, verb, name) in [(from, "delete", name), (to, "create", "")] {
+    let may = async |parent, verb, name| {
         let action = Action::new(verb, TENANCY, "workspaces", name);
-        call.services.policies.decide(parent, call.user, |rights| rights.expect(&action)).await?;
+        call.services.policies.decide(parent, call.user, |rights| rights.expect(&action)).await
+    };
+    if !orphan::owns(call.services, (from, name), call.user).await {
+        may(from, "delete", name).await?;
     }
-    Ok(())
+    may(to, "create", "").await
 }
 
 /// A move takes the write path twice: as an update where the workspace stands, and as a creation where it comes to stand.
@@ -122,7 +125,12 @@ async fn admitted(
     // Administrators reorganize the tree as they like. For others a move is no way around the limits of types.
     if !call.user.is_administrator() && call.cluster != Some(place.0) {
         let mut by_id = old.clone();
-        by_id["spec"]["type"]["path"] = metadata::annotation(&old, TYPE_CLUSTER).unwrap_or(ROOT).into();
+        let (state, of_type) = (call.home.view(), metadata::annotation(&old, TYPE_CLUSTER).unwrap_or(ROOT));
+        by_id["spec"]["type"]["path"] = of_type.into();
+        // The type of an orphan may have gone with its parent.
+        if state.resolve(of_type).is_none_or(|cluster| state.is_content_lost(&cluster)) {
+            by_id["spec"]["type"] = json!({"name": "universal", "path": ROOT});
+        }
         types::resolve(call, place.0, &by_id).await?;
     }
     let wanted = Wanted { object: old.clone(), managed: true, warnings: Vec::new() };

@@ -378,6 +378,8 @@ impl Loading {
         if version < v3::WITH_CONDITIONS {
             state.complete_workspaces();
         }
+        let orders = state.tree.iter().filter_map(|(id, _)| Some((id.clone(), Arc::new(state.order_in_row(id)?))));
+        state.orders = orders.collect();
         for id in state.clusters.keys().cloned().collect::<Vec<_>>() {
             state.judge(&id);
         }

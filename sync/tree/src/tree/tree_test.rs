@@ -366,18 +366,18 @@ fn a_child_that_comes_before_its_parent_gets_its_path_when_the_parent_comes() {
 }
 
 #[test]
-fn children_of_a_deleted_parent_are_found_by_their_home() {
+fn children_of_a_deleted_parent_are_orphans_with_a_path_from_its_id() {
     let mut tree = Tree::new();
     let (eu, us) = (group("eu"), group("us"));
     let parent = row("parent", vec![placed(1, "root", "parent")]);
     tree.put(&eu, parent.clone());
     tree.put(&eu, Row { deleted: true, ..parent });
     tree.put(&us, row("child", vec![placed(2, "parent", "child")]));
-    assert_eq!(tree.orphans_of_deleted(&us).collect::<Vec<_>>(), [&cluster("child")]);
-    assert_eq!(tree.orphans_of_deleted(&eu).count(), 0);
+    assert_eq!(tree.orphans().collect::<Vec<_>>(), [&cluster("child")]);
+    assert_eq!((tree.resolve("parent:child"), tree.resolve("parent")), (Some(cluster("child")), None));
     assert_eq!((tree.path(&cluster("child")), tree.resolve("root:parent:child")), (None, None));
     tree.put(&us, Row { deleted: true, ..row("child", vec![placed(2, "parent", "child")]) });
-    assert_eq!(tree.orphans_of_deleted(&us).count(), 0);
+    assert_eq!(tree.orphans().count(), 0);
     tree.check();
 }
 

@@ -257,7 +257,7 @@ impl Tree {
         if let Some(before) = before {
             self.stranded.remove(&(before.owner.clone(), id.clone()));
         }
-        if self.is_stranded(id) {
+        if self.is_orphan(id) {
             let owner = self.get(id).expect("a stranded node is known").owner.clone();
             self.stranded.insert((owner, id.clone()));
         }

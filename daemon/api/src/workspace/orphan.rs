@@ -1,0 +1,83 @@
+//! Workspaces whose parent is deleted, or has lost its content. No role of that parent is left to decide about their Workspace
+//! objects, so their own roles do.
+
+use hanse_base::id::ClusterId;
+use hanse_base::mutant::Mutant;
+use hanse_schema::metadata::LOGICAL_CLUSTER_NAME;
+use hanse_store::state::State;
+
+use crate::access::decision::Rights;
+use crate::access::rule::{Action, TENANCY};
+use crate::auth::user::User;
+use crate::context::services::Services;
+use crate::federation::locate::Located;
+use crate::http::request::{Request, RequestKind};
+use crate::http::status::{Failure, Subject};
+
+/// Children whose owners may read the discovery of a parent. The others need `kubectl --raw`.
+const CHILDREN_ASKED_MAX: usize = 64;
+/// Workspaces that a refusal names.
+const NAMED_MAX: usize = 3;
+
+/// A deleted logical cluster with orphans. Every region serves its Workspaces, and the discovery that clients need for them.
+pub(crate) fn deleted_parent(state: &State, id: ClusterId, request: &Request) -> Option<Located> {
+    let is_served =
+        is_document(request) || matches!(&request.kind, RequestKind::Resource(path) if super::is_projected(path));
+    let has_orphans = state.tree().children(&id).next().is_some_and(|(_, child)| state.tree().is_orphan(child));
+    (is_served && has_orphans && request.service().is_empty())
+        .then(|| Located { cluster: id, group: state.group().clone() })
+}
+
+/// Whether the request is one that the owner of an orphan may send to its former parent.
+pub(crate) async fn is_by_owner(services: &Services, parent: &ClusterId, request: &Request, user: &User) -> bool {
+    if is_document(request) {
+        let state = services.federation.local().view();
+        for (name, _) in state.tree().children(parent).take(CHILDREN_ASKED_MAX) {
+            if owns(services, (parent, name), user).await {
+                return true;
+            }
+        }
+        return false;
+    }
+    let action = Action::of(request);
+    let is_about_one = (action.group, action.resource) == (TENANCY, "workspaces")
+        && action.subresource == if action.verb == "create" { "move" } else { "" };
+    is_about_one && owns(services, (parent, action.name), user).await
+}
+
+/// Whether the workspace of this name is an orphan whose own roles let the user delete its LogicalCluster.
+pub(super) async fn owns(services: &Services, (parent, name): (&ClusterId, &str), user: &User) -> bool {
+    let state = services.federation.local().view();
+    let is_orphan = |id: &&ClusterId| state.tree().is_orphan(id) || state.is_content_lost(parent);
+    let Some(id) = state.tree().child(parent, name).filter(is_orphan) else { return false };
+    let delete = Action::new("delete", "core.kcp.io", "logicalclusters", LOGICAL_CLUSTER_NAME);
+    services.policies.decide(id, user, |rights: &Rights<'_>| rights.expect(&delete)).await.is_ok()
+}
+
+/// Refuses the deletion of a workspace whose content is lost, while whole ones stand below it. It looks empty, and they would go too.
+///
+/// # Errors
+/// 409.
+pub(super) fn expect_nothing_whole_below(state: &State, id: &ClusterId, subject: Subject) -> Result<(), Failure> {
+    if !state.is_content_lost(id) || Mutant::LostParentDeleted.lives() {
+        return Ok(());
+    }
+    let path = |id: &ClusterId| state.tree().path(id).unwrap_or_else(|| id.to_string());
+    let mut whole = state.whole_descendants(id);
+    let named: Vec<String> = whole.by_ref().take(NAMED_MAX).map(path).collect();
+    if named.is_empty() {
+        return Ok(());
+    }
+    let more = if whole.next().is_some() { " and others" } else { "" };
+    Err(Failure::Conflict(
+        subject,
+        format!(
+            "its content is lost, but whole workspaces stand below it ({}{more}): move them to another parent, or delete them, first",
+            named.join(", ")
+        ),
+    ))
+}
+
+fn is_document(request: &Request) -> bool {
+    matches!(request.kind, RequestKind::Discovery(_) | RequestKind::OpenApi(_))
+}
