@@ -222,8 +222,9 @@ impl Node {
             federation: Arc::clone(&self.federation),
             directories: self.forwarding.directories().clone(),
             clock: Arc::clone(&self.clock),
-            copy_age_max: config.workspaces.copy_age_max,
+            limits: config.workspaces,
         };
+        work.spawn_boxed(publications.clone().watch(Arc::clone(self.api.lags()), stops.work.clone()));
         work.spawn_boxed(while_leading(led.clone(), stops.work.clone(), move || publications.clone().follow()));
         let api = Arc::clone(&self.api);
         work.spawn_boxed(while_leading(led.clone(), stops.work.clone(), move || api.export_reconciler().run()));

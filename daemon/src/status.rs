@@ -239,6 +239,15 @@ pub(crate) struct CopyStatus {
     pub(crate) age_ms: u64,
     /// The age from which it decides no more.
     pub(crate) age_ms_max: u64,
+    /// For how long it has lacked a change that the group has made.
+    #[serde(default)]
+    pub(crate) lag_ms: u64,
+    /// Objects that have found no room in it.
+    #[serde(default)]
+    pub(crate) left_out: u64,
+    /// The workspace of one of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) left_out_of: Option<String>,
 }
 
 /// How far one group's documents are held.

@@ -73,6 +73,15 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations: {summary: 'Changes of workspaces in {{ $labels.group }} arrive too slowly.'}
+  - alert: HanseCopyStuck
+    expr: hanse_publications_lag_seconds > 30 or hanse_publications_left_out_objects > 0
+    for: 1m
+    labels: {severity: warning}
+    annotations: {summary: 'The access rules and exports of {{ $labels.group }} do not all arrive here. `hanse status` says why.'}
+  - alert: HanseCopyAges
+    expr: time() - hanse_publications_confirmed_timestamp_seconds > 1800
+    labels: {severity: warning}
+    annotations: {summary: '{{ $labels.group }} has not confirmed its access rules here for half an hour. At copy_age_s_max they decide no more.'}
   - alert: HanseWatchesExpire
     expr: rate(hanse_api_watches_ended_total{why="expired"}[5m]) > 1
     labels: {severity: warning}

@@ -7,6 +7,8 @@ use std::time::Duration;
 pub struct WorkspaceLimits {
     /// For how long the copy of another region's access rules decides while that region is out of reach. After it: 503.
     pub copy_age_max: Duration,
+    /// The bytes of that copy. Above it the copy leaves large objects out.
+    pub copy_bytes_max: u64,
     /// Objects of one logical cluster, events apart; 0 for any number. At the limit creations get 403.
     pub objects_max: u64,
     /// The bytes of their JSON; 0 for any number. At the limit writes that add to them get 403.
@@ -15,7 +17,12 @@ pub struct WorkspaceLimits {
 
 impl Default for WorkspaceLimits {
     fn default() -> Self {
-        Self { copy_age_max: Duration::from_secs(24 * 3600), objects_max: 1_000_000, bytes_max: 2 << 30 }
+        Self {
+            copy_age_max: Duration::from_secs(24 * 3600),
+            copy_bytes_max: 512 << 20,
+            objects_max: 1_000_000,
+            bytes_max: 2 << 30,
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 //! cursor, and commits them as ordinary objects of a `system:` logical cluster. So a copy survives what its region survives, and
 //! a region can spoil the copies of its own logical clusters only.
 //!
-//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], [`follower`].
+//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], `intake`, [`follower`], [`lag`].
 
 pub(crate) mod excerpt;
 pub(crate) mod message;
@@ -13,4 +13,6 @@ pub(crate) mod source;
 
 pub mod copy;
 pub mod follower;
+mod intake;
+pub mod lag;
 pub(crate) mod region_keys;

@@ -48,11 +48,13 @@ pub enum Mutant {
     DeletionTakesAll,
     /// `api`: a workspace whose content is lost is deleted with the whole ones below it.
     LostParentDeleted,
+    /// `api`: a copy decides though it is behind or incomplete, and a full one takes no page that grows it.
+    StaleCopyDecides,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::AckBeforeSync,
         Self::VoteNotSynced,
         Self::LogCutAtStart,
@@ -75,6 +77,7 @@ impl Mutant {
         Self::AnyRowCounts,
         Self::DeletionTakesAll,
         Self::LostParentDeleted,
+        Self::StaleCopyDecides,
     ];
     /// Whether they are compiled in.
     pub const ARE_HERE: bool = cfg!(feature = "mutants");

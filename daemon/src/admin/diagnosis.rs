@@ -19,6 +19,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
             found.daemon(daemon, region);
         }
         found.tree(region, regions);
+        found.copies(region, regions);
         found.formats(region);
         found.states(region);
         found.partings(region);
@@ -339,21 +340,42 @@ impl Found {
         }
     }
 
+    /// The region's copies of the others' publications, as the daemon that has applied most holds them. A full region may have no leader.
+    fn copies(&mut self, region: &RegionStatus, regions: &[RegionStatus]) {
+        let newest = region.daemons.iter().filter(|daemon| daemon.tree.is_some()).max_by_key(|daemon| daemon.applied);
+        for copy in newest.iter().flat_map(|daemon| &daemon.tree).flat_map(|tree| &tree.copies) {
+            let about = format!("region {}", region.region);
+            let its = format!("its copy of the access rules of region {}", copy.group);
+            let is_away = regions.iter().any(|other| other.group == copy.group && !other.reachable);
+            if is_away || copy.age_ms > copy.age_ms_max {
+                self.warning(
+                    about.clone(),
+                    format!("{its} is {} old, the limit is {}", span(copy.age_ms), span(copy.age_ms_max)),
+                    "past the limit only administrators list and create workspaces below that region's: bring it back, or raise copy_age_s_max",
+                );
+            } else if copy.lag_ms > COPY_LAG_MS {
+                self.warning(
+                    about.clone(),
+                    format!("{its} is {} behind: requests wait for that region's decision, and its new exports are unknown here", span(copy.lag_ms)),
+                    "it catches up by itself after a burst; if the time grows, look at this region's disks and at its leader's log",
+                );
+            }
+            if copy.left_out > 0 {
+                let such =
+                    copy.left_out_of.as_ref().map(|path| format!(", as of workspace {path}")).unwrap_or_default();
+                self.error(
+                    about,
+                    format!("{its} is full: it lacks {} objects{such}, and exports that need them do not work here", copy.left_out),
+                    "delete large schemas or roles in that region, or make room on this region's disks; the copy then completes itself",
+                );
+            }
+        }
+    }
+
     /// How far the region's leader is behind the others' parts of the tree.
     fn tree(&mut self, region: &RegionStatus, regions: &[RegionStatus]) {
         let leader = region.daemons.iter().find(|daemon| daemon.role.as_deref() == Some("leader"));
         let Some((leader, tree)) = leader.and_then(|leader| Some((leader, leader.tree.as_ref()?))) else { return };
-        for copy in &tree.copies {
-            let is_away = regions.iter().any(|other| other.group == copy.group && !other.reachable);
-            if is_away || copy.age_ms > copy.age_ms_max {
-                let (age, limit) = (span(copy.age_ms), span(copy.age_ms_max));
-                self.warning(
-                    format!("region {}", region.region),
-                    format!("its copy of the access rules of region {} is {age} old, the limit is {limit}", copy.group),
-                    "past the limit only administrators list and create workspaces below that region's: bring it back, or raise copy_age_s_max",
-                );
-            }
-        }
         for (group, rows) in &tree.ignored_rows {
             self.warning(
                 format!("region {}", region.region),
@@ -489,6 +511,8 @@ const QUORUM_GONE: &str = "start the daemons that do not answer: nothing acknowl
 const LAG_ENTRIES: u64 = 10_000;
 /// As above, for the tree.
 const BEHIND_CHANGES: u64 = 1_000;
+/// A copy that has lacked a change for longer is reported.
+const COPY_LAG_MS: u64 = 3_000;
 /// Clocks further apart are worth a word; a round trip is not counted as skew.
 const SKEW_MS: u64 = 1_000;
 /// A certificate with less than this part of its life left should have been renewed.

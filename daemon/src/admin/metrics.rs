@@ -89,12 +89,16 @@ impl Sources {
 
     fn write_state(&self, out: &mut Exposition) {
         let view = self.home.view();
+        let api = self.api.get().and_then(Weak::upgrade);
         for other in copy::groups(&view) {
             out.sample(
                 &COPY_CONFIRMED,
                 &[other.as_str()],
                 copy::confirmed_ms(&view, &other).unwrap_or_default() / 1_000,
             );
+            let lag = api.as_ref().map(|api| api.lags().lag(&view, &other)).unwrap_or_default();
+            out.sample(&COPY_LAG, &[other.as_str()], lag.as_secs());
+            out.sample(&COPY_LEFT_OUT, &[other.as_str()], copy::left_out(&view, &other));
         }
         let group = self.home.group().as_str();
         out.sample(&REVISION, &[group], view.revision().0);
@@ -233,6 +237,13 @@ const COPY_CONFIRMED: Metric = Metric::gauge(
     &["group"],
     "When another group last confirmed this one's copy of its access rules and types",
 );
+const COPY_LAG: Metric = Metric::gauge(
+    "hanse_publications_lag_seconds",
+    &["group"],
+    "For how long that copy has lacked a change that the group has made",
+);
+const COPY_LEFT_OUT: Metric =
+    Metric::gauge("hanse_publications_left_out_objects", &["group"], "Objects that have found no room in that copy");
 const TREE_MERGES: Metric =
     Metric::counter("hanse_tree_changes_merged_total", &[], "Changes of other groups' documents merged by this daemon");
 const CONTROLLERS_WAITING: Metric =
@@ -267,7 +278,7 @@ const BUILD: Metric = Metric::gauge(
 
 /// What this file tells, for the reference page.
 #[cfg(test)]
-const METRICS: [&Metric; 33] = [
+const METRICS: [&Metric; 35] = [
     &REVISION,
     &DIFFERING,
     &OBJECTS,
@@ -286,6 +297,8 @@ const METRICS: [&Metric; 33] = [
     &TREE_BEHIND,
     &TREE_CONTACT,
     &COPY_CONFIRMED,
+    &COPY_LAG,
+    &COPY_LEFT_OUT,
     &TREE_MERGES,
     &CONTROLLERS_WAITING,
     &CONTROLLERS_ANSWERED,

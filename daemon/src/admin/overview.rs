@@ -239,9 +239,14 @@ impl Overview {
 
     fn copies(&self, view: &State) -> Vec<CopyStatus> {
         let age_ms_max = milliseconds(self.config.workspaces.copy_age_max);
+        let api = self.sources.get().and_then(|sources| sources.api.get()?.upgrade());
         let status = |group| {
             let age_ms = milliseconds(copy::age(view, &group, self.clock.wall_ms())?);
-            Some(CopyStatus { group: group.to_string(), age_ms, age_ms_max })
+            let lag_ms = api.as_ref().map_or(0, |api| milliseconds(api.lags().lag(view, &group)));
+            let left_out = copy::left_out(view, &group);
+            let left_out_of =
+                copy::first_left_out(view, &group).map(|id| view.tree().path(&id).unwrap_or_else(|| id.to_string()));
+            Some(CopyStatus { group: group.to_string(), age_ms, age_ms_max, lag_ms, left_out, left_out_of })
         };
         copy::groups(view).into_iter().filter_map(status).collect()
     }

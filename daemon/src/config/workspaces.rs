@@ -28,6 +28,7 @@ impl FileWorkspaces {
             copy_age_max: self.copy_age_s_max.map_or(default.copy_age_max, |age| Duration::from_secs(age.into_inner())),
             objects_max: self.objects_max.unwrap_or(default.objects_max),
             bytes_max: self.size_mb_max.map_or(default.bytes_max, |size| u64::from(size) << 20),
+            ..default
         })
     }
 }

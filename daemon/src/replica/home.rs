@@ -86,7 +86,7 @@ impl GroupHome {
     }
 
     async fn propose(&self, txn: Txn) -> Result<Outcome, HomeError> {
-        if self.space.room() != Room::Ample && txn.grows(&self.hub.view()) {
+        if !self.has_room() && txn.grows(&self.hub.view()) {
             let free = self.space.bytes().map_or(0, |(free, _)| free >> 20);
             return Err(self.full(format!("the disk of its log has {free} MiB left, less than the reserve")));
         }
@@ -140,6 +140,10 @@ impl Home for GroupHome {
 
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>> {
         Box::pin(self.propose(txn))
+    }
+
+    fn has_room(&self) -> bool {
+        self.space.room() == Room::Ample
     }
 
     fn hub(&self) -> &Arc<Hub> {

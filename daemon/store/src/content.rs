@@ -22,7 +22,12 @@ pub(crate) struct Content {
     /// When a logical cluster last lost its last object of some resource: what is known of the changes of all resources
     /// that it holds nothing of, in one number.
     emptied: OrdMap<SmolStr, Revision>,
+    /// The last change of each resource in the whole group. No snapshot holds it.
+    newest: OrdMap<Arc<str>, Revision>,
 }
+
+/// Above so many entries, `newest` forgets a resource with its last object: tenants choose the names.
+const NEWEST_KEPT_MAX: usize = 1_024;
 
 /// A logical cluster, and a namespace or [`WHOLE`].
 type Place = (SmolStr, SmolStr);
@@ -44,11 +49,25 @@ impl Content {
         let resource =
             self.totals.get_key_value(resource).map_or_else(|| resource.into(), |(name, _)| Arc::clone(name));
         *self.totals.entry(Arc::clone(&resource)).or_default() += 1;
+        self.note(&resource, revision);
         if namespace != WHOLE {
             let one = Count { resource: Arc::clone(&resource), number: 1, bytes: 0, changed: Revision::default() };
             self.raise(place(cluster, namespace), one);
         }
         self.raise(place(cluster, WHOLE), Count { resource, number: 1, bytes: size as u64, changed: revision });
+    }
+
+    fn note(&mut self, resource: &str, revision: Revision) {
+        match self.newest.get_mut(resource) {
+            Some(newest) => *newest = revision.max(*newest),
+            None => drop(self.newest.insert(resource.into(), revision)),
+        }
+    }
+
+    /// The revision of a change of the resource in any logical cluster. It is the last one, unless that was a deletion before the
+    /// snapshot that this replica began with.
+    pub(crate) fn newest(&self, resource: &str) -> Revision {
+        self.newest.get(resource).copied().unwrap_or_default()
     }
 
     fn raise(&mut self, place: Place, mut by: Count) {
@@ -74,6 +93,7 @@ impl Content {
         count.bytes = count.bytes + after as u64 - before as u64;
         count.changed = count.changed.max(revision);
         counts.set(count);
+        self.note(resource, revision);
     }
 
     /// The object at the key has gone, by the event of the revision.
@@ -92,6 +112,9 @@ impl Content {
         self.change(key, (size, 0), revision);
         if self.lower(&place(cluster, WHOLE), resource) == 0 {
             self.emptied.insert(cluster.into(), revision);
+            if self.newest.len() > NEWEST_KEPT_MAX && !self.totals.contains_key(resource) {
+                self.newest.remove(resource);
+            }
         }
     }
 
@@ -166,6 +189,7 @@ impl Content {
                 None => return false,
             }
         }
+        changes.resources.iter().for_each(|(resource, changed)| self.note(resource, *changed));
         if changes.emptied != Revision::default() {
             self.emptied.insert(changes.cluster.into(), changes.emptied);
         }

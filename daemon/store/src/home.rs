@@ -82,6 +82,11 @@ pub trait Home: Send + Sync + 'static {
     /// See [`HomeError`]; after [`HomeError::Unknown`] the caller must not assume either way.
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>>;
 
+    /// Whether [`Home::submit`] takes a transaction that grows the state ([`Txn::grows`]).
+    fn has_room(&self) -> bool {
+        true
+    }
+
     /// Where watchers wait for events of the local replica.
     fn hub(&self) -> &Arc<Hub>;
 }

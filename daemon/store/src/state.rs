@@ -244,6 +244,13 @@ impl State {
         self.content.last_change(cluster, resource)
     }
 
+    /// The revision of the last change of a resource in the whole group. After a snapshot it can be that of an earlier change, so
+    /// replicas differ in it.
+    #[must_use]
+    pub fn newest_change(&self, resource: &str) -> Revision {
+        self.content.newest(resource)
+    }
+
     /// The keys of the objects that name an owner by its uid, behind `after`, in order; take as many as you need.
     pub fn dependents<'a>(
         &'a self,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, Revision};
+use hanse_base::mutant::Mutant;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -22,7 +23,8 @@ use crate::http::status::Failure;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::publication::copy;
 use crate::publication::excerpt::{DECIDING, excerpt, published, scope};
-use crate::publication::message::{Question, ask};
+use crate::publication::lag::Lags;
+use crate::publication::message::{PublicationError, Question, ask};
 
 /// Logical clusters whose policies are kept parsed. Above it those that were not used lately are parsed again when they are.
 const POLICIES_CACHED: usize = 8_192;
@@ -43,6 +45,7 @@ pub(crate) struct Policies {
     federation: Arc<dyn Federation>,
     clock: Arc<dyn Clock>,
     copy_age_max: Duration,
+    pub(crate) lags: Arc<Lags>,
     held: Cache<ClusterId, Arc<Held>>,
     /// What homes have answered, with their revision of it.
     fetched: Cache<ClusterId, (Revision, Arc<Policy>)>,
@@ -65,6 +68,7 @@ impl Policies {
             federation,
             clock,
             copy_age_max,
+            lags: Arc::default(),
             held: Cache::new(POLICIES_CACHED),
             fetched: Cache::new(POLICIES_CACHED),
         }
@@ -91,7 +95,7 @@ impl Policies {
         decide(&Rights::of(user, &policy))
     }
 
-    /// As [`Policies::decide`], but a young copy may allow: requests for an export do not wait for the provider's region.
+    /// As [`Policies::decide`], but a copy that is not behind may allow: requests for an export do not wait for the provider's region.
     pub(crate) async fn decide_nearby<T>(
         &self,
         cluster: &ClusterId,
@@ -107,7 +111,7 @@ impl Policies {
     /// The policy of a logical cluster, for a request of this user.
     ///
     /// # Errors
-    /// 503: its home is out of reach, and the copy is too old. Administrators need no grants: for them any copy serves.
+    /// 503: its home is out of reach, and the copy is too old or incomplete. Administrators need no grants: for them any copy serves.
     pub(crate) async fn of(
         &self,
         cluster: &ClusterId,
@@ -120,14 +124,23 @@ impl Policies {
             let state = if freshness == Freshness::Local { view } else { home.read().await? };
             return Ok(self.held(&state, cluster));
         };
-        let usable =
-            self.expect_young(&view, group).or_else(|why| if user.is_administrator() { Ok(()) } else { Err(why) });
-        if let Err(why) = usable {
-            return self.fetch(group, cluster).await.ok_or(why);
+        if !user.is_administrator() {
+            if let Err(why) = self.expect_usable(&view, group, cluster) {
+                return self.fetch(group, cluster).await.or(Err(why));
+            }
+            if self.must_ask_home(&view, group) {
+                return match self.fetch(group, cluster).await {
+                    Err(PublicationError::Refused(why)) => Err(Failure::Unavailable(format!(
+                        "the copy of the access rules is behind, and region {group:?} does not send them: {why}; please try again"
+                    ))),
+                    Err(_) => self.expect_young(&view, group).map(|()| self.held(&home.view(), cluster)),
+                    Ok(policy) => Ok(policy),
+                };
+            }
         }
         if freshness == Freshness::Newest
             && self.reaches(group)
-            && let Ok(Some(policy)) = tokio::time::timeout(HOME_PATIENCE, self.fetch(group, cluster)).await
+            && let Ok(Ok(policy)) = tokio::time::timeout(HOME_PATIENCE, self.fetch(group, cluster)).await
         {
             return Ok(policy);
         }
@@ -139,7 +152,26 @@ impl Policies {
         self.federation.regions().iter().any(|region| region.group == *group && region.reachable)
     }
 
-    /// Whether the copy of another group's publications may decide.
+    /// Whether the copy of a group is behind, while that group can be reached.
+    pub(crate) fn must_ask_home(&self, state: &State, group: &GroupId) -> bool {
+        !Mutant::StaleCopyDecides.lives() && self.lags.is_behind(state, group) && self.reaches(group)
+    }
+
+    /// Whether the copy of a logical cluster may decide while its home is out of reach.
+    ///
+    /// # Errors
+    /// 503: it is too old, or incomplete.
+    pub(crate) fn expect_usable(&self, state: &State, group: &GroupId, cluster: &ClusterId) -> Result<(), Failure> {
+        self.expect_young(state, group)?;
+        if copy::is_whole(state, group, cluster) {
+            return Ok(());
+        }
+        Err(Failure::OutOfReach(format!(
+            "region {group:?} is out of reach, and this region had no room for the access rules of the workspace: try again when it is back"
+        )))
+    }
+
+    /// Whether the copy of another group's publications is young enough to decide.
     ///
     /// # Errors
     /// 503 with its age.
@@ -194,19 +226,19 @@ impl Policies {
     }
 
     /// Asks the home. It sends the objects only where they have changed since it was last asked.
-    async fn fetch(&self, group: &GroupId, cluster: &ClusterId) -> Option<Arc<Policy>> {
+    async fn fetch(&self, group: &GroupId, cluster: &ClusterId) -> Result<Arc<Policy>, PublicationError> {
         let before = self.fetched.get(cluster);
         let question =
             Question::Cluster { cluster: cluster.clone(), known: before.as_ref().map(|(revision, _)| *revision) };
-        let page = ask(&*self.federation, group, &question).await.ok()?;
+        let page = ask(&*self.federation, group, &question).await?;
         if let Some((_, policy)) = before.filter(|(revision, _)| *revision == page.revision) {
-            return Some(policy);
+            return Ok(policy);
         }
         let entries =
             page.items.into_iter().filter_map(|item| Some(Entry::of(published(&item.resource)?, "", item.object?)));
         let policy = Arc::new(Policy::new(cluster.clone(), entries));
         self.fetched.put(cluster.clone(), (page.revision, Arc::clone(&policy)));
-        Some(policy)
+        Ok(policy)
     }
 }
 

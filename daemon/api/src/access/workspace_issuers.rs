@@ -9,7 +9,7 @@ use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::access::identity::{ORIGIN, confine};
-use crate::access::policies::Policies;
+use crate::access::policies::{Freshness, Policies};
 use crate::auth::oidc::JwtAuthenticator;
 use crate::auth::user::{AUTHENTICATED, User};
 use crate::cache::Cache;
@@ -34,7 +34,8 @@ impl WorkspaceIssuers {
         Self { egress, compiled: Cache::new(CONFIGURATIONS_CACHED) }
     }
 
-    /// The user of a token in a workspace. It asks no other region: nobody has authenticated the request yet.
+    /// The user of a token in a workspace. Nobody has authenticated the request yet: it asks another region only for a type
+    /// with issuers, where the copy does not decide.
     pub(crate) async fn user(
         &self,
         (policies, state): (&Policies, Arc<State>),
@@ -44,11 +45,13 @@ impl WorkspaceIssuers {
     ) -> Option<User> {
         let (place, name) = type_of(&state, cluster)?;
         let group = state.home_of(&place)?;
-        if group != state.group() {
-            policies.expect_young(&state, group).ok()?;
-        }
-        let policy = policies.held(&state, &place);
+        let is_decided = group == state.group()
+            || policies.expect_usable(&state, group, &place).is_ok() && !policies.must_ask_home(&state, group);
+        let mut policy = policies.held(&state, &place);
         drop(state);
+        if !is_decided && policy.workspace_type(&name)?["spec"]["authenticationConfigurations"].is_array() {
+            policy = Box::pin(policies.of(&place, &User::default(), Freshness::Local)).await.ok()?;
+        }
         for reference in items(&policy.workspace_type(&name)?["spec"]["authenticationConfigurations"]) {
             let name = text(&reference["name"]);
             let Some(issuers) = policy.object(AUTHENTICATIONS, name).and_then(|object| self.of(&place, name, object))

@@ -1,18 +1,22 @@
 //! Where a group keeps its copy of another group's publications, and how old that is.
 //!
 //! The copy of `<resource>` in `<cluster>` of `<group>` stands under the resource `published/<resource>`, which no URL can name, in
-//! the logical cluster `system:published:<group>` and the namespace `<cluster>`.
+//! the logical cluster `system:published:<group>` and the namespace `<cluster>`. An object that has found no room has a mark
+//! there instead, under the resource `published/left-out`.
 
 use std::time::Duration;
 
 use hanse_base::id::{ClusterId, GroupId, Revision};
+use hanse_store::growth::COPY_PREFIX;
 use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
 use serde::Deserialize;
 
-use crate::publication::excerpt::{self, DECIDING};
+use crate::kinds::binding::hashed;
+use crate::publication::excerpt::{self, CONVERSIONS, DECIDING, SCHEMAS};
 
 const CURSORS: &str = "published/cursors";
+const LEFT_OUT: &str = "left-out";
 
 /// How far a copy is.
 #[derive(Debug, Clone, Deserialize)]
@@ -45,6 +49,38 @@ pub fn groups(state: &State) -> Vec<GroupId> {
     state.list(&all, None).filter_map(|(key, _)| GroupId::new(key.name()).ok()).collect()
 }
 
+/// How many objects have found no room in the copy.
+#[must_use]
+pub fn left_out(state: &State, group: &GroupId) -> u64 {
+    state.count(&scope(group, LEFT_OUT, None))
+}
+
+/// The logical cluster of one of them.
+#[must_use]
+pub fn first_left_out(state: &State, group: &GroupId) -> Option<ClusterId> {
+    let marks = scope(group, LEFT_OUT, None);
+    let mut clusters = state.list(&marks, None).filter_map(|(key, _)| ClusterId::new(key.namespace()).ok());
+    clusters.find(|cluster| *cluster != place(group))
+}
+
+/// Whether the copy of a logical cluster lacks nothing that decides about access. Any such object can be a revocation.
+pub(crate) fn is_whole(state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
+    let marks = scope(group, LEFT_OUT, Some(cluster));
+    let is_of_schema = |key: &Key| [SCHEMAS, CONVERSIONS].iter().any(|resource| key.name().starts_with(resource));
+    left_out(state, group) == 0
+        || state.get(&overflow_key(group)).is_none() && state.list(&marks, None).all(|(key, _)| is_of_schema(key))
+}
+
+/// The mark of an object that is left out.
+pub(crate) fn mark_key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &str) -> Option<Key> {
+    key(group, LEFT_OUT, cluster, &format!("{resource}/{}", hashed(name)))
+}
+
+/// The mark that stands for all objects that have found no room for marks of their own.
+pub(crate) fn overflow_key(group: &GroupId) -> Key {
+    key(group, LEFT_OUT, &place(group), "any").expect("the name of a group is a segment")
+}
+
 pub(crate) fn cursor(state: &State, group: &GroupId) -> Option<Cursor> {
     serde_json::from_slice(&state.get(&cursor_key(group))?.bytes()).ok()
 }
@@ -75,7 +111,7 @@ pub(crate) fn last_change(state: &State, group: &GroupId) -> Revision {
 }
 
 pub(crate) fn stored_as(resource: &str) -> String {
-    format!("published/{resource}")
+    format!("{COPY_PREFIX}{resource}")
 }
 
 /// Where this group holds what one logical cluster publishes: its own objects, or their copies.
@@ -112,6 +148,6 @@ impl Origin {
 /// The resource and the logical cluster of an object, or of the original of a copy.
 pub(crate) fn original(key: &Key) -> (&str, &str) {
     key.resource()
-        .strip_prefix("published/")
+        .strip_prefix(COPY_PREFIX)
         .map_or_else(|| (key.resource(), key.cluster_str()), |resource| (resource, key.namespace()))
 }

@@ -13,20 +13,23 @@ use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use serde_json::json;
 
 use crate::federation::Federation;
+use crate::limits::WorkspaceLimits;
 use crate::publication::copy;
-use crate::publication::excerpt::{PUBLISHED, published};
+use crate::publication::excerpt::PUBLISHED;
+use crate::publication::intake::Intake;
 pub use crate::publication::message::PublicationError;
-use crate::publication::message::{Item, Page, Question, ask};
+use crate::publication::message::{Page, Question, ask};
 
-/// The copy of one group. Above it the copy takes nothing new, ages, and in the end decides no more.
-const COPY_BYTES_MAX: u64 = 512 << 20;
 /// A copy without changes is confirmed by a commit this often, or four times within the limit of its age.
 const CONFIRM_EVERY: Duration = Duration::from_secs(300);
 /// Between two questions, so that a burst of changes takes few commits.
 const GATHER: Duration = Duration::from_millis(50);
 const RETRY: Duration = Duration::from_secs(1);
+const RETRY_REFUSED: Duration = Duration::from_secs(10);
 /// How long an answer may take beyond its wait for changes.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
+/// While objects are left out, the follower looks for room this often.
+const ROOM_EVERY: Duration = Duration::from_secs(2);
 const DELETIONS_MAX: usize = 1_000;
 
 /// Follows one group.
@@ -35,6 +38,7 @@ pub struct Follower {
     clock: Arc<dyn Clock>,
     group: GroupId,
     confirm_every: Duration,
+    bytes_max: u64,
     /// How far the copy is, where that is further than the stored cursor says.
     position: Option<Revision>,
 }
@@ -42,8 +46,14 @@ pub struct Follower {
 impl Follower {
     /// A follower that goes on from the stored cursor.
     #[must_use]
-    pub fn new(federation: Arc<dyn Federation>, clock: Arc<dyn Clock>, group: GroupId, copy_age_max: Duration) -> Self {
-        Self { federation, clock, group, confirm_every: CONFIRM_EVERY.min(copy_age_max / 4), position: None }
+    pub fn new(
+        federation: Arc<dyn Federation>,
+        clock: Arc<dyn Clock>,
+        group: GroupId,
+        limits: WorkspaceLimits,
+    ) -> Self {
+        let confirm_every = CONFIRM_EVERY.min(limits.copy_age_max / 4);
+        Self { federation, clock, group, confirm_every, bytes_max: limits.copy_bytes_max, position: None }
     }
 
     /// Follows until it is dropped.
@@ -61,7 +71,7 @@ impl Follower {
                 Ok(()) => (self.confirm_every, GATHER),
                 Err(PublicationError::Refused(why)) => {
                     tracing::warn!(group = %self.group, why, "the publications of a region are not copied");
-                    (Duration::ZERO, self.confirm_every)
+                    (Duration::ZERO, RETRY_REFUSED)
                 }
                 Err(error) => {
                     tracing::debug!(group = %self.group, %error, "the publications of a region cannot be read");
@@ -79,19 +89,24 @@ impl Follower {
     pub async fn step(&mut self, wait: Duration) -> Result<(), PublicationError> {
         let state = self.state().await?;
         let (cursor, fence) = (copy::cursor(&state, &self.group), self.fence(&state));
+        let lacks_objects = copy::left_out(&state, &self.group) > 0;
+        let can_be_completed = lacks_objects && self.intake(&state).has_room();
         drop(state);
-        let Some(cursor) = cursor.filter(|cursor| cursor.resources == *PUBLISHED) else {
+        let Some(cursor) = cursor.filter(|cursor| cursor.resources == *PUBLISHED && !can_be_completed) else {
+            self.position = None;
             return self.list(&fence).await;
         };
+        let wait = if lacks_objects { wait.min(ROOM_EVERY) } else { wait };
         let after = self.position.take().unwrap_or(cursor.revision);
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let page = match self.ask(&Question::Changes { after, wait_ms }, wait).await {
             Err(PublicationError::Expired) => return self.list(&fence).await,
             page => page?,
         };
-        let mut operations = self.differences(&*self.state().await?, &page.items)?;
+        let mut operations = self.intake(&*self.state().await?).take(&page.items)?.operations;
         let now_ms = self.clock.wall_ms();
-        if !operations.is_empty() || Duration::from_millis(now_ms.abs_diff(cursor.confirmed_ms)) >= self.confirm_every {
+        // Also where the items change nothing: each daemon compares the stored cursor with the group's last change.
+        if !page.items.is_empty() || Duration::from_millis(now_ms.abs_diff(cursor.confirmed_ms)) >= self.confirm_every {
             operations.extend(self.cursor(page.revision, if page.more { cursor.confirmed_ms } else { now_ms }));
         }
         self.commit(&fence, operations).await?;
@@ -123,8 +138,9 @@ impl Follower {
         loop {
             let mut page = self.ask(&Question::List { after }, Duration::ZERO).await?;
             let revision = *first.get_or_insert(page.revision);
-            self.commit(fence, self.differences(&*self.state().await?, &page.items)?).await?;
-            listed.extend(page.items.iter().filter(|item| item.object.is_some()).filter_map(|item| self.key(item)));
+            let taken = self.intake(&*self.state().await?).take(&page.items)?;
+            self.commit(fence, taken.operations).await?;
+            listed.extend(taken.keys);
             after = page.items.pop().filter(|_| page.more).map(|item| (item.resource, item.cluster, item.name));
             if after.is_none() {
                 self.keep_only(fence, &listed).await?;
@@ -143,32 +159,9 @@ impl Follower {
         Ok(())
     }
 
-    /// What makes the copy agree with the items. Resources that only a newer version publishes are passed over.
-    fn differences(&self, state: &State, items: &[Item]) -> Result<Vec<Operation>, PublicationError> {
-        let is_full = state.usage(&copy::place(&self.group)).bytes > COPY_BYTES_MAX;
-        let mut operations = Vec::new();
-        for (key, item) in items.iter().filter_map(|item| Some((self.key(item)?, item))) {
-            let held = state.get(&key).map(|object| object.draft());
-            let Some(object) = &item.object else {
-                operations.extend(held.map(|_| Operation::Delete(key)));
-                continue;
-            };
-            let whole =
-                Draft::of(object).ok_or_else(|| PublicationError::Refused(format!("{key:?} has no metadata")))?;
-            // Without owners and deletion: no controller acts on a copy.
-            let draft = Draft { bytes: whole.bytes, revision_at: whole.revision_at, ..Draft::default() };
-            if is_full && held.as_ref().is_none_or(|held| held.bytes.len() < draft.bytes.len()) {
-                return Err(PublicationError::Refused(format!("it publishes more than {COPY_BYTES_MAX} bytes")));
-            }
-            if held.as_ref() != Some(&draft) {
-                operations.push(Operation::Put(key, draft));
-            }
-        }
-        Ok(operations)
-    }
-
-    fn key(&self, item: &Item) -> Option<Key> {
-        copy::key(&self.group, published(&item.resource)?, &item.cluster, &item.name)
+    fn intake<'a>(&'a self, state: &'a State) -> Intake<'a> {
+        let disk_has_room = self.federation.local().has_room();
+        Intake { state, group: &self.group, bytes_max: self.bytes_max, disk_has_room }
     }
 
     fn cursor(&self, revision: Revision, confirmed_ms: u64) -> Option<Operation> {

@@ -3,8 +3,9 @@
 
 use hanse_base::id::{ClusterId, GroupId, Revision};
 use http_body_util::{BodyExt, Limited};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::federation::{Carried, Federation, Proof, Purpose};
 
@@ -22,6 +23,9 @@ pub(crate) enum Question {
     List { after: Option<(String, ClusterId, String)> },
     /// What has changed behind a revision. Waits for the first change, for so long at most.
     Changes { after: Revision, wait_ms: u64 },
+    /// The revision of the last change, in a page without items. Waits while it is the known one, for so long at most. Older versions
+    /// answer 400.
+    Head { known: Revision, wait_ms: u64 },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -39,7 +43,14 @@ pub(crate) struct Item {
     pub(crate) cluster: ClusterId,
     pub(crate) name: String,
     /// `None`: nothing is published under this name.
+    #[serde(deserialize_with = "alone")]
     pub(crate) object: Option<Value>,
+}
+
+/// Parses an object by itself. Inside its page, one that is just below the parser's limit of depth would make the page unreadable.
+fn alone<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+    let text = Option::<&RawValue>::deserialize(deserializer)?;
+    Ok(text.and_then(|text| serde_json::from_str(text.get()).ok()))
 }
 
 /// Why a copy was not brought up to date.
@@ -51,7 +62,7 @@ pub enum PublicationError {
     /// One of both groups does not answer: try again later.
     #[error("{0}")]
     Unavailable(String),
-    /// The publishing group has sent what this daemon does not take.
+    /// The publishing group does not take the question, or has sent what this daemon does not take.
     #[error("{0}")]
     Refused(String),
 }
@@ -75,6 +86,7 @@ pub(crate) async fn ask(
     match answer.status {
         200 => {}
         410 => return Err(PublicationError::Expired),
+        status @ (400 | 413) => return Err(PublicationError::Refused(format!("it answers with {status}"))),
         status => return Err(unavailable(&format!("it answers with {status}"))),
     }
     let body = Limited::new(answer.body, ANSWER_BYTES_MAX).collect().await.map_err(|error| unavailable(&error))?;

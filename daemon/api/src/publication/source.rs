@@ -59,7 +59,25 @@ async fn page(home: &dyn Home, definitions: &Definitions, question: &[u8]) -> Re
         Question::Changes { after, wait_ms } => {
             changes(home, definitions, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
         }
+        Question::Head { known, wait_ms } => Ok(head(home, known, Duration::from_millis(wait_ms).min(WAIT_MAX)).await),
     }
+}
+
+/// By the local replica: one that is behind only makes the asker learn of a change later.
+async fn head(home: &dyn Home, known: Revision, wait: Duration) -> Page {
+    let newest = |state: &State| {
+        // A restore can change everything without an event.
+        let begun = state.restored().map(|restored| restored.begun);
+        PUBLISHED.iter().map(|resource| state.newest_change(resource)).chain(begun).max().unwrap_or_default()
+    };
+    let view = home.view();
+    if newest(&view) == known {
+        let subscribe = |resource: &&str| home.hub().subscribe(scope(resource, None), view.revision());
+        let subscriptions = PUBLISHED.iter().map(subscribe).collect();
+        drop(view);
+        tokio::time::timeout(wait, any_event(subscriptions)).await.unwrap_or_default();
+    }
+    Page { revision: newest(&home.view()), items: Vec::new(), more: false }
 }
 
 fn of_cluster(

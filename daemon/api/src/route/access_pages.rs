@@ -20,12 +20,13 @@ use crate::http::status::Failure;
 use crate::kinds::workspace_type::region_urls;
 use crate::publication::copy;
 use crate::publication::excerpt::{EXPORTS, scope};
+use crate::publication::lag::GRACE;
 use crate::route::inquiry::Inquiry;
 
 /// Workspaces that are looked at before other requests run.
 const SLICE: usize = 64;
 
-/// All workspaces that the user may enter, by this region's state and copies. `incomplete` names regions whose copy is too old.
+/// All workspaces that the user may enter, by this region's state and copies. `incomplete` names regions whose copy is too old, or behind.
 pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<Answer, Failure> {
     let state = services.federation.local().read().await?;
     let incomplete = too_old(services, &state, user);
@@ -74,7 +75,12 @@ pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Answe
 
 fn too_old(services: &Services, state: &State, user: &User) -> BTreeSet<GroupId> {
     let others = services.federation.regions().into_iter().filter(|region| !region.local && !user.is_administrator());
-    others.map(|region| region.group).filter(|group| services.policies.expect_young(state, group).is_err()).collect()
+    let policies = &services.policies;
+    let is_outdated = |group: &GroupId| {
+        policies.expect_young(state, group).is_err()
+            || policies.lags.lag(state, group) > GRACE && policies.reaches(group)
+    };
+    others.map(|region| region.group).filter(is_outdated).collect()
 }
 
 /// The subjects whose bindings grant what the query names, as far as the sender may list those bindings.

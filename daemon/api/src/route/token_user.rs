@@ -40,8 +40,14 @@ pub(crate) async fn user(
     let origin = locate(&**home, &own).await?.ok_or(Failure::Unauthorized)?;
     if origin.group == *home.group() {
         confirm(home, bearer, services.clock.wall_ms()).await?.or_else(refused)?;
-    } else if !is_published(services, bearer, request, &origin) && !is_carried_there(services, request, &origin).await?
-    {
+    } else if is_published(services, bearer, request, &origin) {
+        // Only a refusal of the home goes before a copy that is behind.
+        if services.policies.must_ask_home(&home.view(), &origin.group)
+            && let Err(Failure::Unauthorized) = Box::pin(vouched(services, &origin, proof)).await
+        {
+            return Err(Failure::Unauthorized);
+        }
+    } else if !is_carried_there(services, request, &origin).await? {
         Box::pin(vouched(services, &origin, proof)).await?;
     }
     Ok(Arc::new(bearer.user()))
@@ -62,13 +68,13 @@ pub(crate) async fn of_workspace(services: &Services, token: &Secret, request: &
     services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(Failure::Unauthorized)
 }
 
-/// Whether a provider's account is in the young copy of its region's publications, so that its controllers need nothing of that region.
+/// Whether a provider's account is in the usable copy of its region's publications, so that its controllers need nothing of that region.
 fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin: &Located) -> bool {
     let Some((name, uid)) = bearer.unbound_account().filter(|_| request.export.is_some()) else { return false };
     let state = services.federation.local().view();
     let account =
         copy::key(&origin.group, SERVICE_ACCOUNTS, &origin.cluster, &name).and_then(|key| state.get(&key)?.uid());
-    account.as_deref() == Some(uid) && services.policies.expect_young(&state, &origin.group).is_ok()
+    account.as_deref() == Some(uid) && services.policies.expect_usable(&state, &origin.group, &origin.cluster).is_ok()
 }
 
 /// Logs why, which the client is not told.

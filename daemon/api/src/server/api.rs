@@ -43,6 +43,7 @@ use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
 use crate::mount::{self, presence};
 use crate::publication;
+use crate::publication::lag::Lags;
 use crate::publication::region_keys::RegionKeys;
 use crate::route;
 use crate::route::authorization::Permit;
@@ -515,6 +516,12 @@ impl Api {
     #[must_use]
     pub fn export_reconciler(&self) -> Reconciler {
         Reconciler::new(Arc::clone(&self.services))
+    }
+
+    /// How far the copies of other groups' publications are behind. Every daemon runs [`Lags::watch`] for each of those groups.
+    #[must_use]
+    pub fn lags(&self) -> &Arc<Lags> {
+        &self.services.policies.lags
     }
 
     /// What the group's leader runs for mounted clusters.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hanse_api::limits::WorkspaceLimits;
 use hanse_api::publication::follower::Follower;
 use hanse_api::server::fairness::Shares;
 use hanse_api::workspace::system_objects::SystemObjects;
@@ -63,7 +64,8 @@ pub(crate) async fn settle(regions: &[Region]) {
 }
 
 pub(crate) fn follower(to: &Region, from: &Region) -> Follower {
-    Follower::new(to.link.clone(), to.clock.clone(), from.home.group().clone(), Duration::from_secs(3600))
+    let limits = WorkspaceLimits { copy_age_max: Duration::from_secs(3600), ..WorkspaceLimits::default() };
+    Follower::new(to.link.clone(), to.clock.clone(), from.home.group().clone(), limits)
 }
 
 pub(crate) fn named(name: &str) -> Value {
