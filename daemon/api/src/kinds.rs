@@ -11,6 +11,7 @@ pub(crate) mod conversion_memo;
 pub(crate) mod definitions;
 pub(crate) mod flow_control;
 pub(crate) mod logical_cluster;
+pub(crate) mod reference;
 pub(crate) mod scale;
 pub(crate) mod shard;
 pub(crate) mod table;

@@ -50,11 +50,13 @@ pub enum Mutant {
     LostParentDeleted,
     /// `api`: a copy decides though it is behind or incomplete, and a full one takes no page that grows it.
     StaleCopyDecides,
+    /// `api`: a type refers to whichever workspace has a path now.
+    PathsResolvedAnew,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::AckBeforeSync,
         Self::VoteNotSynced,
         Self::LogCutAtStart,
@@ -78,6 +80,7 @@ impl Mutant {
         Self::DeletionTakesAll,
         Self::LostParentDeleted,
         Self::StaleCopyDecides,
+        Self::PathsResolvedAnew,
     ];
     /// Whether they are compiled in.
     pub const ARE_HERE: bool = cfg!(feature = "mutants");

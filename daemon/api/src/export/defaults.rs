@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::http::lifecycle::INITIALIZING;
 use crate::http::status::Failure;
 use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};
+use crate::kinds::reference::as_pinned;
 use crate::kinds::workspace_type::{EXTENDED_MAX, type_of};
 
 /// The initializer of a workspace whose default bindings are not all bound.
@@ -57,7 +58,8 @@ pub(super) fn maintain(changes: &Changes<'_>, bindings: &mut Vec<Value>) {
     let mut is_kept = is_new;
     while let Some((cluster, name)) = types.get(next).filter(|_| next <= EXTENDED_MAX).cloned() {
         let policy = changes.services.policies.held(changes.state, &cluster);
-        let spec = policy.workspace_type(&name).map_or(&Value::Null, |object| &object["spec"]);
+        let object = policy.workspace_type(&name).map(|object| as_pinned(changes.state, object)).unwrap_or_default();
+        let spec = &object["spec"];
         is_kept |= next == 0 && spec["defaultAPIBindingLifecycle"] == "Maintain";
         let resolved = |reference: &Value, field: &str| {
             Some((provider(changes.state, &cluster, reference)?, text(&reference[field]).to_owned()))
@@ -107,8 +109,13 @@ fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster
     if !bindings.iter().any(|other| bound_export(other) == id || metadata::name(other) == own) {
         bindings.push(new);
     }
-    let Some(binding) = bindings.iter_mut().find(|other| bound_export(other) == id && metadata::name(other) == own)
-    else {
+    // Its name comes from the path that the provider had then.
+    let is_default = |other: &Value| {
+        let path = text(&other["spec"]["reference"]["export"]["path"]);
+        metadata::name(other)
+            == metadata::name(&system::default_binding(changes.cluster, (cluster.as_str(), path), name))
+    };
+    let Some(binding) = bindings.iter_mut().find(|other| bound_export(other) == id && is_default(other)) else {
         return;
     };
     let mut decisions = items(&binding["spec"]["permissionClaims"]).to_vec();

@@ -13,8 +13,8 @@ use super::offer::Offer;
 use crate::http::request::EXPORT_SERVICE;
 use crate::http::status::Failure;
 use crate::kinds::binding::{EXPORT_LABEL, hashed};
-use crate::kinds::shard;
 use crate::kinds::stored_object::{parsed, set_label};
+use crate::kinds::{reference, shard};
 
 pub(super) const SLICES: &str = "apiexportendpointslices.apis.kcp.io";
 pub(super) const PARTITIONS: &str = "partitions.topology.kcp.io";
@@ -44,7 +44,9 @@ pub(super) fn default_slice(changes: &mut Changes<'_>, export: &Value) -> Result
 }
 
 pub(super) fn settle_slice(changes: &mut Changes<'_>, slice: &mut Value) {
-    let offer = Offer::referred(changes.services, changes.state, changes.cluster, &slice["spec"]["export"]);
+    reference::pin(changes.state, slice);
+    let pinned = reference::as_pinned(changes.state, slice);
+    let offer = Offer::referred(changes.services, changes.state, changes.cluster, &pinned["spec"]["export"]);
     write_slice(changes, slice, offer.as_ref().map(|offer| (offer.origin.cluster.as_str(), &*offer.name)));
 }
 

@@ -20,7 +20,9 @@ use crate::context::Context;
 use crate::http::status::Failure;
 use crate::kinds::binding::{Binding, Claim};
 use crate::kinds::definitions::Settled;
+use crate::kinds::reference;
 use crate::kinds::stored_object::set_label;
+use crate::kinds::workspace_type::WORKSPACE_TYPES;
 use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS};
 
 /// Bindings of one workspace: each write of one decides all. Above it: 403.
@@ -48,6 +50,9 @@ pub(crate) async fn settle(
         within(context, claim, object)?;
     }
     claims::label(&bindings, &storage, object);
+    if [WORKSPACE_TYPES, SLICES].contains(&&*storage) {
+        reference::pin_written(&state, object, old);
+    }
     if context.kind.bound_as().is_some() {
         settled.conditions.extend(still_bound(context, &state, &bindings, (object, old))?);
     } else if [BINDINGS, EXPORTS, SLICES, PARTITION_SETS].contains(&&*storage) {

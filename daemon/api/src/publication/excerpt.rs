@@ -11,6 +11,7 @@ use hanse_store::state::State;
 use serde_json::{Value, json};
 
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
+use crate::kinds::reference::PINNED;
 use crate::kinds::shard::{REPRESENTATION, SHARDS};
 use crate::kinds::workspace_type::{AUTHENTICATIONS, WORKSPACE_TYPES};
 
@@ -102,6 +103,14 @@ pub(crate) fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value
                 .filter(|(key, _)| key.starts_with(EXTRA) || *key == SELECTING_CLAIMS);
             metadata["annotations"] = annotations.map(|(key, value)| (key.clone(), value.clone())).collect();
             json!({"metadata": metadata, "spec": object["spec"], "status": {"identityHash": object["status"]["identityHash"]}})
+        }
+        WORKSPACE_TYPES => {
+            for (key, id) in
+                metadata::annotations(&object).into_iter().flatten().filter(|(key, _)| key.starts_with(PINNED))
+            {
+                metadata["annotations"][key] = id.clone();
+            }
+            json!({"metadata": metadata, "spec": object["spec"]})
         }
         SCHEMAS | SERVICE_ACCOUNTS => {
             metadata["uid"] = metadata::uid(&object).into();

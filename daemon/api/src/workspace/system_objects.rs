@@ -18,12 +18,14 @@ use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
+use hanse_store::workspace::WORKSPACES;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use crate::auth::token::Issuer;
 use crate::federation::locate::root;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
+use crate::kinds::reference;
 use crate::kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
 use crate::kinds::stored_object::{self, annotate_cluster, set_annotation};
 use crate::kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
@@ -47,6 +49,8 @@ pub struct SystemObjects {
     keys: Option<watch::Receiver<String>>,
     /// The types up to this revision show these addresses of regions.
     settled: (Revision, BTreeSet<String>),
+    /// The types with a path that has led nowhere so far.
+    unpinned: BTreeSet<Key>,
 }
 
 impl SystemObjects {
@@ -66,6 +70,7 @@ impl SystemObjects {
             configured,
             keys: issuer.map(|issuer| issuer.published()),
             settled: Default::default(),
+            unpinned: BTreeSet::new(),
         }
     }
 
@@ -73,7 +78,7 @@ impl SystemObjects {
     pub async fn run(mut self) {
         loop {
             let (hub, seen) = (self.home.hub(), self.home.view().revision());
-            let resources = [LOGICAL_CLUSTERS, WORKSPACE_TYPES, SHARDS, &copy::stored_as(SHARDS)];
+            let resources = [LOGICAL_CLUSTERS, WORKSPACES, WORKSPACE_TYPES, SHARDS, &copy::stored_as(SHARDS)];
             let mut subscriptions = resources.map(|resource| hub.subscribe(scope(resource, None), seen));
             let is_done = self.step().await == Ok(true);
             tokio::time::sleep(PAUSE).await;
@@ -109,11 +114,14 @@ impl SystemObjects {
         let urls = workspace_type::region_urls(&state);
         let since = if urls == self.settled.1 { self.settled.0 } else { Revision::default() };
         let (of_types, mut bytes) = (scope(WORKSPACE_TYPES, None), 0);
-        let stored = state.list(&of_types, None).filter(|(_, object)| object.revision() > since);
+        let (waiting, mut unpinned) = (&self.unpinned, BTreeSet::new());
+        let stored =
+            state.list(&of_types, None).filter(|(key, object)| object.revision() > since || waiting.contains(*key));
         let stored =
             stored.filter_map(|(key, object)| Some((key.clone(), stored_object::parsed(&object.bytes()).ok()?)));
         let types = missing_types(&state, &now).chain(stored).map(|(key, mut object)| {
             workspace_type::settle(&mut object, &state, &key.cluster(), &urls);
+            unpinned.extend((!reference::pin(&state, &mut object)).then(|| key.clone()));
             (key, object)
         });
         let configured = self.configured.iter().cloned().map(|(key, mut object)| {
@@ -141,7 +149,7 @@ impl SystemObjects {
         let is_done = is_written && bytes <= TXN_BYTES;
         if is_done {
             self.configured.clear();
-            self.settled = (state.revision(), urls);
+            (self.settled, self.unpinned) = ((state.revision(), urls), unpinned);
         }
         Ok(is_done)
     }

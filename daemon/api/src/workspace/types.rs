@@ -1,5 +1,6 @@
 //! What a new workspace gets from its type and from its parent, and whether its creator may have that type there (kcp contract §5).
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use crate::export::system;
 use crate::federation::locate::root;
 use crate::http::lifecycle::{INITIALIZING, Stage};
 use crate::http::status::Failure;
+use crate::kinds::reference::as_pinned;
 use crate::kinds::workspace_type::{EXTENDED_MAX, type_of};
 use crate::publication::excerpt::REQUIRED_GROUPS;
 use crate::verbs::call::Call;
@@ -133,7 +135,11 @@ impl<'a> Resolver<'a> {
     }
 
     async fn at(&mut self, cluster: &ClusterId, name: &str) -> Result<Option<Type>, Failure> {
-        let object = self.policy(cluster).await?.workspace_type(name).cloned();
+        let policy = self.policy(cluster).await?;
+        let object = policy.workspace_type(name).map(|object| match as_pinned(&self.state, object) {
+            Cow::Borrowed(_) => Arc::clone(object),
+            Cow::Owned(pinned) => Arc::new(pinned),
+        });
         let path = || self.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
         Ok(object.map(|object| Type { cluster: cluster.clone(), path: path(), object }))
     }
@@ -167,6 +173,7 @@ impl<'a> Resolver<'a> {
                 done.push(current);
                 continue;
             };
+            self.expect_not_deleted(&current, reference)?;
             let base = self.find(&current.cluster, reference).await?;
             open.push((current, index + 1));
             if open.iter().any(|(one, _)| one.is(&base)) {
@@ -201,6 +208,7 @@ impl<'a> Resolver<'a> {
         let mut exports = Vec::new();
         for reference in items(&one.object["spec"]["defaultAPIBindings"]) {
             let name = text(&reference["export"]);
+            self.expect_not_deleted(one, reference)?;
             match provider(&self.state, &one.cluster, reference) {
                 Some(cluster) if self.may(&cluster, &Action::bind(name)).await? => {
                     exports.extend(
@@ -214,6 +222,19 @@ impl<'a> Resolver<'a> {
             }
         }
         Ok(exports)
+    }
+
+    /// A reference does not pass to the workspace that has the path of a deleted one.
+    fn expect_not_deleted(&self, of: &Type, reference: &Value) -> Result<(), Failure> {
+        let id = ClusterId::new(text(&reference["path"])).ok();
+        let Some(node) = id.and_then(|id| self.state.tree().get(&id)).filter(|node| node.row.deleted) else {
+            return Ok(());
+        };
+        Err(self.forbidden(format!(
+            "workspace type {} refers to the workspace {}, which is deleted: to choose the one that has its path now, remove that entry from the type, and add it again",
+            of.qualified(),
+            node.name
+        )))
     }
 
     /// Each limit of one side must name a type that the other side counts as.
