@@ -272,13 +272,17 @@ async fn answer_here(
     if shard::is_shards(path) && !path.verb.reads() {
         return Box::pin(workspace::shard_write::write(&call, &sender, body)).await;
     }
-    let changes =
-        (path.verb == Verb::Watch && kind.group != "core.kcp.io").then(|| inactive::subscribe(&**home, cluster));
+    let changes = (path.verb == Verb::Watch && (kind.group != "core.kcp.io" || claim.is_some()))
+        .then(|| inactive::subscribe(&**home, cluster));
     let deprecation = kind.deprecation.as_ref().map(ToString::to_string);
     warnings.add(deprecation.as_slice());
     let mut answer = verbs::answer(&call, body).await?;
     if let Some(changes) = changes {
         answer = answer.map(|body| body.until(inactive::went_offline(changes, cluster.is_some())));
+    }
+    if let Some((provider, _)) = request.export.as_ref().filter(|_| path.verb == Verb::Watch) {
+        answer =
+            answer.map(|body| body.until(inactive::ended(Arc::clone(home), provider.clone(), inactive::is_emptied)));
     }
     answer::warn(&mut answer, deprecation.as_slice());
     Ok(answer)

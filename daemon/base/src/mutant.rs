@@ -52,11 +52,15 @@ pub enum Mutant {
     StaleCopyDecides,
     /// `api`: a type refers to whichever workspace has a path now.
     PathsResolvedAnew,
+    /// `api`: an inactive workspace goes on as a provider.
+    InactiveProvides,
+    /// `api`: a provider lists the objects of an inactive consumer.
+    InactiveConsumes,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 26] = [
         Self::AckBeforeSync,
         Self::VoteNotSynced,
         Self::LogCutAtStart,
@@ -81,6 +85,8 @@ impl Mutant {
         Self::LostParentDeleted,
         Self::StaleCopyDecides,
         Self::PathsResolvedAnew,
+        Self::InactiveProvides,
+        Self::InactiveConsumes,
     ];
     /// Whether they are compiled in.
     pub const ARE_HERE: bool = cfg!(feature = "mutants");

@@ -26,7 +26,7 @@ use crate::restored::Restored;
 use crate::roster::Membership;
 use crate::staged::Staged;
 use crate::txn::{Refusal, Region};
-use crate::workspace::WORKSPACES;
+use crate::workspace::{WORKSPACES, is_inactive};
 
 /// The revision of an empty group. Not 0: in the API, `resourceVersion` 0 means "any".
 pub const FIRST_REVISION: Revision = Revision(1);
@@ -42,7 +42,7 @@ pub const ROOT: &str = "root";
 /// - every object's logical cluster is at home here or `system:`, but for Workspace objects: these are the projection of
 ///   the tree, one for each node that has a parent, and `shown` says at which key;
 /// - the tree holds the rows of all documents, own and others', but for those in `ignored`;
-/// - `ending_namespaces`, `ending_clusters`, `doomed` and `orders` are what their names say of the objects, clusters and tree.
+/// - `ending_namespaces`, `inactive`, `ending_clusters`, `doomed` and `orders` are what their names say of the objects, clusters and tree.
 #[derive(Debug, Clone)]
 pub struct State {
     pub(crate) group: GroupId,
@@ -57,6 +57,8 @@ pub struct State {
     pub(crate) history: History,
     /// Namespaces whose deletion has begun.
     pub(crate) ending_namespaces: OrdSet<Key>,
+    /// Logical clusters whose LogicalCluster has the phase `Inactive`.
+    pub(crate) inactive: OrdSet<ClusterId>,
     /// Logical clusters at home here.
     pub(crate) clusters: OrdMap<ClusterId, Cluster>,
     /// Those whose deletion has begun.
@@ -105,6 +107,7 @@ impl State {
             owned: Owned::default(),
             history: History::new(FIRST_REVISION, limits),
             ending_namespaces: OrdSet::new(),
+            inactive: OrdSet::new(),
             clusters: OrdMap::new(),
             ending_clusters: OrdSet::new(),
             doomed: OrdSet::new(),
@@ -143,8 +146,21 @@ impl State {
                 self.ending_namespaces.remove(&event.key);
             }
         }
+        self.index_phase(&event.key, Some(&event.object));
         self.history.push(Arc::new(event));
         Ok(())
+    }
+
+    /// Updates `inactive` for the object that stands at a key now.
+    pub(crate) fn index_phase(&mut self, key: &Key, object: Option<&Object>) {
+        if !key.as_bytes().starts_with(LOGICAL_CLUSTERS_PREFIX) {
+            return;
+        }
+        if object.is_some_and(is_inactive) {
+            self.inactive.insert(key.cluster());
+        } else {
+            self.inactive.remove(key.cluster_str());
+        }
     }
 
     /// Removes the object at the key, under the next revision; without effect when there is none.
@@ -157,6 +173,7 @@ impl State {
         self.content.remove(&key, previous.size(), revision);
         self.owned.replace(&key, Some(&previous), None);
         self.ending_namespaces.remove(&key);
+        self.index_phase(&key, None);
         self.history.push(Arc::new(Event::deleted(key, previous, revision)));
     }
 
@@ -437,6 +454,11 @@ impl State {
         self.ending_namespaces.iter()
     }
 
+    /// Logical clusters at home here that an administrator has taken offline.
+    pub fn inactive_clusters(&self) -> impl Iterator<Item = &ClusterId> {
+        self.inactive.iter()
+    }
+
     /// Logical clusters at home here whose deletion has begun.
     pub fn ending_clusters(&self) -> impl Iterator<Item = &ClusterId> {
         self.ending_clusters.iter()
@@ -525,6 +547,9 @@ impl State {
             owned.replace(key, None, Some(object));
         }
         self.content.check(&content);
+        let descriptions = self.objects.iter().filter(|(key, _)| key.as_bytes().starts_with(LOGICAL_CLUSTERS_PREFIX));
+        let inactive = descriptions.filter(|(_, object)| is_inactive(object)).map(|(key, _)| key.cluster());
+        assert!(inactive.eq(self.inactive.iter().cloned()), "each inactive logical cluster is known");
         assert_eq!(owned, self.owned, "each owner and each waiting object is known");
         self.check_workspaces();
         self.check_restored();
@@ -566,4 +591,5 @@ fn ordered(start: &Bound<Key>, end: &Bound<Key>) -> bool {
 }
 
 const NAMESPACES_PREFIX: &[u8] = b"namespaces\0";
+const LOGICAL_CLUSTERS_PREFIX: &[u8] = b"logicalclusters.core.kcp.io\0";
 const SYSTEM_PREFIX: &str = "system:";

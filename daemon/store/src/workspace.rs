@@ -89,6 +89,12 @@ pub(crate) fn completed(object: &Object) -> Option<Draft> {
     Some(Draft { bytes, revision_at, ..object.draft() })
 }
 
+/// Whether a stored LogicalCluster or Workspace is offline. Parses nothing.
+#[must_use]
+pub fn is_inactive(object: &Object) -> bool {
+    object.label(PHASE_LABEL) == Some("Inactive")
+}
+
 /// Whether a row's content says that the workspace is being deleted.
 pub(crate) fn is_deleting(content: &[u8]) -> bool {
     taken(&mut parse(content), "metadata").contains_key("deletionTimestamp")

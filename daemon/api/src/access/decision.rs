@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hanse_base::mutant::Mutant;
 use hanse_schema::cause::quote;
 use hanse_schema::metadata;
 
@@ -12,7 +13,7 @@ use crate::access::role::Binding;
 use crate::access::rule::{Action, RBAC, Rule, TENANCY};
 use crate::auth::user::{KCP_ADMIN, User};
 use crate::http::status::Failure;
-use crate::kinds::logical_cluster::awaits;
+use crate::kinds::logical_cluster::{MARKED_INACTIVE, awaits};
 use crate::publication::excerpt::REQUIRED_GROUPS;
 
 /// kcp's reason for every refusal: a better one would tell strangers about the workspace.
@@ -57,6 +58,17 @@ impl<'a> Rights<'a> {
                 action.refused(&self.user.name, &format!("{DENIED}; it can be granted by {}", grantors.join(", ")))
             }
         })
+    }
+
+    /// For what a logical cluster does for others: as provider, as the place of a type, as a mount.
+    ///
+    /// # Errors
+    /// 403: it is inactive.
+    pub(crate) fn expect_active(&self, action: &Action<'_>) -> Result<(), Failure> {
+        match self.policy.description()["status"]["phase"] == "Inactive" && !Mutant::InactiveProvides.lives() {
+            true => Err(action.refused(&self.user.name, &format!("{MARKED_INACTIVE}: {}", self.policy.cluster))),
+            false => Ok(()),
+        }
     }
 
     /// The layers before the roles: required groups, and access to the content.

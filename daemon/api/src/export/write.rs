@@ -199,7 +199,8 @@ async fn may_bind(
         )
     };
     let provider = provider(&*context.home.read().await?, cluster, reference).ok_or_else(refused)?;
-    let may = |rights: &Rights<'_>| if rights.grant(&Action::bind(name)) { Ok(()) } else { Err(refused()) };
+    let bind = Action::bind(name);
+    let may = |rights: &Rights<'_>| if rights.grant(&bind) { rights.expect_active(&bind) } else { Err(refused()) };
     context.services.policies.decide(&provider, context.user, may).await?;
     definition::catch_up(context.services, context.user, &provider, name).await?;
     // As in kcp, a slice waits only for an export of its own workspace that it names without a path.

@@ -23,6 +23,8 @@ pub(crate) const INACTIVE: [&str; 2] = ["core.kcp.io/inactive", "internal.kcp.io
 /// Annotations that replace the region's limits for one logical cluster. 0 lifts a limit.
 pub(crate) const OBJECTS_MAX: &str = "core.kcp.io/max-total-objects";
 pub(crate) const BYTES_MAX: &str = "hanse.dev/max-total-bytes";
+/// kcp's reason for refusing a request to an inactive logical cluster.
+pub(crate) const MARKED_INACTIVE: &str = "logical cluster is marked inactive";
 const LABEL_BYTES_MAX: usize = 63;
 
 /// The key of a logical cluster's LogicalCluster object.
@@ -80,11 +82,6 @@ pub(crate) fn label(stage: &Stage, name: &str) -> (String, String) {
 /// Whether a LogicalCluster is annotated to be offline.
 pub(crate) fn wants_inactive(object: &Value) -> bool {
     INACTIVE.iter().any(|key| metadata::annotation(object, key) == Some("true"))
-}
-
-/// Whether a stored LogicalCluster or Workspace is offline. Parses nothing.
-pub(crate) fn is_inactive(object: &Object) -> bool {
-    object.labels().iter().any(|(key, phase)| &**phase == "Inactive" && &**key == PHASE_LABEL)
 }
 
 /// A limit as an annotation has it. A negative one is none, as in kcp.

@@ -53,6 +53,7 @@ impl Controller {
             if !Rights::of(&user, rights.policy).grant(&action) {
                 return Err(refused());
             }
+            rights.expect_active(&action)?;
             let object = rights
                 .policy
                 .workspace_type(name)

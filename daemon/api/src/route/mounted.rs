@@ -1,9 +1,10 @@
 //! A request for a mounted cluster: into the agent's tunnel, or to a daemon that holds one.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, stream};
 use hanse_base::id::ClusterId;
 use hanse_tunnel::headers::{CLUSTER, ROLE, ROLES, USER, passing, stays_below};
 use http::header::{CONTENT_LENGTH, LOCATION, UPGRADE};
@@ -13,6 +14,7 @@ use serde_json::json;
 
 use crate::access::decision::{NO_ENTRY, Rights};
 use crate::access::identity::{ACCOUNT_PREFIX, ORIGIN, global_name};
+use crate::access::rule::Action;
 use crate::auth::user::{SCOPES, User};
 use crate::context::services::Services;
 use crate::federation::envelope::{all_headers, carried_answer};
@@ -25,6 +27,7 @@ use crate::mount::object::Mount;
 use crate::mount::presence::Presence;
 use crate::mount::tunnel::SendError;
 use crate::mount::watch::whole_events;
+use crate::route::inactive::{self, MOUNT_PAGE};
 use crate::route::inquiry::Inquiry;
 
 /// How long an answer may go on when the daemon stops.
@@ -47,10 +50,13 @@ struct Entering<'a> {
 /// The highest role of a user in a mounted workspace.
 ///
 /// # Errors
-/// 403: he may not enter.
+/// 403: he may not enter, or it is inactive.
 pub(super) fn role(rights: &Rights<'_>, inquiry: &Inquiry<'_>) -> Result<Option<&'static str>, Failure> {
     if !rights.may_enter() {
         return Err(inquiry.refused(NO_ENTRY));
+    }
+    if inquiry.request.rest != MOUNT_PAGE {
+        rights.expect_active(&Action::of(&inquiry.request))?;
     }
     Ok(ROLES.into_iter().rfind(|role| rights.has_role(role)))
 }
@@ -70,13 +76,16 @@ pub(super) async fn answer(
     let Request { target: Target::Cluster(path), rest, raw_query, .. } = &inquiry.request else {
         return Err(Failure::NoSuchPath);
     };
-    if rest == "/access/mount" {
+    if rest == MOUNT_PAGE {
         return Ok(json_page(json!({"cluster": cluster}).to_string().into()));
     }
     if !stays_below(rest) {
         return Err(Failure::BadRequest("the path must not hold `..`".to_owned()));
     }
     let path = path.as_str().to_owned();
+    if inactive::is_deleted(&services.federation.local().view(), cluster) {
+        return Err(inquiry.refused("the workspace is being deleted"));
+    }
     let mount = match Mount::of(&services.federation.local().view(), cluster) {
         Ok(mount) => mount,
         Err(_) if inquiry.carried => return Ok(not_here()),
@@ -189,18 +198,23 @@ impl Entering<'_> {
         Ok(answer)
     }
 
-    /// Ends the answer when the daemon stops: a watch cleanly, any other after a moment and so that it does not look whole.
+    /// Ends the answer when the daemon stops, and when the workspace is inactive or deleted: a watch cleanly, any other so that it does
+    /// not look whole.
     fn finished(&self, answer: Answer) -> Answer {
         let mut closing = self.services.closing.subscribe();
         let closed = async move { drop(closing.wait_for(|closing| *closing).await) };
+        let offline =
+            inactive::ended(Arc::clone(self.services.federation.local()), self.cluster.clone(), inactive::is_deleted);
         match answer.status() {
-            StatusCode::OK if self.is_watch => whole_events(answer).map(|body| body.until(closed)),
-            StatusCode::SWITCHING_PROTOCOLS => answer.map(|body| body.until(closed)),
+            StatusCode::OK if self.is_watch => whole_events(answer).map(|body| body.until(closed).until(offline)),
+            StatusCode::SWITCHING_PROTOCOLS => answer.map(|body| body.until(closed).until(offline)),
             _ => answer.map(|body| {
                 let mut chunks = body.into_data_stream().take_until(Box::pin(async {
-                    closed.await;
-                    tokio::time::sleep(STOP_PATIENCE).await;
-                    Err(BodyError("the server is shutting down".to_owned()))
+                    let why = tokio::select! {
+                        () = offline => "the workspace is inactive or deleted",
+                        () = closed.then(|()| tokio::time::sleep(STOP_PATIENCE)) => "the server is shutting down",
+                    };
+                    Err(BodyError(why.to_owned()))
                 }));
                 Body::stream(stream::poll_fn(move |context| {
                     chunks.poll_next_unpin(context).map(|chunk| chunk.or_else(|| chunks.take_result()))

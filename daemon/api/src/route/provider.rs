@@ -29,6 +29,7 @@ use crate::kinds::binding::{
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::definitions::Found;
 use crate::publication::excerpt;
+use crate::route::inactive;
 use crate::route::inquiry::Inquiry;
 
 /// What a provider's request is answered from.
@@ -57,7 +58,7 @@ impl Provider {
             let [may, creates] =
                 [asked.verb, "create"].map(|verb| Rights::of(&user, rights.policy).grant(&content(verb)));
             match may {
-                true => Ok(Self { export: export.clone(), user, creates }),
+                true => rights.expect_active(&asked).map(|()| Self { export: export.clone(), user, creates }),
                 false => Err(asked.refused(
                     &user.name,
                     &format!("{DENIED}: it takes this verb on apiexports/content beside the export"),
@@ -84,6 +85,7 @@ impl Provider {
             state = home.read().await?;
         }
         let offer = Offer::find(services, &state, cluster, name)
+            .filter(|_| !inactive::is_emptied(&state, cluster))
             .ok_or_else(|| Failure::NotFound(Subject::new(GROUP, "apiexports", name)))?;
         let (action, id) = (Action::of(&inquiry.request), offer.id());
         let refused = |why: &str| action.refused(&self.user.name, &format!("{DENIED}: {why}"));

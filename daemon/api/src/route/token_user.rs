@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::access::rule::Action;
 use crate::auth::token::account::confirm;
 use crate::auth::token::{Bearer, Refused};
 use crate::auth::user::User;
@@ -13,15 +14,16 @@ use crate::federation::locate::{Located, locate, look};
 use crate::federation::{Carried, Proof, Purpose, Secret};
 use crate::http::request::{ClusterText, Request, RequestKind, Target};
 use crate::http::status::Failure;
+use crate::kinds::logical_cluster::MARKED_INACTIVE;
 use crate::publication::copy;
 use crate::publication::excerpt::SERVICE_ACCOUNTS;
-use crate::route::agent;
 use crate::route::authorization::is_for_home;
+use crate::route::{agent, inactive};
 
 /// The user of a request that shows a token. As in kcp, a request at the host is meant for the token's own logical cluster.
 ///
 /// # Errors
-/// 401 when the account or what the token is bound to is gone; 503 when that cannot be known.
+/// 401 when the account or what the token is bound to is gone; 403 while its workspace is inactive; 503 when that cannot be known.
 pub(crate) async fn user(
     services: &Services,
     bearer: &Bearer,
@@ -38,6 +40,9 @@ pub(crate) async fn user(
     }
     let home = services.federation.local();
     let origin = locate(&**home, &own).await?.ok_or(Failure::Unauthorized)?;
+    if inactive::is_offline(&home.view(), &origin.cluster) {
+        return Err(Action::of(request).refused(&bearer.user().name, MARKED_INACTIVE));
+    }
     if origin.group == *home.group() {
         confirm(home, bearer, services.clock.wall_ms()).await?.or_else(refused)?;
     } else if is_published(services, bearer, request, &origin) {

@@ -31,6 +31,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = ListOptions::parse(call.query, false)?;
     let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?.within(call.claim);
+    let selection = selection.of_active(call, &call.home.view());
     let page = page_of(call, &options, &selection, |_, object| Arc::clone(object)).await?;
     shown(call, &form, &page.head, page.objects).await
 }

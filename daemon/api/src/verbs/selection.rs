@@ -1,13 +1,18 @@
 //! Which objects of a scope a list, a watch or a deletecollection wants: label and field selectors, decided without
 //! reading an object's JSON wherever the key and the labels tell enough.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hanse_base::id::ClusterId;
+use hanse_base::mutant::Mutant;
 use hanse_schema::kind::Kind;
 use hanse_schema::selector::{field, label};
 use hanse_store::key::Key;
 use hanse_store::object::Object;
+use hanse_store::state::State;
 
+use crate::context::Context;
 use crate::http::status::Failure;
 use crate::kinds::binding::{Claim, Reach};
 use crate::kinds::stored_object::parsed;
@@ -25,6 +30,8 @@ pub(crate) struct Selection {
     needs: Needs,
     /// What a provider may see, beside the selectors.
     reach: Option<Arc<Reach>>,
+    /// The logical clusters of which he sees nothing.
+    inactive: BTreeSet<ClusterId>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -34,6 +41,11 @@ enum Needs {
     Key,
     /// Something in the JSON.
     Json,
+}
+
+/// Whether a provider reads the objects of all consumers.
+pub(crate) fn is_across_consumers(call: &Context<'_>) -> bool {
+    call.claim.is_some() && call.cluster.is_none()
 }
 
 impl Selection {
@@ -55,7 +67,7 @@ impl Selection {
         } else {
             Needs::Json
         };
-        Ok(Self { labels, fields, needs, reach: None })
+        Ok(Self { labels, fields, needs, reach: None, inactive: BTreeSet::new() })
     }
 
     /// Leaves out what a provider's claim does not reach.
@@ -63,9 +75,15 @@ impl Selection {
         Self { reach: claim.and_then(|claim| claim.reach.clone()), ..self }
     }
 
+    /// Leaves out the inactive logical clusters, for a provider who reads across all consumers.
+    pub(crate) fn of_active(self, call: &Context<'_>, state: &State) -> Self {
+        let applies = is_across_consumers(call) && !Mutant::InactiveConsumes.lives();
+        Self { inactive: state.inactive_clusters().take_while(|_| applies).cloned().collect(), ..self }
+    }
+
     /// Whether everything is wanted.
     pub(crate) fn is_everything(&self) -> bool {
-        self.labels.is_empty() && self.needs == Needs::Nothing && self.reach.is_none()
+        self.labels.is_empty() && self.needs == Needs::Nothing && self.reach.is_none() && self.inactive.is_empty()
     }
 
     /// The one name that can be wanted, where there is only one.
@@ -113,6 +131,7 @@ impl Selection {
     fn wants_labels(&self, key: &Key, object: &Object) -> bool {
         (self.labels.is_empty() || self.labels.matches_with(|key| object.label(key)))
             && self.reach.as_ref().is_none_or(|reach| reach.opens(key, object))
+            && (self.inactive.is_empty() || !self.inactive.contains(key.cluster_str()))
     }
 
     fn wants_fields(&self, key: &Key, object: &Object) -> bool {

@@ -9,6 +9,7 @@
 //! A stream holds a place in the hub and nothing else: a reader that does not read is not sent more, falls behind the
 //! window, and is ended with 410.
 
+mod consumers;
 mod definition;
 
 use std::pin::Pin;
@@ -45,7 +46,8 @@ use crate::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_PATIENCE, WATC
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
-use crate::verbs::selection::Selection;
+use crate::verbs::selection::{Selection, is_across_consumers};
+use consumers::Consumers;
 use definition::{Change, Definition};
 
 /// Opens the stream.
@@ -59,6 +61,10 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
         fields.push_str(&format!("{comma}metadata.name={name}"));
     }
     let selection = Selection::parse(call.kind, &options.label_selector, &fields)?.within(call.claim);
+    let (selection, selected) = {
+        let view = call.home.view();
+        (selection.of_active(call, &view), view.revision())
+    };
     let slot = Slot::watch(call.services)?;
     let media_type = form.accepted.format.stream_media_type();
     let lines = Lines {
@@ -104,6 +110,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
     let mut watch =
         Watch::new(lines, subscription, slot).starting_with(initial, start, after).timed(&options, call.services);
     watch.definition = Definition::of(call);
+    watch.consumers = is_across_consumers(call).then(|| Consumers::after(call.home, after.min(selected)));
     Ok(streamed(Body::stream(stream::unfold(Box::new(watch), Watch::step))))
 }
 
@@ -261,6 +268,8 @@ struct Watch {
     lines: Lines,
     /// Nothing for built-in kinds.
     definition: Option<Definition>,
+    /// Only for a provider's watch over all consumers.
+    consumers: Option<Consumers>,
     subscription: Subscription,
     initial: std::vec::IntoIter<(Key, Arc<Object>)>,
     /// The revision for the bookmark that ends the initial events.
@@ -293,6 +302,7 @@ impl Watch {
         Self {
             lines,
             definition: None,
+            consumers: None,
             subscription,
             initial: Vec::new().into_iter(),
             mark: None,
@@ -392,6 +402,7 @@ impl Watch {
             // What ends a stream goes before what it carries, so that a busy one ends, too.
             let woken = tokio::select! {
                 biased;
+                expired = Consumers::changed(&mut self.consumers) => return Err(expired),
                 () = self.closed.as_mut() => Woken::End,
                 () = self.timer.as_mut() => Woken::Timer,
                 written = Definition::written(&mut self.definition) => Woken::Definition(written),

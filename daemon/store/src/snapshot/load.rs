@@ -337,6 +337,7 @@ impl Loading {
         if deleting && key.resource() == "namespaces" {
             state.ending_namespaces.insert(key.clone());
         }
+        state.index_phase(&key, Some(&object));
         state.objects.insert(key, Arc::new(object));
         Ok(())
     }
