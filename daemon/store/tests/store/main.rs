@@ -3,12 +3,14 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails by it, in its helpers too")]
 
 mod act;
+mod deletion;
 mod determinism;
 mod format;
 mod golden;
 mod growth;
 mod members;
 mod operations;
+mod ownership;
 mod past;
 mod restored;
 mod rig;

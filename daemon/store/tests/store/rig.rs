@@ -180,3 +180,23 @@ pub(crate) fn deliver(from: &Machine, to: &mut Machine) {
 pub(crate) fn revision(machine: &Machine) -> Revision {
     machine.state().revision()
 }
+
+/// As [`machine`], in the newest format.
+pub(crate) fn raised(name: &str) -> Machine {
+    let mut machine = machine(name);
+    raise(&mut machine);
+    machine
+}
+
+pub(crate) fn raise(machine: &mut Machine) {
+    done(machine, txn(vec![Operation::RaiseFormat { to: hanse_store::format::NEWEST, roster: 0 }]));
+}
+
+/// Another replica, which begins with a snapshot.
+pub(crate) fn reloaded(machine: &Machine) -> Machine {
+    let mut replica = Machine::new(machine.state().group().clone());
+    replica.restore(&mut &snapshot(machine)[..]).unwrap();
+    replica.state().check();
+    assert!(snapshot(&replica) == snapshot(machine));
+    replica
+}

@@ -76,7 +76,7 @@ fn a_name_is_free_again_when_the_workspace_that_it_was_held_for_has_come_and_gon
 }
 
 #[test]
-fn a_child_below_a_workspace_that_goes_elsewhere_has_to_go_too() {
+fn a_deletion_without_an_order_takes_its_children_until_it_ends() {
     let [mut eu, mut us] = ["eu", "us"].map(machine);
     done(&mut eu, txn(vec![create("w1", "root", "org")]));
     deliver(&eu, &mut us);
@@ -90,14 +90,12 @@ fn a_child_below_a_workspace_that_goes_elsewhere_has_to_go_too() {
     done(&mut eu, txn(vec![Operation::Delete(key("namespaces", "w1", "", "default"))]));
     done(&mut eu, txn(vec![Operation::FinishWorkspace { id: id("w1") }]));
     deliver(&eu, &mut us);
-    assert_eq!(us.state().doomed().cloned().collect::<Vec<_>>(), [id("w2")]);
-    assert_eq!(us.state().resolve("w2"), Some(id("w2")), "until then it can be reached by its id");
+    assert_eq!(us.state().doomed().count(), 0, "a tombstone takes nothing");
+    assert_eq!(us.state().resolve("w2"), Some(id("w2")), "it can be reached by its id");
     assert_eq!(us.state().home_of(&id("w1")), None, "other regions do not lead to what is gone");
     assert_eq!(refused(&mut us, txn(vec![create("w3", "w1", "x")])), Refusal::Missing { what: "w1".into() });
     deliver(&us, &mut eu);
     assert_eq!(eu.state().tree_digest(), us.state().tree_digest());
-    done(&mut us, txn(vec![update("w2", 1, "x", true)]));
-    assert_eq!(us.state().doomed().count(), 0);
 }
 
 #[test]
