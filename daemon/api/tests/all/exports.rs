@@ -2,10 +2,13 @@
 
 mod binding;
 mod claims;
+mod copies;
 mod deletion;
 mod growth;
+mod inactive;
 mod isolation;
 mod provider;
+mod references;
 
 use hanse_schema::export::condition;
 use serde_json::{Value, json};

@@ -20,6 +20,7 @@ mod kcp_plugins;
 mod lists;
 mod namespaces;
 mod objects;
+mod orphans;
 mod patches;
 mod policies;
 mod publications;

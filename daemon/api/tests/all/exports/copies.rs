@@ -1,0 +1,103 @@
+//! A copy that is behind or full keeps nobody in.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use hanse_api::limits::WorkspaceLimits;
+use hanse_api::publication::copy;
+use hanse_api::publication::follower::Follower;
+use hanse_store::home::Home;
+
+use super::*;
+use crate::tenants::{RBAC, WORKSPACES, named, publish};
+
+/// Copies `eu` to `us`, with room for so many bytes.
+async fn follow(all: &[Region], copy_bytes_max: u64) {
+    let limits = WorkspaceLimits { copy_bytes_max, ..WorkspaceLimits::default() };
+    let mut follower = Follower::new(all[1].link.clone(), all[1].clock.clone(), all[0].home.group().clone(), limits);
+    for _ in 0..3 {
+        follower.step(Duration::ZERO).await.unwrap();
+    }
+}
+
+fn bulk(prefix: &str, bytes: usize) -> Value {
+    let mut bulk = schema(prefix, "Load");
+    bulk["spec"]["versions"][0]["schema"]["description"] = "x".repeat(bytes).into();
+    bulk
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_that_stands_still_lets_the_home_decide() {
+    let all = bound(&Value::Null).await;
+    let (eu, us, group) = (&all[0], &all[1], all[0].home.group());
+    let boats = format!("{}{ALL_BOATS}", us.virtual_workspace("boats").await.0);
+    let account = format!("{ACME}/api/v1/namespaces/default/serviceaccounts/default");
+    eu.grant(ACME, "@system:serviceaccounts", "cluster-admin").await;
+    let token = eu.account_token(ACME).await;
+    rest(&all).await;
+    let requests = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let before = us.link.carried.lock().unwrap().len();
+        for user in ["alice", &token] {
+            us.get_by(user, &boats).await.expect(200);
+        }
+        assert_eq!(us.link.carried.lock().unwrap().len(), before, "a current copy decides alone");
+        eu.delete(&format!("{ACME}{RBAC}/clusterrolebindings/cluster-admin-alice")).await.expect(200);
+        eu.delete(&account).await.expect(200);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        us.get_by("alice", &boats).await.failure(403);
+        us.get_by(&token, &boats).await.failure(401);
+        assert!(us.api.lags().lag(&us.home.view(), group) >= Duration::from_secs(1));
+        publish(&all).await;
+        assert_eq!(us.api.lags().lag(&us.home.view(), group), Duration::ZERO);
+    };
+    tokio::select! {
+        () = us.api.lags().watch(&*us.link, group.clone()) => panic!("it ends only when it is dropped"),
+        () = requests => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_copy_takes_revocations_and_completes_itself_when_there_is_room() {
+    let all = bound(&Value::Null).await;
+    let (eu, us, limit) = (&all[0], &all[1], 400_000);
+    let boats = format!("{}{ALL_BOATS}", us.virtual_workspace("boats").await.0);
+    let left_out = || copy::left_out(&us.home.view(), eu.home.group());
+    eu.post(WORKSPACES, &named("big")).await.expect(201);
+    for user in ["nina", "ed"] {
+        eu.grant(ACME, user, "cluster-admin").await;
+    }
+    synchronize(&all);
+    eu.define("/clusters/root:big", &bulk("a", 400_000)).await;
+    follow(&all, limit).await;
+    eu.define("/clusters/root:big", &bulk("b", 10_000)).await;
+    eu.define(ACME, &bulk("c", 10_000)).await;
+    let grants = format!("{ACME}{RBAC}/clusterrolebindings/cluster-admin");
+    eu.delete(&format!("{grants}-nina")).await.expect(200);
+    eu.merge(&format!("{grants}-ed"), &json!({"subjects": [{"kind": "User", "name": "a-longer-name"}]}))
+        .await
+        .expect(200);
+    follow(&all, limit).await;
+    assert_eq!(left_out(), 2);
+    eu.link.cut.store(true, Relaxed);
+    for (user, status) in [("nina", 403), ("ed", 403), ("alice", 200)] {
+        us.get_by(user, &boats).await.expect(status);
+    }
+
+    // A revocation that is too large for the copy.
+    eu.link.cut.store(false, Relaxed);
+    eu.merge(&format!("{grants}-alice"), &json!({"subjects": [{"kind": "User", "name": "x".repeat(5_000)}]}))
+        .await
+        .expect(200);
+    follow(&all, limit).await;
+    us.get_by("alice", &boats).await.failure(403);
+    eu.link.cut.store(true, Relaxed);
+    assert!(us.get_by("alice", &boats).await.failure(503).contains("no room"));
+
+    eu.link.cut.store(false, Relaxed);
+    eu.delete(&format!("/clusters/root:big{V1}/apiresourceschemas/a.loads.sea.example.com")).await.expect(200);
+    follow(&all, limit).await;
+    assert_eq!(left_out(), 0);
+    eu.link.cut.store(true, Relaxed);
+    us.get_by("alice", &boats).await.failure(403);
+}
