@@ -27,6 +27,7 @@ mod mounts;
 mod names;
 mod objects;
 mod observe;
+mod orders;
 mod quota;
 mod region;
 mod renewal;

@@ -15,6 +15,7 @@ use hanse_tests::relay::Relay;
 use rustix::process::Signal;
 use serde_json::json;
 
+use crate::orders::set_inactive;
 use crate::{WORKSPACES, eventually, runtime};
 
 const PODS: &str = "/clusters/root:prod/api/v1/pods";
@@ -133,6 +134,37 @@ fn an_agent_is_killed_frozen_cut_off_and_replaced_under_load() -> Result<()> {
             Err(error) = try_join_all(clients.iter().map(load)) => return Err(error),
         }
         ensure!(federation.panics()?.is_empty());
+        Ok(())
+    })
+}
+
+#[test]
+fn the_watches_of_a_mounted_cluster_end_in_every_region_when_its_workspace_is_inactive_or_deleted() -> Result<()> {
+    let federation = Federation::up("eu,us,ap", 1)?;
+    runtime()?.block_on(async {
+        let clusters = Clusters::start()?;
+        let clients = &[federation.client("eu-1")?, federation.client("us-1")?, federation.client("ap-1")?];
+        let _agent = Agent::start(&federation, "a", &clusters.kubeconfig(&["prod"]), &[])?;
+        let (own, path) = (format!("{WORKSPACES}/prod"), format!("{PODS}?watch"));
+        for deletes in [false, true] {
+            served(clients).await?;
+            let id = clients[0].get(&own).await?.ok()?["spec"]["cluster"].as_str().unwrap_or_default().to_owned();
+            let mut watches = try_join_all(clients.iter().map(|client| client.watch(&path))).await?;
+            ensure!(try_join_all(watches.iter_mut().map(Watch::next)).await?.iter().all(Option::is_some));
+            match deletes {
+                true => clients[0].delete(&own).await?.ok()?,
+                false => set_inactive(&clients[0], &id, Some("true")).await?,
+            };
+            let began = Instant::now();
+            for watch in &mut watches {
+                while watch.next_within(Duration::from_secs(20)).await?.is_some() {
+                    ensure!(began.elapsed() < Duration::from_secs(20), "a watch goes on");
+                }
+            }
+            if !deletes {
+                set_inactive(&clients[0], &id, None).await?;
+            }
+        }
         Ok(())
     })
 }
