@@ -49,7 +49,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hanse-usage", &[]),
     ("hanse", &["hanse-agent", "hanse-backup", "hanse-usage"]),
     ("hanse-tests", &["hanse-base"]),
-    ("hanse-sim", &["hanse-api", "hanse-base", "hanse-store", "hanse-raft", "hanse-sync", "hansed"]),
+    ("hanse-sim", &["hanse-api", "hanse-base", "hanse-store", "hanse-raft", "hanse-sync", "hanse-tree", "hansed"]),
     (
         "hanse-fuzz",
         &[

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use hanse_api::auth::authenticate::Authenticator;
 use hanse_api::auth::token_file::TokenTable;
+use hanse_api::limits::WorkspaceLimits;
 use hanse_api::server::api::Api;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_raft::group::{Environment, Group};
@@ -41,6 +42,8 @@ pub struct Ground {
     pub places: Vec<Place>,
     /// The newest format that its program reads.
     pub reads_format: u8,
+    /// The limits of workspaces and copies.
+    pub workspaces: WorkspaceLimits,
     /// Bearer tokens, in kube-apiserver's form.
     pub tokens: String,
     /// The world as the group sees it.
@@ -76,7 +79,7 @@ pub struct WiringError(String);
 /// See [`WiringError`].
 pub fn start(ground: Ground) -> Result<Embedded, WiringError> {
     let config = Config::parse(&text(&ground)?, "/simulation/hansed.toml".as_ref()).map_err(wiring)?;
-    let config = Arc::new(Config { reads_format: ground.reads_format, ..config });
+    let config = Arc::new(Config { reads_format: ground.reads_format, workspaces: ground.workspaces, ..config });
     let Ground { tokens, environment, group, hub, links, incoming, .. } = ground;
     let home: Arc<dyn Home> = Arc::new(GroupHome::new(group_of(&config.region), group.clone(), hub));
     let node = Node::new(node::Ground {

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use crate::dice::Dice;
 use crate::message::{Answer, Call, Http};
 use crate::wire::{End, Lost, Wire};
+use crate::world::World;
 
 pub mod exports;
 pub mod objects;
@@ -36,6 +37,22 @@ pub struct Seat {
 }
 
 impl Seat {
+    /// A client of a region.
+    #[must_use]
+    pub fn new(world: &World, region: usize, number: usize, dice: Dice, stop: watch::Receiver<bool>) -> Self {
+        let (end, think_ms_max) = (world.clients_of(region), world.plan.think_ms_max);
+        Self {
+            number,
+            end,
+            daemons: world.neighbours(end),
+            shunned: None,
+            think_ms_max,
+            wire: world.wire.clone(),
+            dice,
+            stop,
+        }
+    }
+
     /// Whether it shall stop.
     #[must_use]
     pub fn is_over(&self) -> bool {
@@ -67,8 +84,22 @@ impl Seat {
     /// # Errors
     /// See [`Lost`].
     pub async fn ask(&mut self, method: &'static str, target: String, body: &Value) -> Result<(u16, Vec<u8>), Lost> {
+        self.ask_as("admin", method, target, body).await
+    }
+
+    /// As [`Seat::ask`], with the token of a user.
+    ///
+    /// # Errors
+    /// See [`Lost`].
+    pub async fn ask_as(
+        &mut self,
+        user: &'static str,
+        method: &'static str,
+        target: String,
+        body: &Value,
+    ) -> Result<(u16, Vec<u8>), Lost> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        match self.call(Call::Http(Http { method, target, body })).await? {
+        match self.call(Call::Http(Http { user, method, target, body })).await? {
             Answer::Http { status, body } => Ok((status, body.to_vec())),
             _ => Err(Lost::Unanswered("another answer")),
         }

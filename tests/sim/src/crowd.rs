@@ -45,17 +45,7 @@ impl Crowd {
         for region in 0..world.plan.regions.len() {
             crowd.populate(world, region, &mut || {
                 number += 1;
-                let end = world.clients_of(region);
-                Seat {
-                    number,
-                    end,
-                    daemons: world.neighbours(end),
-                    shunned: None,
-                    think_ms_max: world.plan.think_ms_max,
-                    wire: world.wire.clone(),
-                    dice: dice.fork("client"),
-                    stop: stop.subscribe(),
-                }
+                Seat::new(world, region, number, dice.fork("client"), stop.subscribe())
             });
         }
         crowd

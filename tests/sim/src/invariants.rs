@@ -2,10 +2,12 @@
 
 use std::fmt;
 
+pub mod kept;
 pub mod linearizable;
 pub mod live;
 pub mod one_leader;
 pub mod published;
+pub mod refused;
 pub mod same_log;
 pub mod same_state;
 pub mod tree;

@@ -12,7 +12,7 @@
 //! ```
 //!
 //! Reading order: [`run`], [`plan`], [`world`], [`machine`], [`process`]; then [`wire`], [`disk`], [`clock`], [`dice`];
-//! [`chaos`], [`client`]; [`observer`], [`invariants`].
+//! [`chaos`], [`client`], [`tenants`]; [`observer`], [`invariants`].
 
 pub mod run;
 
@@ -35,6 +35,7 @@ pub mod chaos;
 pub mod client;
 pub mod crowd;
 pub mod history;
+pub mod tenants;
 
 pub mod invariants;
 pub mod observer;

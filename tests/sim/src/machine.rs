@@ -28,6 +28,8 @@ pub struct Spec {
     pub daemon: DaemonId,
     /// The daemon's group.
     pub group: GroupId,
+    /// Its Raft group, which is another after a restore.
+    pub lineage: GroupId,
     /// The newest format that the installed program reads.
     pub reads_format: u8,
     /// How far the log had come, as the last process has noted beside the disk.

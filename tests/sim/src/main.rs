@@ -1,5 +1,6 @@
 //! Runs seeds and prints what came of them.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use anyhow::Context;
@@ -54,12 +55,18 @@ struct RunArguments {
     /// Daemons of each region; the seed decides when not given
     #[arg(long)]
     daemons: Option<usize>,
+    /// Whether seeds run the life of tenants, in place of the other clients; the seed decides when not given
+    #[arg(long)]
+    tenants: Option<bool>,
     /// Threads, each of which runs seeds
     #[arg(long, default_value_t = 1)]
     threads: u64,
     /// Show so many of the last things that happened
     #[arg(long, default_value_t = 0)]
     lines: usize,
+    /// For `mutants`: only these deliberate bugs
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<String>,
     /// Run each seed twice, and compare
     #[arg(long)]
     twice: bool,
@@ -70,16 +77,28 @@ struct RunArguments {
 
 impl RunArguments {
     fn shape(&self) -> Shape {
-        Shape { regions: self.regions, daemons: self.daemons, chaos: std::time::Duration::from_secs(self.chaos) }
+        Shape {
+            regions: self.regions,
+            daemons: self.daemons,
+            tenants: self.tenants,
+            chaos: std::time::Duration::from_secs(self.chaos),
+        }
+    }
+
+    /// The options that fix the shape.
+    fn options(&self) -> Vec<String> {
+        let number = |value: Option<usize>| value.map(|value| value.to_string());
+        let options = [
+            ("chaos", Some(self.chaos.to_string())),
+            ("regions", number(self.regions)),
+            ("daemons", number(self.daemons)),
+            ("tenants", self.tenants.map(|tenants| tenants.to_string())),
+        ];
+        options.into_iter().filter_map(|(name, value)| Some([format!("--{name}"), value?])).flatten().collect()
     }
 
     fn again(&self, seed: u64) -> String {
-        let mut line = format!("cargo run --release -p hanse-sim -- run --seed {seed} --chaos {}", self.chaos);
-        let options = [("regions", self.regions), ("daemons", self.daemons)];
-        for (name, value) in options.into_iter().filter_map(|(name, value)| Some((name, value?))) {
-            line += &format!(" --{name} {value}");
-        }
-        line
+        format!("cargo run --release -p hanse-sim -- run --seed {seed} {}", self.options().join(" "))
     }
 }
 
@@ -167,19 +186,17 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
         Mutant::ARE_HERE,
         "build with the bugs: cargo run --release -p hanse-sim --features mutants -- mutants"
     );
-    let mut missed = 0;
-    for mutant in Mutant::ALL {
-        let name = format!("{mutant:?}");
+    let all = Mutant::ALL.map(|mutant| format!("{mutant:?}"));
+    if let Some(unknown) = arguments.only.iter().find(|name| !all.contains(name)) {
+        anyhow::bail!("there is no deliberate bug {unknown}: take some of {}", all.join(","));
+    }
+    let (names, mut missed) = (if arguments.only.is_empty() { &all[..] } else { &arguments.only }, 0);
+    for name in names {
         let began = Instant::now();
         // Which bug lives is a matter of a whole process.
         let mut child = std::process::Command::new(std::env::current_exe()?);
-        child.env("HANSE_MUTANT", &name).args(["run", "--seeds", &arguments.seeds.to_string()]);
-        child.args(["--from", &arguments.from.to_string(), "--chaos", &arguments.chaos.to_string()]);
-        for (option, value) in [("--regions", arguments.regions), ("--daemons", arguments.daemons)] {
-            if let Some(value) = value {
-                child.args([option, &value.to_string()]);
-            }
-        }
+        child.env("HANSE_MUTANT", name).args(["run", "--seeds", &arguments.seeds.to_string()]);
+        child.args(["--from", &arguments.from.to_string()]).args(arguments.options());
         let output = child.output().context("run a bug in a process of its own")?;
         let text = String::from_utf8_lossy(&output.stdout);
         let found = text.lines().find(|line| line.starts_with("seed ") && line.contains("breaks a promise"));
@@ -187,7 +204,7 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
         let what: String = found.unwrap_or("not found").chars().take(150).collect();
         say(&format!("{name:<22} {:>5.0} s  {what}", began.elapsed().as_secs_f64()));
     }
-    say(&format!("{} of {} deliberate bugs found", Mutant::ALL.len() - missed as usize, Mutant::ALL.len()));
+    say(&format!("{} of {} deliberate bugs found", names.len() - missed as usize, names.len()));
     Ok(missed > 0)
 }
 
@@ -211,6 +228,12 @@ fn table(reports: &[Report], broken: u64, took: std::time::Duration) {
         sum(|report| report.workspaces.0),
         sum(|report| report.workspaces.1)
     ));
+    let mut verbs = BTreeMap::<&str, u64>::new();
+    for (verb, count) in reports.iter().flat_map(|report| &report.verbs) {
+        *verbs.entry(verb).or_default() += count;
+    }
+    let verbs: Vec<String> = verbs.iter().map(|(verb, count)| format!("{verb} {count}")).collect();
+    say(&format!("tenants            {}", verbs.join(", ")));
     say(&format!("events             {}", sum(|report| report.events)));
     if let [report] = reports {
         say(&format!("trace              {:016x}", report.trace));

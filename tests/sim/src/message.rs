@@ -33,6 +33,8 @@ pub enum Call {
     Http(Http),
     /// What the daemon's replica says of the tree.
     Tree,
+    /// An operator takes the backup of the daemon's region.
+    Backup,
 }
 
 /// The revision of a state, and revision and bytes of each object that was asked for.
@@ -56,11 +58,15 @@ pub enum Answer {
     },
     /// The tree.
     Tree(Box<Forest>),
+    /// A state that holds everything acknowledged, as a snapshot.
+    Backup(Result<Bytes, HomeError>),
 }
 
 /// A request of the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Http {
+    /// The bearer token, which is the user's name.
+    pub user: &'static str,
     /// `GET`, for instance.
     pub method: &'static str,
     /// Path and query.
@@ -74,6 +80,8 @@ pub struct Http {
 pub struct Forest {
     /// A hash over all of it.
     pub digest: String,
+    /// The format that its group writes.
+    pub format: u8,
     /// Each workspace: its logical cluster, its parent if it has one, its name, and whether it is deleted.
     pub nodes: Vec<(String, Option<String>, String, bool)>,
 }
@@ -89,6 +97,7 @@ impl Call {
             Self::Open(lane) => u64::from(lane.to_wire()),
             Self::Http(http) => hash(format!("{http:?}").as_bytes()),
             Self::Tree => 11,
+            Self::Backup => 13,
             Self::Read(keys) => keys.iter().fold(5, |sum, key| mix(sum ^ hash(key.as_bytes()))),
         }
     }
@@ -99,7 +108,7 @@ impl Answer {
     #[must_use]
     pub fn digest(&self) -> u64 {
         match self {
-            Self::Raft(bytes) => hash(bytes),
+            Self::Raft(bytes) | Self::Backup(Ok(bytes)) => hash(bytes),
             other => hash(format!("{other:?}").as_bytes()),
         }
     }
@@ -113,7 +122,8 @@ impl fmt::Display for Call {
             Self::Submit(txn) => write!(f, "submit {:?}", txn.operations),
             Self::Read(keys) => write!(f, "read {keys:?}"),
             Self::Open(lane) => write!(f, "opens {lane:?}"),
-            Self::Http(Http { method, target, body }) => write!(f, "{method} {target} {body}"),
+            Self::Http(Http { user, method, target, body }) => write!(f, "{user}: {method} {target} {body:.400}"),
+            Self::Backup => write!(f, "backup"),
             Self::Tree => write!(f, "tree"),
         }
     }
@@ -125,7 +135,8 @@ impl fmt::Display for Answer {
             Self::Raft(bytes) => write!(f, "raft {} bytes", bytes.len()),
             Self::Submitted(outcome) => write!(f, "{outcome:?}"),
             Self::Shown(Ok((revision, objects))) => write!(f, "state {revision}, {} objects", objects.len()),
-            Self::Shown(Err(error)) => write!(f, "{error}"),
+            Self::Backup(Ok(bytes)) => write!(f, "backup of {} bytes", bytes.len()),
+            Self::Shown(Err(error)) | Self::Backup(Err(error)) => write!(f, "{error}"),
             Self::Http { status, body } => write!(f, "{status} {}", String::from_utf8_lossy(body)),
             Self::Tree(forest) => write!(f, "tree {} of {}", forest.digest, forest.nodes.len()),
         }

@@ -105,7 +105,7 @@ impl WatchedMachine {
     pub fn new(inner: StoreMachine, spec: &Spec, observer: Observer) -> Self {
         Self {
             inner,
-            group: spec.group.clone(),
+            group: spec.lineage.clone(),
             daemon: spec.daemon,
             reads_format: spec.reads_format,
             observer,

@@ -14,6 +14,8 @@ pub struct Plan {
     pub seed: u64,
     /// Daemons of each region.
     pub regions: Vec<usize>,
+    /// Whether the run is the life of tenants ([`crate::tenants`]), in place of the other clients.
+    pub tenants: bool,
     /// How long faults go on.
     pub chaos: Duration,
     /// How long is waited afterwards until everything must be well again.
@@ -59,7 +61,8 @@ impl Plan {
     #[must_use]
     pub fn new(seed: u64, shape: &Shape) -> Self {
         let mut dice = Dice::new(seed).fork("plan");
-        let count = shape.regions.unwrap_or_else(|| *dice.pick(&[1, 1, 1, 2, 3]));
+        let tenants = shape.tenants.unwrap_or_else(|| Dice::new(seed).fork("tenants").happens(250_000));
+        let count = shape.regions.unwrap_or_else(|| *dice.pick(if tenants { &[2, 3][..] } else { &[1, 1, 1, 2, 3] }));
         let daemons = |dice: &mut Dice| if count > 1 { *dice.pick(&[1, 3]) } else { *dice.pick(&[3, 3, 3, 5, 1]) };
         let regions: Vec<usize> = (0..count).map(|_| shape.daemons.unwrap_or_else(|| daemons(&mut dice))).collect();
         let has_api = count > 1 || dice.happens(500_000);
@@ -70,6 +73,7 @@ impl Plan {
         Self {
             seed,
             regions,
+            tenants,
             chaos: shape.chaos,
             // Long enough for a client that asks a daemon which is gone for good, again and again.
             heal: Duration::from_secs(60),
@@ -101,13 +105,15 @@ pub struct Shape {
     pub regions: Option<usize>,
     /// Daemons of each region; drawn when it is left open.
     pub daemons: Option<usize>,
+    /// Whether the run is the life of tenants; drawn when it is left open.
+    pub tenants: Option<bool>,
     /// How long faults go on.
     pub chaos: Duration,
 }
 
 impl Default for Shape {
     fn default() -> Self {
-        Self { regions: None, daemons: None, chaos: Duration::from_secs(20) }
+        Self { regions: None, daemons: None, tenants: None, chaos: Duration::from_secs(20) }
     }
 }
 

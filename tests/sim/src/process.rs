@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hanse_api::http::request_body::RequestBody;
+use hanse_api::limits::WorkspaceLimits;
 use hanse_api::server::api::Api;
 use hanse_base::id::{ClusterId, DaemonId, RegionName};
 use hanse_base::net::{BoxFuture, Net, NetError};
@@ -32,6 +33,7 @@ use crate::machine::{Birth, Ended, Spec, Window};
 use crate::message::{Answer, Call, Forest, Http, Reading};
 use crate::observer::{Observer, WatchedMachine};
 use crate::plan::Plan;
+use crate::tenants;
 use crate::wire::{Arrived, End, Lost, Wire};
 
 /// The network as one process sees it.
@@ -116,7 +118,8 @@ async fn serve(birth: Birth, orders: Orders) -> Result<Infallible, Ended> {
         random: Arc::new(SimRandom::new(dice.fork("random"))),
     };
     let watched = WatchedMachine::new(StoreMachine(machine), &spec, orders.observer.clone());
-    let group = Group::start(config(&spec, &orders), watched, environment.clone()).await.map_err(why_not)?;
+    let config = config(&spec, &orders.plan, orders.founders.clone());
+    let group = Group::start(config, watched, environment.clone()).await.map_err(why_not)?;
     let links = SimLinks::new(wire.clone(), spec.end, Arc::clone(&orders.regions));
     let (streams, incoming) = mpsc::channel(STREAMS_MAX);
     let daemon = embedded(&spec, &orders, (environment, group.clone(), hub), (Arc::clone(&links), incoming))?;
@@ -175,6 +178,7 @@ fn embedded(
         daemon: spec.daemon,
         places: places.collect(),
         reads_format: spec.reads_format,
+        workspaces: if orders.plan.tenants { tenants::limits() } else { WorkspaceLimits::default() },
         tokens: TOKENS.to_owned(),
         environment,
         group,
@@ -196,9 +200,10 @@ fn note_position(window: &Window, group: &Group) {
     }
 }
 
-fn config(spec: &Spec, orders: &Orders) -> GroupConfig {
-    let plan = &orders.plan;
-    let mut config = GroupConfig::new(spec.group.clone(), spec.daemon, "/data".into(), orders.founders.clone());
+/// The Raft group on a machine.
+#[must_use]
+pub fn config(spec: &Spec, plan: &Plan, founders: BTreeSet<DaemonId>) -> GroupConfig {
+    let mut config = GroupConfig::new(spec.lineage.clone(), spec.daemon, "/data".into(), founders);
     (config.heartbeat_ms, config.election_ms_min, config.election_ms_max) = plan.raft_ms;
     config.known_position = spec.position;
     let limits = &mut config.limits;
@@ -225,6 +230,7 @@ async fn answer(wire: Wire, here: End, (group, home, api): Daemon, arrived: Arri
         Call::Read(keys) => Answer::Shown(read(&*home, &keys).await),
         Call::Http(http) => serve_http(&api, http).await,
         Call::Tree => Answer::Tree(Box::new(forest(&home.view()))),
+        Call::Backup => Answer::Backup(home.read().await.map(|state| snapshot(&state))),
         Call::Open(_) => return,
     };
     wire.answer(here, from, id, answer);
@@ -236,11 +242,19 @@ async fn read(home: &dyn Home, keys: &[Key]) -> Result<Reading, HomeError> {
     Ok((state.revision(), keys.iter().map(shown).collect()))
 }
 
-/// Asks the API as a client that is the administrator, and reads the answer to its end.
+fn snapshot(state: &State) -> Bytes {
+    let mut bytes = Vec::new();
+    // Writing to memory does not fail.
+    drop(state.write(&mut bytes));
+    bytes.into()
+}
+
+/// Asks the API, and reads the answer to its end.
 async fn serve_http(api: &Arc<Api>, http: Http) -> Answer {
-    let Http { method, target, body } = http;
+    let Http { user, method, target, body } = http;
+    let media_type = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
     let mut request = http::Request::builder().method(method).uri(target);
-    request = request.header("authorization", "Bearer admin").header("content-type", "application/json");
+    request = request.header("authorization", format!("Bearer {user}")).header("content-type", media_type);
     let Ok(request) = request.body(RequestBody::Whole(body.into())) else {
         return Answer::Http { status: 0, body: Bytes::new() };
     };
@@ -259,10 +273,10 @@ fn forest(state: &State) -> Forest {
     let nodes = state.tree().iter();
     let nodes =
         nodes.map(|(id, node)| (text(id), node.parent.as_ref().map(text), node.name.to_string(), node.row.deleted));
-    Forest { digest: state.tree_digest(), nodes: nodes.collect() }
+    Forest { digest: state.tree_digest(), format: state.format(), nodes: nodes.collect() }
 }
 
-/// Who may do everything.
-const TOKENS: &str = "admin,kcp-admin,1,\"system:kcp:admin\"\n";
+/// Who may do everything, and [`tenants::USERS`].
+const TOKENS: &str = "admin,kcp-admin,1,\"system:kcp:admin\"\nann,ann,2\nben,ben,3\ncat,cat,4\n";
 /// Streams that wait to be taken.
 const STREAMS_MAX: usize = 1024;

@@ -1,5 +1,6 @@
 //! One run: a time of faults, then everything is mended and must work, and then what was promised is compared with what is.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
@@ -12,6 +13,7 @@ use crate::invariants::{Broken, live, tree};
 use crate::message::Forest;
 use crate::plan::{Plan, Shape};
 use crate::process::daemon_at;
+use crate::tenants;
 use crate::wire::End;
 use crate::world::World;
 
@@ -44,6 +46,8 @@ pub struct Report {
     pub workspaces: (u64, u64),
     /// Objects that consumers of an export have made.
     pub served: usize,
+    /// How often each thing happened in the life of tenants.
+    pub verbs: BTreeMap<&'static str, u64>,
 }
 
 /// Runs a seed.
@@ -53,7 +57,11 @@ pub struct Report {
 pub fn run(seed: u64, shape: &Shape, lines_max: usize) -> anyhow::Result<Report> {
     let began = Instant::now();
     let mut simulation = Simulation::new(seed, shape, lines_max)?;
-    let broken = simulation.all()?.err();
+    let (broken, verbs) = if simulation.world.plan.tenants {
+        tenants::run(&mut simulation.world, &mut simulation.chaos)?
+    } else {
+        (simulation.all()?.err(), BTreeMap::new())
+    };
     let (trace, events, lines) = simulation.world.wire.traced();
     let (operations, made) = (simulation.crowd.operations(), simulation.crowd.made());
     Ok(Report {
@@ -70,6 +78,7 @@ pub fn run(seed: u64, shape: &Shape, lines_max: usize) -> anyhow::Result<Report>
         watched: simulation.crowd.watched(),
         workspaces: (made.kept.len() as u64, made.moves),
         served: simulation.crowd.published().served.concat().len(),
+        verbs,
     })
 }
 
@@ -87,7 +96,7 @@ impl Simulation {
         let chaos = Chaos::new(&plan, dice.fork("chaos"));
         let world = World::new(plan, lines_max)?;
         let stop = watch::Sender::new(false);
-        let crowd = Crowd::start(&world, &stop, &mut dice);
+        let crowd = if world.plan.tenants { Crowd::default() } else { Crowd::start(&world, &stop, &mut dice) };
         Ok(Self { world, chaos, stop, crowd })
     }
 

@@ -1,5 +1,7 @@
 //! The federation: machines, the network between them, and the clients; and time, which goes on by small steps.
 
+mod disaster;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -34,7 +36,7 @@ pub struct World {
     regions: Arc<BTreeMap<DaemonId, RegionName>>,
     /// Machines whose disk was damaged or replaced.
     damaged: BTreeSet<End>,
-    /// Machines that refuse to start because of that.
+    /// Machines that refuse to start because of that, and those that are lost for good.
     refusing: BTreeSet<End>,
     /// Machines whose disk lacks what they have acknowledged.
     forgetful: BTreeSet<End>,
@@ -61,7 +63,15 @@ impl World {
         let machines = (0..count).map(|end| {
             let group = group_of(regions[end]);
             let reads_format = format::NEWEST - u8::from(dice.happens(plan.older_per_million));
-            let spec = Spec { end, region: regions[end], daemon: daemon_at(end), group, reads_format, position: None };
+            let spec = Spec {
+                end,
+                region: regions[end],
+                daemon: daemon_at(end),
+                lineage: group.clone(),
+                group,
+                reads_format,
+                position: None,
+            };
             let disk = SimDisk::new(dice.fork("disk"), plan.disk.clone());
             let drift = i64::try_from(dice.below(2 * plan.drift_ppm + 1)).unwrap_or(0);
             let drift = drift - i64::try_from(plan.drift_ppm).unwrap_or(0);
@@ -185,7 +195,7 @@ impl World {
         }
         for machine in &self.machines {
             if let Some((leadership @ Leadership { leader: Some(_), .. }, _)) = machine.look() {
-                self.observer.leadership(&machine.spec.group, machine.spec.daemon, leadership);
+                self.observer.leadership(&machine.spec.lineage, machine.spec.daemon, leadership);
             }
         }
     }
@@ -280,7 +290,9 @@ impl World {
         if self.machines[end].is_running() || self.refusing.contains(&end) {
             return Ok(());
         }
-        let founders: BTreeSet<DaemonId> = self.neighbours(end).into_iter().map(daemon_at).collect();
+        let is_of_lineage = |other: &End| self.machines[*other].spec.lineage == self.machines[end].spec.lineage;
+        let founders: BTreeSet<DaemonId> =
+            self.neighbours(end).into_iter().filter(is_of_lineage).map(daemon_at).collect();
         let orders = Orders {
             plan: Arc::clone(&self.plan),
             founders,

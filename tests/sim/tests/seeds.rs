@@ -1,12 +1,13 @@
 //! A few seeds, quickly: no promise is broken, and a seed gives the same run each time.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hanse_sim::plan::Shape;
 use hanse_sim::run::run;
 
 fn shape() -> Shape {
-    Shape { chaos: Duration::from_secs(6), ..Shape::default() }
+    Shape { chaos: Duration::from_secs(6), tenants: Some(false), ..Shape::default() }
 }
 
 #[test]
@@ -16,12 +17,29 @@ fn no_seed_breaks_a_promise() {
         let report = run(seed, &shape(), 0).unwrap();
         assert_eq!(
             report.broken, None,
-            "seed {seed}; again: cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6"
+            "seed {seed}; again: cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6 --tenants false"
         );
         assert!(report.acknowledged > 0, "seed {seed} shows something");
         served += report.served;
     }
     assert!(served > 0, "some seed binds an export");
+}
+
+#[test]
+fn the_life_of_tenants_breaks_no_promise_and_repeats() {
+    let (shape, mut verbs) = (Shape { tenants: Some(true), daemons: Some(1), ..shape() }, BTreeSet::new());
+    for seed in 1..=3 {
+        let report = run(seed, &shape, 0).unwrap();
+        let again =
+            format!("cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6 --daemons 1 --tenants true");
+        assert_eq!(report.broken, None, "seed {seed}; again: {again}");
+        assert!(seed > 1 || run(seed, &shape, 0).unwrap().trace == report.trace, "two runs differ: {again} --twice");
+        verbs.extend(report.verbs.into_keys());
+    }
+    for verb in ["delete", "move", "revoke", "restore a region", "read consumers' Secrets", "read as provider refused"]
+    {
+        assert!(verbs.contains(verb), "no seed does this: {verb}");
+    }
 }
 
 #[test]

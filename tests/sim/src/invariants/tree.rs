@@ -50,6 +50,7 @@ mod tests {
     fn what_a_tree_must_not_be_is_found() {
         let tree = |nodes: &[(&str, &str, &str)]| Forest {
             digest: String::new(),
+            format: 1,
             nodes: nodes
                 .iter()
                 .map(|(id, parent, name)| ((*id).to_owned(), Some((*parent).to_owned()), (*name).to_owned(), false))

@@ -1,0 +1,97 @@
+//! No request is allowed that the model refuses, beyond the stated age of a copy whose home is away.
+
+use std::time::Duration;
+
+use super::{Broken, broken};
+use crate::tenants::COPY_AGE_MAX;
+use crate::tenants::model::Model;
+
+/// While nothing is broken, a change holds in every region after this time.
+pub const SPREAD: Duration = Duration::from_millis(2_500);
+/// For clocks that drift, and requests that wait.
+const SLACK: Duration = Duration::from_secs(4);
+
+/// When a request was sent.
+#[derive(Debug, Clone, Copy)]
+pub struct Moment {
+    /// The time.
+    pub at: Duration,
+    /// Since when nothing was broken, if that lasted until the response.
+    pub calm_from: Option<Duration>,
+}
+
+impl Moment {
+    /// Whether a change that a living region acknowledged at that time must hold by now.
+    #[must_use]
+    pub fn is_after(self, change: Duration) -> bool {
+        self.calm_from.is_some_and(|calm| self.at >= change.max(calm) + SPREAD) || self.outlives_copy(change)
+    }
+
+    fn outlives_copy(self, since: Duration) -> bool {
+        self.at >= since + COPY_AGE_MAX + SLACK
+    }
+}
+
+/// A user has read in a workspace, or as the provider of its export.
+///
+/// # Errors
+/// The model refuses that.
+pub fn entered(model: &Model, user: &str, id: &str, moment: Moment) -> Result<(), Broken> {
+    let Some(one) = model.workspaces.get(id) else { return Ok(()) };
+    let away = model.lost_regions.get(&one.region);
+    let holds = |change| if away.is_some() { moment.outlives_copy(change) } else { moment.is_after(change) };
+    let mut grants = one.grants.values().filter(|grant| grant.user == user);
+    let why = if grants.all(|grant| grant.is_sure && grant.revoked.is_some_and(holds)) {
+        "has no grant"
+    } else if one.surely_inactive_since().is_some_and(holds) {
+        "meets an inactive workspace"
+    } else if away.is_some_and(|since| moment.outlives_copy(*since)) {
+        "has a grant in a copy that is too old"
+    } else {
+        return Ok(());
+    };
+    broken("refused", format!("{user} {why}, and gets into {id} ({}) at {:?}", one.name, moment.at))
+}
+
+/// The export of a provider has shown a Secret of a consumer.
+///
+/// # Errors
+/// Nobody has chosen that provider for it, or it is inactive.
+pub fn shown(model: &Model, provider: &str, consumer: &str) -> Result<(), Broken> {
+    match model.workspaces.get(consumer) {
+        Some(one) if !one.chosen.contains(provider) => {
+            broken("refused", format!("{provider} reads the Secrets of {consumer}, for which nobody has chosen it"))
+        }
+        Some(one) if one.surely_inactive_since().is_some() => {
+            broken("refused", format!("{provider} reads the Secrets of {consumer}, which is inactive"))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::{Moment, entered};
+    use crate::tenants::model::{Grant, Model, Workspace};
+
+    #[test]
+    fn a_revoked_user_is_found_soon_in_a_calm_and_at_the_age_of_the_copy_in_a_storm() {
+        let seconds = Duration::from_secs;
+        let grant = Grant { user: "ann", is_sure: true, revoked: Some(seconds(10)) };
+        let one = Workspace { grants: [("g".to_owned(), grant)].into(), ..Workspace::default() };
+        let model = Model { workspaces: [("w".to_owned(), one)].into(), ..Model::default() };
+        let table = [
+            ("ann", 11, Some(0), true),
+            ("ann", 13, Some(0), false),
+            ("ann", 25, None, true),
+            ("ann", 26, None, false),
+            ("ben", 1, None, false),
+        ];
+        for (user, at, calm, holds) in table {
+            let moment = Moment { at: seconds(at), calm_from: calm.map(seconds) };
+            assert_eq!(entered(&model, user, "w", moment).is_ok(), holds, "{user} at {at}");
+        }
+    }
+}

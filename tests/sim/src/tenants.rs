@@ -1,0 +1,152 @@
+//! The life of tenants: what people do with workspaces, between and during the faults of [`crate::chaos`].
+//!
+//! One [`actor`] does one thing after the other, through any region, and a [`model`] records what must exist and who may read what.
+//! Two promises compare the answers with it: [`crate::invariants::kept`] and [`crate::invariants::refused`]. Storms and calm times
+//! take turns, because a revocation may take its time only while something is broken.
+//!
+//! A new feature adds its verb to `Actor::act`, and what the verb changes to the model.
+
+pub mod actor;
+pub mod model;
+
+mod operator;
+mod probe;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hanse_api::limits::WorkspaceLimits;
+use hanse_store::state::State;
+use tokio::sync::watch;
+
+use crate::chaos::Chaos;
+use crate::client::Seat;
+use crate::dice::Dice;
+use crate::invariants::{Broken, live};
+use crate::tenants::actor::Actor;
+use crate::world::World;
+
+/// The users, whose tokens are their names.
+pub const USERS: [&str; 3] = ["ann", "ben", "cat"];
+/// For how long a copy decides while its home is away.
+pub const COPY_AGE_MAX: Duration = Duration::from_secs(12);
+const STORMS: u32 = 2;
+const CALM: Duration = Duration::from_secs(14);
+/// For elections and new links, after the last fault.
+const RECOVERY: Duration = Duration::from_secs(3);
+
+/// Limits that a run reaches.
+#[must_use]
+pub fn limits() -> WorkspaceLimits {
+    WorkspaceLimits { copy_age_max: COPY_AGE_MAX, copy_bytes_max: 48 << 10, ..WorkspaceLimits::default() }
+}
+
+/// How often each thing has happened.
+pub type Counts = BTreeMap<&'static str, u64>;
+
+/// What the run and its actor tell each other.
+#[derive(Clone, Default)]
+pub struct Shared(Arc<Mutex<Notes>>);
+
+#[derive(Default)]
+struct Notes {
+    /// From when on nothing is broken, apart from a region that is lost for good. `None` in a storm.
+    calm_from: Option<Duration>,
+    /// A region to lose, and the backup to restore it from.
+    disaster: Option<(usize, Option<State>)>,
+    counts: Counts,
+    is_done: bool,
+}
+
+impl Shared {
+    fn notes(&self) -> MutexGuard<'_, Notes> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Runs the life of tenants in a world without other clients. Gives the promise that was broken.
+///
+/// # Errors
+/// A machine cannot be started or restored.
+pub fn run(world: &mut World, chaos: &mut Chaos) -> anyhow::Result<(Option<Broken>, Counts)> {
+    let (mut dice, stop) = (Dice::new(world.plan.seed).fork("life of tenants"), watch::Sender::new(false));
+    let seat = |region| Seat::new(world, region, region, dice.fork("client"), stop.subscribe());
+    let (seats, shared) = ((0..world.plan.regions.len()).map(seat).collect(), Shared::default());
+    world.client(Actor::new(seats, dice.fork("actor"), shared.clone(), world.observer.clone()).run());
+    let mut run = Run { world, chaos, shared, dice };
+    let broken = run.all(&stop)?;
+    Ok((broken, std::mem::take(&mut run.shared.notes().counts)))
+}
+
+struct Run<'a> {
+    world: &'a mut World,
+    chaos: &'a mut Chaos,
+    shared: Shared,
+    dice: Dice,
+}
+
+impl Run<'_> {
+    fn all(&mut self, stop: &watch::Sender<bool>) -> anyhow::Result<Option<Broken>> {
+        let (weather, storm) = (self.world.plan.weather.clone(), self.world.plan.chaos / STORMS);
+        for storms in 0..=STORMS {
+            let mut late = Duration::ZERO;
+            if storms > 0 {
+                self.shared.notes().calm_from = None;
+                self.world.wire.set_weather(|now| *now = weather.clone());
+                if let Some(broken) = self.pass(storm, true)? {
+                    return Ok(Some(broken));
+                }
+                late = Duration::from_millis(weather.late_ms_max);
+            }
+            self.chaos.heal(self.world)?;
+            self.shared.notes().calm_from = Some(self.world.now() + late + RECOVERY);
+            if let Some(broken) = self.pass(late + CALM, false)? {
+                return Ok(Some(broken));
+            }
+        }
+        stop.send_replace(true);
+        let stopped = self.world.now();
+        loop {
+            let (waited, is_done) = (self.world.now().saturating_sub(stopped), self.shared.notes().is_done);
+            let answers = live::answers("deletions do not end, or trees differ", waited, self.world.plan.heal, is_done);
+            let broken = self.pass(Duration::from_millis(100), false)?.or(answers.err());
+            if is_done || broken.is_some() {
+                return Ok(broken);
+            }
+        }
+    }
+
+    fn pass(&mut self, span: Duration, is_storm: bool) -> anyhow::Result<Option<Broken>> {
+        let until = self.world.now() + span;
+        while self.world.now() < until {
+            if is_storm {
+                self.chaos.step(self.world)?;
+            } else {
+                // As a supervisor does.
+                for end in self.world.ended() {
+                    self.world.start(end)?;
+                    self.disturb();
+                }
+            }
+            let disaster = self.shared.notes().disaster.take();
+            if let Some((region, backup)) = disaster {
+                match backup {
+                    Some(backup) => self.world.restore_region(region, backup, &mut self.dice)?,
+                    None => self.world.lose_region(region),
+                }
+                self.disturb();
+            }
+            if let Err(broken) = self.world.step() {
+                return Ok(Some(broken));
+            }
+        }
+        Ok(None)
+    }
+
+    fn disturb(&self) {
+        if let Some(from) = &mut self.shared.notes().calm_from {
+            *from = (*from).max(self.world.now() + RECOVERY);
+        }
+    }
+}

@@ -1,0 +1,358 @@
+//! What administrators and tenants do through the API, one thing after the other.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hanse_store::format;
+use hanse_store::state::State;
+use serde_json::{Value, json};
+
+use crate::client::Seat;
+use crate::client::objects::json_of;
+use crate::dice::Dice;
+use crate::invariants::refused::Moment;
+use crate::invariants::{Broken, kept};
+use crate::observer::Observer;
+use crate::tenants::model::{Grant, Id, Model, Workspace};
+use crate::tenants::{Shared, USERS};
+use crate::wire::Lost;
+use crate::world::region_name;
+
+const WORKSPACES: &str = "apis/tenancy.kcp.io/v1alpha1/workspaces";
+const GRANTS: &str = "apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
+const BINDINGS: &str = "apis/apis.kcp.io/v1alpha2/apibindings";
+const SCHEMAS: &str = "apis/apis.kcp.io/v1alpha1/apiresourceschemas";
+const DESCRIPTION: &str = "apis/core.kcp.io/v1alpha1/logicalclusters/cluster";
+/// Few, so that a name passes from one workspace to another.
+const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+const WHOLE_MAX: usize = 12;
+
+/// The one client of a run.
+pub struct Actor {
+    /// One for each region.
+    pub(super) seats: Vec<Seat>,
+    pub(super) dice: Dice,
+    pub(super) shared: Shared,
+    pub(super) model: Model,
+    /// The last backup of each region, with the model of that moment.
+    pub(super) backups: Vec<Option<(State, Model)>>,
+    /// The format that each region writes at least.
+    pub(super) formats: Vec<u8>,
+    observer: Observer,
+    /// The types in `root`, each with the provider that its path named.
+    types: Vec<(String, Id)>,
+    /// Places that a move of unknown outcome has named. A workspace that came there could be moved by it.
+    unsure_places: BTreeSet<(Id, String)>,
+    /// The workspaces that hold large schemas.
+    bulky: Vec<Id>,
+    serial: u64,
+}
+
+/// What became of a write.
+pub(super) enum Outcome {
+    Done(Value),
+    NotDone,
+    Unknown,
+}
+
+impl Actor {
+    /// An actor with a seat in each region.
+    #[must_use]
+    pub fn new(seats: Vec<Seat>, dice: Dice, shared: Shared, observer: Observer) -> Self {
+        let (backups, formats) = (vec![None; seats.len()], vec![format::FIRST; seats.len()]);
+        let (model, types, unsure_places, bulky, serial) = Default::default();
+        Self { seats, dice, shared, model, backups, formats, observer, types, unsure_places, bulky, serial }
+    }
+
+    /// Works until it shall stop, and then until the regions agree.
+    pub async fn run(mut self) {
+        while !self.seats[0].is_over() {
+            tokio::time::sleep(Duration::from_millis(self.dice.between(1, 30))).await;
+            self.act().await;
+        }
+        while !self.is_at_rest().await {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        self.shared.notes().is_done = true;
+    }
+
+    /// Does one thing. `None`: it could not be done now.
+    async fn act(&mut self) -> Option<()> {
+        let verb = match self.dice.below(if self.model.whole().count() < 4 { 24 } else { 200 }) {
+            0..20 => self.create().await.map(|()| "create"),
+            20..28 => self.audit().await.map(|()| "audit"),
+            28..42 => self.relocate().await.map(|()| "move"),
+            42..50 => self.delete().await.map(|()| "delete"),
+            50..64 => self.grant().await.map(|()| "grant"),
+            64..74 => self.revoke().await.map(|()| "revoke"),
+            74..82 => self.bind().await.map(|()| "bind"),
+            82..87 => self.define_type().await.map(|()| "define a type"),
+            87..93 => self.toggle_activity().await.map(|()| "make inactive or active"),
+            93..95 => self.fill_copies().await.map(|()| "fill the copies"),
+            95 => self.empty_copies().await.map(|()| "empty the copies"),
+            96..101 => self.back_up().await.map(|()| "back up"),
+            101..103 => self.restore_region().await.map(|()| "restore a region"),
+            103..106 => self.restore_workspace().await.map(|()| "restore a workspace"),
+            106 => self.lose_region().await.map(|()| "lose a region"),
+            107..109 => self.forge_row().await.map(|()| "forge a row"),
+            109..125 => self.read_in_workspace().await,
+            _ => self.read_as_provider().await,
+        };
+        self.model.extend_open_orders();
+        *self.shared.notes().counts.entry(verb?).or_default() += 1;
+        Some(())
+    }
+
+    async fn create(&mut self) -> Option<()> {
+        (self.model.whole().count() < WHOLE_MAX).then_some(())?;
+        let ((parent, name), region) = (self.free_place(usize::MAX)?, self.region());
+        let of_type =
+            (!self.types.is_empty() && self.dice.happens(400_000)).then(|| self.dice.pick(&self.types).clone());
+        let spec = json!({
+            "location": {"selector": {"matchLabels": {"region": region_name(region).to_string()}}},
+            "type": {"path": "root", "name": of_type.as_ref().map_or("universal", |(name, _)| name)},
+        });
+        let made = self.done("POST", (&parent, WORKSPACES), json!({"metadata": {"name": name}, "spec": spec})).await?;
+        let id = made["spec"]["cluster"].as_str()?.to_owned();
+        let chosen = of_type.into_iter().map(|(_, provider)| provider).collect();
+        self.add(&id, Workspace { region, parent, name, chosen, ..Workspace::default() });
+        self.done("POST", (&id, "api/v1/namespaces/default/secrets"), json!({"metadata": {"name": "s"}})).await?;
+        self.workspace(&id)?.secrets.insert("s".to_owned());
+        if self.dice.happens(600_000) {
+            let spec = json!({"permissionClaims": [{"resource": "secrets", "verbs": ["get", "list"]}]});
+            let export = json!({"metadata": {"name": "boats"}, "spec": spec});
+            self.done("POST", (&id, "apis/apis.kcp.io/v1alpha2/apiexports"), export).await?;
+            self.workspace(&id)?.provides = true;
+        }
+        Some(())
+    }
+
+    /// Renames or moves a workspace, an orphan too.
+    async fn relocate(&mut self) -> Option<()> {
+        let (id, one) = self.pick(|one| !one.is_ordered)?;
+        let (parent, name) = self.free_place(one.rank)?;
+        let rest = format!("{WORKSPACES}/{}", one.name);
+        self.done("GET", (&one.parent, &rest), Value::Null).await.filter(|found| found["spec"]["cluster"] == id)?;
+        let outcome =
+            self.send("POST", (&one.parent, &format!("{rest}/move")), json!({"parent": parent, "name": name})).await;
+        let moved = match &outcome {
+            Outcome::Done(moved) => moved["spec"]["cluster"].as_str()?,
+            Outcome::Unknown => &id,
+            Outcome::NotDone => return None,
+        };
+        let moved = self.model.workspaces.get_mut(moved)?;
+        moved.former_parents.insert(parent.clone());
+        if matches!(outcome, Outcome::Unknown) {
+            moved.unsure_parents.insert(parent);
+            self.unsure_places.insert((one.parent, one.name));
+            return None;
+        }
+        (moved.parent, moved.name) = (parent, name);
+        Some(())
+    }
+
+    async fn delete(&mut self) -> Option<()> {
+        let lost = self.pick(|one| one.is_lost && !one.is_ordered).filter(|_| self.dice.happens(500_000));
+        let (id, one) = lost.or_else(|| self.pick(|one| !one.is_ordered))?;
+        let (rest, begun) = (format!("{WORKSPACES}/{}", one.name), self.now());
+        let found =
+            self.done("GET", (&one.parent, &rest), Value::Null).await.filter(|found| found["spec"]["cluster"] == id)?;
+        let outcome = self
+            .send("DELETE", (&one.parent, &rest), json!({"preconditions": {"uid": found["metadata"]["uid"]}}))
+            .await;
+        let is_sure = match outcome {
+            Outcome::Done(_) => true,
+            Outcome::Unknown => false,
+            Outcome::NotDone => return None,
+        };
+        if is_sure
+            && self.moment(begun).calm_from.is_some_and(|calm| calm <= begun)
+            && self.model.lost_regions.is_empty()
+        {
+            self.check(kept::deleted_knowingly(&self.model, &id));
+        }
+        self.model.order(&id, !is_sure || self.formats.iter().any(|format| *format < format::WITH_ORDERS));
+        is_sure.then_some(())
+    }
+
+    async fn grant(&mut self) -> Option<()> {
+        let (id, _) = self.pick(|one| one.provides && !one.is_ordered)?;
+        let (user, name) = (*self.dice.pick(&USERS), self.new_name("grant"));
+        let role = json!({"kind": "ClusterRole", "name": "cluster-admin"});
+        let grant = json!({"metadata": {"name": name}, "roleRef": role, "subjects": [{"kind": "User", "name": user}]});
+        let outcome = self.send("POST", (&id, GRANTS), grant).await;
+        let is_sure = matches!(outcome, Outcome::Done(_));
+        if !matches!(outcome, Outcome::NotDone) {
+            self.workspace(&id)?.grants.insert(name, Grant { user, is_sure, revoked: None });
+        }
+        is_sure.then_some(())
+    }
+
+    /// Takes all grants of a user away: by deleting them, or by a change that makes them larger.
+    async fn revoke(&mut self) -> Option<()> {
+        let user = *self.dice.pick(&USERS);
+        let holds = move |grant: &Grant| grant.user == user && grant.revoked.is_none();
+        let (id, one) = self.pick(|one| !one.is_ordered && one.grants.values().any(holds))?;
+        for (name, _) in one.grants.iter().filter(|(_, grant)| holds(grant)) {
+            let (method, body) = match self.dice.happens(600_000) {
+                true => ("DELETE", Value::Null),
+                false => ("PATCH", json!({"subjects": [{"kind": "User", "name": "somebody-with-a-longer-name"}]})),
+            };
+            self.done(method, (&id, &format!("{GRANTS}/{name}")), body).await?;
+            let now = self.now();
+            self.workspace(&id)?.grants.get_mut(name)?.revoked = Some(now);
+        }
+        Some(())
+    }
+
+    async fn bind(&mut self) -> Option<()> {
+        let ((provider, _), (id, _)) =
+            (self.pick(|one| one.provides && !one.is_ordered)?, self.pick(|one| !one.is_ordered)?);
+        let claim = json!({"resource": "secrets", "verbs": ["get", "list"], "state": "Accepted", "selector": {"matchAll": true}});
+        let spec = json!({"reference": {"export": {"path": provider, "name": "boats"}}, "permissionClaims": [claim]});
+        let binding = json!({"metadata": {"name": format!("of-{provider}")}, "spec": spec});
+        self.workspace(&id)?.chosen.insert(provider);
+        self.done("POST", (&id, BINDINGS), binding).await.map(drop)
+    }
+
+    /// Makes a type that binds an export by its path, when every region knows where that leads.
+    async fn define_type(&mut self) -> Option<()> {
+        let (provider, _) = self.pick(|one| one.provides && one.parent == "root")?;
+        let (path, name, begun) = (self.model.path(&provider)?, self.new_name("type"), self.now());
+        let found = self.done_in(0, "GET", (&path, DESCRIPTION), Value::Null).await?;
+        (found["metadata"]["annotations"]["kcp.io/cluster"] == provider).then_some(())?;
+        let spec = json!({
+            "extend": {"with": [{"path": "root", "name": "universal"}]},
+            "defaultAPIBindings": [{"path": path, "export": "boats"}], "defaultAPIBindingLifecycle": "Maintain",
+        });
+        let types = ("root", "apis/tenancy.kcp.io/v1alpha1/workspacetypes");
+        self.done_in(0, "POST", types, json!({"metadata": {"name": name}, "spec": spec})).await?;
+        let found = self.done_in(0, "GET", (&path, DESCRIPTION), Value::Null).await?;
+        let has_stayed = found["metadata"]["annotations"]["kcp.io/cluster"] == provider;
+        (has_stayed && self.moment(begun).calm_from.is_some()).then(|| self.types.push((name, provider)))
+    }
+
+    async fn toggle_activity(&mut self) -> Option<()> {
+        let inactive =
+            self.pick(|one| one.inactive_since.is_some() && !one.is_ordered).filter(|_| self.dice.happens(400_000));
+        let (id, one) = inactive.or_else(|| self.pick(|one| !one.is_ordered))?;
+        let value = one.inactive_since.is_none().then_some("true");
+        let patch = json!({"metadata": {"annotations": {"core.kcp.io/inactive": value}}});
+        let (outcome, now) = (self.send("PATCH", (&id, DESCRIPTION), patch).await, self.now());
+        let one = self.workspace(&id)?;
+        one.activity_is_unsure |= matches!(outcome, Outcome::Unknown);
+        matches!(outcome, Outcome::Done(_)).then(|| one.inactive_since = value.map(|_| now))
+    }
+
+    /// One tenant publishes more than the other regions' copies hold.
+    async fn fill_copies(&mut self) -> Option<()> {
+        let (id, _) = self.pick(|one| !one.is_ordered).filter(|_| self.bulky.len() < 2)?;
+        self.bulky.push(id.clone());
+        let schema = json!({"type": "object", "description": "x".repeat(6 << 10)});
+        let spec = json!({
+            "group": "example.org", "scope": "Cluster", "names": {"plural": "loads", "kind": "Load"},
+            "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
+        });
+        for _schema in 0..10 {
+            let name = format!("{}.loads.example.org", self.new_name("s"));
+            self.done("POST", (&id, SCHEMAS), json!({"metadata": {"name": name}, "spec": spec})).await?;
+        }
+        Some(())
+    }
+
+    async fn empty_copies(&mut self) -> Option<()> {
+        let id = self.bulky.pop()?;
+        self.done("DELETE", (&id, SCHEMAS), Value::Null).await.map(drop)
+    }
+
+    /// A place below `root` or below an older workspace, which may be on its way out or lost.
+    pub(super) fn free_place(&mut self, rank: usize) -> Option<(Id, String)> {
+        let young = self.model.workspaces.len().saturating_sub(WHOLE_MAX);
+        let below = self.pick(|one| one.rank < rank && (!one.is_ordered || one.rank >= young));
+        let parent = below.filter(|_| self.dice.happens(600_000)).map_or_else(|| "root".to_owned(), |(id, _)| id);
+        let place = (parent, (*self.dice.pick(&NAMES)).to_owned());
+        let is_taken = self.model.whole().any(|(_, one)| (&one.parent, &one.name) == (&place.0, &place.1));
+        (!is_taken && !self.unsure_places.contains(&place)).then_some(place)
+    }
+
+    pub(super) fn add(&mut self, id: &str, new: Workspace) {
+        let (rank, former_parents) = (self.model.workspaces.len(), [new.parent.clone()].into());
+        self.model.workspaces.insert(id.to_owned(), Workspace { rank, former_parents, ..new });
+        self.model.extend_open_orders();
+    }
+
+    pub(super) fn pick(&mut self, fits: impl Fn(&Workspace) -> bool) -> Option<(Id, Workspace)> {
+        let all: Vec<_> = self.model.workspaces.iter().filter(|(_, one)| fits(one)).collect();
+        let (id, one) = (!all.is_empty()).then(|| *self.dice.pick(&all))?;
+        Some((id.clone(), one.clone()))
+    }
+
+    fn workspace(&mut self, id: &str) -> Option<&mut Workspace> {
+        self.model.workspaces.get_mut(id)
+    }
+
+    /// A region that is not lost for good.
+    pub(super) fn region(&mut self) -> usize {
+        let living = self.living_regions();
+        *self.dice.pick(&living)
+    }
+
+    pub(super) fn living_regions(&self) -> Vec<usize> {
+        (0..self.seats.len()).filter(|region| !self.model.lost_regions.contains_key(region)).collect()
+    }
+
+    pub(super) fn new_name(&mut self, kind: &str) -> String {
+        self.serial += 1;
+        format!("{kind}{}", self.serial)
+    }
+
+    pub(super) fn now(&self) -> Duration {
+        self.seats[0].wire.now()
+    }
+
+    /// To be called after the response to a request that was sent at that time.
+    pub(super) fn moment(&self, at: Duration) -> Moment {
+        Moment { at, calm_from: self.shared.notes().calm_from }
+    }
+
+    pub(super) fn check(&self, promise: Result<(), Broken>) {
+        if let Err(broken) = promise {
+            self.observer.report(broken);
+        }
+    }
+
+    /// The response to an administrator's request that has succeeded, through any region.
+    async fn done(&mut self, method: &'static str, place: (&str, &str), body: Value) -> Option<Value> {
+        let region = self.region();
+        self.done_in(region, method, place, body).await
+    }
+
+    async fn done_in(
+        &mut self,
+        region: usize,
+        method: &'static str,
+        place: (&str, &str),
+        body: Value,
+    ) -> Option<Value> {
+        if let Outcome::Done(object) = self.send_in(region, method, place, body).await { Some(object) } else { None }
+    }
+
+    async fn send(&mut self, method: &'static str, place: (&str, &str), body: Value) -> Outcome {
+        let region = self.region();
+        self.send_in(region, method, place, body).await
+    }
+
+    async fn send_in(
+        &mut self,
+        region: usize,
+        method: &'static str,
+        (cluster, rest): (&str, &str),
+        body: Value,
+    ) -> Outcome {
+        match self.seats[region].ask(method, format!("/clusters/{cluster}/{rest}"), &body).await {
+            Ok((200..300, body)) => Outcome::Done(json_of(&body)),
+            Ok((400..500 | 503 | 507, _)) | Err(Lost::Unreachable(_)) => Outcome::NotDone,
+            Ok(_) | Err(Lost::Unanswered(_)) => Outcome::Unknown,
+        }
+    }
+}

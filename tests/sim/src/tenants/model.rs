@@ -1,0 +1,135 @@
+//! What must exist, and who may read what, by the requests and their responses alone.
+//!
+//! A request whose outcome is unknown may take effect at any later time. The model then allows both outcomes for good.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The id of a logical cluster.
+pub type Id = String;
+
+/// All workspaces whose creation was acknowledged.
+#[derive(Debug, Clone, Default)]
+pub struct Model {
+    /// By id.
+    pub workspaces: BTreeMap<Id, Workspace>,
+    /// The regions that are lost for good, and since when.
+    pub lost_regions: BTreeMap<usize, Duration>,
+}
+
+/// One workspace.
+#[derive(Debug, Clone, Default)]
+pub struct Workspace {
+    /// Its home.
+    pub region: usize,
+    /// The position of its creation. It moves only below older workspaces, so that no two moves close a cycle.
+    pub rank: usize,
+    /// Where its last acknowledged creation or move has put it.
+    pub parent: Id,
+    /// The name there.
+    pub name: String,
+    /// All parents that it has ever had, or may have had.
+    pub former_parents: BTreeSet<Id>,
+    /// Parents by moves whose outcome is unknown.
+    pub unsure_parents: BTreeSet<Id>,
+    /// Whether an order has named it, or an ancestor that it had then.
+    pub is_ordered: bool,
+    /// Whether that order may take what comes to stand below it later: its time is unknown, or its region's format is older.
+    pub order_is_open: bool,
+    /// Whether its region was restored from a backup that is older than it.
+    pub is_lost: bool,
+    /// Whether it has an export that claims Secrets.
+    pub provides: bool,
+    /// Its Secrets.
+    pub secrets: BTreeSet<String>,
+    /// The providers that somebody has chosen for it.
+    pub chosen: BTreeSet<Id>,
+    /// Its ClusterRoleBindings, by name.
+    pub grants: BTreeMap<String, Grant>,
+    /// Since when it is inactive.
+    pub inactive_since: Option<Duration>,
+    /// Whether a request that makes it active or inactive has an unknown outcome.
+    pub activity_is_unsure: bool,
+}
+
+/// One ClusterRoleBinding to `cluster-admin`.
+#[derive(Debug, Clone)]
+pub struct Grant {
+    /// Its subject.
+    pub user: &'static str,
+    /// Whether its creation was acknowledged. Otherwise it can come after any revocation.
+    pub is_sure: bool,
+    /// When its revocation was acknowledged.
+    pub revoked: Option<Duration>,
+}
+
+impl Workspace {
+    /// Since when it has been inactive for certain.
+    #[must_use]
+    pub fn surely_inactive_since(&self) -> Option<Duration> {
+        self.inactive_since.filter(|_| !self.activity_is_unsure)
+    }
+
+    fn parents(&self) -> impl Iterator<Item = &Id> {
+        std::iter::once(&self.parent).chain(&self.unsure_parents)
+    }
+}
+
+impl Model {
+    /// The workspaces that must exist with their Secrets.
+    pub fn whole(&self) -> impl Iterator<Item = (&Id, &Workspace)> {
+        let is_whole =
+            |one: &Workspace| !one.is_ordered && !one.is_lost && !self.lost_regions.contains_key(&one.region);
+        self.workspaces.iter().filter(move |(_, one)| is_whole(one))
+    }
+
+    /// The path of a workspace, while it has one.
+    #[must_use]
+    pub fn path(&self, id: &str) -> Option<String> {
+        let Some(one) = self.workspaces.get(id) else { return (id == "root").then(|| id.to_owned()) };
+        Some(format!("{}:{}", self.path(&one.parent)?, one.name)).filter(|_| !one.is_ordered)
+    }
+
+    /// An order to delete a workspace was given, or may have been.
+    pub fn order(&mut self, id: &str, is_open: bool) {
+        let mut named = BTreeSet::from([id.to_owned()]);
+        while let Some((child, _)) = self
+            .workspaces
+            .iter()
+            .find(|(child, one)| !named.contains(*child) && one.parents().any(|parent| named.contains(parent)))
+        {
+            named.insert(child.clone());
+        }
+        for (_, one) in self.workspaces.iter_mut().filter(|(id, _)| named.contains(*id)) {
+            (one.is_ordered, one.order_is_open) = (true, one.order_is_open || is_open);
+        }
+    }
+
+    /// Lets the open orders take what has come to stand below them.
+    pub fn extend_open_orders(&mut self) {
+        let open = self.workspaces.iter().filter(|(_, one)| one.order_is_open).map(|(id, _)| id.clone());
+        open.collect::<Vec<_>>().iter().for_each(|id| self.order(id, true));
+    }
+
+    /// A region is restored from a backup, when the model was `then`. What `docs/operate/backup.md` says of it is all that changes.
+    pub fn restore(&mut self, region: usize, then: &Self, now: Duration) {
+        for (id, one) in self.workspaces.iter_mut().filter(|(_, one)| one.region == region) {
+            let before = then.workspaces.get(id).filter(|before| !before.is_lost);
+            for (name, grant) in &mut one.grants {
+                let is_back =
+                    before.and_then(|before| before.grants.get(name)).is_some_and(|old| old.revoked.is_none());
+                grant.revoked = if is_back { None } else { grant.revoked.or(Some(now)) };
+            }
+            let Some(before) = before else {
+                // Its row is as some region's copy had it.
+                one.unsure_parents.extend(one.former_parents.iter().cloned());
+                (one.is_lost, one.provides, one.inactive_since) = (true, false, None);
+                continue;
+            };
+            (one.parent, one.name) = (before.parent.clone(), before.name.clone());
+            (one.secrets, one.provides, one.is_lost) = (before.secrets.clone(), before.provides, false);
+            one.inactive_since = before.inactive_since.map(|_| now);
+        }
+        self.extend_open_orders();
+    }
+}

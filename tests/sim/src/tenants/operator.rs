@@ -1,0 +1,155 @@
+//! What happens to whole regions, and what their operators do. The functions are the product's; files and the admin socket are left out.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hanse_api::workspace::restore::{Plan, Target, derived_id};
+use hanse_base::id::{ClusterId, Epoch, GroupId};
+use hanse_store::backup::{ClusterReader, Saved};
+use hanse_store::format;
+use hanse_store::history::HistoryLimits;
+use hanse_store::snapshot;
+use hanse_store::staged::Stage;
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
+use hanse_tree::row::Row;
+
+use crate::clock::WALL_START_MS;
+use crate::invariants::{broken, kept};
+use crate::message::{Answer, Call, Forest};
+use crate::tenants::actor::Actor;
+use crate::tenants::model::Workspace;
+use crate::world::group_of;
+
+impl Actor {
+    pub(super) async fn back_up(&mut self) -> Option<()> {
+        let region = self.region();
+        // An older backup is often kept, so that more has happened since.
+        (self.backups[region].is_none() || self.dice.happens(400_000)).then_some(())?;
+        let state = self.state(region).await.filter(|state| state.membership().roster().is_some())?;
+        self.backups[region] = Some((state, self.model.clone()));
+        Some(())
+    }
+
+    pub(super) async fn restore_region(&mut self) -> Option<()> {
+        let region = self.region();
+        let (state, then) = self.backups[region].clone()?;
+        self.formats[region] = state.format();
+        for one in self.model.workspaces.values_mut() {
+            one.order_is_open |= one.is_ordered && state.format() < format::WITH_ORDERS;
+        }
+        self.strike(region, Some(state)).await;
+        let now = self.now();
+        self.model.restore(region, &then, now);
+        Some(())
+    }
+
+    /// One of three regions, and not the founder.
+    pub(super) async fn lose_region(&mut self) -> Option<()> {
+        (self.living_regions().len() == 3 && self.dice.happens(300_000)).then_some(())?;
+        let region = *self.dice.pick(&[1, 2]);
+        self.strike(region, None).await;
+        let now = self.now();
+        self.model.lost_regions.insert(region, now);
+        Some(())
+    }
+
+    /// Takes a workspace out of a region's backup, and restores it at a free place in any region.
+    pub(super) async fn restore_workspace(&mut self) -> Option<()> {
+        let (from, region) = (self.region(), self.region());
+        let (state, then) = self.backups[from].clone()?;
+        let saved: Vec<_> = then.whole().filter(|(_, one)| one.region == from).collect();
+        let (old, one) = (!saved.is_empty()).then(|| *self.dice.pick(&saved))?;
+        let ((parent, name), id) = (self.free_place(usize::MAX)?, derived_id(&[self.new_name("copy").as_bytes()]));
+        let target = Target {
+            id: id.clone(),
+            parent: ClusterId::new(&parent).ok()?,
+            parent_path: parent.clone(),
+            name: name.clone(),
+            url: "https://sim.example".to_owned(),
+        };
+        self.submit(region, restoration(&state, &ClusterId::new(old).ok()?, target)?).await?;
+        let (id, now) = (id.to_string(), self.now());
+        // What names the logical cluster itself names the new one. Its type still names the old one.
+        let chosen = one.chosen.iter().cloned().chain(one.chosen.contains(old).then(|| id.clone())).collect();
+        let inactive_since = one.inactive_since.map(|_| now);
+        self.add(
+            &id,
+            Workspace { region, parent, name, chosen, inactive_since, unsure_parents: [].into(), ..one.clone() },
+        );
+        Some(())
+    }
+
+    /// A compromised region sends a tombstone with the id of another region's workspace, to those that know the true row.
+    pub(super) async fn forge_row(&mut self) -> Option<()> {
+        let (id, _) = self.pick(|one| !one.is_ordered && !one.is_lost)?;
+        let mut documents = Documents::new(GroupId::new(&self.new_name("a")).ok()?, ROWS_PER_DOCUMENT_MAX);
+        let (placements, content) = (Vec::new(), Bytes::new());
+        let row =
+            Row { id: ClusterId::new(&id).ok()?, epoch: Epoch(9), version: 9, placements, deleted: true, content };
+        documents.put(&row).ok()?;
+        let change = documents.commit().pop()?;
+        let merge = Operation::MergeChanges {
+            document: change.document,
+            sequence: change.sequence,
+            changes: vec![change.bytes],
+        };
+        // It could arrive after a restore, as the first row of its id.
+        self.moment(self.now()).calm_from?;
+        let region = self.region();
+        let forest = self.forest(region).await?;
+        (forest.format >= format::WITH_OWNERS && forest.nodes.iter().any(|(known, ..)| *known == id)).then_some(())?;
+        self.submit(region, vec![merge]).await
+    }
+
+    /// The tree of some replica of a region, after it was compared with the model.
+    pub(super) async fn forest(&mut self, region: usize) -> Option<Forest> {
+        let Ok(Answer::Tree(forest)) = self.seats[region].call(Call::Tree).await else { return None };
+        self.check(kept::in_tree(&self.model, &forest));
+        self.formats[region] = self.formats[region].max(forest.format);
+        Some(*forest)
+    }
+
+    /// The state of a region, by way of a snapshot, after it was compared with the model.
+    pub(super) async fn state(&mut self, region: usize) -> Option<State> {
+        let Ok(Answer::Backup(Ok(bytes))) = self.seats[region].call(Call::Backup).await else { return None };
+        let state = snapshot::restore(&mut &bytes[..], &group_of(region), HistoryLimits::default());
+        let state =
+            state.map_err(|error| self.check(broken("kept", format!("a backup cannot be read: {error}")))).ok()?;
+        self.check(kept::at_home(&self.model, region, &state));
+        Some(state)
+    }
+
+    async fn strike(&mut self, region: usize, backup: Option<State>) {
+        self.shared.notes().disaster = Some((region, backup));
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        self.seats[region].daemons.truncate(1);
+    }
+
+    async fn submit(&mut self, region: usize, operations: Vec<Operation>) -> Option<()> {
+        let time_ms = WALL_START_MS + u64::try_from(self.now().as_millis()).ok()?;
+        let txn = Txn { time_ms, preconditions: Vec::new(), operations };
+        let answer = self.seats[region].call(Call::Submit(Box::new(txn))).await;
+        matches!(answer, Ok(Answer::Submitted(Ok(Outcome::Done { .. })))).then_some(())
+    }
+}
+
+/// The operations that restore one workspace of a state.
+fn restoration(state: &State, cluster: &ClusterId, target: Target) -> Option<Vec<Operation>> {
+    let mut bytes = Vec::new();
+    state.write_clusters(&state.clusters_from(cluster, false), &mut bytes).ok()?;
+    let (mut reader, mut clusters, mut objects) = (ClusterReader::new(&bytes[..]).ok()?, Vec::new(), Vec::new());
+    while let Some(saved) = reader.next_saved().ok()? {
+        match saved {
+            Saved::Cluster(cluster) => clusters.push(cluster),
+            Saved::Object { key, bytes } => objects.push((key, bytes)),
+        }
+    }
+    let (id, plan) = (target.id.clone(), Plan::new(target, clusters, [].into()).ok()?);
+    let objects = objects.iter().map(|(key, bytes)| plan.object(key, bytes).ok()).collect::<Option<_>>()?;
+    Some(vec![
+        Operation::Stage(Stage { id, position: 0, objects }),
+        Operation::CreateStaged(plan.workspaces(WALL_START_MS)),
+    ])
+}

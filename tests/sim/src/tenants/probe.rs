@@ -1,0 +1,71 @@
+//! The reads that are compared with the model.
+
+use serde_json::Value;
+
+use crate::client::objects::json_of;
+use crate::invariants::refused;
+use crate::tenants::USERS;
+use crate::tenants::actor::Actor;
+use crate::tenants::model::{Id, Workspace};
+
+impl Actor {
+    pub(super) async fn read_in_workspace(&mut self) -> Option<&'static str> {
+        let (user, id) = self.user_and_workspace()?;
+        let list = self.read(user, &id, format!("/clusters/{id}/api/v1/secrets")).await?;
+        Some(if list.is_null() { "read refused" } else { "read" })
+    }
+
+    pub(super) async fn read_as_provider(&mut self) -> Option<&'static str> {
+        let (user, id) = self.user_and_workspace()?;
+        let list = self.read(user, &id, format!("/services/apiexport/{id}/boats/clusters/*/api/v1/secrets")).await?;
+        let Some(secrets) = list["items"].as_array() else { return Some("read as provider refused") };
+        for consumer in secrets.iter().filter_map(|secret| secret["metadata"]["annotations"]["kcp.io/cluster"].as_str())
+        {
+            self.check(refused::shown(&self.model, &id, consumer));
+        }
+        Some(if secrets.is_empty() { "read as provider" } else { "read consumers' Secrets" })
+    }
+
+    /// Compares a region's state and tree with the model.
+    pub(super) async fn audit(&mut self) -> Option<()> {
+        let region = self.region();
+        self.forest(region).await?;
+        self.state(region).await.map(drop)
+    }
+
+    /// Whether all deletions have ended, and all regions have one tree. A region that is lost for good can prevent both.
+    pub(super) async fn is_at_rest(&mut self) -> bool {
+        let mut states = Vec::new();
+        for region in self.living_regions() {
+            let Some(state) = self.state(region).await else { return false };
+            states.push(state);
+        }
+        let digest = states[0].tree_digest();
+        !self.model.lost_regions.is_empty()
+            || states.iter().all(|state| {
+                state.ending_clusters().chain(state.doomed()).next().is_none() && state.tree_digest() == digest
+            })
+    }
+
+    /// Mostly a user who has or had a grant, where there is one.
+    fn user_and_workspace(&mut self) -> Option<(&'static str, Id)> {
+        let user = if self.dice.happens(250_000) { "admin" } else { *self.dice.pick(&USERS) };
+        let is_alive = |one: &Workspace| !one.is_ordered && one.provides;
+        let known = self.pick(|one| is_alive(one) && one.grants.values().any(|grant| grant.user == user));
+        Some((user, known.filter(|_| self.dice.happens(900_000)).or_else(|| self.pick(is_alive))?.0))
+    }
+
+    /// The list, which is null after a refusal.
+    async fn read(&mut self, user: &'static str, id: &str, target: String) -> Option<Value> {
+        let (region, at) = (self.region(), self.now());
+        match self.seats[region].ask_as(user, "GET", target, &Value::Null).await.ok()? {
+            (200, body) => {
+                if user != "admin" {
+                    self.check(refused::entered(&self.model, user, id, self.moment(at)));
+                }
+                Some(json_of(&body))
+            }
+            (status, _) => (status == 403).then_some(Value::Null),
+        }
+    }
+}
