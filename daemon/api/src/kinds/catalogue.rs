@@ -62,8 +62,7 @@ impl Catalogue {
         self.discovery.answer(place, accept, if_none_match)
     }
 
-    /// Answers a GET of OpenAPI. The prefix is what stands before `/openapi` in the path, `/clusters/<id or path>` for
-    /// instance: the index leads below it.
+    /// Answers a GET of OpenAPI.
     ///
     /// It can work for seconds where there are thousands of definitions: callers on an asynchronous runtime run it where
     /// blocking is allowed.
@@ -73,11 +72,10 @@ impl Catalogue {
     pub(crate) fn openapi(
         &self,
         place: openapi::Place<'_>,
-        prefix: &str,
         accept: Option<&[u8]>,
         if_none_match: Option<&[u8]>,
     ) -> Result<Answer, Failure> {
-        self.openapi.answer(place, prefix, accept, if_none_match)
+        self.openapi.answer(place, accept, if_none_match)
     }
 }
 

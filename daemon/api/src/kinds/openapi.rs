@@ -114,20 +114,18 @@ impl OpenApi {
         all
     }
 
-    /// Answers a GET of one of the documents. The prefix stands before the paths in the index: that of the logical cluster, or
-    /// nothing.
+    /// Answers a GET of one of the documents.
     ///
     /// # Errors
     /// [`Failure::NoSuchPath`] for a group or version that is not served, [`Failure::NotAcceptable`].
     pub(crate) fn answer(
         &self,
         place: Place<'_>,
-        prefix: &str,
         accept: Option<&[u8]>,
         if_none_match: Option<&[u8]>,
     ) -> Result<Answer, Failure> {
         match place {
-            Place::Index => Ok(self.index(prefix, if_none_match)),
+            Place::Index => Ok(self.index(if_none_match)),
             Place::Document(path, hash) => {
                 let chapter = self.chapters.get(path).ok_or(Failure::NoSuchPath)?;
                 let form = negotiate::one_of(accept, V3_FORMS)?;
@@ -145,20 +143,21 @@ impl OpenApi {
         }
     }
 
-    /// As upstream, the index is JSON whatever the client takes.
-    fn index(&self, prefix: &str, if_none_match: Option<&[u8]>) -> Answer {
-        let hash = hex(&Sha256::new().chain_update(self.hash()).chain_update(prefix).finalize());
-        if let Some(answer) = document::not_modified(JSON, &hash, if_none_match) {
+    /// As upstream, the index is JSON whatever the client takes. Its URLs begin with `/openapi/v3`: client-go puts the path of its
+    /// own server before those, and the home does not know that path for a forwarded request.
+    fn index(&self, if_none_match: Option<&[u8]>) -> Answer {
+        let hash = self.hash();
+        if let Some(answer) = document::not_modified(JSON, hash, if_none_match) {
             return answer;
         }
         let mut text = r#"{"paths":{"#.to_owned();
         for (position, (path, chapter)) in self.chapters.iter().enumerate() {
             let comma = if position > 0 { "," } else { "" };
-            let url = Value::from(format!("{prefix}/openapi/v3/{path}?hash={}", chapter.hash));
+            let url = Value::from(format!("/openapi/v3/{path}?hash={}", chapter.hash));
             text.push_str(&format!(r#"{comma}{}:{{"serverRelativeURL":{url}}}"#, Value::from(path.as_str())));
         }
         text.push_str("}}");
-        Document::named(JSON, &hash, Bytes::from(text)).answer(if_none_match)
+        Document::named(JSON, hash, Bytes::from(text)).answer(if_none_match)
     }
 
     fn hash(&self) -> &str {

@@ -13,7 +13,7 @@ use crate::federation::Purpose;
 use crate::federation::locate::Located;
 use crate::http::answer::json_page;
 use crate::http::body::Answer;
-use crate::http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind, Target};
+use crate::http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind};
 use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::kinds::catalogue::Catalogue;
@@ -73,10 +73,7 @@ fn discovered(
 async fn described(catalogue: Arc<Catalogue>, path: OpenApiPath, inquiry: &Inquiry<'_>) -> Result<Answer, Failure> {
     let header = |name: HeaderName| header(&inquiry.headers, name).map(<[u8]>::to_vec);
     let (accept, known) = (header(ACCEPT), header(IF_NONE_MATCH));
-    let (prefix, hash) = (
-        inquiry.request.service() + &prefix(&inquiry.request.target),
-        inquiry.request.query.get("hash").map(str::to_owned),
-    );
+    let hash = inquiry.request.query.get("hash").map(str::to_owned);
     let work = move || {
         let document = match &path {
             OpenApiPath::V3(group, version) if group.is_empty() => format!("api/{version}"),
@@ -89,19 +86,10 @@ async fn described(catalogue: Arc<Catalogue>, path: OpenApiPath, inquiry: &Inqui
             OpenApiPath::V3Index => openapi::Place::Index,
             OpenApiPath::V3(..) | OpenApiPath::V3Outline(_) => openapi::Place::Document(&document, hash.as_deref()),
         };
-        catalogue.openapi(place, &prefix, accept.as_deref(), known.as_deref())
+        catalogue.openapi(place, accept.as_deref(), known.as_deref())
     };
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|_| Err(Failure::Internal("an OpenAPI document could not be made".to_owned())))
-}
-
-/// What URLs of documents below a target begin with.
-fn prefix(target: &Target) -> String {
-    match target {
-        Target::Host => String::new(),
-        Target::Wildcard => "/clusters/*".to_owned(),
-        Target::Cluster(text) => format!("/clusters/{}", text.as_str()),
-    }
 }
 
 fn header(headers: &HeaderMap, name: HeaderName) -> Option<&[u8]> {

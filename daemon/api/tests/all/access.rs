@@ -435,3 +435,13 @@ async fn default_roles_have_upstreams_labels_and_those_of_components_can_be_boun
         assert_eq!(allowed(eu, ACME, &spec).await, expected, "{user} {verb} {name}");
     }
 }
+
+#[tokio::test]
+async fn the_openapi_index_leads_below_the_clients_own_path_in_every_region() {
+    for region in &tenants().await {
+        let index = region.get(&format!("{ACME}/openapi/v3")).await.expect(200);
+        let url = index["paths"]["api/v1"]["serverRelativeURL"].as_str().unwrap();
+        assert!(url.starts_with("/openapi/v3/api/v1?hash="), "{url}");
+        region.get(&format!("{ACME}{url}")).await.expect(200);
+    }
+}

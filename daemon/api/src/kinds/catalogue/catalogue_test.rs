@@ -104,7 +104,7 @@ fn discovered(catalogue: &Catalogue, place: discovery::Place<'_>) -> Value {
 }
 
 fn opened(catalogue: &Catalogue, place: openapi::Place<'_>) -> Value {
-    json(catalogue.openapi(place, "", None, None).unwrap())
+    json(catalogue.openapi(place, None, None).unwrap())
 }
 
 fn hash(catalogue: &Catalogue, path: &str) -> String {
@@ -226,7 +226,7 @@ fn v2_holds_built_in_and_custom_kinds() {
     }
     // A second one with the same kinds has the same tag.
     let tag = |kinds: &[Defined]| {
-        let answer = Catalogue::new(kinds).openapi(openapi::Place::V2, "", None, None).unwrap();
+        let answer = Catalogue::new(kinds).openapi(openapi::Place::V2, None, None).unwrap();
         answer.headers()["etag"].clone()
     };
     let (cats, dogs) = (defined("a.io", "v1", "cats", 1), defined("a.io", "v1", "dogs", 1));

@@ -196,7 +196,7 @@ async fn openapi_of_a_provider_describes_the_groups_that_he_is_served() {
     );
     for entry in paths.values() {
         let url = entry["serverRelativeURL"].as_str().unwrap();
-        assert_eq!(us.get_by("alice", &format!("/{url}")).await.expect(200)["openapi"], "3.0.0");
+        assert_eq!(us.get_by("alice", &format!("{one}{url}")).await.expect(200)["openapi"], "3.0.0");
     }
     us.get_by("alice", &format!("{one}/openapi/v2")).await.expect(200);
 }
