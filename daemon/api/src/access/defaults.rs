@@ -9,6 +9,7 @@ mod components;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+use hanse_store::state::ROOT;
 use serde_json::{Value, json};
 
 use crate::access::role::{AGGREGATED, Binding};
@@ -66,6 +67,16 @@ pub(crate) fn namespaced_role(namespace: &str, name: &str) -> Option<&'static [R
     static RULES: LazyLock<[Rule; 1]> =
         LazyLock::new(|| [named(on(READ, "", "configmaps"), "extension-apiserver-authentication")]);
     ((namespace, name) == ("kube-system", "extension-apiserver-authentication-reader")).then(|| RULES.as_slice())
+}
+
+/// Whether a stored object of RBAC with this name takes the place of a default one.
+pub(crate) fn is_replaced_by(cluster: &str, resource: &str, namespace: &str, name: &str) -> bool {
+    match resource {
+        "clusterroles" => role(name).is_some(),
+        "roles" => namespaced_role(namespace, name).is_some(),
+        "clusterrolebindings" => cluster == ROOT && of_root().any(|binding| binding.name == name),
+        _ => false,
+    }
 }
 
 /// The bindings of every logical cluster.

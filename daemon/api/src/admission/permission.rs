@@ -7,8 +7,8 @@ use hanse_schema::value::{items, text};
 use serde_json::Value;
 
 use crate::access::decision::{DENIED, Rights};
-use crate::access::escalation;
 use crate::access::rule::{Action, RBAC, TENANCY};
+use crate::access::{defaults, escalation};
 use crate::admission::attributes::Operation;
 use crate::admission::write_rules::is_signing_request;
 use crate::context::Context;
@@ -37,8 +37,17 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
         namespace: path.namespace.as_deref().unwrap_or_default(),
         ..Action::new("create", &path.group, &path.resource, path.name.as_deref().unwrap_or_default())
     };
+    let name = metadata::name(object);
+    let replaces =
+        grants && old.is_null() && defaults::is_replaced_by(cluster.as_str(), create.resource, create.namespace, name);
+    // A default role or binding exists without being stored, so storing one is a change. PUT and PATCH were authorized as one.
+    let may_replace = |may: &dyn Fn(&'static str) -> bool| {
+        let is_allowed = !replaces || creates || ["update", "patch"].into_iter().any(may);
+        if is_allowed { Ok(()) } else { Err(Failure::AlreadyExists(context.subject(name))) }
+    };
     // An accepted claim stands in place of the roles, as kcp's warrant does.
     if let Some(claim) = context.claim {
+        may_replace(&|verb| claim.allows(verb))?;
         return if !creates || claim.allows("create") {
             Ok(())
         } else {
@@ -52,8 +61,13 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
         if creates {
             rights.expect(&create)?;
         }
+        may_replace(&|verb| rights.grant(&Action { verb, name, ..create }))?;
         if grants {
             escalation::check(rights, &create, object, old)?;
+        }
+        if replaces && create.resource == "clusterroles" {
+            // The default one may have an aggregation rule, which not everybody may remove.
+            escalation::check(rights, &create, object, &defaults::object(name, []))?;
         }
         if signs { for_signer(rights, context, object, old) } else { Ok(()) }
     };

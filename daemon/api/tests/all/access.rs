@@ -445,3 +445,35 @@ async fn the_openapi_index_leads_below_the_clients_own_path_in_every_region() {
         region.get(&format!("{ACME}{url}")).await.expect(200);
     }
 }
+
+#[tokio::test]
+async fn a_user_who_may_only_create_replaces_no_default_role_or_binding() {
+    let all = tenants().await;
+    let (eu, group) = (&all[0], "rbac.authorization.k8s.io");
+    eu.grant(ACME, "nina", ACCESS).await;
+    for cluster in [ACME, ""] {
+        eu.grant_role(cluster, "nina", &role("maker", "create", group, "clusterroles roles clusterrolebindings")).await;
+    }
+    let mut nobody = binding("nina", "system:kcp:workspace:access");
+    nobody["metadata"]["name"] = "system:kcp:tenancy:authenticated:access".into();
+    let roles = format!("{ACME}{RBAC}/clusterroles");
+    for (line, object, status) in [
+        (format!("POST {roles}"), named("cluster-admin"), 409),
+        (format!("POST {roles}"), named("system:kcp:workspace:access"), 409),
+        (format!("PUT {roles}/cluster-admin"), named("cluster-admin"), 403),
+        (format!("PATCH {roles}/cluster-admin"), json!({"rules": []}), 403),
+        (
+            format!("POST {ACME}{RBAC}/namespaces/kube-system/roles"),
+            named("extension-apiserver-authentication-reader"),
+            409,
+        ),
+        (format!("POST {RBAC}/clusterrolebindings"), nobody, 409),
+        (format!("POST {roles}"), named("her-own"), 201),
+    ] {
+        assert_eq!(eu.by("nina", &line, &object).await.status, status, "{line}: {object}");
+    }
+    eu.grant_role(ACME, "nina", &role("changer", "update", group, "clusterroles")).await;
+    eu.by("nina", &format!("POST {roles}"), &named("admin")).await.expect(403);
+    eu.by("nina", &format!("POST {roles}"), &named("system:node")).await.expect(201);
+    eu.by("alice", &format!("POST {roles}"), &named("view")).await.expect(201);
+}
