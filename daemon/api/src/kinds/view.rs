@@ -15,6 +15,8 @@ use bytes::Bytes;
 use hanse_schema::kind::{Custom, Kind};
 use hanse_schema::structural;
 use hanse_store::object::{Object, begin_with_version};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::http::piece::Piece;
@@ -77,7 +79,17 @@ impl View {
                 self.is_stored_version(custom)
                     && object.revision() > self.found.since
                     && object.begins_with_version(&custom.storage_version)
+                    && !lacks_default_status(custom, object)
             }
+        }
+    }
+
+    /// Fills in the defaults that a write has dropped or not reached, as that of `status` in a creation. kube-apiserver does this
+    /// when it reads an object; here the stored bytes are served as they are. [`View::to_stored`] does it for other versions.
+    pub(crate) fn complete(&self, value: &mut Value) {
+        if let Some(custom) = self.found.kind.custom().filter(|custom| self.is_stored_version(custom)) {
+            // As in a read, a default that does not fit is left out.
+            structural::default::apply(value, &custom.schema).unwrap_or_default();
         }
     }
 
@@ -181,6 +193,16 @@ impl View {
         restore_in_own_version(custom, &mut value);
         Ok(value)
     }
+}
+
+/// Whether the schema has a default for `status`, and the object has no `status`. Older daemons store new objects so.
+fn lacks_default_status(custom: &Custom, object: &Object) -> bool {
+    #[derive(Deserialize)]
+    struct Top {
+        status: Option<IgnoredAny>,
+    }
+    custom.schema.properties.get("status").is_some_and(|status| status.default.is_some())
+        && !serde_json::from_slice(&object.text()).is_ok_and(|top: Top| top.status.is_some())
 }
 
 /// Brings an object into the form of the schema that its own version has, whether that is served or not.

@@ -185,6 +185,7 @@ impl<'a> Write<'a> {
         call.admission.settle(call, &mut operation.object);
         export::write::settle(call, (&mut operation.object, &operation.old), &mut settled, warnings).await?;
         warnings.extend(validate::warnings(call.kind, &operation.object, old_of(&operation.old)));
+        call.view.complete(&mut operation.object);
         Ok(settled)
     }
 

@@ -390,3 +390,31 @@ async fn a_field_that_a_webhook_moves_selects_what_is_deleted() {
     region.delete(&format!("{v2}?fieldSelector=spec.address!=x")).await.expect(200);
     assert_eq!(names(&region, V1).await, ["a"]);
 }
+
+#[tokio::test]
+async fn defaults_that_a_write_drops_or_does_not_reach_are_served() {
+    let (region, mut definition) = (region(), definition("v1"));
+    for version in definition["spec"]["versions"].as_array_mut().unwrap() {
+        let fields = &mut version["schema"]["openAPIV3Schema"]["properties"];
+        fields["status"]["default"] = json!({"replicas": 9});
+        fields["spec"]["properties"]["text"]["default"] = "hello".into();
+    }
+    region.post(DEFINITIONS, &definition).await.expect(201);
+    let (mut sent, default) = (crontab("v1", "a"), json!({"replicas": 9}));
+    sent["status"] = json!({"replicas": 7});
+    for query in ["?dryRun=All", ""] {
+        assert_eq!(region.post(&format!("{V1}{query}"), &sent).await.expect(201)["status"], default);
+    }
+    let as_apply = [("content-type", "application/apply-patch+yaml")];
+    let bare = json!({"apiVersion": "example.com/v1", "kind": "CronTab", "metadata": {"name": "b"}});
+    region.send(&format!("PATCH {V1}/b?fieldManager=m"), &as_apply, bare.to_string()).await.expect(201);
+    region.merge(&format!("{V1}/b/scale"), &json!({"spec": {"replicas": 2}})).await.expect(200);
+    assert_eq!(region.get(&format!("{V1}/b")).await.expect(200)["spec"], json!({"replicas": 2, "text": "hello"}));
+
+    let mut old = crontab("v1", "c");
+    old["metadata"] = json!({"name": "c", "namespace": "default", "uid": "c"});
+    let key = Key::new("crontabs.example.com", &ClusterId::new("root").unwrap(), "default", "c").unwrap();
+    apply(&region.home, vec![Operation::Put(key, hanse_store::object::Draft::of(&old).unwrap())]);
+    let list = region.get(V1).await.expect(200);
+    assert_eq!(list["items"].as_array().unwrap().iter().map(|item| &item["status"]).collect::<Vec<_>>(), [&default; 3]);
+}
