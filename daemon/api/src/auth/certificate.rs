@@ -47,8 +47,9 @@ pub(super) fn verify(authorities: &dyn ClientCertVerifier, chain: &[Vec<u8>], no
     Some(Verified { user: Arc::new(user_of(leaf.subject())?), valid_s: validity(chain), signer: None })
 }
 
+/// Of several common names the last one counts, as in Go's `pkix.Name`.
 fn user_of(subject: &X509Name<'_>) -> Option<User> {
-    let name = subject.iter_common_name().next()?.as_str().ok().filter(|name| !name.is_empty())?;
+    let name = subject.iter_common_name().last()?.as_str().ok().filter(|name| !name.is_empty())?;
     let groups = subject.iter_organization().filter_map(|group| group.as_str().ok()).map(str::to_owned);
     Some(external::user(name, "", groups))
 }

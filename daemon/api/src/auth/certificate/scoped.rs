@@ -32,9 +32,12 @@ pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Rang
     proof.or(Err("the request must be signed by its own key: RSA of 2048 bits or more, P-256, P-384 or Ed25519"))?;
     let info = &request.certification_request_info;
     let user = user_of(&info.subject).ok_or("the subject must have a common name, which is the user's name")?;
-    let is_reserved = |name: &&str| *name == MASTERS || RESERVED.iter().any(|prefix| name.starts_with(prefix));
+    // An approver is shown one name only.
+    if info.subject.iter_common_name().count() > 1 {
+        return Err("the subject has several common names: write only the user's name".to_owned());
+    }
     let groups = info.subject.iter_organization().filter_map(|group| group.as_str().ok());
-    if let Some(name) = groups.chain([&*user.name]).find(is_reserved) {
+    if let Some(name) = groups.chain([&*user.name]).find(|name| is_reserved(name)) {
         return Err(format!("{name:?} is reserved for the platform: remove it from the subject"));
     }
     let serial = Sha256::new().chain_update(&pem.contents).chain_update(format!("{cluster} {valid_s:?}")).finalize();
@@ -90,9 +93,14 @@ pub(in crate::auth) fn verify(
         .flatten()
         .flat_map(|keys| keys.all())
         .find(|key| key.has_signed_certificate(leaf.tbs_certificate.as_ref(), &leaf.signature_value.data))?;
-    let mut user = user_of(leaf.subject())?;
+    // A certificate with several common names may still be valid, and only its first name was checked when it was issued.
+    let mut user = user_of(leaf.subject()).filter(|user| !is_reserved(&user.name))?;
     user.extra.insert(SCOPES.to_owned(), vec![format!("cluster:{cluster}")]);
     Some(Verified { user: Arc::new(user), valid_s, signer: Some((cluster, key.id.clone())) })
+}
+
+fn is_reserved(name: &str) -> bool {
+    name == MASTERS || RESERVED.iter().any(|prefix| name.starts_with(prefix))
 }
 
 pub(super) fn issuer_name() -> Vec<u8> {
@@ -201,5 +209,17 @@ mod tests {
             changed[at] ^= 1;
             assert!(issued(&own, &changed).is_err(), "byte {at}");
         }
+    }
+
+    #[test]
+    fn of_two_common_names_the_last_counts_and_a_request_with_two_fails() {
+        let mut params = rcgen::CertificateParams::default();
+        params.distinguished_name.push(rcgen::DnType::CommonName, "Users");
+        params.distinguished_name.push(rcgen::DnType::CustomDnType(COMMON_NAME.to_vec()), "alice");
+        let key = rcgen::KeyPair::generate().unwrap();
+        let certificate = params.self_signed(&key).unwrap();
+        assert_eq!(user_of(X509Certificate::from_der(certificate.der()).unwrap().1.subject()).unwrap().name, "alice");
+        let request = params.serialize_request(&key).unwrap();
+        assert!(issued(&issuer(), request.der()).unwrap_err().contains("several common names"));
     }
 }
