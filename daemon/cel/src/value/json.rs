@@ -7,7 +7,7 @@ use serde_json::{Map as JsonMap, Number, Value as Json};
 
 use super::list::List;
 use super::map::{Key, Map};
-use super::shape::{DYN, DYN_LIST, Shape};
+use super::shape::{CLAIM_LIST, DYN, DYN_LIST, Shape};
 use super::time::{Duration, Timestamp};
 use super::{Text, Value};
 use crate::budget::EvalError;
@@ -49,7 +49,10 @@ impl<'a> Value<'a> {
 
     pub(crate) fn read(json: &'a Json, shape: &'a Shape) -> Result<Self, EvalError> {
         match (shape, json) {
-            (Shape::Dyn, _) => Ok(Self::from_dyn(json)),
+            (Shape::Claim, Json::Number(_)) => Self::read(json, &Shape::Double),
+            (Shape::Claim, Json::Array(elements)) => Ok(Self::List(List::Json(elements, &CLAIM_LIST))),
+            (Shape::Claim, Json::Object(object)) => Ok(Self::Map(Map::Json(object, shape))),
+            (Shape::Dyn | Shape::Claim, _) => Ok(Self::from_dyn(json)),
             (_, Json::Null) => Ok(Self::Null),
             (Shape::Bool, Json::Bool(value)) => Ok(Self::Bool(*value)),
             (Shape::Int, Json::Number(number)) => number.as_i64().map(Self::Int).ok_or_else(|| misfit("int", json)),

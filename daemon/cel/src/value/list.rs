@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 use super::Value;
-use super::shape::{DYN_LIST, ListFlavour, ListShape};
+use super::shape::{DYN_LIST, ListFlavour, ListShape, Shape};
 use crate::budget::{EvalError, Meter};
 
 /// Lists up to this length are copied when they are joined.
@@ -84,7 +84,7 @@ impl<'a> List<'a> {
         match self {
             Self::Owned(_) | Self::Joined(_) => false,
             Self::Flavoured(..) => true,
-            Self::Json(_, shape) => !std::ptr::eq(*shape, &raw const DYN_LIST),
+            Self::Json(_, shape) => !std::ptr::eq(*shape, &raw const DYN_LIST) && shape.element != Shape::Claim,
         }
     }
 

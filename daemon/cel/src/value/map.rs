@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Map as JsonMap, Value as Json};
 
-use super::escape::reserved;
+use super::escape::{reserved, unescape};
 use super::shape::{DYN, ObjectShape, Shape};
 use super::{Text, Value};
 use crate::budget::{EvalError, Meter};
@@ -80,6 +80,9 @@ impl<'a> Map<'a> {
     pub fn field(&self, name: &str) -> Result<Option<Value<'a>>, EvalError> {
         match self {
             Self::Owned(entries) => Ok(entries.get(&Key::String(Text::Shared(name.into()))).cloned()),
+            Self::Json(object, shape @ Shape::Claim) => {
+                object.get(unescape(name).as_deref().unwrap_or(name)).map(|json| Value::read(json, shape)).transpose()
+            }
             Self::Json(object, shape) => object.get(name).map(|json| Value::read(json, shape)).transpose(),
             Self::Object(object, shape) => {
                 // Words that the grammar keeps for itself can be selected as they are, too.
@@ -97,7 +100,7 @@ impl<'a> Map<'a> {
     /// Whether it was read by a schema; such maps are only compared with maps.
     pub(crate) fn has_schema(&self) -> bool {
         match self {
-            Self::Owned(_) | Self::Struct(_) => false,
+            Self::Owned(_) | Self::Struct(_) | Self::Json(_, Shape::Claim) => false,
             Self::Object(..) => true,
             Self::Json(_, shape) => !std::ptr::eq(*shape, &raw const DYN),
         }

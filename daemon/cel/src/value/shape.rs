@@ -13,6 +13,9 @@ pub enum Shape {
     /// unknown fields.
     #[default]
     Dyn,
+    /// As Kubernetes reads a claim of a token: by what the JSON is, but every number is a `double`, and a key is looked up by the
+    /// name that its escaped form stands for.
+    Claim,
     /// `bool`
     Bool,
     /// `int`
@@ -122,3 +125,5 @@ impl Shape {
 pub(crate) static DYN_LIST: ListShape = ListShape { element: Shape::Dyn, flavour: ListFlavour::Atomic };
 /// Values of objects without a schema.
 pub(crate) static DYN: Shape = Shape::Dyn;
+/// Arrays in claims.
+pub(crate) static CLAIM_LIST: ListShape = ListShape { element: Shape::Claim, flavour: ListFlavour::Atomic };

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hanse_cel::budget::Budget;
+use hanse_cel::budget::{Budget, EvalError};
 use hanse_cel::environment::Environment;
 use hanse_cel::name::dns_subdomain;
 use hanse_cel::program::Program;
 use hanse_cel::ty::{FieldType, ObjectType, Type};
+use hanse_cel::value::Value as CelValue;
+use hanse_cel::value::map::{Key, Map};
+use hanse_cel::value::shape::Shape;
 use serde_json::{Value, json};
 
 use super::spec;
@@ -71,6 +74,7 @@ impl Mapping {
 
     pub(super) fn user(&self, claims: &Value) -> Result<User, String> {
         let budget = &mut Budget::new(TOKEN_COST_MAX);
+        self.groups.iter().try_for_each(|groups| groups.expect_in_token(claims))?;
         self.claim_rules.iter().try_for_each(|rule| rule.check(claims, budget))?;
         let is_email = matches!(&self.username.origin, Origin::Claim(claim) if claim == "email");
         if is_email && claims.get("email_verified").is_some_and(|verified| *verified != true) {
@@ -119,13 +123,28 @@ impl Source {
         Ok(Self { field, prefix: String::new(), origin: Origin::Expression(program) })
     }
 
+    /// Refuses a claim that the token only refers to (OpenID Connect Core, 5.6.2). Without it, a rule about its values would pass.
+    fn expect_in_token(&self, claims: &Value) -> Result<(), String> {
+        let (Origin::Claim(name), names) = (&self.origin, &claims["_claim_names"]) else { return Ok(()) };
+        if claims.get(name).is_some()
+            || names.is_null()
+            || names.as_object().is_some_and(|names| !names.contains_key(name))
+        {
+            return Ok(());
+        }
+        Err(format!(
+            "{}: the claim {name} is distributed, which is not supported: let the issuer put it into the token",
+            self.field
+        ))
+    }
+
     /// Each environment has one variable, which is the input.
     fn value(&self, input: &Value, budget: &mut Budget) -> Result<Value, String> {
         match &self.origin {
             Origin::Claim(name) => Ok(input[name].clone()),
             Origin::Expression(program) => {
-                let variable =
-                    |name: &str| matches!(name, "claims" | "user").then(|| hanse_cel::value::Value::from_dyn(input));
+                let input = variable_of(input).map_err(|error| format!("{}: {error}", self.field))?;
+                let variable = |name: &str| matches!(name, "claims" | "user").then(|| input.clone());
                 let value = program.evaluate(&variable, budget).and_then(|value| value.to_json());
                 value.map_err(|error| format!("{}: {error}", self.field))
             }
@@ -172,6 +191,15 @@ impl Rule {
             Err(format!("{} failed: {}", self.source.field, self.message))
         }
     }
+}
+
+/// The claims or the user as expressions see them. As upstream, the names of the first level are not unescaped.
+fn variable_of(input: &Value) -> Result<CelValue<'_>, EvalError> {
+    let mut entries = Vec::new();
+    for (name, json) in input.as_object().into_iter().flatten() {
+        entries.extend(Key::of(&CelValue::str(name)).zip(Some(CelValue::from_json(json, &Shape::Claim)?)));
+    }
+    Ok(CelValue::Map(Map::new(entries)))
 }
 
 /// Reads null, a string, or a list of strings.

@@ -134,6 +134,42 @@ async fn claims_become_a_user_or_a_reason() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rules_refuse_what_they_refuse_in_kubernetes() {
+    const RULES: &str = r#"
+apiVersion: apiserver.config.k8s.io/v1
+kind: AuthenticationConfiguration
+jwt:
+- issuer: {url: "https://a.test", audiences: [hanse]}
+  claimValidationRules:
+  - {expression: "claims.exp <= claims.?iat.orValue(claims.exp) + 86400.0", message: too long}
+  - {expression: "!claims.?acme.?is__dash__locked.orValue(false)", message: locked}
+  - {expression: "!has(claims.list) || !has(claims.list[0].a__slash__b)", message: listed}
+  - {expression: "claims.?tries.orValue(0.0) / 2.0 < 1.5", message: tries}
+  claimMappings: {username: {claim: sub, prefix: ""}, groups: {claim: groups, prefix: ""}}
+  userValidationRules:
+  - expression: "!('JTI=bad' in user.extra.?authentication__dot__kubernetes__dot__io__slash__credential__dash__id.orValue([]))"
+    message: revoked
+"#;
+    let provider = Provider::new();
+    let file = provider.parse(RULES).unwrap();
+    for (changes, why) in [
+        (json!({"jti": "bad"}), "revoked"),
+        (json!({"jti": "good", "iat": NOW_S, "tries": 2, "acme": {"is-locked": false}}), ""),
+        (json!({"iat": 1}), "too long"),
+        (json!({"acme": {"is-locked": true}}), "locked"),
+        (json!({"list": [{"a/b": 1}]}), "listed"),
+        (json!({"tries": 3}), "tries"),
+        (json!({"_claim_names": {"groups": "src1"}}), "distributed"),
+        (json!({"_claim_names": "groups"}), "distributed"),
+        (json!({"_claim_names": {"groups": "src1"}, "groups": ["dev"]}), ""),
+        (json!({"_claim_names": {"address": "src1"}, "_claim_sources": {}}), ""),
+    ] {
+        let refused = refusal(&file, &provider.token("ES256", &changes), 0).await;
+        assert!(refused.contains(why) && refused.is_empty() == why.is_empty(), "{changes}: {refused}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn keys_follow_the_issuer_and_outlast_its_absence() {
     let provider = Provider::new();
     let file = provider.parse(FILE).unwrap();
