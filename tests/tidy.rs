@@ -197,6 +197,39 @@ fn files_are_small_enough_to_be_read() -> Result<()> {
     Ok(())
 }
 
+/// Users may write every label and annotation that is not listed.
+#[test]
+fn every_key_of_kcps_domains_that_the_daemon_uses_is_listed() -> Result<()> {
+    /// API versions, finalizers, and keys of a user's `extra`.
+    const NO_METADATA: [&str; 5] = [
+        "/v1alpha",
+        "-finalizer",
+        "core.kcp.io/logicalcluster",
+        "authentication.kcp.io/",
+        "authorization.kcp.io/warrant",
+    ];
+    let (lists, mut found) =
+        (fs::read_to_string(project().join("daemon/api/src/admission/reserved_keys.rs"))?, Vec::new());
+    sources(&project().join("daemon"), &mut found)?;
+    for path in found
+        .iter()
+        .filter(|path| !path.iter().any(|part| part == "tests") && !path.to_string_lossy().ends_with("_test.rs"))
+    {
+        let text = fs::read_to_string(path)?;
+        for key in text.lines().take(lines_of_code(&text)).flat_map(|line| line.split('"').skip(1).step_by(2)) {
+            let Some((domain, name)) = key.split_once('/') else { continue };
+            let is_key = domain.ends_with("kcp.io") && !name.is_empty() && !key.contains([' ', '{']);
+            let is_listed = lists.contains(&format!("\"{key}\"")) || lists.contains(&format!("\"{domain}/\""));
+            ensure!(
+                !is_key || is_listed || NO_METADATA.iter().any(|other| key.contains(other)),
+                "{} uses {key}: add it to reserved_keys.rs",
+                path.display()
+            );
+        }
+    }
+    Ok(())
+}
+
 #[test]
 fn paths_that_documents_name_exist() -> Result<()> {
     for document in ["README.md", "ARCHITECTURE.md"] {

@@ -22,6 +22,7 @@ mod permission;
 mod policy;
 pub(crate) mod quota;
 mod reinvocation;
+pub(crate) mod reserved_keys;
 pub(crate) mod review;
 mod version;
 mod warnings;

@@ -1,7 +1,6 @@
 //! What may be written, beyond what an object's kind says: the life of namespaces and logical clusters, metadata that kcp
 //! reserves, and kinds that the system writes itself.
 
-use hanse_schema::export::conversion::PRESERVED;
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
@@ -9,14 +8,11 @@ use hanse_store::txn::{Exceeded, Precondition, Refusal};
 use serde_json::{Map, Value};
 
 use crate::admission::kcp_rules;
+use crate::admission::reserved_keys::{IDLE_ANNOTATIONS, is_reserved};
 use crate::auth::user::User;
 use crate::context::Context;
 use crate::http::status::{Cause, Failure, Subject};
-use crate::kinds::binding::EXPORT_LABEL;
 use crate::kinds::definitions::{DEFINITIONS, definition_of, is_definition};
-use crate::kinds::logical_cluster::{BYTES_MAX, INACTIVE, OBJECTS_MAX};
-use crate::kinds::shard::CORDON;
-use crate::kinds::stored_object::CLUSTER_ANNOTATION;
 
 /// Where namespaces are stored.
 pub(crate) const NAMESPACES: &str = "namespaces";
@@ -172,7 +168,7 @@ pub(crate) fn may_change(context: &Context<'_>, object: &Value, old: Option<&Val
     may_change_metadata(context.user, object, old).map_err(|why| Failure::forbidden(subject(), why))
 }
 
-/// kcp's admission plugin ReservedMetadata, with the domain of the key taken for what decides. An annotation that would do
+/// kcp's admission plugin ReservedMetadata, for the keys of [`reserved_keys`](super::reserved_keys). An annotation that would do
 /// something in kcp, and does nothing here, is refused to everybody: who sets it counts on it.
 fn may_change_metadata(user: &User, object: &Value, old: Option<&Value>) -> Result<(), String> {
     let quote = hanse_schema::cause::quote;
@@ -204,40 +200,6 @@ fn changed<'a>(
     let mut keys = new.into_iter().chain(old).flat_map(|map| map.keys()).map(String::as_str).filter(|key| which(key));
     keys.find(|key| new.and_then(|map| map.get(*key)) != old.and_then(|map| map.get(*key)))
 }
-
-/// Whether the key of a label or an annotation is in one of kcp's domains.
-pub(crate) fn is_kcp_key(key: &str) -> bool {
-    key.split_once('/').is_some_and(|(domain, _)| domain == "kcp.io" || domain.ends_with(".kcp.io"))
-}
-
-pub(crate) fn is_reserved(user: &User, key: &str) -> bool {
-    let Some((domain, _)) = key.split_once('/') else { return false };
-    // kcp's operator marks what it manages.
-    if domain == "operator.kcp.io" || OF_ADMINISTRATORS.contains(&key) {
-        return !user.is_administrator();
-    }
-    is_kcp_key(key) && !OPEN_DOMAINS.contains(&domain) && !OPEN_KEYS.contains(&key) && !IDLE_ANNOTATIONS.contains(&key)
-}
-
-/// Keys that administrators may set, and no tenant.
-const OF_ADMINISTRATORS: [&str; 5] = [CORDON, INACTIVE[0], INACTIVE[1], OBJECTS_MAX, BYTES_MAX];
-/// Keys of kcp's that users may set.
-const OPEN_KEYS: [&str; 7] = [
-    // Set by this server on every write, whatever the client sends.
-    CLUSTER_ANNOTATION,
-    EXPORT_LABEL,
-    "experimental.tenancy.kcp.io/owner",
-    "authorization.kcp.io/required-groups",
-    "kcp.io/path",
-    "experimental.tenancy.kcp.io/is-mount",
-    "apiexports.apis.kcp.io/skip-endpointslice",
-];
-/// Domains of kcp's in which users may set any key: labels of claimed objects, what providers tell their users, and what another
-/// version of an object cannot hold.
-const OPEN_DOMAINS: [&str; 4] =
-    [PRESERVED, "claimed.internal.apis.kcp.io", "extra.apis.kcp.io", "apis.v1alpha2.kcp.io"];
-/// Annotations of kcp's that do nothing here. They may be taken away where they stand.
-const IDLE_ANNOTATIONS: [&str; 1] = ["experimental.quota.kcp.io/cluster-scoped"];
 
 /// Whether the kind is v1 Namespace.
 pub(crate) fn is_namespace(kind: &Kind) -> bool {
@@ -290,8 +252,26 @@ mod tests {
         }
         let label = |key: &str| json!({"metadata": {"labels": {key: "x"}}});
         assert!(may("system:kcp:admin", &label("tenancy.kcp.io/phase"), None).unwrap_err().contains("label"));
-        assert!(may("system:kcp:admin", &label("operator.kcp.io/x"), None).is_ok());
-        assert!(may("team", &label("operator.kcp.io/x"), None).is_err());
+        assert!(may("system:kcp:admin", &label("core.kcp.io/inactive"), None).is_ok());
+        assert!(may("team", &label("core.kcp.io/inactive"), None).is_err());
+    }
+
+    #[test]
+    fn keys_in_kcps_domains_that_no_server_uses_are_the_users() {
+        for (key, is_users) in [
+            ("kcp.io/quickstart", true),
+            ("syncagent.kcp.io/agent-name", true),
+            ("internal.kcp.io/mine", true),
+            ("operator.kcp.io/x", true),
+            ("internal.kcp.io/replicate", false),
+            ("internal.tenancy.kcp.io/type-cluster", false),
+            ("initializer.internal.kcp.io/0123", false),
+            ("apis.kcp.io/identity", false),
+        ] {
+            for map in ["labels", "annotations"] {
+                assert_eq!(may("team", &json!({"metadata": {map: {key: "x"}}}), None).is_ok(), is_users, "{key}");
+            }
+        }
     }
 
     #[test]

@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 use super::row_write::RowWrite;
 use super::{Sender, content};
 use crate::admission::Admission;
-use crate::admission::write_rules::is_kcp_key;
+use crate::admission::reserved_keys::is_system_key;
 use crate::auth::user::User;
 use crate::context::Context;
 use crate::context::refusal_warnings::RefusalWarnings;
@@ -43,7 +43,7 @@ pub(super) async fn admit(
     let mut new =
         json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": {"name": name}, "spec": {}});
     for map in MAPS {
-        let entries: Map<_, _> = entries(object, map).filter(|(key, _)| !is_kcp_key(key)).collect();
+        let entries: Map<_, _> = entries(object, map).filter(|(key, _)| !is_system_key(key)).collect();
         if !entries.is_empty() {
             new["metadata"][map] = entries.into();
         }
@@ -58,8 +58,9 @@ pub(super) async fn admit(
     let wanted = Wanted { object: new, managed: true, warnings: Vec::new() };
     let (admitted, warnings) = RowWrite::begin((&below, sender, options), None, wanted).await?.finish().await?;
     for map in MAPS {
-        let of_system = entries(object, map).filter(|(key, _)| is_kcp_key(key));
-        let mut all: Map<_, _> = of_system.chain(entries(&admitted, map).filter(|(key, _)| !is_kcp_key(key))).collect();
+        let of_system = entries(object, map).filter(|(key, _)| is_system_key(key));
+        let mut all: Map<_, _> =
+            of_system.chain(entries(&admitted, map).filter(|(key, _)| !is_system_key(key))).collect();
         all.sort_keys();
         if let Some(metadata) = metadata::of_mut(object) {
             metadata::set_field(metadata, map, all.into());

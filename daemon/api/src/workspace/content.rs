@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use super::types::Inherited;
 use crate::access::identity::global_name;
 use crate::access::rule::RBAC;
-use crate::admission::write_rules::is_reserved;
+use crate::admission::reserved_keys::is_reserved;
 use crate::auth::user::User;
 use crate::http::lifecycle::STAGES;
 use crate::http::status::Failure;

@@ -62,9 +62,9 @@ async fn what_cannot_be_created_is_refused_in_upstreams_words() {
         ),
         (
             MAPS,
-            with(json!({"name": "b", "annotations": {"core.kcp.io/x": "1"}})),
+            with(json!({"name": "b", "annotations": {"core.kcp.io/shard": "1"}})),
             403,
-            r#"configmaps "b" is forbidden: modification of reserved annotation: "core.kcp.io/x""#,
+            r#"configmaps "b" is forbidden: modification of reserved annotation: "core.kcp.io/shard""#,
         ),
     ];
     for (path, body, status, message) in table {
