@@ -42,7 +42,15 @@ pub fn create(kind: &Kind, object: &Value) -> Vec<Cause> {
     let mut causes = Vec::new();
     metadata::validate(kind, object, &mut causes);
     (kind.rules.validate)(object, &mut causes);
+    new_names(kind, object, &Value::Null, &mut causes);
     causes
+}
+
+/// Rules that hold only for what the stored object does not have yet.
+fn new_names(kind: &Kind, object: &Value, old: &Value, causes: &mut Vec<Cause>) {
+    if kind.group == crate::export::GROUP && (kind.kind == "APIExport" || kind.kind == "APIBinding") {
+        crate::export::validate::resource_names(object, old, causes);
+    }
 }
 
 /// What is wrong with a changed object, after [`crate::default::for_update`].
@@ -57,6 +65,7 @@ pub fn update(kind: &Kind, part: Part, object: &Value, old: &Value) -> Vec<Cause
     let mut causes = Vec::new();
     metadata::validate_update(object, old, &mut causes);
     (kind.rules.validate_update)(object, old, part, &mut causes);
+    new_names(kind, object, old, &mut causes);
     // What is wrong with a changed definition is not what is wrong with a new one: some of it may stay.
     if part == Part::Object && kind.kind != "CustomResourceDefinition" {
         let mut again = Vec::new();

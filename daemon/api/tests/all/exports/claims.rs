@@ -203,3 +203,25 @@ async fn an_unknown_verb_in_a_claim_gets_a_warning() {
     let warned = all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &patch).await;
     assert!(warned.status == 200 && warned.header("warning").contains("reed"), "{warned:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_names_a_resource_and_a_group_by_valid_names() {
+    let all = offered(&Value::Null).await;
+    for (group, resource) in
+        [("", "all"), ("", "a; touch x"), ("", "a\nb"), ("", "*"), ("", "roles.rbac"), ("a b", "boats")]
+    {
+        let mut claim = decided(resource, "get", "Accepted");
+        claim["group"] = group.into();
+        let mut binding = binding_of("boats");
+        binding["spec"]["permissionClaims"] = json!([claim]);
+        all[1].post(&format!("{GLOBEX}{BINDINGS}"), &binding).await.expect(422);
+        for (version, claim) in [("v1alpha1", json!({"all": true})), ("v1alpha2", json!({"verbs": ["get"]}))] {
+            let mut export = json!({"metadata": {"name": "x"}, "spec": {"permissionClaims": [claim]}});
+            export["spec"]["permissionClaims"][0]["group"] = group.into();
+            export["spec"]["permissionClaims"][0]["resource"] = resource.into();
+            let exports = format!("{ACME}/apis/apis.kcp.io/{version}/apiexports");
+            assert!(all[0].post(&exports, &export).await.failure(422).contains("spec.permissionClaims[0]."));
+            all[0].merge(&format!("{exports}/boats"), &json!({"spec": export["spec"]})).await.expect(422);
+        }
+    }
+}
