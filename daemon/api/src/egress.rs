@@ -31,7 +31,7 @@ use hanse_base::id::ClusterId;
 use hanse_base::net::BoxFuture;
 use hanse_metrics::exposition::Exposition;
 use http::Method;
-use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, HOST, USER_AGENT};
+use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use rustls::ClientConfig;
@@ -40,7 +40,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use crate::egress::address::AddressRules;
-use crate::egress::connect::Sender;
+use crate::egress::connect::{SendError, Sender};
 use crate::egress::endpoint::{Endpoint, Trust};
 use crate::egress::metrics::Metrics;
 use crate::egress::pool::Pool;
@@ -256,20 +256,27 @@ impl HttpsEgress {
     async fn attempt(&self, method: Method, call: &Post) -> Result<Bytes, Fault> {
         let endpoint = &*call.endpoint;
         let destination = endpoint.destination();
-        let mut unsent = request(method, call)?;
-        // A connection that was kept may have been closed by the other side meanwhile; then nothing was sent on it.
-        while let Some(mut sender) = self.pool.take(&destination) {
-            match sender.send(unsent).await {
+        let mut connections = 0;
+        loop {
+            let mut sender = match self.pool.take(&destination) {
+                Some(sender) => sender,
+                None => {
+                    let tls = self.tls(endpoint.trust()).await?;
+                    let sender = connect::connect(endpoint, tls, &self.rules, self).await?;
+                    self.pool.share(&destination, &sender);
+                    connections += 1;
+                    sender
+                }
+            };
+            match sender.send(request(method.clone(), call)?).await {
                 Ok(answer) => return self.finish(sender, answer, call).await,
-                Err((_, Some(request))) => unsent = request,
-                Err((fault, None)) => return Err(fault),
+                // The other side has closed the connection, or is about to: nginx does after 1,000 requests.
+                Err(SendError::Unprocessed(_)) if connections < CONNECTIONS_PER_CALL_MAX => {
+                    self.pool.forget_shared(&destination)
+                }
+                Err(SendError::Unprocessed(fault) | SendError::Unknown(fault)) => return Err(fault),
             }
         }
-        let tls = self.tls(endpoint.trust()).await?;
-        let mut sender = connect::connect(endpoint, tls, &self.rules, self).await?;
-        self.pool.share(&destination, &sender);
-        let answer = sender.send(unsent).await.map_err(|(fault, _)| fault)?;
-        self.finish(sender, answer, call).await
     }
 
     /// Reads the answer, and keeps the connection when all of it was read.
@@ -334,7 +341,6 @@ fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fa
     let request = request
         .method(method)
         .uri(call.url())
-        .header(HOST, call.endpoint.authority())
         .header(ACCEPT, "application/json, */*")
         .header(CONTENT_TYPE, "application/json")
         .header(CONTENT_LENGTH, call.body.len())
@@ -347,6 +353,8 @@ fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fa
 pub const EGRESS_ANSWER_BYTES_MAX: usize = 3 * 1024 * 1024;
 /// The longest patience that a caller can have: that of conversion, and the most that a webhook's `timeoutSeconds` can be.
 pub const EGRESS_PATIENCE_MAX: Duration = Duration::from_secs(30);
+/// New connections that one call opens, while the other side closes them without processing its request.
+const CONNECTIONS_PER_CALL_MAX: usize = 3;
 /// How long a call of a [`Caller`] may take.
 const CALLER_PATIENCE: Duration = Duration::from_secs(10);
 /// Calls at work at once. Above it a call waits as long as its patience lasts; so with the next two.

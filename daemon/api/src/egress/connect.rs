@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::Uri;
+use http::header::HOST;
+use http::{HeaderValue, Uri};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
@@ -28,37 +29,39 @@ pub(crate) enum Sender {
 
 type Request = http::Request<Full<Bytes>>;
 
+/// Why a request has no response.
+pub(crate) enum SendError {
+    /// The other side has not processed it, so it may be sent again.
+    Unprocessed(Fault),
+    /// It may have.
+    Unknown(Fault),
+}
+
 impl Sender {
     /// Sends a request and waits for the head of its answer.
     ///
     /// # Errors
-    /// With the request, when nothing of it was sent.
-    pub(crate) async fn send(
-        &mut self,
-        mut request: Request,
-    ) -> Result<http::Response<Incoming>, (Fault, Option<Request>)> {
+    /// See [`SendError`].
+    pub(crate) async fn send(&mut self, mut request: Request) -> Result<http::Response<Incoming>, SendError> {
         let ready = match self {
             Self::Http1(sender) => sender.ready().await,
             Self::Http2(sender) => sender.ready().await,
         };
-        if let Err(error) = ready {
-            return Err((broken(&error), Some(request)));
-        }
+        ready.map_err(|error| SendError::Unprocessed(broken(&error)))?;
         let url = request.uri().clone();
         let answer = match self {
             Self::Http1(sender) => {
+                // HTTP/2 has `:authority` in its place, and nginx refuses a request with both.
+                let host = url.authority().and_then(|authority| HeaderValue::from_str(authority.as_str()).ok());
+                request.headers_mut().extend(host.map(|host| (HOST, host)));
                 *request.uri_mut() = origin_form(&url);
                 sender.try_send_request(request).await
             }
             Self::Http2(sender) => sender.try_send_request(request).await,
         };
-        answer.map_err(|mut error| {
-            // The next connection may be one of the other protocol.
-            let request = error.take_message().map(|mut request| {
-                *request.uri_mut() = url;
-                request
-            });
-            (broken(error.error()), request)
+        answer.map_err(|mut error| match error.take_message().is_some() || is_turned_away(error.error()) {
+            true => SendError::Unprocessed(broken(error.error())),
+            false => SendError::Unknown(broken(error.error())),
         })
     }
 
@@ -83,6 +86,16 @@ impl Sender {
 /// servers that route by the target as it came do not find it.
 fn origin_form(url: &Uri) -> Uri {
     url.path_and_query().cloned().map_or_else(|| Uri::from_static("/"), Uri::from)
+}
+
+/// Whether a server of HTTP/2 says that it has not begun with the request (RFC 9113, 8.7). h2 ends only those streams with the
+/// error of an orderly GOAWAY that lie behind its last stream.
+fn is_turned_away(error: &hyper::Error) -> bool {
+    let cause = std::error::Error::source(error).and_then(|cause| cause.downcast_ref::<h2::Error>());
+    cause.is_some_and(|cause| {
+        let unprocessed = if cause.is_go_away() { h2::Reason::NO_ERROR } else { h2::Reason::REFUSED_STREAM };
+        cause.is_remote() && cause.reason() == Some(unprocessed)
+    })
 }
 
 fn broken(error: &hyper::Error) -> Fault {

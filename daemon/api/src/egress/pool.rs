@@ -42,6 +42,11 @@ impl Pool {
         }
     }
 
+    /// Gives out no shared connection to the destination any more. Calls that use one go on.
+    pub(crate) fn forget_shared(&self, destination: &Destination) {
+        self.idle().retain(|entry| entry.destination != *destination || entry.sender.shared().is_none());
+    }
+
     /// Keeps a connection whose last answer was read whole.
     pub(crate) fn give_back(&self, destination: Destination, sender: Sender) {
         if sender.shared().is_none() && !sender.is_closed() {

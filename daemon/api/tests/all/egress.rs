@@ -1,6 +1,7 @@
 //! The way out: who may be called, what is verified, and that nothing takes longer or more than it may.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use hanse_api::egress::{EGRESS_ANSWER_BYTES_MAX, Egress, EgressError, Fault, Htt
 use hanse_base::id::ClusterId;
 use tokio::net::TcpListener;
 
-use crate::hook::{Answering, Certificate, Hook, Replied};
+use crate::hook::{Answering, Certificate, Hook, REFUSED_STREAM, Replied};
 
 fn local() -> HttpsEgress {
     HttpsEgress::new(AddressRules::default().with_loopback())
@@ -50,6 +51,16 @@ async fn a_webhook_is_called_on_a_kept_connection_in_either_protocol() {
 }
 
 #[tokio::test]
+async fn a_request_names_its_host_once_in_either_protocol() {
+    for h2 in [false, true] {
+        let hook = Hook::start(Certificate::Server, h2, answering(|| (200, Vec::new(), Bytes::from("yes")))).await;
+        let (egress, call) = (local(), call(&hook.url, Some(&hook.bundle), Duration::from_secs(10)));
+        assert_eq!(egress.get(call.clone()).await, Ok("yes".into()), "h2: {h2}");
+        assert_eq!(egress.post(call).await, Ok("yes".into()), "h2: {h2}");
+    }
+}
+
+#[tokio::test]
 async fn a_connection_that_was_closed_meanwhile_is_replaced_in_silence() {
     let close = || (200, vec![("connection", "close".to_owned())], Bytes::from("yes"));
     let hook = Hook::start(Certificate::Server, false, answering(close)).await;
@@ -58,6 +69,18 @@ async fn a_connection_that_was_closed_meanwhile_is_replaced_in_silence() {
         assert_eq!(post(&egress, &hook.url, Some(&hook.bundle)).await.unwrap(), "yes");
     }
     assert_eq!(*hook.connections.lock().unwrap(), 3);
+}
+
+#[tokio::test]
+async fn a_request_that_the_server_has_not_processed_is_sent_again_a_few_times() {
+    for (refusals, succeeds) in [(2, true), (3, false)] {
+        let calls = AtomicUsize::new(0);
+        let status = move || if calls.fetch_add(1, Ordering::Relaxed) < refusals { REFUSED_STREAM } else { 200 };
+        let hook =
+            Hook::start(Certificate::Server, true, answering(move || (status(), Vec::new(), Bytes::new()))).await;
+        assert_eq!(post(&local(), &hook.url, Some(&hook.bundle)).await.is_ok(), succeeds);
+        assert_eq!(*hook.connections.lock().unwrap(), 3);
+    }
 }
 
 #[tokio::test]

@@ -17,6 +17,9 @@ use tokio::task::JoinSet;
 pub(crate) type Replied = (u16, Vec<(&'static str, String)>, Bytes);
 pub(crate) type Answering = Arc<dyn Fn(Value) -> BoxFuture<'static, Replied> + Send + Sync>;
 
+/// In place of a status: HTTP/2 says that the request was not processed.
+pub(crate) const REFUSED_STREAM: u16 = 0;
+
 pub(crate) struct Hook {
     pub(crate) url: String,
     /// Certificates in PEM, in base64.
@@ -87,7 +90,7 @@ impl Hook {
                     let Ok(stream) = acceptor.accept(stream).await else { return };
                     let service = hyper::service::service_fn(move |request: http::Request<hyper::body::Incoming>| {
                         let (answer, seen) = (Arc::clone(&answer), Arc::clone(&seen));
-                        async move { Ok::<_, std::convert::Infallible>(serve(request, &answer, &seen).await) }
+                        async move { serve(request, &answer, &seen).await }
                     });
                     let io = TokioIo::new(stream);
                     if h2 {
@@ -117,17 +120,24 @@ async fn serve(
     request: http::Request<hyper::body::Incoming>,
     answer: &Answering,
     seen: &Mutex<Vec<(String, Value)>>,
-) -> http::Response<Full<Bytes>> {
+) -> Result<http::Response<Full<Bytes>>, h2::Error> {
+    // As nginx, it refuses a request that names the host twice, or not at all.
+    if request.uri().authority().is_some() == request.headers().contains_key("host") {
+        return Ok(http::Response::builder().status(400).body(Full::default()).unwrap());
+    }
     let target = request.uri().to_string();
     let body = request.into_body().collect().await.unwrap().to_bytes();
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     seen.lock().unwrap().push((target, body.clone()));
     let (status, headers, bytes) = answer(body).await;
+    if status == REFUSED_STREAM {
+        return Err(h2::Reason::REFUSED_STREAM.into());
+    }
     let mut response = http::Response::builder().status(status);
     for (name, value) in headers {
         response = response.header(name, value);
     }
-    response.body(Full::new(bytes)).unwrap()
+    Ok(response.body(Full::new(bytes)).unwrap())
 }
 
 fn made(certificate: Certificate) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>, String) {
