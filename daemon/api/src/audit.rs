@@ -38,6 +38,7 @@ pub enum Overflow {
     #[default]
     Drop,
     /// Requests that would be logged get 503 while its queue is half full. The other half is for requests in flight.
+    /// Events that the sink rejects stay in the queue.
     Refuse,
 }
 
@@ -45,7 +46,8 @@ impl Audit {
     /// A log whose events reach the sinks while [`Audit::run`] runs.
     #[must_use]
     pub fn new(policy: Policy, sinks: Vec<Box<dyn Sink>>, overflow: Overflow) -> Self {
-        Self { policy, queues: sinks.into_iter().map(Queue::new).collect(), overflow }
+        let queues = sinks.into_iter().map(|sink| Queue::new(sink, overflow == Overflow::Refuse)).collect();
+        Self { policy, queues, overflow }
     }
 
     /// Delivers events until `stop` is set, and then those that are queued.

@@ -1,4 +1,4 @@
-//! The events that wait for one sink, and their delivery in batches: in order, and at least once.
+//! The events that wait for one sink, and their delivery in batches: at least once, and in order but for those that the sink rejects.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,6 +9,7 @@ use hanse_base::net::BoxFuture;
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// Where events go.
 pub trait Sink: Send + Sync {
@@ -26,15 +27,17 @@ pub trait Sink: Send + Sync {
 #[derive(Debug, thiserror::Error)]
 pub enum SinkError {
     /// It may take the batch later.
-    #[error("{0}; the events are kept for another attempt")]
+    #[error("{0}")]
     Unavailable(String),
-    /// It will never take this batch.
-    #[error("{0}; the events are dropped")]
+    /// It objects to the batch, or to the form of the request.
+    #[error("{0}")]
     Rejected(String),
 }
 
 pub(super) struct Queue {
     sink: Box<dyn Sink>,
+    /// Whether events that the sink rejects are kept for another attempt.
+    keeps_rejected: bool,
     backlog: Mutex<Backlog>,
 }
 
@@ -42,14 +45,27 @@ pub(super) struct Queue {
 struct Backlog {
     /// A batch stays here until the sink has taken it.
     lines: VecDeque<Bytes>,
+    /// Events that a working sink has rejected one by one. They do not hold up the others.
+    rejected: VecDeque<Bytes>,
+    /// When `rejected` is tried next; `None` for at once.
+    retry_at: Option<Instant>,
+    /// Of `lines` and `rejected`.
     bytes: usize,
     written: u64,
     dropped: u64,
 }
 
+impl Backlog {
+    /// Removes the oldest events.
+    fn remove(&mut self, count: usize) -> &mut Self {
+        self.bytes -= self.lines.drain(..count).map(|line| line.len()).sum::<usize>();
+        self
+    }
+}
+
 impl Queue {
-    pub(super) fn new(sink: Box<dyn Sink>) -> Self {
-        Self { sink, backlog: Mutex::default() }
+    pub(super) fn new(sink: Box<dyn Sink>, keeps_rejected: bool) -> Self {
+        Self { sink, keeps_rejected, backlog: Mutex::default() }
     }
 
     pub(super) fn push(&self, line: Bytes) {
@@ -70,7 +86,11 @@ impl Queue {
         let (mut pause, mut is_stopping) = (BATCH_INTERVAL, false);
         while !is_stopping {
             is_stopping = tokio::time::timeout(pause, stop.wait_for(|stop| *stop)).await.is_ok();
-            pause = if self.flush().await { BATCH_INTERVAL } else { (pause * 2).min(RETRY_INTERVAL_MAX) };
+            let works = self.flush().await;
+            if works {
+                self.retry_rejected().await;
+            }
+            pause = if works { BATCH_INTERVAL } else { (pause * 2).min(RETRY_INTERVAL_MAX) };
         }
     }
 
@@ -83,31 +103,77 @@ impl Queue {
 
     /// Writes what is queued at this moment. False when the sink is unavailable.
     async fn flush(&self) -> bool {
-        let mut left = self.backlog().lines.len();
+        let (mut left, mut count_max) = (self.backlog().lines.len(), usize::MAX);
         while left > 0 {
-            let (mut batch, mut bytes) = (Vec::new(), 0);
-            for line in self.backlog().lines.iter().take(left) {
-                if bytes > 0 && bytes + line.len() > BATCH_BYTES_MAX {
-                    break;
-                }
-                bytes += line.len();
-                batch.push(line.clone());
-            }
+            let batch = self.batch(left.min(count_max));
             let count = batch.len();
-            let written = self.sink.write(batch).await;
-            let written = written
-                .inspect_err(|error| tracing::warn!(sink = self.sink.name(), %error, "audit events are not written"));
-            let mut backlog = self.backlog();
-            match written {
-                Ok(()) => backlog.written += count as u64,
-                Err(SinkError::Rejected(_)) => backlog.dropped += count as u64,
+            match self.write(batch).await {
+                Ok(()) => {
+                    self.backlog().remove(count).written += count as u64;
+                    count_max = count_max.saturating_mul(2);
+                }
                 Err(SinkError::Unavailable(_)) => return false,
+                Err(SinkError::Rejected(_)) if !self.keeps_rejected => {
+                    self.backlog().remove(count).dropped += count as u64
+                }
+                // One event, or the size of the batch, may be the reason.
+                Err(SinkError::Rejected(_)) if count > 1 => {
+                    count_max = count / 2;
+                    continue;
+                }
+                // A sink that rejects an empty batch rejects everything.
+                Err(SinkError::Rejected(_)) if self.sink.write(Vec::new()).await.is_err() => return false,
+                Err(SinkError::Rejected(_)) => {
+                    let mut backlog = self.backlog();
+                    let line = backlog.lines.pop_front();
+                    backlog.rejected.extend(line);
+                }
             }
-            backlog.lines.drain(..count);
-            backlog.bytes -= bytes;
             left -= count;
         }
         true
+    }
+
+    /// Sends rejected events again, until the sink rejects one. That one goes to the end.
+    async fn retry_rejected(&self) {
+        loop {
+            let line = {
+                let backlog = self.backlog();
+                backlog.rejected.front().filter(|_| backlog.retry_at.is_none_or(|at| at <= Instant::now())).cloned()
+            };
+            let Some(line) = line else { return };
+            let (bytes, written) = (line.len(), self.write(vec![line]).await);
+            let mut backlog = self.backlog();
+            if written.is_ok() {
+                backlog.rejected.pop_front();
+                backlog.bytes -= bytes;
+                backlog.written += 1;
+            } else {
+                backlog.rejected.rotate_left(1);
+                backlog.retry_at = Some(Instant::now() + RETRY_INTERVAL_MAX);
+            }
+        }
+    }
+
+    /// The oldest events, as many as fit into a batch.
+    fn batch(&self, count_max: usize) -> Vec<Bytes> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        for line in self.backlog().lines.iter().take(count_max) {
+            if bytes > 0 && bytes + line.len() > BATCH_BYTES_MAX {
+                break;
+            }
+            bytes += line.len();
+            batch.push(line.clone());
+        }
+        batch
+    }
+
+    async fn write(&self, batch: Vec<Bytes>) -> Result<(), SinkError> {
+        self.sink.write(batch).await.inspect_err(|error| {
+            let is_dropped = matches!(error, SinkError::Rejected(_)) && !self.keeps_rejected;
+            let fate = if is_dropped { "dropped" } else { "kept for another attempt" };
+            tracing::warn!(sink = self.sink.name(), %error, "audit events are not written: they are {fate}");
+        })
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {

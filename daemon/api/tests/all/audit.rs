@@ -23,8 +23,10 @@ impl Log {
     async fn of(region: &Region, omitted: &str, overflow: Overflow) -> Self {
         let status = Arc::new(AtomicU16::new(200));
         let code = Arc::clone(&status);
-        let answer: Answering =
-            Arc::new(move |_| Box::pin(std::future::ready((code.load(Ordering::Relaxed), Vec::new(), "".into()))));
+        let answer: Answering = Arc::new(move |list| {
+            let status = if list.to_string().contains("/indigestible") { 413 } else { code.load(Ordering::Relaxed) };
+            Box::pin(std::future::ready((status, Vec::new(), "".into())))
+        });
         let hook = Hook::start(Certificate::Server, true, answer).await;
         let rules = format!("omitManagedFields: true\nrules: [{{level: RequestResponse, omitStages: [{omitted}]}}]");
         let policy = Policy::parse(&format!("apiVersion: audit.k8s.io/v1\nkind: Policy\n{rules}")).unwrap();
@@ -137,10 +139,33 @@ async fn events_outlast_a_failing_webhook_within_the_limit_of_the_queue() {
         }
         assert_eq!((region.get(&long).await.status, region.get("//livez").await.status), (status, 200));
         assert_eq!(region.api.metrics().contains("outcome=\"dropped\"} 0\n"), overflow == Overflow::Refuse);
-        log.events(400).await;
+        log.events(if overflow == Overflow::Drop { 400 } else { 200 }).await;
         assert!(region.api.metrics().contains("hanse_audit_queued_bytes{sink=\"webhook\"} 0\n"));
         region.get(&long).await.expect(404);
     }
+}
+
+#[tokio::test]
+async fn with_refuse_no_event_is_dropped_because_the_webhook_rejects_it() {
+    let region = region();
+    let log = Log::of(&region, "RequestReceived", Overflow::Refuse).await;
+    let counts =
+        |outcome: &str, count: u32| region.api.metrics().contains(&format!("outcome=\"{outcome}\"}} {count}\n"));
+    for name in ["a", "b", "c"] {
+        region.get(&format!("{MAPS}/{name}")).await.expect(404);
+    }
+    for status in [400, 413, 422] {
+        log.events(status).await;
+    }
+    let events = log.events(200).await;
+    assert_eq!(events.iter().map(|event| &event["objectRef"]["name"]).collect::<Vec<_>>(), ["a", "b", "c"]);
+
+    for name in ["d", "indigestible", "e"] {
+        region.get(&format!("{MAPS}/{name}")).await.expect(404);
+    }
+    log.events(200).await;
+    assert!(counts("written", 5) && counts("dropped", 0), "one rejected event holds up no other");
+    assert!(!region.api.metrics().contains("hanse_audit_queued_bytes{sink=\"webhook\"} 0\n"));
 }
 
 #[tokio::test]
