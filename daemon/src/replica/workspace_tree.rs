@@ -24,19 +24,19 @@ pub(crate) struct Page {
 /// One workspace.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Node {
-    /// Path by which it was reached.
+    /// Path by which it was reached. Where that would be longer than [`PATH_BYTES_MAX`], it begins anew with an id.
     pub(crate) path: String,
     /// Its logical cluster.
     pub(crate) id: ClusterId,
     /// The group that it is at home in.
     pub(crate) home: String,
-    /// The last segment of its path.
+    /// Its name in its parent.
     pub(crate) name: String,
     /// Whether another workspace has the name that this one was given.
     pub(crate) conflict: bool,
     /// `Ready`, `Deleting`, ...
     pub(crate) phase: String,
-    /// Segments of its path, less one.
+    /// Levels below the first segment of the path that was asked for.
     pub(crate) depth: usize,
 }
 
@@ -47,79 +47,87 @@ pub(crate) struct Node {
 pub(crate) fn walk(state: &State, path: &str, after: Option<&str>, nodes_max: usize) -> Result<Page, String> {
     let unknown = |path: &str| format!("there is no workspace {path} here: look at `hanse tree` for those that are");
     let start = state.resolve(path).ok_or_else(|| unknown(path))?;
-    let mut nodes = Vec::new();
-    let mut levels: Vec<Level<'_>> = Vec::new();
-    match after {
-        None => {
-            nodes.push(node(state, &start, path.to_owned()));
-            levels.push(Level::new(state, start, path.to_owned(), None));
-        }
-        Some(after) => {
-            let rest = after.strip_prefix(path).ok_or_else(|| unknown(after))?;
-            let (mut id, mut at) = (start, path.to_owned());
-            for name in rest.split(':').skip(1) {
-                let child = state.tree().child(&id, name).cloned();
-                let below = format!("{at}:{name}");
-                levels.push(Level::new(state, id, at, Some(name)));
-                // What was renamed or deleted since the page before is passed over, with what was below it.
-                let Some(child) = child else { return fill(state, levels, nodes, nodes_max) };
-                (id, at) = (child, below);
-            }
-            levels.push(Level::new(state, id, at, None));
-        }
+    let depth = path.matches(':').count();
+    let Some(after) = after else {
+        let first = node(state, &start, path.to_owned(), path.rsplit(':').next().unwrap_or_default(), depth);
+        return Ok(fill(state, vec![Level::new(state, &start, path.to_owned(), depth, None)], vec![first], nodes_max));
+    };
+    let names = names_below(state, &start, path, after).ok_or_else(|| unknown(after))?;
+    let (mut levels, mut id, mut at) = (Vec::new(), &start, path.to_owned());
+    for name in names {
+        levels.push(Level::new(state, id, at.clone(), depth + levels.len(), Some(name)));
+        // What was renamed or deleted since the page before is passed over, with what was below it.
+        let Some(child) = state.tree().child(id, name) else { return Ok(fill(state, levels, Vec::new(), nodes_max)) };
+        (id, at) = (child, path_of(&at, name, child));
     }
-    fill(state, levels, nodes, nodes_max)
+    levels.push(Level::new(state, id, at, depth + levels.len(), None));
+    Ok(fill(state, levels, Vec::new(), nodes_max))
+}
+
+/// The names that lead from the start of a walk to a path that the walk has given.
+fn names_below<'a>(state: &'a State, start: &ClusterId, start_path: &str, path: &'a str) -> Option<Vec<&'a str>> {
+    if let Some(rest) = path.strip_prefix(start_path).filter(|rest| rest.is_empty() || rest.starts_with(':')) {
+        return Some(rest.split(':').skip(1).collect());
+    }
+    let mut segments = path.split(':');
+    let first = ClusterId::new(segments.next()?).ok()?;
+    let mut names = Vec::new();
+    for id in [&first].into_iter().chain(state.tree().ancestors(&first)) {
+        if id == start {
+            return Some(names.into_iter().rev().chain(segments).collect());
+        }
+        names.push(&*state.tree().get(id)?.name);
+    }
+    None
+}
+
+fn path_of(parent: &str, name: &str, id: &ClusterId) -> String {
+    if parent.len() + name.len() < PATH_BYTES_MAX { format!("{parent}:{name}") } else { id.to_string() }
 }
 
 /// The children of one workspace that have not been visited.
 struct Level<'a> {
     path: String,
-    children: Box<dyn Iterator<Item = (&'a str, &'a ClusterId)> + 'a>,
+    depth: usize,
+    // Collected, because the tree's iterator borrows the parent's id as well.
+    children: std::vec::IntoIter<(&'a str, &'a ClusterId)>,
 }
 
 impl<'a> Level<'a> {
-    fn new(state: &'a State, parent: ClusterId, path: String, behind: Option<&str>) -> Self {
-        let behind = behind.map(str::to_owned);
-        let is_behind = move |name: &str| behind.as_deref().is_none_or(|behind| name > behind);
-        let children = state.tree().children(&parent).filter(move |(name, _)| is_behind(name));
-        // Collected, because the tree's iterator borrows the parent's id as well.
-        Self { path, children: Box::new(children.collect::<Vec<_>>().into_iter()) }
+    fn new(state: &'a State, parent: &ClusterId, path: String, depth: usize, behind: Option<&str>) -> Self {
+        let children = state.tree().children(parent).filter(|(name, _)| behind.is_none_or(|behind| *name > behind));
+        Self { path, depth, children: children.collect::<Vec<_>>().into_iter() }
     }
 }
 
-fn fill<'a>(
-    state: &'a State,
-    mut levels: Vec<Level<'a>>,
-    mut nodes: Vec<Node>,
-    nodes_max: usize,
-) -> Result<Page, String> {
+fn fill<'a>(state: &'a State, mut levels: Vec<Level<'a>>, mut nodes: Vec<Node>, nodes_max: usize) -> Page {
+    let mut bytes = 0;
     while let Some(level) = levels.last_mut() {
-        if nodes.len() >= nodes_max {
+        if nodes.len() >= nodes_max || bytes >= PAGE_PATH_BYTES_MAX {
             let next = nodes.last().map(|node| node.path.clone());
-            return Ok(Page { nodes, next });
+            return Page { nodes, next };
         }
         let Some((name, id)) = level.children.next() else {
             levels.pop();
             continue;
         };
-        let path = format!("{}:{name}", level.path);
-        nodes.push(node(state, id, path.clone()));
-        if levels.len() < DEPTH_MAX {
-            levels.push(Level::new(state, id.clone(), path, None));
-        }
+        let (path, depth) = (path_of(&level.path, name, id), level.depth + 1);
+        bytes += path.len();
+        nodes.push(node(state, id, path.clone(), name, depth));
+        levels.push(Level::new(state, id, path, depth, None));
     }
-    Ok(Page { nodes, next: None })
+    Page { nodes, next: None }
 }
 
-fn node(state: &State, id: &ClusterId, path: String) -> Node {
+fn node(state: &State, id: &ClusterId, path: String, name: &str, depth: usize) -> Node {
     let known = state.tree().get(id);
     Node {
         id: id.clone(),
         home: state.home_of(id).map(GroupId::to_string).unwrap_or_default(),
-        name: path.rsplit(':').next().unwrap_or_default().to_owned(),
+        name: name.to_owned(),
         conflict: known.is_some_and(|node| node.conflict),
         phase: known.map_or_else(|| "Ready".to_owned(), phase),
-        depth: path.matches(':').count(),
+        depth,
         path,
     }
 }
@@ -177,8 +185,10 @@ pub(crate) fn digest(state: &State) -> (u64, String) {
 
 /// Nodes on one page.
 pub(crate) const PAGE_NODES_MAX: usize = 5_000;
-/// Deeper workspaces have no path.
-const DEPTH_MAX: usize = 256;
+/// Of all paths on one page: `hanse` reads a response of limited size.
+const PAGE_PATH_BYTES_MAX: usize = 8 << 20;
+/// Room for 256 levels with the longest names. A path comes back in a request, whose size is limited, too.
+const PATH_BYTES_MAX: usize = 17 << 10;
 const _: () = assert!(ROOT.len() == 4, "paths begin with `root` or an id");
 
 #[cfg(test)]
@@ -219,6 +229,26 @@ mod tests {
         let shown: Vec<_> =
             page.nodes.iter().map(|node| (node.path.as_str(), node.depth, node.phase.as_str())).collect();
         assert_eq!(shown, [("a1", 0, "Ready"), ("a1:x", 1, "Ready"), ("a1:x:z", 2, "Ready"), ("a1:y", 1, "Ready")]);
+    }
+
+    #[test]
+    fn workspaces_of_any_depth_are_listed_by_paths_that_lead_to_them() {
+        let (home, name) = (group("eu"), "n".repeat(63));
+        create(&home, "root", &name, "d0");
+        for level in 1..300 {
+            create(&home, &format!("d{}", level - 1), &name, &format!("d{level}"));
+        }
+        create(&home, "root", "z", "z1");
+        let (state, mut found, mut after) = (home.view(), Vec::new(), None);
+        while found.is_empty() || after.is_some() {
+            let page = walk(&state, "root", after.as_deref(), 7).unwrap();
+            found.extend(page.nodes);
+            after = page.next;
+        }
+        assert_eq!(found.iter().map(|node| node.depth).collect::<Vec<_>>(), (0..=300).chain([1]).collect::<Vec<_>>());
+        assert!(
+            found.iter().all(|node| state.resolve(&node.path).as_ref() == Some(&node.id) && node.path.len() < 18_000)
+        );
     }
 
     #[test]
