@@ -15,7 +15,7 @@ use time::format_description::well_known::Rfc3339;
 use tokio::sync::watch;
 
 use crate::error::{AgentError, explained};
-use crate::self_signed;
+use crate::{impersonation, self_signed};
 
 /// How all users and groups begin that the agent impersonates.
 pub(crate) const PREFIX: &str = "hanse:";
@@ -112,7 +112,7 @@ impl Cluster {
         }
     }
 
-    /// Asks for the version as a user would, which also proves the credentials and the right to impersonate.
+    /// Asks for the version as a user would, which proves the credentials. Then proves that impersonation takes effect.
     async fn probe(&self, kept: &mut Option<Client>, name: &str) -> Result<(Client, String), String> {
         let soon = SystemTime::now() + 2 * PROBE_INTERVAL;
         let client =
@@ -121,9 +121,9 @@ impl Cluster {
                 None => within(CONNECT_PATIENCE, self.connect()).await?,
             };
         *kept = Some(client.clone());
-        let request = Request::get("/version").header("impersonate-user", format!("{PREFIX}system:probe"));
-        let request = request.body(Vec::new()).map_err(explained)?;
+        let request = impersonation::as_probe(Request::get("/version")).body(Vec::new()).map_err(explained)?;
         let version: Value = within(PROBE_PATIENCE, async { client.request(request).await.map_err(said) }).await?;
+        within(PROBE_PATIENCE, impersonation::prove(&client, said)).await?;
         let is_new = !matches!(*self.state.borrow(), Some(Ok(_)));
         if is_new && let Err(why) = within(CONNECT_PATIENCE, bind(&client, name)).await {
             tracing::warn!(

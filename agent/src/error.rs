@@ -26,7 +26,7 @@ pub enum AgentError {
 }
 
 /// An error with its causes, which libraries keep out of their messages.
-pub(crate) fn explained(error: impl std::error::Error) -> String {
+pub fn explained(error: impl std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |error| error.source()).map(ToString::to_string);
     causes.fold(error.to_string(), |text, cause| if text.contains(&cause) { text } else { format!("{text}: {cause}") })
 }

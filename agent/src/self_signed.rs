@@ -1,40 +1,25 @@
 //! A client for a cluster that shows the certificate which its kubeconfig names as the authority. kubectl accepts that, and
 //! kube-client's verifier does not.
 
-use hanse_trust::Verifier;
-use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
-use hyper_util::rt::TokioExecutor;
-use kube_client::client::ConfigExt;
 use kube_client::{Client, Config};
-use rustls::RootCertStore;
 use rustls::client::verify_server_name;
 use rustls::server::ParsedCertificate;
-use rustls_pki_types::{CertificateDer, ServerName};
-use tower::{BoxError, ServiceBuilder};
+use rustls_pki_types::CertificateDer;
+use tower::BoxError;
 
-/// The client; `None` where no authority has the server's name, or a proxy stands between.
+use crate::transport;
+
+/// The client; `None` where no authority has the server's name.
 pub(crate) fn client(config: &Config) -> Result<Option<Client>, BoxError> {
-    let host = config.tls_server_name.as_deref().or(config.cluster_url.host()).unwrap_or_default();
-    let Ok(name) = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()) else { return Ok(None) };
-    let authorities: Vec<_> = config.root_cert.iter().flatten().cloned().map(CertificateDer::from).collect();
-    let is_servers = |authority: &CertificateDer<'_>| {
-        ParsedCertificate::try_from(authority).and_then(|parsed| verify_server_name(&parsed, &name)).is_ok()
+    let Ok(name) = transport::server_name(config) else { return Ok(None) };
+    let is_servers = |authority: &Vec<u8>| {
+        let authority = CertificateDer::from(authority.as_slice());
+        ParsedCertificate::try_from(&authority).and_then(|parsed| verify_server_name(&parsed, &name)).is_ok()
     };
-    if config.proxy_url.is_some() || config.accept_invalid_certs || !authorities.iter().any(is_servers) {
+    if config.accept_invalid_certs || !config.root_cert.iter().flatten().any(is_servers) {
         return Ok(None);
     }
-    let (mut tls, mut roots) = (config.rustls_client_config()?, RootCertStore::empty());
-    roots.add_parsable_certificates(authorities.iter().cloned());
-    tls.dangerous().set_certificate_verifier(Verifier::new(roots, authorities)?);
-    let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_only();
-    let connector = connector.with_server_name_resolver(FixedServerNameResolver::new(name)).enable_http1().build();
-    let service = ServiceBuilder::new()
-        .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer()?)
-        .layer(config.extra_headers_layer()?)
-        .map_err(BoxError::from)
-        .service(hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build(connector));
-    Ok(Some(Client::new(service, config.default_namespace.clone())))
+    transport::client(config, None).map(Some)
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 //!
 //! A watch sends an event each second, in two pieces. A log sends a line each 100 ms, or with `?flood` as much as is taken.
 //! With `&quiet` they send an event a minute and a line a second.
-//! `?location=` redirects. Everything else is answered with the request's path and headers.
+//! `?location=` redirects. A SelfSubjectReview names the impersonated user, except in the cluster `fronted`, which stands behind a proxy
+//! that drops impersonation. Everything else is answered with the request's path and headers.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -71,6 +72,11 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>> {
         (Response::builder().header("content-type", "application/json"), head.uri.query().unwrap_or_default());
     if let Some(location) = query.strip_prefix("location=") {
         return Ok(answer.status(307).header("location", location).body(Either::Left(Full::default()))?);
+    }
+    if head.uri.path().ends_with("/selfsubjectreviews") {
+        let impersonated = head.headers.get("impersonate-user").filter(|_| !head.uri.path().starts_with("/fronted/"));
+        let user = impersonated.map_or(Ok("agent"), http::HeaderValue::to_str)?;
+        return Ok(answer.body(Either::Left(json!({"status": {"userInfo": {"username": user}}}).to_string().into()))?);
     }
     let headers: Vec<_> = head
         .headers

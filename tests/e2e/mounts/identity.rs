@@ -124,8 +124,11 @@ fn a_cluster_sees_the_person_and_the_granted_role_whatever_the_client_sends() ->
     fs::write(&tokens, fs::read_to_string(&tokens)? + TOKENS)?;
     runtime()?.block_on(async {
         let (clusters, administrator) = (Clusters::start()?, federation.client("eu-1")?);
-        let agent = Agent::start(federation, "a", &clusters.kubeconfig(&["prod", "test"]), &[])?;
+        let agent = Agent::start(federation, "a", &clusters.kubeconfig(&["prod", "test", "fronted"]), &[])?;
         agent.says("connected to", 2).await?;
+        agent.says("it ignores impersonation", 1).await?;
+        let fronted = administrator.get("/clusters/root:fronted/api").await?;
+        ensure!(fronted.status == 503, "{fronted:?}");
         let prod = administrator.get(&format!("{WORKSPACES}/prod")).await?.ok()?;
         administrator
             .post(WORKSPACES, &json!({"metadata": {"name": "squatter"}, "spec": {"mount": prod["spec"]["mount"]}}))
