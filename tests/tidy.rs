@@ -47,7 +47,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hanse-tunnel", &[]),
     ("hanse-agent", &["hanse-trust", "hanse-tunnel"]),
     ("hanse-usage", &[]),
-    ("hanse", &["hanse-agent", "hanse-backup", "hanse-usage"]),
+    ("hanse", &["hanse-agent", "hanse-backup", "hanse-schema", "hanse-usage"]),
     ("hanse-tests", &["hanse-base"]),
     ("hanse-sim", &["hanse-api", "hanse-base", "hanse-store", "hanse-raft", "hanse-sync", "hanse-tree", "hansed"]),
     (

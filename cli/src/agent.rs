@@ -15,7 +15,7 @@ use time::format_description::well_known::Rfc3339;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client::ClientError;
-use crate::kubectl::{Kubectl, escaped, unless};
+use crate::kube::{Kube, escaped, unless};
 use crate::members::duration;
 use crate::workspace_path::{join, resolve};
 
@@ -76,7 +76,7 @@ struct Invite {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     ttl: Option<Duration>,
     #[command(flatten)]
-    kubectl: Kubectl,
+    kube: Kube,
 }
 
 impl Agent {
@@ -133,7 +133,7 @@ impl Agent {
             || ClientError::Refused("this agent has not joined yet: give --under WORKSPACE, or a --token".to_owned());
         let (name, under) = (&self.name, self.under.clone().ok_or_else(missing)?);
         let taken = format!("{under} has an agent {name:?} already: give its --identity, or another --name");
-        let invite = Invite { name: name.clone(), under, regions: Vec::new(), ttl: None, kubectl: Kubectl::default() };
+        let invite = Invite { name: name.clone(), under, regions: Vec::new(), ttl: None, kube: Kube::default() };
         invite
             .store(|agent| if agent["status"]["keyHash"].is_null() { Ok(()) } else { Err(ClientError::Refused(taken)) })
     }
@@ -142,17 +142,17 @@ impl Agent {
 impl Invite {
     /// Writes the ClusterAgent, if `check` accepts the one that is there.
     fn store(&self, check: impl FnOnce(&Value) -> Result<(), ClientError>) -> Result<Invitation, ClientError> {
-        let (kubectl, life) = (&self.kubectl, self.ttl.unwrap_or(TOKEN_LIFE));
+        let (kube, life) = (&self.kube, self.ttl.unwrap_or(TOKEN_LIFE));
         if life > TOKEN_LIFE_MAX {
             return Err(ClientError::Refused("a token lasts a day at most: give a shorter --ttl".to_owned()));
         }
-        let under = resolve(kubectl, &self.under)?;
-        let place = unless("NotFound", kubectl.get(&format!("/clusters/{under}/access/agents")))?;
+        let under = resolve(kube, &self.under)?;
+        let place = unless("NotFound", kube.get(&format!("/clusters/{under}/access/agents")))?;
         let place: Place = crate::client::read(&place.ok_or_else(|| {
             ClientError::Refused(format!("{under} is no workspace that can hold clusters: `hanse ws create` makes one"))
         })?)?;
         let agents = format!("/clusters/{under}/apis/mounts.hanse.dev/v1alpha1/clusteragents");
-        let stored = unless("NotFound", kubectl.get(&format!("{agents}/{}", escaped(&self.name))))?;
+        let stored = unless("NotFound", kube.get(&format!("{agents}/{}", escaped(&self.name))))?;
         let mut agent = stored.unwrap_or_else(|| {
             let two: Vec<_> = place.regions.iter().map(|(name, _)| name).take(2).collect();
             json!({"metadata": {"name": self.name}, "spec": {"owner": place.user, "regions": two}})
@@ -173,13 +173,13 @@ impl Invite {
             under,
             servers: agent["spec"]["regions"].as_array().into_iter().flatten().map(server).collect::<Result<_, _>>()?,
             cluster: place.cluster,
-            authority: kubectl.context()?.cluster["certificate-authority-data"].as_str().map(str::to_owned),
+            authority: kube.context()?.cluster["certificate-authority-data"].as_str().map(str::to_owned),
             secret: secret(),
         };
         agent["spec"]["tokenHash"] = invitation.hash().into();
         agent["spec"]["tokenExpires"] =
             (OffsetDateTime::now_utc() + life).truncate_to_second().format(&Rfc3339).ok().into();
-        kubectl.store(&agents, &agent)?;
+        kube.store(&agents, &agent)?;
         Ok(invitation)
     }
 }

@@ -3,6 +3,7 @@
 mod bind;
 mod catalog;
 mod difference;
+mod manifests;
 mod process;
 mod publish;
 mod run;
@@ -10,7 +11,7 @@ mod run;
 use clap::{Args, Subcommand};
 
 use crate::client::ClientError;
-use crate::kubectl::Kubectl;
+use crate::kube::Kube;
 use crate::workspace_path::resolve;
 
 #[derive(Debug, Args)]
@@ -26,7 +27,7 @@ pub(crate) struct Api {
     #[arg(short, long, global = true, default_value = ".")]
     workspace: String,
     #[command(flatten)]
-    kubectl: Kubectl,
+    kube: Kube,
 }
 
 #[derive(Debug, Subcommand)]
@@ -43,12 +44,16 @@ enum Verb {
 
 impl Api {
     pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
-        let (kubectl, workspace) = (&self.kubectl, || resolve(&self.kubectl, &self.workspace));
+        let (kube, workspace) = (&self.kube, || resolve(&self.kube, &self.workspace));
         let (text, json) = match &self.verb {
-            Verb::Publish(publish) => publish.run(kubectl, &workspace()?)?,
-            Verb::Catalog => catalog::list(kubectl)?,
-            Verb::Bind(bind) => bind.run(kubectl, &workspace()?)?,
-            Verb::Run(run) => return run.run(kubectl, &workspace()?).map(|()| String::new()),
+            Verb::Publish(publish) => {
+                // A credential plugin may read the standard input, so the files are first.
+                let manifests = publish.read()?;
+                publish.run(kube, &workspace()?, &manifests)?
+            }
+            Verb::Catalog => catalog::list(kube)?,
+            Verb::Bind(bind) => bind.run(kube, &workspace()?)?,
+            Verb::Run(run) => return run.run(kube, &workspace()?).map(|()| String::new()),
         };
         Ok(if as_json { format!("{json:#}\n") } else { text })
     }

@@ -15,7 +15,7 @@ use hanse_backup::reader::verify;
 use serde_json::{Value, json};
 
 use crate::client::{Client, ClientError};
-use crate::output::{Form, printable};
+use crate::output::{Form, one_line, printable};
 use crate::table::{bytes, moment};
 use crate::tree::Tree;
 
@@ -296,7 +296,7 @@ fn shown(head: &Head, whole: &Whole) -> String {
         ("written by", format!("hansed {}", head.daemon_version)),
         ("sha256", format!("{} (whole)", whole.digest())),
     ]);
-    lines.into_iter().map(|(name, value)| format!("{name:<12}{value}\n")).collect()
+    lines.into_iter().map(|(name, value)| format!("{name:<12}{}\n", one_line(&value))).collect()
 }
 
 fn pretty(value: &Value) -> String {

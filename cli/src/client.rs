@@ -48,9 +48,6 @@ pub(crate) enum ClientError {
         /// What the system says.
         source: io::Error,
     },
-    /// kubectl does not run.
-    #[error("kubectl cannot be run: {0}: this command needs it on the PATH")]
-    NoKubectl(io::Error),
     /// The Kubernetes API refuses the request.
     #[error("{message}")]
     Status {

@@ -4,7 +4,7 @@ use clap_complete::Shell;
 use serde_json::{Value, json};
 
 use crate::client::{Client, ClientError};
-use crate::kubectl::Kubectl;
+use crate::kube::Kube;
 use crate::tree::Tree;
 use crate::ws;
 
@@ -35,7 +35,7 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
             (Tree::fetch(&client, parent)?.json()["nodes"].take(), "path")
         }
         ["ws"] | ["ws", "use" | "tree"] | [.., "-w" | "--under"] | ["grant" | "revoke", _, _] => {
-            return ws::complete(&Kubectl::default(), word);
+            return ws::complete(&Kube::default(), word);
         }
         _ => return Ok(String::new()),
     };

@@ -4,7 +4,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use crate::client::ClientError;
-use crate::kubectl::{Kubectl, escaped, unless};
+use crate::kube::{Kube, escaped, unless};
 use crate::workspace_path::resolve;
 
 pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";
@@ -24,7 +24,7 @@ pub(crate) struct Grant {
     #[arg(short, long)]
     namespace: Option<String>,
     #[command(flatten)]
-    kubectl: Kubectl,
+    kube: Kube,
 }
 
 /// One binding, and the collection that holds it.
@@ -46,10 +46,10 @@ impl Grant {
         self.expect_role(&path)?;
         // Whoever may make only the first binding must not leave it behind.
         let [_, access] = &bindings;
-        unless("AlreadyExists", self.kubectl.post(&format!("{}?dryRun=All", access.collection), &access.object))?;
+        unless("AlreadyExists", self.kube.post(&format!("{}?dryRun=All", access.collection), &access.object))?;
         for binding in &bindings {
-            if unless("AlreadyExists", self.kubectl.post(&binding.collection, &binding.object))?.is_none() {
-                let stored = self.kubectl.get(&binding.path())?;
+            if unless("AlreadyExists", self.kube.post(&binding.collection, &binding.object))?.is_none() {
+                let stored = self.kube.get(&binding.path())?;
                 if ["subjects", "roleRef"].iter().any(|field| stored[field] != binding.object[field]) {
                     let name = &stored["metadata"]["name"];
                     return Err(ClientError::Refused(format!(
@@ -64,11 +64,17 @@ impl Grant {
     /// Deletes the bindings that [`Grant::grant`] has made.
     pub(crate) fn revoke(&self, as_json: bool) -> Result<String, ClientError> {
         let (path, bindings) = self.bindings()?;
-        let mut deleted = false;
+        let mut deleted = Vec::new();
         for binding in &bindings {
-            deleted |= unless("NotFound", self.kubectl.delete(&binding.path()))?.is_some();
+            deleted.extend(unless("NotFound", self.kube.delete(&binding.path()))?);
         }
-        if !deleted {
+        if let Some(held) = deleted.iter().find(|object| object["metadata"]["finalizers"][0].is_string()) {
+            let name = &held["metadata"]["name"];
+            return Err(ClientError::Refused(format!(
+                "the binding {name} stays in force until its finalizers are gone: remove them"
+            )));
+        }
+        if deleted.is_empty() {
             let why = format!(
                 "`hanse grant` has not given {} the role {} in {path}: `hanse who-can` shows the bindings",
                 self.subject, self.role
@@ -81,7 +87,7 @@ impl Grant {
     /// The workspace's path; the binding of the role, and one for access. Each grant has its own, so that it ends alone.
     fn bindings(&self) -> Result<(String, [Binding; 2]), ClientError> {
         let subject = subject(&self.subject)?;
-        let path = resolve(&self.kubectl, &self.workspace)?;
+        let path = resolve(&self.kube, &self.workspace)?;
         let holder = self.mounted(&path)?.unwrap_or_else(|| path.clone());
         // A name holds neither `/` nor `%`.
         let name = escaped(&format!("{}:{}", self.role, self.subject)).replace('%', "=");
@@ -102,7 +108,7 @@ impl Grant {
 
     /// The id of a mounted workspace: its path leads to the cluster, and its id to its bindings.
     fn mounted(&self, path: &str) -> Result<Option<String>, ClientError> {
-        let mount = unless("NotFound", self.kubectl.get(&format!("/clusters/{path}/access/mount")))?;
+        let mount = unless("NotFound", self.kube.get(&format!("/clusters/{path}/access/mount")))?;
         if mount.is_some() && (self.namespace.is_some() || !ROLES.contains(&&*self.role) && self.role != ACCESS) {
             return Err(ClientError::Refused(format!(
                 "{path} is a mounted cluster: grant view, edit, admin or cluster-admin for all of it; or grant {ACCESS}, and bind the user hanse:NAME there with kubectl"
@@ -116,7 +122,7 @@ impl Grant {
         if ROLES.contains(&&*self.role) || self.role == ACCESS {
             return Ok(());
         }
-        let stored = self.kubectl.get(&format!("/clusters/{path}/apis/{RBAC}/v1/clusterroles/{}", escaped(&self.role)));
+        let stored = self.kube.get(&format!("/clusters/{path}/apis/{RBAC}/v1/clusterroles/{}", escaped(&self.role)));
         let missing = || {
             ClientError::Refused(format!(
                 "{path} has no ClusterRole {}: take view, edit, admin or cluster-admin, or create it",

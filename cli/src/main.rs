@@ -2,7 +2,7 @@
 //!
 //! It speaks the admin protocol over a daemon's Unix socket: one line of JSON to the daemon, one line back. What it
 //! shows of other daemons, the asked daemon has collected. It knows nothing of the daemon's insides.
-//! The commands for users ([`ws`], [`grant`], [`who_can`], [`api`]) speak the Kubernetes API instead, through [`kubectl`].
+//! The commands for users ([`ws`], [`grant`], [`who_can`], [`api`]) speak the Kubernetes API instead, through [`kube`].
 //!
 //! Reading order: [`client`], [`status`], [`tree`], [`members`], [`token`], [`region`], [`backup`], [`restore`], [`table`].
 
@@ -14,7 +14,8 @@ mod backup;
 mod client;
 mod completion;
 mod grant;
-mod kubectl;
+mod kube;
+mod kubeconfig;
 mod members;
 mod output;
 mod region;
@@ -26,6 +27,7 @@ mod tree;
 mod who_can;
 mod workspace_path;
 mod ws;
+mod yaml;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -304,6 +306,15 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn every_argument_in_the_help_can_be_typed() {
+        for lines in hanse_usage::lines_with_each_argument(Arguments::command()) {
+            let is_help = |line: &[String]| line.iter().any(|word| word == "--help" || word == "--version");
+            let is_read = |line: &Vec<String>| Arguments::try_parse_from(line).is_ok() || is_help(&lines[0]);
+            assert!(lines.iter().any(is_read), "{:?}", lines[0]);
+        }
     }
 
     #[test]

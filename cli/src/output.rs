@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::io::{self, Write};
 
 use crate::client::ClientError;
+use crate::yaml;
 
 /// `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -20,10 +21,14 @@ impl Form {
         matches!(self, Self::Json | Self::Yaml)
     }
 
-    /// That JSON as YAML, where it is asked for.
+    /// The output of a command in this form. That of a form for data is JSON before.
     pub(crate) fn rewritten(self, text: &str) -> Cow<'_, str> {
         let value = (self == Self::Yaml).then(|| serde_json::from_str::<serde_json::Value>(text).ok()).flatten();
-        value.and_then(|value| serde_saphyr::to_string(&value).ok()).map_or(text.into(), Cow::from)
+        match value.as_ref().and_then(yaml::written) {
+            Some(yaml) => yaml.into(),
+            None if self.is_data() => json_text(text),
+            None => text.into(),
+        }
     }
 }
 
@@ -39,11 +44,67 @@ pub(crate) fn write(out: &mut impl Write, text: &str) -> Result<(), ClientError>
     }
 }
 
-/// Texts of other daemons and regions are shown too, and must not command the terminal.
+/// Texts of tenants and of other daemons are shown too, and must not command the terminal.
 pub(crate) fn printable(text: &str) -> Cow<'_, str> {
-    let commands = |character: char| character.is_control() && !matches!(character, '\n' | '\t');
-    if !text.contains(commands) {
+    escaped(text, is_printable, |character| character.escape_unicode().to_string())
+}
+
+/// As [`printable`], for a text that must not begin a line or a column of its own.
+pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
+    escaped(
+        text,
+        |character| is_printable(character) && !character.is_control(),
+        |character| character.escape_default().to_string(),
+    )
+}
+
+/// Each text as one line.
+pub(crate) fn lines(texts: &[String]) -> String {
+    texts.iter().map(|text| format!("{}\n", one_line(text))).collect()
+}
+
+/// As [`printable`], for JSON, which keeps its values: only its strings can hold such characters.
+pub(crate) fn json_text(text: &str) -> Cow<'_, str> {
+    escaped(text, is_printable, |character| format!("\\u{:04x}", u32::from(character)))
+}
+
+/// False for control characters but line feed and tab, and for those of Unicode that break a line or reverse its direction.
+pub(crate) fn is_printable(character: char) -> bool {
+    matches!(character, '\n' | '\t')
+        || !character.is_control() && !matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+fn escaped(text: &str, stays: fn(char) -> bool, escape: fn(char) -> String) -> Cow<'_, str> {
+    if text.chars().all(stays) {
         return Cow::Borrowed(text);
     }
-    text.chars().map(|c| if commands(c) { c.escape_unicode().to_string() } else { c.to_string() }).collect()
+    text.chars().map(|character| if stays(character) { character.to_string() } else { escape(character) }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::{Form, write};
+
+    #[test]
+    fn any_text_comes_back_from_json_and_yaml_and_is_one_cell_of_a_table() {
+        for text in ["a\nUser b", "a\u{7f}", "\u{1b}[2J\u{9b}\u{85}", "a\u{2028}b\u{202e}", "a\tb\r", " no", "007", "~"]
+        {
+            let value = json!({"name": text, text: [text]});
+            let shown = |form: Form| {
+                let mut out = Vec::new();
+                write(&mut out, &form.rewritten(&format!("{value:#}\n"))).unwrap();
+                String::from_utf8(out).unwrap()
+            };
+            assert_eq!(serde_json::from_str::<Value>(&shown(Form::Json)).unwrap(), value);
+            assert_eq!(serde_saphyr::from_str::<Value>(&shown(Form::Yaml)).unwrap(), value);
+            let table = crate::table::render(&["NAME"], &[vec![text.to_owned()]]);
+            assert_eq!(
+                table.matches(|character: char| character.is_control() || character == '\u{2028}').count(),
+                2,
+                "{table:?}"
+            );
+        }
+    }
 }

@@ -1,8 +1,9 @@
 //! Tables as kubectl prints them: upper-case headers, columns aligned with three spaces between.
 
-use crate::output::Form;
+use crate::output::{Form, one_line};
 
 const WIDTH: usize = 80;
+const PADDED_CHARS_MAX: usize = 512;
 
 /// As [`render`]. A table that is wider than a terminal loses the `optional` columns, unless the form is wide.
 pub(crate) fn fitted(form: Form, headers: &[&str], optional: &[&str], rows: &[Vec<String>]) -> String {
@@ -21,20 +22,22 @@ pub(crate) fn fitted(form: Form, headers: &[&str], optional: &[&str], rows: &[Ve
     render(&kept(headers, headers, optional), &rows.iter().map(|row| kept(row, headers, optional)).collect::<Vec<_>>())
 }
 
-/// Lays rows out under their headers. The last column is not padded.
+/// Lays rows out under their headers. The last column is not padded. Each row is one line, whatever its cells hold.
 pub(crate) fn render(headers: &[&str], rows: &[Vec<String>]) -> String {
+    let rows: Vec<Vec<_>> = rows.iter().map(|row| row.iter().map(|cell| one_line(cell)).collect()).collect();
     let width = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count());
         cells.chain([headers[column].chars().count()]).max().unwrap_or(0)
     };
-    let widths: Vec<usize> = (0..headers.len()).map(width).collect();
+    // One long cell must not blow up all rows.
+    let widths: Vec<usize> = (0..headers.len()).map(|column| width(column).min(PADDED_CHARS_MAX)).collect();
     let line = |cells: &mut dyn Iterator<Item = &str>| {
         let padded: Vec<String> = cells.zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
         format!("{}\n", padded.join("   ").trim_end())
     };
     let mut text = line(&mut headers.iter().copied());
-    for row in rows {
-        text.push_str(&line(&mut row.iter().map(String::as_str)));
+    for row in &rows {
+        text.push_str(&line(&mut row.iter().map(|cell| &**cell)));
     }
     text
 }

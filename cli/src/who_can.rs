@@ -3,7 +3,8 @@
 use clap::Args;
 
 use crate::client::ClientError;
-use crate::kubectl::{Kubectl, escaped};
+use crate::kube::discovery::{self, Resource};
+use crate::kube::{Kube, escaped};
 use crate::output::Form;
 use crate::table;
 use crate::workspace_path::resolve;
@@ -24,12 +25,12 @@ pub(crate) struct WhoCan {
     #[arg(short, long)]
     namespace: Option<String>,
     #[command(flatten)]
-    kubectl: Kubectl,
+    kube: Kube,
 }
 
 impl WhoCan {
     pub(crate) fn run(&self, form: Form) -> Result<String, ClientError> {
-        let path = resolve(&self.kubectl, &self.workspace)?;
+        let path = resolve(&self.kube, &self.workspace)?;
         let mut query = vec![("verb", self.verb.clone()), ("namespace", self.namespace.clone().unwrap_or_default())];
         let mut is_namespaced = false;
         if self.resource.starts_with('/') {
@@ -42,7 +43,7 @@ impl WhoCan {
             query.extend([("resource", resource), ("group", group), ("name", name.to_owned()), ("subresource", part)]);
         }
         let query: Vec<String> = query.iter().map(|(key, value)| format!("{key}={}", escaped(value))).collect();
-        let mut answer = self.kubectl.get(&format!("/clusters/{path}/access/who-can?{}", query.join("&")))?;
+        let mut answer = self.kube.get(&format!("/clusters/{path}/access/who-can?{}", query.join("&")))?;
         if let Some(items) = answer.get_mut("items").and_then(|items| items.as_array_mut()) {
             items.retain(|item| is_namespaced || item["namespace"] == "");
         }
@@ -62,15 +63,12 @@ impl WhoCan {
     /// Plural and group of a resource that is named by plural, short name or kind, and whether RoleBindings can grant it.
     fn discovered(&self, path: &str, typed: &str) -> Result<(String, String, bool), ClientError> {
         let (word, wanted) = typed.split_once('.').map_or((typed, None), |(word, group)| (word, Some(group)));
-        let server = format!("--server={}/clusters/{path}", self.kubectl.context()?.server().0);
-        for line in self.kubectl.run(&["api-resources", "--no-headers", &server], "")?.lines() {
-            let words: Vec<&str> = line.split([' ', ',']).filter(|word| !word.is_empty()).collect();
-            let [plural, short @ .., version, namespaced, kind] = &words[..] else { continue };
-            let group = version.split_once('/').map_or("", |(group, _)| group);
-            if (word == *plural || short.contains(&word) || word.eq_ignore_ascii_case(kind))
+        for Resource { group, plural, kind, short_names, is_namespaced } in discovery::resources(&self.kube, path)? {
+            if (word == plural || short_names.iter().any(|short| short == word) || word.eq_ignore_ascii_case(&kind))
                 && wanted.is_none_or(|wanted| wanted == group)
             {
-                return Ok(((*plural).to_owned(), group.to_owned(), *namespaced == "true" || *plural == "namespaces"));
+                let is_namespaced = is_namespaced || plural == "namespaces";
+                return Ok((plural, group, is_namespaced));
             }
         }
         // Rules name more than is served: `users`, `signers.certificates.k8s.io`.

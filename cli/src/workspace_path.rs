@@ -1,20 +1,20 @@
 //! From what a user types for a workspace to its path, as kcp's plugin reads it.
 
 use crate::client::ClientError;
-use crate::kubectl::Kubectl;
+use crate::kube::Kube;
 
 pub(crate) const WORKSPACES: &str = "/apis/tenancy.kcp.io/v1alpha1/workspaces";
 
 /// The path of a workspace. `~` makes the home workspace if there is none.
-pub(crate) fn resolve(kubectl: &Kubectl, typed: &str) -> Result<String, ClientError> {
+pub(crate) fn resolve(kube: &Kube, typed: &str) -> Result<String, ClientError> {
     // A shell turns ~ into the home directory.
     let directory = std::env::var("HOME").ok().filter(|home| home.starts_with('/'));
     let joined = match typed.strip_prefix('~').or_else(|| typed.strip_prefix(directory.as_deref()?)) {
         Some(below) => {
-            let home = kubectl.get(&format!("/clusters/root{WORKSPACES}/~"))?;
+            let home = kube.get(&format!("/clusters/root{WORKSPACES}/~"))?;
             join(home["spec"]["cluster"].as_str(), &format!(".{below}"))
         }
-        None => join(kubectl.context()?.server().1, typed),
+        None => join(kube.context()?.server().1, typed),
     };
     joined.map_err(ClientError::Refused)
 }

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::client::{ClientError, read};
-use crate::kubectl::{Context, Kubectl};
+use crate::kube::Kube;
+use crate::kubeconfig::Context;
 use crate::table;
 use crate::workspace_path::{WORKSPACES, join, resolve};
 
@@ -29,7 +30,7 @@ pub(crate) struct Ws {
     #[command(subcommand)]
     verb: Option<Verb>,
     #[command(flatten)]
-    kubectl: Kubectl,
+    kube: Kube,
 }
 
 #[derive(Debug, Subcommand)]
@@ -79,14 +80,14 @@ struct Entry {
 
 impl Ws {
     pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
-        let kubectl = &self.kubectl;
+        let kube = &self.kube;
         match &self.verb {
-            None => enter(kubectl, self.path.as_deref().unwrap_or("."), as_json),
-            Some(Verb::Use { path }) => enter(kubectl, path, as_json),
-            Some(Verb::Tree { path }) => tree(kubectl, path.as_deref(), as_json),
-            Some(Verb::Complete { word }) => complete(kubectl, word.as_deref().unwrap_or_default()),
+            None => enter(kube, self.path.as_deref().unwrap_or("."), as_json),
+            Some(Verb::Use { path }) => enter(kube, path, as_json),
+            Some(Verb::Tree { path }) => tree(kube, path.as_deref(), as_json),
+            Some(Verb::Complete { word }) => complete(kube, word.as_deref().unwrap_or_default()),
             Some(Verb::Create { name, of_type, region, enter: enters }) => {
-                let (parent, mut workspace) = (resolve(kubectl, ".")?, json!({"metadata": {"name": name}}));
+                let (parent, mut workspace) = (resolve(kube, ".")?, json!({"metadata": {"name": name}}));
                 if let Some(of_type) = of_type {
                     let (path, name) = of_type.trim_start_matches(':').rsplit_once(':').unwrap_or(("", of_type));
                     workspace["spec"]["type"] = json!({"path": path, "name": name});
@@ -94,9 +95,8 @@ impl Ws {
                 if let Some(region) = region {
                     workspace["spec"]["location"]["selector"]["matchLabels"]["region"] = json!(region);
                 }
-                let made = kubectl.post(&format!("/clusters/{parent}{WORKSPACES}"), &workspace)?;
-                let entered =
-                    if *enters { enter(kubectl, &format!(":{parent}:{name}"), false)? } else { String::new() };
+                let made = kube.post(&format!("/clusters/{parent}{WORKSPACES}"), &workspace)?;
+                let entered = if *enters { enter(kube, &format!(":{parent}:{name}"), false)? } else { String::new() };
                 let [phase, region] = [&made["status"]["phase"], &made["metadata"]["labels"]["region"]]
                     .map(|text| text.as_str().unwrap_or("?"));
                 Ok(if as_json {
@@ -109,21 +109,21 @@ impl Ws {
     }
 }
 
-fn enter(kubectl: &Kubectl, typed: &str, as_json: bool) -> Result<String, ClientError> {
-    let from = kubectl.context()?;
+fn enter(kube: &Kube, typed: &str, as_json: bool) -> Result<String, ClientError> {
+    let from = kube.context()?;
     let to = match typed {
         "." => return Ok(shown(&from, as_json)),
-        "-" => kubectl
-            .with_context(PREVIOUS)
-            .context()
+        "-" => kube
+            .kubeconfig()?
+            .context(Some(PREVIOUS))
             .or(Err(ClientError::Refused("no workspace was entered before".to_owned())))?,
         _ => {
             let place = if typed == ":admin" {
                 "/services/admin".to_owned()
             } else {
-                format!("/clusters/{}", resolve(kubectl, typed)?)
+                format!("/clusters/{}", resolve(kube, typed)?)
             };
-            kubectl.get(&format!("{place}/apis")).map_err(|error| match error {
+            kube.get(&format!("{place}/apis")).map_err(|error| match error {
                 ClientError::Status { reason, .. } if reason == "Forbidden" => ClientError::Refused(format!(
                     "{} does not exist, or you may not enter it: `hanse ws tree` shows where you may",
                     place.trim_start_matches("/clusters/")
@@ -135,9 +135,7 @@ fn enter(kubectl: &Kubectl, typed: &str, as_json: bool) -> Result<String, Client
             to
         }
     };
-    kubectl.set_context(PREVIOUS, &from)?;
-    kubectl.set_context(CURRENT, &to)?;
-    kubectl.run(&["config", "use-context", CURRENT], "")?;
+    kube.kubeconfig()?.switch(&[(PREVIOUS, &from), (CURRENT, &to)], CURRENT)?;
     Ok(shown(&to, as_json))
 }
 
@@ -151,8 +149,8 @@ fn shown(context: &Context, as_json: bool) -> String {
 }
 
 impl Mine {
-    fn of(kubectl: &Kubectl) -> Result<Self, ClientError> {
-        read(&kubectl.get("/access/workspaces")?)
+    fn of(kube: &Kube) -> Result<Self, ClientError> {
+        read(&kube.get("/access/workspaces")?)
     }
 
     /// A path that begins with an id, from the top.
@@ -162,12 +160,14 @@ impl Mine {
     }
 }
 
-fn tree(kubectl: &Kubectl, top: Option<&str>, as_json: bool) -> Result<String, ClientError> {
-    let top = resolve(kubectl, top.unwrap_or(":"))?;
-    let mut mine = Mine::of(kubectl)?;
+fn tree(kube: &Kube, top: Option<&str>, as_json: bool) -> Result<String, ClientError> {
+    let top = resolve(kube, top.unwrap_or(":"))?;
+    let mut mine = Mine::of(kube)?;
     let top = mine.canonical(&top);
-    mine.items.retain(|entry| entry.path == top || below(&entry.path, &top).is_some());
-    mine.items.sort_by(|a, b| a.path.split(':').cmp(b.path.split(':')));
+    // A workspace that is too deep for a path is named by its id.
+    mine.items.retain(|entry| top == "root" || entry.path == top || below(&entry.path, &top).is_some());
+    let is_id = |entry: &Entry| !entry.path.starts_with("root:") && entry.path != "root";
+    mine.items.sort_by(|a, b| is_id(a).cmp(&is_id(b)).then_with(|| a.path.split(':').cmp(b.path.split(':'))));
     if as_json {
         return Ok(format!("{:#}\n", json!(mine)));
     }
@@ -191,14 +191,13 @@ fn below<'a>(path: &'a str, parent: &str) -> Option<&'a str> {
 }
 
 /// The word with its last segment completed, once for each way.
-pub(crate) fn complete(kubectl: &Kubectl, word: &str) -> Result<String, ClientError> {
+pub(crate) fn complete(kube: &Kube, word: &str) -> Result<String, ClientError> {
     let (done, begun) = word.split_at(word.rfind(':').map_or(0, |colon| colon + 1));
     if done == ":" {
         return Ok(if "root".starts_with(begun) { ":root\n".to_owned() } else { String::new() });
     }
-    let mine = Mine::of(kubectl)?;
-    let parent =
-        mine.canonical(&join(kubectl.context()?.server().1, &format!("{done}.")).map_err(ClientError::Refused)?);
+    let mine = Mine::of(kube)?;
+    let parent = mine.canonical(&join(kube.context()?.server().1, &format!("{done}.")).map_err(ClientError::Refused)?);
     let names: BTreeSet<&str> =
         mine.items.iter().filter_map(|entry| below(&entry.path, &parent)?.split(':').next()).collect();
     Ok(names.iter().filter(|name| name.starts_with(begun)).map(|name| format!("{done}{name}\n")).collect())

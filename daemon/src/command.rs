@@ -193,6 +193,15 @@ mod tests {
     }
 
     #[test]
+    fn every_argument_in_the_help_can_be_typed() {
+        for lines in hanse_usage::lines_with_each_argument(Arguments::command()) {
+            let is_help = |line: &[String]| line.iter().any(|word| word == "--help" || word == "--version");
+            let is_read = |line: &Vec<String>| Arguments::try_parse_from(line).is_ok() || is_help(&lines[0]);
+            assert!(lines.iter().any(is_read), "{:?}", lines[0]);
+        }
+    }
+
+    #[test]
     fn an_error_is_one_line() {
         let error = anyhow::anyhow!("c: a\n  b");
         assert_eq!(one_line(&error), "c: a b");

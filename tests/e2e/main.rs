@@ -35,6 +35,7 @@ mod replica;
 mod shell;
 mod tour;
 mod usage;
+mod user_commands;
 mod watch;
 
 use std::time::{Duration, Instant};

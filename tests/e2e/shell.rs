@@ -40,6 +40,8 @@ pub(crate) struct Shell {
     directory: tempfile::TempDir,
     kubeconfig: String,
     server: String,
+    /// Lines that are typed before each line.
+    first: String,
 }
 
 impl Shell {
@@ -56,14 +58,19 @@ impl Shell {
         fs::write(directory.path().join("anonymous"), without_token(&text))?;
         let members = federation.members()?;
         let api = &members.first().context("a federation has a daemon")?.api;
-        Ok(Self { directory, kubeconfig: display(&kubeconfig), server: format!("https://{api}") })
+        Ok(Self { directory, kubeconfig: display(&kubeconfig), server: format!("https://{api}"), first: String::new() })
+    }
+
+    /// The same shell with variables and functions.
+    pub(crate) fn beginning_with(self, first: String) -> Self {
+        Self { first, ..self }
     }
 
     /// What bash makes of the line, for at most 30 seconds.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new("timeout");
         command
-            .args(["30", "bash", "-c", line])
+            .args(["30", "bash", "-c", &format!("{}{line}", self.first)])
             .current_dir(self.directory.path())
             .env("HOME", self.directory.path())
             .env("SERVER", &self.server)

@@ -3,9 +3,10 @@
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::catalog::{self, APIS, explained, items, problems, resource_name, text};
+use super::catalog::{self, APIS, explained, is_well_named, items, problems, resource_name, text};
 use crate::client::ClientError;
-use crate::kubectl::Kubectl;
+use crate::kube::{Kube, unless};
+use crate::output;
 
 #[derive(Debug, Args)]
 pub(super) struct Bind {
@@ -24,98 +25,203 @@ pub(super) struct Bind {
 
 impl Bind {
     /// Makes the binding, or changes the decisions of the one that is there.
-    pub(super) fn run(&self, kubectl: &Kubectl, workspace: &str) -> Result<(String, Value), ClientError> {
+    ///
+    /// A binding stays with the logical cluster that it was made for, whatever has its path later. So it is found by that id.
+    pub(super) fn run(&self, kube: &Kube, workspace: &str) -> Result<(String, Value), ClientError> {
         let (path, name) = catalog::reference(workspace, &self.export)?;
-        let (collection, reference) = (
-            format!("/clusters/{workspace}{APIS}/v1alpha2/apibindings"),
-            json!({"export": {"path": path, "name": name}}),
-        );
-        let (all, export) = (kubectl.get(&collection)?, catalog::find(kubectl, (&path, name), "binds")?);
-        let is_meant = |binding: &&Value| {
-            let is_there =
-                export.as_ref().is_some_and(|export| export["cluster"] == binding["status"]["apiExportClusterName"]);
-            let own = &binding["spec"]["reference"];
-            binding["metadata"]["deletionTimestamp"].is_null()
-                && (*own == reference || is_there && own["export"]["name"] == name)
+        let collection = format!("/clusters/{workspace}{APIS}/v1alpha2/apibindings");
+        let (all, export) = (kube.get(&collection)?, catalog::find(kube, (&path, name), "binds")?);
+        let mut bindings = items(&all["items"]).to_vec();
+        bindings
+            .retain(|binding| binding["metadata"]["deletionTimestamp"].is_null() && reference(binding)["name"] == name);
+        let provider = match &export {
+            Some(export) => Some(text(&export["cluster"]).to_owned()),
+            None => entered_cluster(kube, &path)?,
         };
-        let (mut binding, claims) = match (items(&all["items"]).iter().find(is_meant), &export) {
-            (Some(stored), _) => (stored.clone(), &stored["status"]["exportPermissionClaims"]),
-            (None, Some(export)) => (
-                json!({"metadata": {"name": self.name.as_deref().unwrap_or(name)}, "spec": {"reference": reference}}),
-                &export["claims"],
-            ),
-            (None, None) => {
+        let id = provider.as_deref().unwrap_or(&path);
+        let own = bindings.iter().find(|binding| provider_of(binding) == id);
+        let by_path = bindings.iter().find(|binding| reference(binding)["path"] == *path);
+        let binding = match (own, by_path, &export) {
+            (Some(stored), ..) => self.change(kube, &collection, stored)?,
+            // A rejection opens nothing, so it needs no proof of who has the path.
+            (None, Some(stored), _) if provider.is_none() && self.accept.is_empty() && !self.reject.is_empty() => {
+                self.change(kube, &collection, stored)?
+            }
+            (None, Some(stored), _) if export.is_none() || self.name.is_none() => {
+                return Err(not_the_same(stored, &path, provider.is_some()));
+            }
+            (None, _, Some(export)) => self.create(kube, &collection, &path, export)?,
+            (None, _, None) => {
                 return Err(ClientError::Refused(format!(
                     "{path}:{name} does not exist, or you may not bind it: `hanse api catalog` lists what you may"
                 )));
             }
         };
-        binding["spec"]["permissionClaims"] =
-            self.decisions(items(claims), items(&binding["spec"]["permissionClaims"]))?.into();
-        let binding = kubectl.store(&collection, &binding)?;
         if binding["status"]["phase"] != "Bound" {
-            let (name, problems) = (text(&binding["metadata"]["name"]), problems(&binding).join("\n"));
-            return Err(ClientError::Refused(format!(
-                "the binding {name} waits; to give up, delete it with kubectl\n{problems}"
-            )));
+            let (name, problems) = (text(&binding["metadata"]["name"]), output::lines(&problems(&binding)));
+            let why = format!("the binding {name} waits; to give up, delete it with kubectl\n{problems}");
+            return Err(ClientError::Refused(why.trim_end().to_owned()));
         }
-        let mut lines = vec![format!("{path}:{name} is bound in {workspace}")];
-        lines.extend(
-            items(&binding["status"]["boundResources"])
-                .iter()
-                .map(|resource| format!("  serves {}", resource_name(resource))),
-        );
-        for claim in items(&binding["status"]["exportPermissionClaims"]) {
-            let about = |list| items(list).iter().find(|other| resource_name(other) == resource_name(claim));
-            lines.push(
-                match (
-                    about(&binding["status"]["appliedPermissionClaims"]),
-                    about(&binding["spec"]["permissionClaims"]),
-                ) {
-                    (Some(applied), _) => format!("  the provider may {}", explained(applied)),
-                    (None, Some(_)) => format!("  the claim on {} is rejected", resource_name(claim)),
-                    (None, None) => format!(
-                        "  the provider asks to {}\n    to allow it, repeat this with --accept {}",
-                        explained(claim),
-                        resource_name(claim)
-                    ),
-                },
-            );
-        }
-        Ok(([lines, problems(&binding)].concat().join("\n") + "\n", binding))
+        let shown = if provider.is_some() { &path } else { provider_of(&binding) };
+        let first = format!("{shown}:{name} is bound in {workspace}");
+        Ok((output::lines(&[vec![first], described(&binding), problems(&binding)].concat()), binding))
+    }
+
+    fn change(&self, kube: &Kube, collection: &str, stored: &Value) -> Result<Value, ClientError> {
+        let (mut binding, claims) = (stored.clone(), items(&stored["status"]["exportPermissionClaims"]));
+        binding["spec"]["permissionClaims"] =
+            self.decisions(claims, items(&stored["spec"]["permissionClaims"]))?.into();
+        kube.store(collection, &binding)
+    }
+
+    /// The workspace's home resolves the path itself, and may know better than the catalog. Claims are accepted only where both agree.
+    fn create(&self, kube: &Kube, collection: &str, path: &str, export: &Value) -> Result<Value, ClientError> {
+        let name = self.name.as_deref().unwrap_or(text(&export["name"]));
+        let spec = json!({
+            "reference": {"export": {"path": path, "name": export["name"]}},
+            "permissionClaims": self.decisions(items(&export["claims"]), &[])?,
+        });
+        let binding = json!({"metadata": {"name": name}, "spec": spec});
+        let post = |query: &str, advice: &str| match unless(
+            "AlreadyExists",
+            kube.post(&format!("{collection}{query}"), &binding),
+        )? {
+            Some(made) if export["cluster"] == provider_of(&made) => Ok(made),
+            Some(_) => Err(ClientError::Refused(format!("another workspace has just taken the path {path}: {advice}"))),
+            None => Err(ClientError::Refused(format!(
+                "the binding {name} exists for another export, or is being deleted: give another --name"
+            ))),
+        };
+        post("?dryRun=All", "look at `hanse api catalog` again")?;
+        post("", &format!("delete the binding {name}, which is bound to that one"))
     }
 
     fn decisions(&self, claims: &[Value], before: &[Value]) -> Result<Vec<Value>, ClientError> {
         let mut decisions = before.to_vec();
-        for (typed, state) in self
-            .accept
-            .iter()
-            .map(|typed| (typed, "Accepted"))
-            .chain(self.reject.iter().map(|typed| (typed, "Rejected")))
-        {
-            let meant: Vec<&Value> = claims
-                .iter()
-                .filter(|claim| ["all", &resource_name(claim), text(&claim["resource"])].contains(&&**typed))
-                .collect();
-            if meant.is_empty() && typed != "all" {
-                return Err(ClientError::Refused(format!(
-                    "the export does not claim {typed}: `hanse api catalog` shows its claims"
-                )));
-            }
-            for claim in meant {
-                let is_about = |decision: &Value| resource_name(decision) == resource_name(claim);
-                let selector = before
-                    .iter()
-                    .find(|old| is_about(old))
-                    .map(|old| &old["selector"])
-                    .or(claim.get("defaultSelector"));
+        let accepted = self.accept.iter().map(|typed| (typed, ACCEPTED));
+        for (typed, state) in accepted.chain(self.reject.iter().map(|typed| (typed, "Rejected"))) {
+            for claim in meant(claims, typed, state)? {
+                let selector = about(before, claim).map(|old| &old["selector"]).or(claim.get("defaultSelector"));
                 let mut decision = claim.clone();
-                (decision["state"], decision["selector"]) =
-                    (json!(state), selector.cloned().unwrap_or_else(|| json!({"matchAll": true})));
-                decisions.retain(|old| !is_about(old));
+                decision["selector"] = selector.cloned().unwrap_or_else(|| json!({"matchAll": true}));
+                decision["state"] = json!(state);
+                decisions.retain(|old| !is_same(old, claim));
                 decisions.push(decision);
             }
         }
         Ok(decisions)
+    }
+}
+
+const ACCEPTED: &str = "Accepted";
+
+fn reference(binding: &Value) -> &Value {
+    &binding["spec"]["reference"]["export"]
+}
+
+/// The id of the logical cluster whose export a binding serves.
+fn provider_of(binding: &Value) -> &str {
+    text(&binding["status"]["apiExportClusterName"])
+}
+
+/// The id of a workspace that the user may enter.
+fn entered_cluster(kube: &Kube, path: &str) -> Result<Option<String>, ClientError> {
+    let all = kube.get("/access/workspaces")?;
+    Ok(items(&all["items"]).iter().find(|entry| entry["path"] == path).map(|entry| text(&entry["cluster"]).to_owned()))
+}
+
+/// Refuses to take a binding by the path that it was made with. `is_taken`: another workspace is known to have that path.
+fn not_the_same(binding: &Value, path: &str, is_taken: bool) -> ClientError {
+    let (name, export, id) =
+        (text(&binding["metadata"]["name"]), text(&reference(binding)["name"]), provider_of(binding));
+    let (why, other) = match is_taken {
+        true => {
+            (format!("another workspace has the path {path} now"), "; to bind the new export beside it, give --name")
+        }
+        false => (format!("you cannot see which workspace has the path {path} now"), ""),
+    };
+    ClientError::Refused(format!(
+        "the binding {name} is bound to the logical cluster {id}, and {why}. To decide about the claims of the export that is bound, name it as :{id}:{export}{other}"
+    ))
+}
+
+/// The claims that a word of `--accept` or `--reject` stands for. A word that is accepted opens one resource, so a provider cannot hide
+/// a second claim behind the name of a harmless one. Events are one resource in two groups.
+fn meant<'a>(claims: &'a [Value], typed: &str, state: &str) -> Result<Vec<&'a Value>, ClientError> {
+    let is_named = |claim: &&Value| ["all", &resource_name(claim), text(&claim["resource"])].contains(&typed);
+    let mut meant: Vec<&Value> = claims.iter().filter(|claim| is_well_named(claim)).filter(is_named).collect();
+    if typed == "all" {
+        return Ok(meant);
+    }
+    if state == ACCEPTED && meant.len() > 1 {
+        let names: Vec<String> = meant.iter().map(|claim| resource_name(claim)).collect();
+        meant.retain(|claim| [typed, "events.events.k8s.io"].contains(&&*resource_name(claim)));
+        if meant.is_empty() {
+            return Err(ClientError::Refused(format!(
+                "{typed} is claimed in several groups: write {}",
+                names.join(" or ")
+            )));
+        }
+    }
+    if meant.is_empty() {
+        return Err(ClientError::Refused(format!(
+            "the export does not claim {typed}: `hanse api catalog` shows its claims"
+        )));
+    }
+    Ok(meant)
+}
+
+fn is_same(one: &Value, other: &Value) -> bool {
+    ["group", "resource"].iter().all(|field| text(&one[field]) == text(&other[field]))
+}
+
+/// The entry of a list that is about the same resource as a claim.
+fn about<'a>(list: &'a [Value], claim: &Value) -> Option<&'a Value> {
+    list.iter().find(|other| is_same(other, claim))
+}
+
+/// What a binding serves, and how each claim is decided.
+fn described(binding: &Value) -> Vec<String> {
+    let status = &binding["status"];
+    let mut lines: Vec<String> = items(&status["boundResources"])
+        .iter()
+        .map(|resource| format!("  serves {}", resource_name(resource)))
+        .collect();
+    for claim in items(&status["exportPermissionClaims"]) {
+        let name = resource_name(claim);
+        match (
+            about(items(&status["appliedPermissionClaims"]), claim),
+            about(items(&binding["spec"]["permissionClaims"]), claim),
+        ) {
+            _ if !is_well_named(claim) => lines.push(format!("  the provider asks to {}", explained(claim))),
+            (Some(applied), _) => lines.push(format!("  the provider may {}", explained(applied))),
+            (None, Some(_)) => lines.push(format!("  the claim on {name} is rejected")),
+            (None, None) => {
+                lines.push(format!("  the provider asks to {}", explained(claim)));
+                lines.push(format!("    to allow it, repeat this with --accept {name}"));
+            }
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_printed_flag_accepts_the_claim_that_it_is_printed_for_and_no_other() {
+        let claims = json!([
+            {"resource": "secrets"}, {"resource": "all"}, {"resource": "a; touch x"}, {"resource": "a\nb"}, {"resource": "a,secrets"},
+            {"resource": "roles"}, {"resource": "roles", "group": "rbac.authorization.k8s.io"}, {"resource": "x", "group": "$(id)"},
+        ]);
+        let text = output::lines(&described(&json!({"status": {"exportPermissionClaims": claims}})));
+        let printed: Vec<&str> = text.lines().filter_map(|line| Some(line.split_once("--accept ")?.1)).collect();
+        assert_eq!(printed, ["secrets", "roles", "roles.rbac.authorization.k8s.io"]);
+        assert_eq!(text.lines().count(), items(&claims).len() + printed.len());
+        for word in printed {
+            let accepted = meant(items(&claims), word, ACCEPTED).unwrap();
+            assert_eq!(accepted.into_iter().map(resource_name).collect::<Vec<_>>(), [word]);
+        }
     }
 }

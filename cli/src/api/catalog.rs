@@ -3,13 +3,14 @@
 use serde_json::{Value, json};
 
 use crate::client::ClientError;
-use crate::kubectl::Kubectl;
+use crate::kube::Kube;
+use crate::output;
 use crate::workspace_path::join;
 
 pub(super) const APIS: &str = "/apis/apis.kcp.io";
 
-pub(super) fn list(kubectl: &Kubectl) -> Result<(String, Value), ClientError> {
-    let all = kubectl.get("/access/exports")?;
+pub(super) fn list(kube: &Kube) -> Result<(String, Value), ClientError> {
+    let all = kube.get("/access/exports")?;
     let offered: Vec<&Value> = items(&all["items"]).iter().filter(|export| export["binds"] == true).collect();
     let mut lines = Vec::new();
     for export in &offered {
@@ -26,7 +27,7 @@ pub(super) fn list(kubectl: &Kubectl) -> Result<(String, Value), ClientError> {
             .iter()
             .map(|region| format!("the exports of region {} are not known here now", text(region))),
     );
-    Ok((lines.join("\n") + "\n", json!({"items": offered, "incomplete": all["incomplete"]})))
+    Ok((output::lines(&lines), json!({"items": offered, "incomplete": all["incomplete"]})))
 }
 
 /// The workspace and the name of an export that is typed as `PATH:NAME`, or as a name in this workspace.
@@ -36,12 +37,12 @@ pub(super) fn reference<'a>(workspace: &str, typed: &'a str) -> Result<(String, 
 }
 
 /// The entry of an export that the user `binds` or `serves`. One that was published a moment ago may still be on its way to this region.
-pub(super) fn find(kubectl: &Kubectl, (path, name): (&str, &str), right: &str) -> Result<Option<Value>, ClientError> {
+pub(super) fn find(kube: &Kube, (path, name): (&str, &str), right: &str) -> Result<Option<Value>, ClientError> {
     let is_meant = |export: &&Value| {
         (export["path"] == path || export["cluster"] == path) && export["name"] == name && export[right] == true
     };
     for _ in 0..4 {
-        if let Some(export) = items(&kubectl.get("/access/exports")?["items"]).iter().find(is_meant) {
+        if let Some(export) = items(&kube.get("/access/exports")?["items"]).iter().find(is_meant) {
             return Ok(Some(export.clone()));
         }
         std::thread::sleep(std::time::Duration::from_millis(250));
@@ -51,6 +52,9 @@ pub(super) fn find(kubectl: &Kubectl, (path, name): (&str, &str), right: &str) -
 
 /// What a claim, or a decision about one, lets the provider do.
 pub(super) fn explained(claim: &Value) -> String {
+    if !is_well_named(claim) {
+        return format!("use {:?}, which is no resource", resource_name(claim));
+    }
     let has = |verbs: &[&str]| items(&claim["verbs"]).iter().any(|own| own == "*" || verbs.contains(&text(own)));
     let words = [
         ("read", &["get", "list", "watch"][..]),
@@ -74,6 +78,16 @@ pub(super) fn explained(claim: &Value) -> String {
         Some(selector) => format!("{} the {} that match {selector}{meaning}", words.join(", "), resource_name(claim)),
         None => format!("{} all {} of the workspace{meaning}", words.join(", "), resource_name(claim)),
     }
+}
+
+/// Whether a claim's resource and group are names that can be shown in a command. Older daemons store any text.
+pub(super) fn is_well_named(claim: &Value) -> bool {
+    let is_label = |label: &str| {
+        label.starts_with(|first: char| first != '-')
+            && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+    };
+    let (resource, group) = (text(&claim["resource"]), text(&claim["group"]));
+    is_label(resource) && resource != "all" && (group.is_empty() || group.split('.').all(is_label))
 }
 
 /// `<plural>.<group>` of a claim, or of an offered or bound resource.

@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::output::show;
+use crate::output::{lines, show};
 
 /// The pause before a restart doubles from the first to the second. A process that has run for the second begins at the first again.
 const BACK_OFF: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
@@ -22,8 +22,9 @@ const GRACE: Duration = Duration::from_secs(10);
 /// A longer line of a log is broken.
 const LINE_BYTES_MAX: u64 = 64 << 10;
 
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Consumer {
-    /// Of its workspace.
+    /// Of its workspace, or the id in its place.
     pub(super) path: String,
     /// Where the provider sees it as a cluster.
     pub(super) url: String,
@@ -121,5 +122,5 @@ async fn copy(workspace: String, pipe: Option<impl AsyncRead + Unpin>) {
 
 /// A line of the supervisor's own. Controllers go on where it cannot be written.
 pub(super) fn log(about: &str, what: &str) {
-    drop(show(&format!("{about}: {what}\n")));
+    drop(show(&lines(&[format!("{about}: {what}")])));
 }

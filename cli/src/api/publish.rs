@@ -1,18 +1,22 @@
 //! `hanse api publish`: from CustomResourceDefinitions to APIResourceSchemas and their APIExport.
 
+use std::io::Write;
+
 use clap::Args;
-use serde_json::{Deserializer, Value, json};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::catalog::{self, APIS, explained, items, problems, resource_name, text};
 use super::difference;
+use super::manifests::Manifests;
 use crate::client::ClientError;
 use crate::grant::{RBAC, subject};
-use crate::kubectl::{Kubectl, escaped, unless};
+use crate::kube::{Kube, discovery, escaped, unless};
+use crate::output;
 
 #[derive(Debug, Args)]
 pub(super) struct Publish {
-    /// A file or a directory with all CustomResourceDefinitions of the export, and any APIConversions under their names
+    /// A file, a directory or a URL with CustomResourceDefinitions, and any APIConversions under their names; - for the standard input
     #[arg(short, long = "filename", required = true, value_name = "PATH")]
     files: Vec<String>,
     /// Name of the export
@@ -27,42 +31,47 @@ pub(super) struct Publish {
     /// Who may bind it from now on, beside those who may already: a user, or group:NAME
     #[arg(long = "for", value_delimiter = ',', value_name = "SUBJECTS")]
     binders: Vec<String>,
+    /// Remove the resources of the export that are not in the files [default: they stay]
+    #[arg(long)]
+    prune: bool,
     /// Show what would change, and write nothing
     #[arg(long)]
     dry_run: bool,
 }
 
 impl Publish {
-    pub(super) fn run(&self, kubectl: &Kubectl, workspace: &str) -> Result<(String, Value), ClientError> {
-        let (base, objects, name) = (format!("/clusters/{workspace}{APIS}"), self.read(kubectl)?, &self.export);
+    /// Reads the files, and names what is skipped.
+    pub(super) fn read(&self) -> Result<Manifests, ClientError> {
+        let manifests = Manifests::read(&self.files)?;
+        let skipped: Vec<String> = manifests.skipped.iter().map(|what| format!("skipped {what}")).collect();
+        drop(write!(std::io::stderr(), "{}", output::lines(&skipped)));
+        if manifests.definitions.is_empty() {
+            return Err(ClientError::Refused(format!("{} holds no CustomResourceDefinition", self.files.join(", "))));
+        }
+        Ok(manifests)
+    }
+
+    pub(super) fn run(
+        &self,
+        kube: &Kube,
+        workspace: &str,
+        manifests: &Manifests,
+    ) -> Result<(String, Value), ClientError> {
+        let (base, name) = (format!("/clusters/{workspace}{APIS}"), &self.export);
         let (schemas, exports) = (format!("{base}/v1alpha1/apiresourceschemas"), format!("{base}/v1alpha2/apiexports"));
-        let mut export = stored(kubectl, &exports, name)?;
+        let mut export = stored(kube, &exports, name)?;
         if let Some(other) = &self.identity_of {
-            share_identity(&mut export, &stored(kubectl, &exports, other)?)?;
+            share_identity(&mut export, &stored(kube, &exports, other)?)?;
         }
         let before = export["spec"]["resources"].take();
         let (mut lines, mut resources, mut new) = (Vec::new(), Vec::new(), Vec::new());
-        for definition in objects.iter().filter(|object| object["kind"] == "CustomResourceDefinition") {
-            let conversion = objects.iter().find(|other| {
-                other["kind"] == "APIConversion" && other["metadata"]["name"] == definition["metadata"]["name"]
-            });
+        for definition in &manifests.definitions {
+            let conversion = manifests.conversion_of(definition);
             let schema = schema_of(definition, conversion);
             let resource = json!({"name": schema["spec"]["names"]["plural"], "group": schema["spec"]["group"], "schema": schema["metadata"]["name"]});
-            let shown = resource_name(&resource);
+            let old = items(&before).iter().find(|old| resource_name(old) == resource_name(&resource));
             // All are checked before the first is written.
-            let checked = unless("AlreadyExists", kubectl.post(&format!("{schemas}?dryRun=All"), &schema))?;
-            match items(&before).iter().find(|old| resource_name(old) == shown) {
-                None => lines.push(format!("+ {shown}")),
-                Some(old) if old["schema"] == resource["schema"] => lines.push(format!("= {shown}")),
-                Some(old) => {
-                    let checked = checked.map_or_else(|| stored(kubectl, &schemas, text(&resource["schema"])), Ok)?;
-                    lines.push(format!("~ {shown}"));
-                    lines.extend(difference::lines(
-                        &stored(kubectl, &schemas, text(&old["schema"]))?["spec"],
-                        &checked["spec"],
-                    ));
-                }
-            }
+            lines.extend(checked(kube, &schemas, &schema, &resource_name(&resource), old)?);
             new.extend(
                 conversion.map(|own| {
                     ("apiconversions", json!({"metadata": {"name": resource["schema"]}, "spec": own["spec"]}))
@@ -71,45 +80,51 @@ impl Publish {
             new.push(("apiresourceschemas", schema));
             resources.push(resource);
         }
-        if resources.is_empty() {
-            return Err(ClientError::Refused(format!("{} holds no CustomResourceDefinition", self.files.join(", "))));
-        }
-        let gone = items(&before)
-            .iter()
-            .map(resource_name)
-            .filter(|old| !resources.iter().any(|new| resource_name(new) == *old));
-        lines.extend(gone.map(|old| format!("- {old} (consumers keep it while they have objects)")));
-        export["spec"]["resources"] = resources.into();
+        export["spec"]["resources"] = self.merged(items(&before), resources, &mut lines).into();
         if let Some(claims) = &self.claim {
-            export["spec"]["permissionClaims"] = claims_of(kubectl, workspace, claims)?;
+            let before =
+                std::mem::replace(&mut export["spec"]["permissionClaims"], claims_of(kube, workspace, claims)?);
+            let kept: Vec<String> = items(&export["spec"]["permissionClaims"]).iter().map(resource_name).collect();
+            let gone = items(&before).iter().map(resource_name).filter(|old| !kept.contains(old));
+            lines.extend(gone.map(|old| format!("no longer claims {old}")));
         }
         lines.extend(
             items(&export["spec"]["permissionClaims"]).iter().map(|claim| format!("asks to {}", explained(claim))),
         );
         if self.dry_run {
-            return Ok((lines.join("\n") + "\nnothing was written\n", export));
+            return Ok((output::lines(&lines) + "nothing was written\n", export));
         }
         for (plural, object) in new {
-            unless("AlreadyExists", kubectl.post(&format!("{base}/v1alpha1/{plural}"), &object))?;
+            unless("AlreadyExists", kube.post(&format!("{base}/v1alpha1/{plural}"), &object))?;
         }
-        let export = kubectl.store(&exports, &export)?;
+        let export = kube.store(&exports, &export)?;
         lines.extend(problems(&export));
-        self.allow(kubectl, workspace)?;
-        lines.push(format!(
-            "{workspace}:{name} is published; who may bind it (--for) types:\n  hanse api bind {workspace}:{name}\n"
-        ));
-        Ok((lines.join("\n"), export))
+        self.allow(kube, workspace)?;
+        lines.push(format!("{workspace}:{name} is published; who may bind it (--for) types:"));
+        lines.push(format!("  hanse api bind {workspace}:{name}"));
+        Ok((output::lines(&lines), export))
     }
 
-    /// The objects of the files. An empty local patch makes kubectl read them without asking a server for their kinds.
-    fn read(&self, kubectl: &Kubectl) -> Result<Vec<Value>, ClientError> {
-        let mut arguments = vec!["patch", "--local", "--type=merge", "--patch={}", "--output=json"];
-        arguments.extend(self.files.iter().flat_map(|file| ["--filename", file]));
-        Ok(Deserializer::from_str(&kubectl.run(&arguments, "")?).into_iter().collect::<Result<_, _>>()?)
+    /// The resources of the export: those that it had, in their order, then the new ones. Adds a line for each that the files lack.
+    fn merged(&self, before: &[Value], mut given: Vec<Value>, lines: &mut Vec<String>) -> Vec<Value> {
+        let mut all = Vec::new();
+        for old in before {
+            let name = resource_name(old);
+            match given.iter().position(|new| resource_name(new) == name) {
+                Some(at) => all.push(given.remove(at)),
+                None if self.prune => lines.push(format!("- {name} (consumers keep it while they have objects)")),
+                None => {
+                    lines.push(format!("= {name} (not in the files; --prune removes it)"));
+                    all.push(old.clone());
+                }
+            }
+        }
+        all.extend(given);
+        all
     }
 
     /// Adds the binders to the ClusterRoleBinding `bind:<export>`. It gives no access to the provider's workspace.
-    fn allow(&self, kubectl: &Kubectl, workspace: &str) -> Result<(), ClientError> {
+    fn allow(&self, kube: &Kube, workspace: &str) -> Result<(), ClientError> {
         if self.binders.is_empty() {
             return Ok(());
         }
@@ -117,21 +132,42 @@ impl Publish {
         let rule = json!({"verbs": ["bind"], "apiGroups": ["apis.kcp.io"], "resources": ["apiexports"], "resourceNames": [self.export]});
         unless(
             "AlreadyExists",
-            kubectl.post(&format!("{base}/clusterroles"), &json!({"metadata": {"name": name}, "rules": [rule]})),
+            kube.post(&format!("{base}/clusterroles"), &json!({"metadata": {"name": name}, "rules": [rule]})),
         )?;
         let bindings = format!("{base}/clusterrolebindings");
-        let mut binding = stored(kubectl, &bindings, &name)?;
+        let mut binding = stored(kube, &bindings, &name)?;
         let mut subjects = self.binders.iter().map(|typed| subject(typed)).collect::<Result<Vec<_>, _>>()?;
         subjects.retain(|subject| !items(&binding["subjects"]).contains(subject));
         binding["subjects"] = [items(&binding["subjects"]), &subjects].concat().into();
         binding["roleRef"] = json!({"apiGroup": RBAC, "kind": "ClusterRole", "name": name});
-        kubectl.store(&bindings, &binding).map(drop)
+        kube.store(&bindings, &binding).map(drop)
     }
 }
 
+/// Lets the server check a schema, and says how it differs from that of the export's `old` resource.
+fn checked(
+    kube: &Kube,
+    schemas: &str,
+    schema: &Value,
+    shown: &str,
+    old: Option<&Value>,
+) -> Result<Vec<String>, ClientError> {
+    let name = text(&schema["metadata"]["name"]);
+    let checked = unless("AlreadyExists", kube.post(&format!("{schemas}?dryRun=All"), schema))?;
+    Ok(match old.map(|old| text(&old["schema"])) {
+        None => vec![format!("+ {shown}")],
+        Some(old) if old == name => vec![format!("= {shown}")],
+        Some(old) => {
+            let checked = checked.map_or_else(|| stored(kube, schemas, name), Ok)?;
+            [vec![format!("~ {shown}")], difference::lines(&stored(kube, schemas, old)?["spec"], &checked["spec"])]
+                .concat()
+        }
+    })
+}
+
 /// An object of a collection, or an empty one of that name.
-fn stored(kubectl: &Kubectl, collection: &str, name: &str) -> Result<Value, ClientError> {
-    Ok(unless("NotFound", kubectl.get(&format!("{collection}/{}", escaped(name))))?
+fn stored(kube: &Kube, collection: &str, name: &str) -> Result<Value, ClientError> {
+    Ok(unless("NotFound", kube.get(&format!("{collection}/{}", escaped(name))))?
         .unwrap_or_else(|| json!({"metadata": {"name": name}})))
 }
 
@@ -172,14 +208,16 @@ fn schema_of(definition: &Value, conversion: Option<&Value>) -> Value {
 }
 
 /// A resource without a group is looked up as kubectl would: `leases` are those of coordination.k8s.io.
-fn claims_of(kubectl: &Kubectl, workspace: &str, typed: &[String]) -> Result<Value, ClientError> {
-    let served = kubectl.run(&["api-resources", "--output=name"], "")?;
+fn claims_of(kube: &Kube, workspace: &str, typed: &[String]) -> Result<Value, ClientError> {
+    let served = discovery::resources(kube, workspace)?;
+    let served: Vec<String> =
+        served.iter().map(|one| resource_name(&json!({"resource": one.plural, "group": one.group}))).collect();
     let claim = |typed: &String| {
         let (name, export) = typed.split_once('@').map_or((&**typed, None), |(name, export)| (name, Some(export)));
-        let known = served
-            .lines()
-            .find(|line| *line == name)
-            .or_else(|| served.lines().find(|line| line.split('.').next() == Some(name)));
+        let names = || served.iter().map(String::as_str);
+        let known = names()
+            .find(|known| *known == name)
+            .or_else(|| names().find(|known| known.split('.').next() == Some(name)));
         let unknown = || {
             ClientError::Refused(format!(
                 "there is no resource {name}: write an exported one as RESOURCE.GROUP@PATH:EXPORT"

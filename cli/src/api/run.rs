@@ -1,6 +1,6 @@
 //! `hanse api run`: follows the consumers of an export in each region, and keeps one process for each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use clap::Args;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::task::JoinSet;
+use tokio::task::{self, JoinSet};
 
 use super::catalog::{self, APIS, items, text};
 use super::process::{Consumer, Program, log};
 use crate::client::ClientError;
-use crate::kubectl::Kubectl;
+use crate::kube::Kube;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
@@ -42,31 +42,29 @@ type Seen = (String, BTreeMap<String, Consumer>);
 
 impl Run {
     /// Runs until SIGINT, SIGTERM or SIGHUP, and then ends all processes.
-    pub(super) fn run(&self, kubectl: &Kubectl, workspace: &str) -> Result<(), ClientError> {
+    pub(super) fn run(&self, kube: &Kube, workspace: &str) -> Result<(), ClientError> {
         let (path, name) = catalog::reference(workspace, &self.export)?;
         let missing = || {
             ClientError::Refused(format!(
                 "{path}:{name} does not exist, or you lack the verb list on its apiexports/content"
             ))
         };
-        let export = catalog::find(kubectl, (&path, name), "serves")?.ok_or_else(missing)?;
+        let export = catalog::find(kube, (&path, name), "serves")?.ok_or_else(missing)?;
         let endpoints = match self.local {
-            true => vec![format!(
-                "{}/services/apiexport/{}/{name}",
-                kubectl.context()?.server().0,
-                text(&export["cluster"])
-            )],
+            true => {
+                vec![format!("{}/services/apiexport/{}/{name}", kube.context()?.server().0, text(&export["cluster"]))]
+            }
             false => items(&export["endpoints"]).iter().map(|url| text(url).to_owned()).collect(),
         };
         let (sender, receiver) = mpsc::channel(1);
         for endpoint in endpoints {
-            let (kubectl, sender) = (kubectl.clone(), sender.clone());
-            std::thread::spawn(move || follow(&kubectl, &endpoint, &sender));
+            let (kube, sender) = (kube.clone(), sender.clone());
+            std::thread::spawn(move || follow(&kube, &endpoint, &sender));
         }
         let places = Semaphore::new(self.max_processes.get().into());
         let program = Program {
             command: self.command.clone(),
-            config: kubectl.config()?,
+            config: kube.context()?.to_kubeconfig(),
             places,
             memory_mib_max: self.max_memory,
         };
@@ -79,24 +77,28 @@ impl Run {
 async fn supervise(program: Arc<Program>, mut news: mpsc::Receiver<Seen>) -> std::io::Result<()> {
     let (mut interrupt, mut terminate, mut hangup) =
         (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
-    // A process ends when its sender is dropped.
-    let (mut running, mut tasks) = (BTreeMap::<String, BTreeMap<String, oneshot::Sender<()>>>::new(), JoinSet::new());
+    let (mut seen, mut tasks) = (BTreeMap::new(), JoinSet::new());
+    // A process ends when its sender is dropped, and stays here until it has ended.
+    let mut running = HashMap::<task::Id, (Consumer, Option<oneshot::Sender<()>>)>::new();
     loop {
-        let (endpoint, consumers) = tokio::select! {
-            Some(seen) = news.recv() => seen,
-            Some(_) = tasks.join_next() => continue,
+        tokio::select! {
+            Some((endpoint, consumers)) = news.recv() => drop(seen.insert(endpoint, consumers)),
+            Some(ended) = tasks.join_next_with_id() => drop(running.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id))),
             _ = interrupt.recv() => break,
             _ = terminate.recv() => break,
             _ = hangup.recv() => break,
-        };
-        let running = running.entry(endpoint).or_default();
-        running.retain(|id, _| consumers.contains_key(id));
-        for (id, consumer) in consumers {
-            running.entry(id).or_insert_with(|| {
-                let (stop, stopped) = oneshot::channel();
-                tasks.spawn(Arc::clone(&program).keep(consumer, stopped));
-                stop
-            });
+        }
+        let wanted = named(seen.values().flatten());
+        for (consumer, stop) in running.values_mut() {
+            stop.take_if(|_| !wanted.contains(consumer));
+        }
+        // No two processes have the same consumer or the same name, not even while one of them ends.
+        let taken: BTreeSet<String> =
+            running.values().flat_map(|(own, _)| [own.url.clone(), own.path.clone()]).collect();
+        for consumer in wanted.into_iter().filter(|new| !taken.contains(&new.url) && !taken.contains(&new.path)) {
+            let (stop, stopped) = oneshot::channel();
+            let task = tasks.spawn(Arc::clone(&program).keep(consumer.clone(), stopped));
+            running.insert(task.id(), (consumer, Some(stop)));
         }
     }
     drop(running);
@@ -104,13 +106,22 @@ async fn supervise(program: Arc<Program>, mut news: mpsc::Receiver<Seen>) -> std
     Ok(())
 }
 
+/// The consumers, each under a name of its own. Two have the same path while a region has not yet shown a rename: those get their ids.
+fn named<'a>(seen: impl Iterator<Item = (&'a String, &'a Consumer)> + Clone) -> BTreeSet<Consumer> {
+    let mut holders = BTreeMap::<&str, usize>::new();
+    seen.clone().for_each(|(_, consumer)| *holders.entry(&consumer.path).or_default() += 1);
+    let name = |id: &String, path: &String| {
+        if holders.get(&**path) == Some(&1) && !path.is_empty() { path.clone() } else { id.clone() }
+    };
+    seen.map(|(id, consumer)| Consumer { path: name(id, &consumer.path), url: consumer.url.clone() }).collect()
+}
+
 /// Lists the bindings of one region again and again. While it does not answer, its processes stay.
-fn follow(kubectl: &Kubectl, endpoint: &str, news: &mpsc::Sender<Seen>) {
+fn follow(kube: &Kube, endpoint: &str, news: &mpsc::Sender<Seen>) {
     let (host, path) = endpoint.split_at(endpoint.find("/services/").unwrap_or_default());
     let (bindings, mut said) = (format!("{path}/clusters/*{APIS}/v1alpha2/apibindings"), String::new());
     while !news.is_closed() {
-        let list = kubectl.run(&["get", "--request-timeout=30s", "--server", host, "--raw", &bindings], "");
-        let state = match list.and_then(|list| Ok(serde_json::from_str::<Value>(&list)?)) {
+        let state = match kube.get_at(host, &bindings) {
             Ok(list) => {
                 let consumers: BTreeMap<_, _> =
                     items(&list["items"]).iter().filter_map(|binding| consumer(endpoint, binding)).collect();
@@ -134,4 +145,20 @@ fn consumer(endpoint: &str, binding: &Value) -> Option<(String, Consumer)> {
         ["kcp.io/cluster", "kcp.io/path"].map(|key| text(&binding["metadata"]["annotations"][key]).to_owned());
     (binding["status"]["phase"] == "Bound")
         .then(|| (id.clone(), Consumer { url: format!("{endpoint}/clusters/{id}"), path }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn consumers_that_show_the_same_path_are_named_by_their_ids() {
+        let consumer = |id: &str, path: &str| (id.to_owned(), Consumer { path: path.to_owned(), url: id.to_owned() });
+        let seen =
+            BTreeMap::from([consumer("a1", "root:shop"), consumer("b1", "root:shop"), consumer("c1", "root:lab")]);
+        assert_eq!(
+            named(seen.iter()).iter().map(|consumer| &consumer.path).collect::<Vec<_>>(),
+            ["a1", "b1", "root:lab"]
+        );
+    }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{Args, Command, Error};
+use clap::{Arg, Args, Command, Error};
 
 /// `0.1.0 (1a2b3c4 2026-12-25)`.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("HANSE_SUFFIX"));
@@ -38,6 +38,46 @@ pub fn advise(mut error: Error, synonyms: &[(&str, &[&str])]) -> Error {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(similar));
     }
     error
+}
+
+/// For each argument of each command, the command lines that give it, one for each of a few values. clap finds some mistakes in a
+/// definition only while it reads such a line, and panics then.
+#[must_use]
+pub fn lines_with_each_argument(mut root: Command) -> Vec<Vec<Vec<String>>> {
+    root.build();
+    let (mut all, mut commands) = (Vec::new(), vec![(vec![root.get_name().to_owned()], &root)]);
+    while let Some((words, command)) = commands.pop() {
+        let below = command.get_subcommands().filter(|below| below.get_name() != "help");
+        commands.extend(below.map(|below| ([&words[..], &[below.get_name().to_owned()]].concat(), below)));
+        for argument in command.get_arguments().filter(|_| !command.is_subcommand_required_set()) {
+            let samples = ["a", "1", "7000", "1s", "127.0.0.1:7000", "https://a"];
+            all.push(samples.map(|sample| line_with(&root, &words, command, argument, sample)).into());
+        }
+    }
+    all
+}
+
+/// The words of a command with one of its arguments, and with those that clap then asks for.
+fn line_with(root: &Command, words: &[String], command: &Command, argument: &Arg, sample: &str) -> Vec<String> {
+    let line = |missing: &[String]| -> Vec<String> {
+        let is_given =
+            |other: &&Arg| *other == argument || other.is_required_set() || missing.contains(&other.to_string());
+        let mut given: Vec<&Arg> = command.get_arguments().filter(is_given).collect();
+        given.sort_by_key(|other| other.is_last_set());
+        let typed = given.into_iter().flat_map(|other| typed(other, if other == argument { sample } else { "a" }));
+        words.iter().cloned().chain(typed).collect()
+    };
+    let error = root.clone().try_get_matches_from(line(&[])).err();
+    match error.as_ref().and_then(|error| error.get(ContextKind::InvalidArg)) {
+        Some(ContextValue::Strings(missing)) => line(missing),
+        _ => line(&[]),
+    }
+}
+
+fn typed(argument: &Arg, sample: &str) -> Vec<String> {
+    let value = argument.get_possible_values().first().map_or(sample, |value| value.get_name()).to_owned();
+    let flag = argument.get_long().map(|long| format!("--{long}")).or(argument.is_last_set().then(|| "--".to_owned()));
+    flag.into_iter().chain(argument.get_action().takes_values().then_some(value)).collect()
 }
 
 /// Print the reference page, or write man pages

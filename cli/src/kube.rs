@@ -1,0 +1,152 @@
+//! The Kubernetes API, as the user of the kubeconfig. Calls block, and a path begins at the host: `/clusters/root/apis`.
+
+mod connection;
+mod credentials;
+pub(crate) mod discovery;
+mod exchange;
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use http::{Method, StatusCode};
+use kube_client::Client;
+use serde_json::Value;
+
+use crate::client::ClientError;
+use crate::kubeconfig::{Context, Kubeconfig};
+use credentials::Credentials;
+pub(crate) use exchange::download;
+
+const JSON: &str = "application/json";
+
+/// Which kubeconfig and context are meant.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct Kube {
+    /// The kubeconfig [default: as kubectl finds it]
+    #[arg(long, global = true, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+    /// The context that gives the region, the user and the current workspace [default: the current one]
+    #[arg(long, global = true, value_name = "NAME")]
+    context: Option<String>,
+    #[arg(skip)]
+    session: Arc<Mutex<Session>>,
+}
+
+/// What is read or made once, and shared by clones: a credential plugin may ask the user each time that it runs.
+#[derive(Default)]
+struct Session {
+    context: Option<Context>,
+    credentials: Option<Credentials>,
+    /// By the server's URL.
+    clients: Vec<(String, Client)>,
+}
+
+impl std::fmt::Debug for Session {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Session").finish_non_exhaustive()
+    }
+}
+
+impl Kube {
+    /// The files as they are now.
+    pub(crate) fn kubeconfig(&self) -> Result<Kubeconfig, ClientError> {
+        Kubeconfig::load(self.kubeconfig.as_deref())
+    }
+
+    /// The context that is meant.
+    pub(crate) fn context(&self) -> Result<Context, ClientError> {
+        let mut session = self.session();
+        if let Some(context) = &session.context {
+            return Ok(context.clone());
+        }
+        Ok(session.context.insert(self.kubeconfig()?.context(self.context.as_deref())?).clone())
+    }
+
+    /// GET.
+    pub(crate) fn get(&self, path: &str) -> Result<Value, ClientError> {
+        self.send(Method::GET, path, &Value::Null)
+    }
+
+    /// GET at another region's server, with the authorities and the credentials of the context.
+    pub(crate) fn get_at(&self, server: &str, path: &str) -> Result<Value, ClientError> {
+        self.request(&exchange::Request { server, method: Method::GET, path, accept: JSON, body: &Value::Null })
+    }
+
+    /// POST.
+    pub(crate) fn post(&self, path: &str, body: &Value) -> Result<Value, ClientError> {
+        self.send(Method::POST, path, body)
+    }
+
+    /// PUT of an object that was read from a collection, or POST of a new one.
+    pub(crate) fn store(&self, collection: &str, object: &Value) -> Result<Value, ClientError> {
+        if object["metadata"]["resourceVersion"].is_null() {
+            return self.post(collection, object);
+        }
+        let path = format!("{collection}/{}", escaped(object["metadata"]["name"].as_str().unwrap_or_default()));
+        self.send(Method::PUT, &path, object)
+    }
+
+    /// DELETE. The response is a `Status`, or the object.
+    pub(crate) fn delete(&self, path: &str) -> Result<Value, ClientError> {
+        self.send(Method::DELETE, path, &Value::Null)
+    }
+
+    fn send(&self, method: Method, path: &str, body: &Value) -> Result<Value, ClientError> {
+        self.request(&exchange::Request { server: self.context()?.server().0, method, path, accept: JSON, body })
+    }
+
+    fn request(&self, request: &exchange::Request<'_>) -> Result<Value, ClientError> {
+        let response = exchange::send(&self.client(request.server)?, request)?;
+        // A command that runs for long gets new credentials, and what the kubeconfig says by then.
+        if response.status() == StatusCode::UNAUTHORIZED {
+            *self.session() = Session::default();
+        }
+        exchange::decode(request, &response)
+    }
+
+    fn client(&self, server: &str) -> Result<Client, ClientError> {
+        let context = self.context()?;
+        let wrong = |why: String| ClientError::Refused(format!("the context {:?} cannot be used: {why}", context.name));
+        let config = connection::config(&context, server).map_err(wrong)?;
+        let mut session = self.session();
+        // As kubectl, it sends no credentials without TLS.
+        let credentials = match session.credentials.clone().filter(Credentials::is_current) {
+            _ if config.cluster_url.scheme_str() == Some("http") => Credentials::default(),
+            Some(credentials) => credentials,
+            None => {
+                session.clients.clear();
+                session.credentials.insert(Credentials::of(&context).map_err(wrong)?).clone()
+            }
+        };
+        if let Some((_, client)) = session.clients.iter().find(|(known, _)| known == server) {
+            return Ok(client.clone());
+        }
+        let client = connection::client(config, credentials).map_err(wrong)?;
+        session.clients.push((server.to_owned(), client.clone()));
+        Ok(client)
+    }
+
+    fn session(&self) -> MutexGuard<'_, Session> {
+        self.session.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// `None` in place of a `Status` with this reason.
+pub(crate) fn unless<T>(wanted: &str, answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match answer {
+        Err(ClientError::Status { reason, .. }) if reason == wanted => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
+/// A text as one segment of a path, or as one value of a query.
+pub(crate) fn escaped(text: &str) -> String {
+    let escape = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte) {
+            char::from(byte).into()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    text.bytes().map(escape).collect::<Vec<String>>().concat()
+}

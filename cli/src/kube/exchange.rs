@@ -1,0 +1,161 @@
+//! One request and its response: timeout, retries, warnings, and errors.
+
+use std::io::Write;
+use std::time::Duration;
+
+use hanse_agent::error::explained;
+use http::header::{ACCEPT, CONTENT_TYPE, LOCATION, RETRY_AFTER, USER_AGENT, WARNING};
+use http::{Method, Response, StatusCode, Uri};
+use http_body_util::{BodyExt, Limited};
+use kube_client::Client;
+use serde_json::Value;
+
+use super::connection::{self, block_on};
+use super::credentials::Credentials;
+use crate::client::ClientError;
+use crate::output::one_line;
+
+/// For a request with all its retries.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// As client-go, after a response with `Retry-After`.
+const RETRIES_MAX: usize = 10;
+const REDIRECTS_MAX: usize = 10;
+const RESPONSE_BYTES_MAX: usize = 512 << 20;
+
+pub(super) struct Request<'a> {
+    pub(super) server: &'a str,
+    pub(super) method: Method,
+    pub(super) path: &'a str,
+    pub(super) accept: &'a str,
+    /// Null for none.
+    pub(super) body: &'a Value,
+}
+
+/// Sends a request, and shows the server's warnings.
+pub(super) fn send(client: &Client, request: &Request<'_>) -> Result<Response<Vec<u8>>, ClientError> {
+    let retried = async {
+        for _ in 0..RETRIES_MAX {
+            let response = once(client, request).await?;
+            let Some(pause) = retry_after(&response) else { return Ok(response) };
+            tokio::time::sleep(pause).await;
+        }
+        once(client, request).await
+    };
+    let timed = async {
+        tokio::time::timeout(TIMEOUT, retried).await.unwrap_or_else(|_| Err(format!("timeout after {TIMEOUT:?}")))
+    };
+    let response = block_on(Box::pin(timed)).map_err(|why| {
+        ClientError::Refused(format!(
+            "no response from {}: {why}: check that it runs, and that the kubeconfig is its own",
+            request.server
+        ))
+    })?;
+    for warning in response.headers().get_all(WARNING) {
+        let warning = String::from_utf8_lossy(warning.as_bytes());
+        drop(writeln!(std::io::stderr(), "Warning: {}", one_line(&warning_text(&warning))));
+    }
+    Ok(response)
+}
+
+/// The body of a response, or its error. Only a `Status` has a reason: the 404 of a proxy does not say that an object is absent.
+pub(super) fn decode(request: &Request<'_>, response: &Response<Vec<u8>>) -> Result<Value, ClientError> {
+    let (code, body) = (response.status(), serde_json::from_slice::<Value>(response.body()));
+    match body {
+        Ok(body) if code.is_success() => Ok(body),
+        _ if code == StatusCode::UNAUTHORIZED => Err(ClientError::Refused(
+            "You must be logged in to the server (Unauthorized): renew the credentials of the kubeconfig".to_owned(),
+        )),
+        Ok(status) if status["kind"] == "Status" => {
+            let text = |field: &str| status[field].as_str().unwrap_or(code.as_str());
+            // A tenant's webhook writes messages, too. No line of one may look like a line of this program.
+            Err(ClientError::Status {
+                reason: text("reason").to_owned(),
+                message: text("message").trim().replace('\n', "\n  | "),
+            })
+        }
+        _ => Err(ClientError::Refused(format!(
+            "{}{} responds with {code}, and not as the Kubernetes API: check the server of the kubeconfig",
+            request.server, request.path
+        ))),
+    }
+}
+
+/// The content of a URL, without the kubeconfig's credentials.
+pub(crate) fn download(url: &str) -> Result<Vec<u8>, ClientError> {
+    let (mut next, wrong) = (url.to_owned(), |why: String| ClientError::Refused(format!("{url}: {why}")));
+    for _ in 0..=REDIRECTS_MAX {
+        let target: Uri = next.parse().map_err(|error| wrong(explained(error)))?;
+        let (scheme, authority) =
+            target.scheme().zip(target.authority()).ok_or_else(|| wrong("it leads to no URL".to_owned()))?;
+        let server = format!("{scheme}://{authority}");
+        let config =
+            connection::of_url(server.parse().map_err(|error| wrong(explained(error)))?, None).map_err(wrong)?;
+        let path = target.path_and_query().map_or("/", |path| path.as_str());
+        let request = Request { server: &server, method: Method::GET, path, accept: "*/*", body: &Value::Null };
+        let response = send(&connection::client(config, Credentials::default()).map_err(wrong)?, &request)?;
+        next = match response.headers().get(LOCATION).and_then(|location| location.to_str().ok()) {
+            _ if response.status().is_success() => return Ok(response.into_body()),
+            Some(path) if path.starts_with('/') => format!("{server}{path}"),
+            Some(location) => location.to_owned(),
+            None => return Err(wrong(format!("the response is {}", response.status()))),
+        };
+    }
+    Err(wrong(format!("it redirects more than {REDIRECTS_MAX} times")))
+}
+
+async fn once(client: &Client, request: &Request<'_>) -> Result<Response<Vec<u8>>, String> {
+    let mut builder = http::Request::builder().method(&request.method).uri(request.path).header(ACCEPT, request.accept);
+    builder = builder.header(USER_AGENT, concat!("hanse/", env!("CARGO_PKG_VERSION")));
+    let mut body = Vec::new();
+    if !request.body.is_null() {
+        builder = builder.header(CONTENT_TYPE, super::JSON);
+        body = request.body.to_string().into_bytes();
+    }
+    let response = client.send(builder.body(body.into()).map_err(explained)?).await.map_err(|error| match error {
+        kube_client::Error::Service(error) => explained(&*error),
+        error => explained(error),
+    })?;
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| explained(&*error))?;
+    Ok(Response::from_parts(head, body.to_bytes().into()))
+}
+
+/// The pause that a busy server asks for. One that would not end in time is not waited for.
+fn retry_after(response: &Response<Vec<u8>>) -> Option<Duration> {
+    let is_busy = response.status() == StatusCode::TOO_MANY_REQUESTS || response.status().is_server_error();
+    let seconds = response.headers().get(RETRY_AFTER).filter(|_| is_busy)?.to_str().ok()?.parse().ok()?;
+    Some(Duration::from_secs(seconds)).filter(|pause| *pause < TIMEOUT)
+}
+
+/// The text of `299 - "text"` (RFC 7234, 5.5).
+fn warning_text(header: &str) -> String {
+    let Some((_, quoted)) = header.split_once('"') else { return header.to_owned() };
+    let (mut text, mut characters) = (String::new(), quoted.chars());
+    while let Some(character) = characters.next().filter(|character| *character != '"') {
+        text.extend(if character == '\\' { characters.next() } else { Some(character) });
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_status_says_that_an_object_is_absent() {
+        let request =
+            Request { server: "https://eu", method: Method::DELETE, path: "/x", accept: "", body: &Value::Null };
+        let is_absent = |body: &str| {
+            let response = Response::builder().status(404).body(body.into()).unwrap();
+            crate::kube::unless("NotFound", decode(&request, &response)).is_ok()
+        };
+        assert!(
+            is_absent(r#"{"kind": "Status", "reason": "NotFound"}"#) && !is_absent("<h1>404</h1>") && !is_absent("{}")
+        );
+    }
+
+    #[test]
+    fn a_warning_is_shown_without_its_quotes() {
+        assert_eq!(warning_text(r#"299 - "unknown field \"a\\b\"" "date""#), r#"unknown field "a\b""#);
+    }
+}

@@ -1,0 +1,84 @@
+//! Changes a kubeconfig in one atomic write.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{MetadataExt, fchown};
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::{Context, Kubeconfig, read};
+use crate::client::ClientError;
+use crate::output::json_text;
+use crate::yaml;
+
+impl Kubeconfig {
+    /// Stores contexts, each with a cluster of the same name, and makes one the current one.
+    ///
+    /// All goes into the first file, where kubectl keeps the current context. It hides entries of these names in later files.
+    pub(crate) fn switch(&self, contexts: &[(&str, &Context)], current: &str) -> Result<(), ClientError> {
+        let path = self.files.iter().map(|(path, _)| path).find(|path| path.is_file());
+        let path =
+            path.ok_or_else(|| ClientError::Refused("the kubeconfig is no regular file: save it as one".to_owned()))?;
+        // A credential plugin may have changed the file since it was loaded.
+        let mut content = read(path)?;
+        for (name, context) in contexts {
+            *entry(&mut content, "cluster", name) = context.cluster.clone();
+            let fields = entry(&mut content, "context", name);
+            fields["cluster"] = (*name).into();
+            fields["user"] = context.user_name.as_str().into();
+            fields["namespace"] = context.namespace.as_str().into();
+            fields.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| *value != ""));
+        }
+        content["current-context"] = current.into();
+        let text = yaml::written(&content).unwrap_or_else(|| json_text(&format!("{content:#}\n")).into_owned());
+        replace(path, &text).map_err(|source| ClientError::File { path: path.clone(), source })
+    }
+}
+
+/// The fields of a `cluster` or a `context`, made where there is none of this name.
+fn entry<'a>(content: &'a mut Value, kind: &str, name: &str) -> &'a mut Value {
+    let list = &mut content[format!("{kind}s")];
+    let mut entries = list.as_array().cloned().unwrap_or_default();
+    let at = entries.iter().rposition(|entry| entry["name"] == name).unwrap_or_else(|| {
+        entries.push(json!({"name": name}));
+        entries.len() - 1
+    });
+    *list = entries.into();
+    let fields = &mut list[at][kind];
+    if !fields.is_object() {
+        *fields = json!({});
+    }
+    fields
+}
+
+/// Replaces the file that a path leads to, and keeps its mode and its owner.
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let path = fs::canonicalize(path)?;
+    // A rename would also replace a file that is read-only.
+    let mut file = OpenOptions::new().write(true).open(&path)?;
+    match rename_onto(&path, &file, text) {
+        // The file is a mount point, as in a container, or its directory or its owner is somebody else's.
+        Err(error)
+            if matches!(
+                error.kind(),
+                ErrorKind::ResourceBusy | ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem
+            ) =>
+        {
+            file.write_all(text.as_bytes())?;
+            file.set_len(text.len() as u64)?;
+            file.sync_all()
+        }
+        renamed => renamed,
+    }
+}
+
+fn rename_onto(path: &Path, old: &File, text: &str) -> io::Result<()> {
+    let (mut new, old) = (tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?, old.metadata()?);
+    fchown(new.as_file(), Some(old.uid()), Some(old.gid()))?;
+    new.as_file().set_permissions(old.permissions())?;
+    new.write_all(text.as_bytes())?;
+    new.as_file().sync_all()?;
+    new.persist(path)?;
+    Ok(())
+}

@@ -1,0 +1,133 @@
+//! The commands of `hanse` that speak the Kubernetes API. kubectl prepares and inspects; `hanse` runs without it in its PATH.
+
+use anyhow::{Context, Result, ensure};
+use hanse_tests::binary::{binary, project};
+use hanse_tests::federation::Federation;
+
+use crate::shell::{Shell, Step, fails, kubectl_is_here, works};
+
+/// `config FILE CLUSTER USER` writes a kubeconfig from fields in YAML.
+const FUNCTIONS: &str = r#"
+exec 2>&1
+data=$(dirname "$KUBECONFIG"); token=$(head -1 "$data/pki/tokens.csv" | cut -d, -f1); ca="certificate-authority: $data/pki/api-ca.crt"
+hanse() { PATH=/nowhere "$HANSE" "$@"; }
+at() { kubectl -s "$SERVER/clusters/$1" "${@:2}"; }
+config() { printf '%s\n' "current-context: c" "contexts: [{name: c, context: {cluster: c, user: u}}]" \
+  "clusters: [{name: c, cluster: {server: '$SERVER/clusters/root', $2}}]" "users: [{name: u, user: {$3}}]" >"$1"; }
+may() { hanse who-can get secrets --kubeconfig "$1"; }
+rename() { echo "{\"name\": \"$2\"}" | kubectl -s "$SERVER" create --raw "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces/$1/move" -f - >/dev/null; }
+await() { until grep -q "$1" "$2"; do sleep 0.1; done; }
+"#;
+const PLUGIN: &str = r#"#!/bin/sh
+echo "type the code" >&2; read -r code; echo ran >>runs
+echo "{\"kind\": \"ExecCredential\", \"status\": {\"token\": \"${code:-$TOKEN}\"}}"
+"#;
+
+const KUBECONFIGS: &[Step] = &[
+    works(
+        "hanse ws create acme --region us; hanse grant bob edit root:acme; hanse who-can create cm -w acme",
+        &["bob"],
+    ),
+    works(
+        "hanse revoke bob edit root:acme; at root:acme get clusterrolebindings -o name | grep -c bob; :",
+        &["no longer", "0"],
+    ),
+    works(r#"hanse agent invite b --under root:acme --kubeconfig "$KUBECONFIG""#, &["HANSE_AGENT_TOKEN"]),
+    works(
+        r#"echo "$token" >dir/token; config dir/k "$ca" "tokenFile: token, token: stale"; may dir/k"#,
+        &["system:masters"],
+    ),
+    works(
+        r#"config k "certificate-authority-data: \"$(base64 "$data/pki/api-ca.crt" | sed 's/$/\\n/' | tr -d '\n')\"" "token: $token"; may k"#,
+        &["system:masters"],
+    ),
+    works(
+        r#"config k "insecure-skip-tls-verify: true" "client-certificate: $data/pki/shard-admin.crt, client-key: $data/pki/shard-admin.key"; may k"#,
+        &["system:masters"],
+    ),
+    fails(r#"config k "$ca, tls-server-name: other.example" "token: $token"; may k"#, &["other.example"]),
+    fails(r#"config k "$ca" "token: $token, as: nina"; may k"#, &["nina"]),
+    fails(r#"config k "$ca" "token: wrong"; may k"#, &["Unauthorized"]),
+    works(
+        r#"chmod +x dir/login; config dir/k "$ca" "token: '', exec: {command: ./login}"; echo "$token" | may dir/k; wc -l <runs"#,
+        &["type the code", "system:masters", "1\n"],
+    ),
+    works(
+        r#"config dir/k "$ca" "exec: {command: ./login, interactiveMode: Never, env: [{name: TOKEN, value: '$token'}]}"; may dir/k"#,
+        &["type the code", "system:masters"],
+    ),
+    works(
+        r#"echo 'mine: kept' >first; export KUBECONFIG=first:$KUBECONFIG; hanse ws acme; kubectl config view --minify; hanse ws -; cat first"#,
+        &["/clusters/root:acme", "the current workspace is root\n", "mine: kept"],
+    ),
+    works(
+        r#"at root:acme create clusterrolebinding odd --clusterrole admin --user $'a\nUser b\x7f'; hanse who-can get secrets -w acme | grep -c '^User b'; hanse who-can get secrets -w acme -o json"#,
+        &["0\n", r#""a\nUser b\u007f""#],
+    ),
+];
+
+const PUBLISHING: &[Step] = &[
+    fails(
+        "sed s/x-kubernetes-validations/x-kubernetes-validation/ boats.yaml | hanse api publish -f - --export sea",
+        &["unknown field", "x-kubernetes-validation"],
+    ),
+    works(
+        "sed 's/boat/ship/; s/Boat/Ship/' boats.yaml >dir/ships.yaml; cp boats.yaml boat.yaml dir; hanse api publish -f dir --export sea",
+        &["skipped Boat cog", "skipped the file dir/login", "+ boats", "+ ships"],
+    ),
+    works(
+        "hanse api publish -f boats.yaml --export sea; kubectl get apiexport sea -o jsonpath='{.spec.resources[*].name}'",
+        &["--prune", "boats ships"],
+    ),
+    works(
+        "hanse api publish -f boats.yaml --export sea --prune; kubectl get apiexport sea -o jsonpath='<{.spec.resources[*].name}>'",
+        &["- ships", "<boats>"],
+    ),
+];
+
+const FORMER_PATHS: &[Step] = &[
+    works(
+        "for name in prov shop; do hanse ws create $name; done; hanse api publish -w prov -f boats.yaml --export boats --claim secrets
+         hanse api bind root:prov:boats -w shop; rename prov former
+         hanse ws create prov; hanse api publish -w prov -f boats.yaml --export boats --claim secrets",
+        &["--accept secrets", "is published"],
+    ),
+    fails("hanse api bind root:prov:boats -w shop --accept secrets", &["another workspace has the path root:prov"]),
+    works("at root:shop get apibinding boats -o jsonpath='<{.spec.permissionClaims[*]}>'", &["<>"]),
+    works("hanse api bind root:former:boats -w shop --accept secrets", &["root:former:boats is bound", "the provider may"]),
+    works(
+        r#""$HANSE" api run --export root:former:boats -- sh -c 'echo "for $HANSE_WORKSPACE"; exec sleep 20' >log & trap 'kill $!; wait' EXIT
+           await 'for root:shop' log; rename shop moved; hanse ws create shop; hanse api bind root:former:boats -w shop
+           await 'for root:moved' log; until [ $(grep -c 'for root:shop' log) = 2 ]; do sleep 0.1; done; grep '^root:shop' log"#,
+        &["root:shop: started", "root:shop: stopped", "root:shop: started"],
+    ),
+];
+
+/// Types the steps beside a federation of these regions.
+fn type_all(regions: &str, steps: &[Step]) -> Result<()> {
+    if !kubectl_is_here() {
+        return Ok(());
+    }
+    let federation = Federation::up(regions, 1)?;
+    let tour = |name: &str| std::fs::read_to_string(project().join("docs/tour").join(name));
+    let first = format!("HANSE='{}'{FUNCTIONS}", binary("hanse")?.to_str().context("a path is text")?);
+    let files = [("dir/login", PLUGIN), ("boats.yaml", &tour("boats.yaml")?), ("boat.yaml", &tour("boat.yaml")?)];
+    Shell::new(&federation, &files)?.beginning_with(first).run_all(steps)?;
+    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    Ok(())
+}
+
+#[test]
+fn hanse_needs_no_kubectl_and_takes_its_kubeconfigs() -> Result<()> {
+    type_all("eu,us", KUBECONFIGS)
+}
+
+#[test]
+fn publish_refuses_unknown_fields_and_removes_only_with_prune() -> Result<()> {
+    type_all("eu", PUBLISHING)
+}
+
+#[test]
+fn bind_and_run_follow_the_workspace_and_not_its_former_path() -> Result<()> {
+    type_all("eu", FORMER_PATHS)
+}
