@@ -1,11 +1,14 @@
 //! The tours of the README and of operators' pages, typed as they stand there: every line of their console blocks is run by
 //! a shell, with the real kubectl, and the lines below a command must occur in its output. The README is typed from its first
 //! command on, in a directory that looks like a checkout after it.
+//!
+//! Where `HANSE_OTHER_KUBECTL` names a second kubectl, README and the pages of `docs/use` are typed with that one, too.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -56,13 +59,18 @@ fn checkout(federation: &Federation) -> Result<TempDir> {
 
 /// Types the steps of a page beside a running federation. `places` stand in for addresses of the page. Gives the directory in which
 /// they were typed: daemons that were started there look for their files below it.
-fn walk(page: &str, federation: &Federation, places: &[(String, String)]) -> Result<TempDir> {
+fn walk(page: &str, federation: &Federation, places: &[(String, String)], kubectl: Option<&Path>) -> Result<TempDir> {
     let page = fs::read_to_string(project().join(page))?;
     let steps = steps(&page)?;
     ensure!(steps.len() >= 3, "the tour has {} steps", steps.len());
     let (home, place) = (tempfile::tempdir()?, checkout(federation)?);
     // Lines that set variables hold for all that come after them.
     let mut variables = String::new();
+    if let Some(kubectl) = kubectl {
+        fs::create_dir(home.path().join("bin"))?;
+        symlink(kubectl, home.path().join("bin/kubectl"))?;
+        variables.push_str("export PATH=$HOME/bin:$PATH\n");
+    }
     let mut done = String::new();
     for step in steps {
         let mut command = step.command.clone();
@@ -100,17 +108,28 @@ fn walk(page: &str, federation: &Federation, places: &[(String, String)]) -> Res
     Ok(place)
 }
 
+/// Each kubectl that a page is typed with. `None` stands for that of the PATH.
+fn kubectls(page: &str) -> Result<Vec<Option<PathBuf>>> {
+    let other = std::env::var_os("HANSE_OTHER_KUBECTL").filter(|_| !page.starts_with("docs/operate"));
+    let other = other.map(fs::canonicalize).transpose().context("HANSE_OTHER_KUBECTL names no file")?;
+    Ok([None].into_iter().chain(other.map(Some)).collect())
+}
+
 /// Types a page beside a federation of three regions. Its addresses are not the usual ones, and no line of the page needs them.
 fn walk_three_regions(page: &str) -> Result<()> {
     if Command::new("kubectl").args(["version", "--client"]).output().is_err() {
         println!("skipped: no kubectl on this machine");
         return Ok(());
     }
-    let mut federation = Federation::up("eu,us,ap", 1)?;
-    let crds = ("cert-manager.crds.yaml".to_owned(), project().join(CERT_MANAGER).display().to_string());
-    let _place = walk(page, &federation, &[crds])?;
-    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
-    federation.stop()
+    for kubectl in kubectls(page)? {
+        let mut federation = Federation::up("eu,us,ap", 1)?;
+        let crds = ("cert-manager.crds.yaml".to_owned(), project().join(CERT_MANAGER).display().to_string());
+        let _place =
+            walk(page, &federation, &[crds], kubectl.as_deref()).with_context(|| format!("with {kubectl:?}"))?;
+        ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+        federation.stop()?;
+    }
+    Ok(())
 }
 
 /// What the command of cargo would build, by the names of the executables.
@@ -184,18 +203,18 @@ fn the_tour_of_mounted_clusters_works_line_by_line() -> Result<()> {
         println!("skipped: docs/tour/programs has not run");
         return Ok(());
     }
-    let federation = Federation::up("eu,us,ap", 1)?;
-    let walked = walk(
-        "docs/use/clusters.md",
-        &federation,
-        &[("$(docs/tour/programs)".to_owned(), programs.display().to_string())],
-    );
-    let rest = Command::new("sh")
-        .args(["-c", "kill $(cat agent.pid clusters.pid); cat agent.log clusters.log"])
-        .current_dir(federation.path())
-        .output()?;
-    walked.with_context(|| String::from_utf8_lossy(&rest.stdout).into_owned())?;
-    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    let (page, places) =
+        ("docs/use/clusters.md", [("$(docs/tour/programs)".to_owned(), programs.display().to_string())]);
+    for kubectl in kubectls(page)? {
+        let federation = Federation::up("eu,us,ap", 1)?;
+        let walked = walk(page, &federation, &places, kubectl.as_deref());
+        let rest = Command::new("sh")
+            .args(["-c", "kill $(cat agent.pid clusters.pid); cat agent.log clusters.log"])
+            .current_dir(federation.path())
+            .output()?;
+        walked.with_context(|| format!("with {kubectl:?}: {}", String::from_utf8_lossy(&rest.stdout)))?;
+        ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    }
     Ok(())
 }
 
@@ -214,7 +233,7 @@ fn the_page_of_members_works_line_by_line() -> Result<()> {
         places.push((format!("127.0.0.1:{there}"), api.to_string()));
         places.push((format!("127.0.0.1:{}", there + 1), peers.to_string()));
     }
-    let _place = walk("docs/operate/members.md", &federation, &places)?;
+    let _place = walk("docs/operate/members.md", &federation, &places, None)?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     federation.stop()
 }
