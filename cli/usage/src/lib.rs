@@ -50,7 +50,7 @@ pub fn lines_with_each_argument(mut root: Command) -> Vec<Vec<Vec<String>>> {
         let below = command.get_subcommands().filter(|below| below.get_name() != "help");
         commands.extend(below.map(|below| ([&words[..], &[below.get_name().to_owned()]].concat(), below)));
         for argument in command.get_arguments().filter(|_| !command.is_subcommand_required_set()) {
-            let samples = ["a", "1", "7000", "1s", "127.0.0.1:7000", "https://a"];
+            let samples = ["a", "1", "7000", "1s"];
             all.push(samples.map(|sample| line_with(&root, &words, command, argument, sample)).into());
         }
     }
@@ -75,6 +75,9 @@ fn line_with(root: &Command, words: &[String], command: &Command, argument: &Arg
 }
 
 fn typed(argument: &Arg, sample: &str) -> Vec<String> {
+    // A host's name would be looked up.
+    let is_host = argument.get_value_names().into_iter().flatten().any(|name| name.contains("HOST"));
+    let sample = if is_host { "127.0.0.1:7000" } else { sample };
     let value = argument.get_possible_values().first().map_or(sample, |value| value.get_name()).to_owned();
     let flag = argument.get_long().map(|long| format!("--{long}")).or(argument.is_last_set().then(|| "--".to_owned()));
     flag.into_iter().chain(argument.get_action().takes_values().then_some(value)).collect()
