@@ -18,6 +18,9 @@ struct Page {
     nodes: Vec<Node>,
     /// Where the next page begins; absent on the last.
     next: Option<Value>,
+    /// Paths of the workspaces that the walk cannot reach.
+    #[serde(default)]
+    orphans: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,15 +35,33 @@ struct Node {
     phase: String,
     #[serde(default)]
     depth: usize,
+    /// Whether it has no parent to stand below.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    orphan: bool,
 }
 
 impl Tree {
     /// Fetches the workspace at the path and all below it, page by page. A tree that changes meanwhile is shown as each
-    /// page found it.
+    /// page found it. Behind all of `root` come the orphans.
     ///
     /// # Errors
     /// See [`ClientError`].
     pub(crate) fn fetch(client: &Client, path: &str) -> Result<Self, ClientError> {
+        let (mut tree, orphans) = Self::walk(client, path)?;
+        for path in orphans {
+            tree.append_orphan(Self::walk(client, &path)?.0);
+        }
+        Ok(tree)
+    }
+
+    /// Adds an orphan and what stands below it, at the depth of the children of `root`.
+    fn append_orphan(&mut self, orphan: Self) {
+        let top = orphan.nodes.first().map_or(0, |node| node.depth);
+        let placed = |node: Node| Node { orphan: node.depth == top, depth: node.depth.saturating_sub(top) + 1, ..node };
+        self.nodes.extend(orphan.nodes.into_iter().map(placed));
+    }
+
+    fn walk(client: &Client, path: &str) -> Result<(Self, Vec<String>), ClientError> {
         let mut nodes = Vec::new();
         let mut request = json!({"request": "tree", "path": path});
         loop {
@@ -55,7 +76,7 @@ impl Tree {
                     ));
                 }
                 Some(next) if !next.is_null() => request["after"] = next,
-                _ => return Ok(Self { nodes }),
+                _ => return Ok((Self { nodes }, page.orphans)),
             }
         }
     }
@@ -88,8 +109,9 @@ impl Tree {
             .zip(drawn)
             .map(|(node, branch)| {
                 let conflict = if node.conflict { "NameConflict" } else { "" };
+                let name = if node.orphan { &format!("{} (orphan)", node.path) } else { &node.name };
                 vec![
-                    format!("{branch}{}", node.name),
+                    format!("{branch}{name}"),
                     node.home.clone(),
                     node.phase.clone(),
                     node.id.clone(),
@@ -145,6 +167,7 @@ mod tests {
             conflict,
             phase: "Ready".to_owned(),
             depth: parts.len() - 1,
+            orphan: false,
         }
     }
 
@@ -165,6 +188,17 @@ mod tests {
         let part = Tree { nodes: vec![node("root:a", "eu", false), node("root:a:x", "us", false)] };
         assert_eq!(part.drawing(), ["", "└─ "]);
         assert!(Tree { nodes: Vec::new() }.table(super::Form::Wide).starts_with("WORKSPACE"));
+    }
+
+    #[test]
+    fn orphans_are_shown_by_their_paths_and_count_as_below_root() {
+        let mut tree = Tree { nodes: vec![node("root", "eu", false)] };
+        tree.append_orphan(Tree { nodes: vec![node("gone:a", "us", false), node("gone:a:x", "us", false)] });
+        tree.append_orphan(Tree { nodes: vec![node("loose", "eu", false)] });
+        let marks: Vec<_> = tree.nodes.iter().map(|node| (node.depth, node.orphan)).collect();
+        assert_eq!(marks, [(0, false), (1, true), (2, false), (1, true)]);
+        assert!(tree.table(super::Form::Wide).contains("├─ gone:a (orphan) "));
+        assert_eq!(tree.json()["nodes"][0].get("orphan"), None);
     }
 
     const EXPECTED: &str = "\

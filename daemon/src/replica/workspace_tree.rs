@@ -19,6 +19,9 @@ pub(crate) struct Page {
     /// Path of the last of them, when more may follow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) next: Option<String>,
+    /// On the last page of the walk from `root`: paths of the workspaces that no walk from there reaches. Each is the start of another.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) orphans: Vec<String>,
 }
 
 /// One workspace.
@@ -45,6 +48,25 @@ pub(crate) struct Node {
 /// # Errors
 /// There is no such workspace; says what to do.
 pub(crate) fn walk(state: &State, path: &str, after: Option<&str>, nodes_max: usize) -> Result<Page, String> {
+    let mut page = descend(state, path, after, nodes_max)?;
+    if path == ROOT && page.next.is_none() {
+        page.orphans = orphans(state);
+    }
+    Ok(page)
+}
+
+/// The live workspaces whose parent is deleted, has not arrived yet, or would have closed a cycle.
+fn orphans(state: &State) -> Vec<String> {
+    let is_live = |id: &ClusterId| state.tree().get(id).map_or(id.as_str() == ROOT, |node| !node.row.deleted);
+    let live = state.tree().iter().filter(|(id, node)| !node.row.deleted && id.as_str() != ROOT);
+    live.filter_map(|(id, node)| match &node.parent {
+        Some(parent) => (!is_live(parent)).then(|| format!("{parent}:{}", node.name)),
+        None => Some(id.to_string()),
+    })
+    .collect()
+}
+
+fn descend(state: &State, path: &str, after: Option<&str>, nodes_max: usize) -> Result<Page, String> {
     let unknown = |path: &str| format!("there is no workspace {path} here: look at `hanse tree` for those that are");
     let start = state.resolve(path).ok_or_else(|| unknown(path))?;
     let depth = path.matches(':').count();
@@ -105,7 +127,7 @@ fn fill<'a>(state: &'a State, mut levels: Vec<Level<'a>>, mut nodes: Vec<Node>, 
     while let Some(level) = levels.last_mut() {
         if nodes.len() >= nodes_max || bytes >= PAGE_PATH_BYTES_MAX {
             let next = nodes.last().map(|node| node.path.clone());
-            return Page { nodes, next };
+            return Page { nodes, next, orphans: Vec::new() };
         }
         let Some((name, id)) = level.children.next() else {
             levels.pop();
@@ -116,7 +138,7 @@ fn fill<'a>(state: &'a State, mut levels: Vec<Level<'a>>, mut nodes: Vec<Node>, 
         nodes.push(node(state, id, path.clone(), name, depth));
         levels.push(Level::new(state, id, path, depth, None));
     }
-    Page { nodes, next: None }
+    Page { nodes, next: None, orphans: Vec::new() }
 }
 
 fn node(state: &State, id: &ClusterId, path: String, name: &str, depth: usize) -> Node {
