@@ -1,6 +1,6 @@
 //! What administrators and tenants do through the API, one thing after the other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use hanse_store::format;
@@ -38,6 +38,8 @@ pub struct Actor {
     pub(super) backups: Vec<Option<(State, Model)>>,
     /// The format that each region writes at least.
     pub(super) formats: Vec<u8>,
+    /// Users who were shut out of a workspace, and when. Each tries again as soon as that must hold.
+    pub(super) shut_out: VecDeque<(Duration, &'static str, Id)>,
     observer: Observer,
     /// The types in `root`, each with the provider that its path named.
     types: Vec<(String, Id)>,
@@ -60,8 +62,8 @@ impl Actor {
     #[must_use]
     pub fn new(seats: Vec<Seat>, dice: Dice, shared: Shared, observer: Observer) -> Self {
         let (backups, formats) = (vec![None; seats.len()], vec![format::FIRST; seats.len()]);
-        let (model, types, unsure_places, bulky, serial) = Default::default();
-        Self { seats, dice, shared, model, backups, formats, observer, types, unsure_places, bulky, serial }
+        let (model, shut_out, types, unsure_places, bulky, serial) = Default::default();
+        Self { seats, dice, shared, model, backups, formats, shut_out, observer, types, unsure_places, bulky, serial }
     }
 
     /// Works until it shall stop, and then until the regions agree.
@@ -69,6 +71,7 @@ impl Actor {
         while !self.seats[0].is_over() {
             tokio::time::sleep(Duration::from_millis(self.dice.between(1, 30))).await;
             self.act().await;
+            self.try_again().await;
         }
         while !self.is_at_rest().await {
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -202,6 +205,7 @@ impl Actor {
             let now = self.now();
             self.workspace(&id)?.grants.get_mut(name)?.revoked = Some(now);
         }
+        self.shut_out.push_back((self.now(), user, id));
         Some(())
     }
 
@@ -235,10 +239,13 @@ impl Actor {
     async fn toggle_activity(&mut self) -> Option<()> {
         let inactive =
             self.pick(|one| one.inactive_since.is_some() && !one.is_ordered).filter(|_| self.dice.happens(400_000));
-        let (id, one) = inactive.or_else(|| self.pick(|one| !one.is_ordered))?;
+        let shared = inactive.or_else(|| self.pick(|one| !one.is_ordered && !one.grants.is_empty()));
+        let (id, one) = shared.filter(|_| self.dice.happens(700_000)).or_else(|| self.pick(|one| !one.is_ordered))?;
         let value = one.inactive_since.is_none().then_some("true");
         let patch = json!({"metadata": {"annotations": {"core.kcp.io/inactive": value}}});
         let (outcome, now) = (self.send("PATCH", (&id, DESCRIPTION), patch).await, self.now());
+        let users: BTreeSet<_> = one.grants.values().map(|grant| grant.user).filter(|_| value.is_some()).collect();
+        self.shut_out.extend(users.into_iter().map(|user| (now, user, id.clone())));
         let one = self.workspace(&id)?;
         one.activity_is_unsure |= matches!(outcome, Outcome::Unknown);
         matches!(outcome, Outcome::Done(_)).then(|| one.inactive_since = value.map(|_| now))

@@ -11,19 +11,31 @@ use crate::tenants::model::{Id, Workspace};
 impl Actor {
     pub(super) async fn read_in_workspace(&mut self) -> Option<&'static str> {
         let (user, id) = self.user_and_workspace()?;
-        let list = self.read(user, &id, format!("/clusters/{id}/api/v1/secrets")).await?;
+        let region = self.region();
+        let list = self.read(region, user, &id, format!("/clusters/{id}/api/v1/secrets")).await?;
         Some(if list.is_null() { "read refused" } else { "read" })
     }
 
     pub(super) async fn read_as_provider(&mut self) -> Option<&'static str> {
         let (user, id) = self.user_and_workspace()?;
-        let list = self.read(user, &id, format!("/services/apiexport/{id}/boats/clusters/*/api/v1/secrets")).await?;
+        let region = self.region();
+        let list = self.read(region, user, &id, consumers_secrets(&id)).await?;
         let Some(secrets) = list["items"].as_array() else { return Some("read as provider refused") };
         for consumer in secrets.iter().filter_map(|secret| secret["metadata"]["annotations"]["kcp.io/cluster"].as_str())
         {
             self.check(refused::shown(&self.model, &id, consumer));
         }
         Some(if secrets.is_empty() { "read as provider" } else { "read consumers' Secrets" })
+    }
+
+    /// The user who was shut out first tries every region, once that must hold in a calm.
+    pub(super) async fn try_again(&mut self) {
+        let now = self.now();
+        let is_due = self.shut_out.front().is_some_and(|(since, ..)| now >= *since + refused::SPREAD);
+        let Some((_, user, id)) = is_due.then(|| self.shut_out.pop_front()).flatten() else { return };
+        for region in self.living_regions() {
+            self.read(region, user, &id, consumers_secrets(&id)).await;
+        }
     }
 
     /// Compares a region's state and tree with the model.
@@ -56,8 +68,8 @@ impl Actor {
     }
 
     /// The list, which is null after a refusal.
-    async fn read(&mut self, user: &'static str, id: &str, target: String) -> Option<Value> {
-        let (region, at) = (self.region(), self.now());
+    async fn read(&mut self, region: usize, user: &'static str, id: &str, target: String) -> Option<Value> {
+        let at = self.now();
         match self.seats[region].ask_as(user, "GET", target, &Value::Null).await.ok()? {
             (200, body) => {
                 if user != "admin" {
@@ -68,4 +80,8 @@ impl Actor {
             (status, _) => (status == 403).then_some(Value::Null),
         }
     }
+}
+
+fn consumers_secrets(provider: &str) -> String {
+    format!("/services/apiexport/{provider}/boats/clusters/*/api/v1/secrets")
 }
