@@ -251,7 +251,8 @@ fn a_region_is_restored_from_a_backup_that_was_taken_under_load() -> Result<()> 
         eventually("us knows next", &us, &format!("{WORKSPACES}/next"), |_| true).await?;
         let objects = "/clusters/root:old/api/v1/namespaces/default/configmaps";
         us.post(objects, &configmap("through-us", "x")).await?.ok()?;
-        eu.delete(&format!("{WORKSPACES}/young")).await?;
+        us.delete(&format!("{below}/child")).await?.ok()?;
+        eu.delete(&format!("{WORKSPACES}/young")).await?.ok()?;
         eventually("young can be deleted", &us, WORKSPACES, |list| !names(list).contains(&"young".to_owned())).await?;
         anyhow::Ok(())
     })?;

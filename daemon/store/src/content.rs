@@ -285,7 +285,8 @@ mod tests {
         assert_eq!(count(&content, "configmaps", None, Some("n")), None);
         keys.iter().for_each(|key| content.remove(key, 10, Revision(8)));
         [a, ab].iter().for_each(|cluster| content.forget(cluster));
-        assert_eq!(content, Content::default());
+        assert_eq!(content.newest("secrets"), Revision(8));
+        assert_eq!(content, Content { newest: content.newest.clone(), ..Content::default() });
     }
 
     #[test]
