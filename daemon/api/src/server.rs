@@ -8,6 +8,7 @@ pub mod api;
 pub mod fairness;
 pub mod health;
 mod host_name;
+mod internal;
 pub mod listener;
 mod pages;
 mod socket;

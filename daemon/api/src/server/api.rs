@@ -26,7 +26,6 @@ use crate::auth::user::User;
 use crate::context::metrics::{Counted, Metrics, Origin};
 use crate::context::services::{Services, Slot};
 use crate::egress::Egress;
-use crate::export::breakage;
 use crate::export::reconciler::Reconciler;
 use crate::federation::envelope::{all_headers, received_headers};
 use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
@@ -39,10 +38,9 @@ use crate::http::request_body::RequestBody;
 use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
 use crate::limits::{REQUEST_PATIENCE, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
+use crate::mount;
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
-use crate::mount::{self, presence};
-use crate::publication;
 use crate::publication::lag::Lags;
 use crate::publication::region_keys::RegionKeys;
 use crate::route;
@@ -53,9 +51,10 @@ use crate::server::access_log::{self, Answered, LineLimit, RequestInfo};
 use crate::server::fairness::{Class, Fairness, Shares};
 use crate::server::health::Check;
 use crate::server::host_name;
+use crate::server::internal;
 use crate::server::pages;
 use crate::server::websocket::Handshake;
-use crate::workspace::{arrival, merge};
+use crate::workspace::arrival;
 
 /// Marks a request whose connection has one of the places for health probes and administrators.
 #[derive(Clone, Copy)]
@@ -299,19 +298,8 @@ impl Api {
     /// Answers a request that a daemon of `from` has carried here, because this group is the home. It is authenticated and
     /// authorized again, and never carried further: at the wrong home it is 503 with `Retry-After`.
     pub async fn answer_carried(self: &Arc<Self>, from: &GroupId, carried: Carried) -> CarriedAnswer {
-        if carried.target == publication::message::TARGET {
-            let (home, closing) = (self.services.federation.local(), self.services.closing.subscribe());
-            return Box::pin(publication::source::answer(&**home, &self.services.definitions, &carried.body, closing))
-                .await;
-        }
-        if carried.target == merge::TARGET {
-            return Box::pin(merge::answer(&**self.services.federation.local())).await;
-        }
-        if carried.target == presence::TARGET {
-            return presence::answer(&self.services.tunnels, &carried.body);
-        }
-        if carried.target == breakage::TARGET {
-            return Box::pin(breakage::answer(&self.services, from, &carried.body)).await;
+        if let Some(answer) = internal::answer(&self.services, from, &carried).await {
+            return answer;
         }
         let named = carried.headers.iter().find(|(name, _)| name == http::header::ACCEPT.as_str());
         let accept = named.map(|(_, value)| value.clone());

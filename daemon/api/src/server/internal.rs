@@ -1,0 +1,24 @@
+//! Requests that daemons send each other on their own account. They have no user, and the listener serves none of them.
+
+use hanse_base::id::GroupId;
+
+use crate::context::services::Services;
+use crate::export::breakage;
+use crate::federation::{Carried, CarriedAnswer};
+use crate::mount::presence;
+use crate::publication::{message, source};
+use crate::workspace::merge;
+
+/// The response to such a request of a daemon of `from`. `None` for a client's request.
+pub(super) async fn answer(services: &Services, from: &GroupId, carried: &Carried) -> Option<CarriedAnswer> {
+    let (home, body) = (&**services.federation.local(), &carried.body);
+    Some(match carried.target.as_str() {
+        message::TARGET => {
+            Box::pin(source::answer(home, &services.definitions, body, services.closing.subscribe())).await
+        }
+        merge::TARGET => Box::pin(merge::answer(home)).await,
+        presence::TARGET => presence::answer(&services.tunnels, body),
+        breakage::TARGET => Box::pin(breakage::answer(services, from, body)).await,
+        _ => return None,
+    })
+}
