@@ -156,7 +156,7 @@ impl Actor {
 
     async fn delete(&mut self) -> Option<()> {
         let lost = self.pick(|one| one.is_lost && !one.is_ordered).filter(|_| self.dice.happens(500_000));
-        let (id, one) = lost.or_else(|| self.pick(|one| !one.is_ordered))?;
+        let (id, one) = lost.or_else(|| self.left_parent()).or_else(|| self.pick(|one| !one.is_ordered))?;
         let (rest, begun) = (format!("{WORKSPACES}/{}", one.name), self.now());
         let found =
             self.done("GET", (&one.parent, &rest), Value::Null).await.filter(|found| found["spec"]["cluster"] == id)?;
@@ -176,6 +176,14 @@ impl Actor {
         }
         self.model.order(&id, !is_sure || self.formats.iter().any(|format| *format < format::WITH_ORDERS));
         is_sure.then_some(())
+    }
+
+    /// A workspace that a child has left. A restore can put that child back.
+    fn left_parent(&mut self) -> Option<(Id, Workspace)> {
+        let (_, child) = self.pick(|one| !one.is_ordered && one.former_parents.len() > 1)?;
+        let left = child.former_parents.iter().filter(|id| **id != child.parent);
+        let mut left = left.filter_map(|id| Some((id.clone(), self.model.workspaces.get(id)?.clone())));
+        left.find(|(_, one)| !one.is_ordered)
     }
 
     async fn grant(&mut self) -> Option<()> {
