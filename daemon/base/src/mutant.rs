@@ -1,9 +1,21 @@
 //! Deliberate bugs, by which tests show what they would find. They are compiled in with the feature `mutants` only; then
 //! the one that `HANSE_MUTANT` names is alive. Without the feature all this is nothing.
 
-/// A deliberate bug, and where it is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mutant {
+/// Declares the enum and its list from one set of names.
+macro_rules! mutants {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        /// A deliberate bug, and where it is.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum Mutant { $($(#[$doc])* $name,)* }
+
+        impl Mutant {
+            /// All of them.
+            pub const ALL: [Self; [$(stringify!($name)),*].len()] = [$(Self::$name),*];
+        }
+    };
+}
+
+mutants! {
     /// `raft`: entries count as durable before they are synced.
     AckBeforeSync,
     /// `raft`: a vote is told before it is synced.
@@ -59,35 +71,6 @@ pub enum Mutant {
 }
 
 impl Mutant {
-    /// All of them.
-    pub const ALL: [Self; 26] = [
-        Self::AckBeforeSync,
-        Self::VoteNotSynced,
-        Self::LogCutAtStart,
-        Self::SnapshotNotSynced,
-        Self::ReadWithoutQuorum,
-        Self::ForwardTwice,
-        Self::PreconditionSkipped,
-        Self::AbsenceSkipped,
-        Self::DeletionForgotten,
-        Self::WatchSkips,
-        Self::RestoreForgets,
-        Self::MergeSkips,
-        Self::FollowerReadsLocally,
-        Self::UnknownIsRefused,
-        Self::SourceSkips,
-        Self::EmptyLogAccepted,
-        Self::OlderLogAccepted,
-        Self::WallClockLease,
-        Self::SilenceIsUpgraded,
-        Self::AnyRowCounts,
-        Self::DeletionTakesAll,
-        Self::LostParentDeleted,
-        Self::StaleCopyDecides,
-        Self::PathsResolvedAnew,
-        Self::InactiveProvides,
-        Self::InactiveConsumes,
-    ];
     /// Whether they are compiled in.
     pub const ARE_HERE: bool = cfg!(feature = "mutants");
 
