@@ -1,7 +1,7 @@
 //! Which workspaces a deletion takes along: those that stood below its workspace when the order was given.
 //!
 //! The place of a workspace does not prove that. A restore can put it back below a parent that it has left, and a region that is
-//! cut off can create or move one below a parent that is gone. So the commit that begins a deletion writes an [`Order`] into the
+//! cut off can create or move one below a parent that is gone. So the commit that begins a deletion writes an `Order` into the
 //! row, with the placements of all descendants that its home knows. Each home deletes a workspace of its own when the parent's
 //! deletion has come to its content, and the order names the workspace at that place. All others stay, as *orphans*.
 //!
