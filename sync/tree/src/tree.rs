@@ -34,8 +34,6 @@ pub struct Tree {
     mentions: OrdSet<(ClusterId, ClusterId)>,
     /// Placements that are not the first of their node, or have no effect: only these make the order matter.
     moves: OrdSet<Key>,
-    /// `(owner, child)` for each live node whose parent is deleted.
-    stranded: OrdSet<(GroupId, ClusterId)>,
     /// The highest lamport of all rows.
     lamport: u64,
 }
@@ -211,9 +209,9 @@ impl Tree {
         found
     }
 
-    /// The live nodes whose parent is deleted.
+    /// The live nodes whose parent is deleted. Costs a look at every node.
     pub fn orphans(&self) -> impl Iterator<Item = &ClusterId> + '_ {
-        self.stranded.iter().map(|(_, id)| id)
+        self.nodes.keys().filter(|id| self.is_orphan(id))
     }
 
     /// The lamport for the next placement: above all in the tree. It saturates, so that a hostile row cannot stop
@@ -236,7 +234,6 @@ impl Tree {
     pub fn check(&self) {
         let (mut bids, mut mentions, mut moves) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let mut names = BTreeSet::new();
-        let mut stranded = BTreeSet::new();
         for (id, entry) in &self.nodes {
             let node = &entry.node;
             assert_eq!(node.row.id, *id, "a node stands under its id");
@@ -253,14 +250,10 @@ impl Tree {
                 assert_eq!(self.child(parent, &node.name), Some(id), "{id} has its name");
                 assert_eq!(node.conflict, node.name != node.claimed_name, "conflict of {id}");
             }
-            if self.is_orphan(id) {
-                stranded.insert((node.owner.clone(), id.clone()));
-            }
         }
         assert!(bids.iter().eq(self.bids.iter()), "bids");
         assert!(mentions.iter().eq(self.mentions.iter()), "mentions");
         assert!(moves.iter().eq(self.moves.iter()), "moves");
-        assert!(stranded.iter().eq(self.stranded.iter()), "stranded nodes");
         assert_eq!(self.lamport, self.highest_lamport(), "lamport");
     }
 
@@ -271,7 +264,9 @@ impl Tree {
         parent.and_then(|parent| self.get(parent)).is_some_and(|parent| parent.row.deleted)
     }
 
-    fn is_live(&self, id: &ClusterId) -> bool {
+    /// Whether a node is known and not deleted. `root` is, without a row.
+    #[must_use]
+    pub fn is_live(&self, id: &ClusterId) -> bool {
         self.get(id).map_or(*id == *ROOT, |node| !node.row.deleted)
     }
 

@@ -132,11 +132,7 @@ impl Tree {
                 continue;
             }
             changed.nodes.insert(id.clone());
-            self.strand(id, before);
             if before.map(Node::step) != after.map(Node::step) {
-                for child in self.placed_below(id).cloned().collect::<Vec<_>>() {
-                    self.strand(&child, self.get(&child).cloned().as_ref());
-                }
                 self.descend(id, &mut changed.paths);
             }
         }
@@ -249,17 +245,6 @@ impl Tree {
             after.node.conflict = rung > 0;
             after.node.name = name;
             self.nodes.insert(id.clone(), Arc::new(after));
-        }
-    }
-
-    /// Brings the set of stranded nodes up to date for one node.
-    fn strand(&mut self, id: &ClusterId, before: Option<&Node>) {
-        if let Some(before) = before {
-            self.stranded.remove(&(before.owner.clone(), id.clone()));
-        }
-        if self.is_orphan(id) {
-            let owner = self.get(id).expect("a stranded node is known").owner.clone();
-            self.stranded.insert((owner, id.clone()));
         }
     }
 
