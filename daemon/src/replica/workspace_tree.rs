@@ -57,10 +57,9 @@ pub(crate) fn walk(state: &State, path: &str, after: Option<&str>, nodes_max: us
 
 /// The live workspaces whose parent is deleted, has not arrived yet, or would have closed a cycle.
 fn orphans(state: &State) -> Vec<String> {
-    let is_live = |id: &ClusterId| state.tree().get(id).map_or(id.as_str() == ROOT, |node| !node.row.deleted);
     let live = state.tree().iter().filter(|(id, node)| !node.row.deleted && id.as_str() != ROOT);
     live.filter_map(|(id, node)| match &node.parent {
-        Some(parent) => (!is_live(parent)).then(|| format!("{parent}:{}", node.name)),
+        Some(parent) => (!state.tree().is_live(parent)).then(|| format!("{parent}:{}", node.name)),
         None => Some(id.to_string()),
     })
     .collect()
@@ -111,7 +110,6 @@ fn path_of(parent: &str, name: &str, id: &ClusterId) -> String {
 struct Level<'a> {
     path: String,
     depth: usize,
-    // Collected, because the tree's iterator borrows the parent's id as well.
     children: std::vec::IntoIter<(&'a str, &'a ClusterId)>,
 }
 
