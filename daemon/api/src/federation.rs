@@ -13,6 +13,8 @@ use bytes::Bytes;
 use hanse_base::id::{ClusterId, DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
 use hanse_store::home::Home;
+use http_body_util::{BodyExt, Limited};
+use serde::de::DeserializeOwned;
 
 use crate::http::body::Body;
 use crate::http::status::Failure;
@@ -90,6 +92,18 @@ pub struct Carried {
 }
 
 impl Carried {
+    /// A GET that a daemon sends on its own account, without a user.
+    pub(crate) fn internal(target: &str, body: impl Into<Bytes>) -> Self {
+        Self {
+            method: "GET".to_owned(),
+            target: target.to_owned(),
+            headers: Vec::new(),
+            body: body.into(),
+            proof: Proof::Anonymous,
+            purpose: Purpose::Plain,
+        }
+    }
+
     /// Whether the client may send more after an answer 101.
     #[must_use]
     pub fn upgrades(&self) -> bool {
@@ -106,6 +120,14 @@ pub struct CarriedAnswer {
     pub headers: Vec<(String, String)>,
     /// The body; that of a watch streams.
     pub body: Body,
+}
+
+impl CarriedAnswer {
+    /// The JSON of a response with the status 200. `None` for any other, and for a body that is larger or unreadable.
+    pub(crate) async fn json<T: DeserializeOwned>(self, bytes_max: usize) -> Option<T> {
+        let body = (self.status == 200).then_some(self.body)?;
+        serde_json::from_slice(&Limited::new(body, bytes_max).collect().await.ok()?.to_bytes()).ok()
+    }
 }
 
 /// Why a carried request has no answer.

@@ -6,11 +6,10 @@ use hanse_schema::definition::compile::Definition;
 use hanse_schema::export::{BINDINGS, change, provider_of};
 use hanse_schema::value::text;
 use hanse_store::state::State;
-use http_body_util::{BodyExt, Limited};
 use serde_json::{Value, json};
 
 use crate::context::services::Services;
-use crate::federation::{Carried, CarriedAnswer, Proof, Purpose};
+use crate::federation::{Carried, CarriedAnswer};
 use crate::http::body::Body;
 use crate::kinds::stored_object::parsed;
 use crate::publication::excerpt::scope;
@@ -101,9 +100,6 @@ pub(super) fn binds(services: &Services, state: &State, cluster: &ClusterId, (st
 }
 
 async fn ask(services: &Services, group: &GroupId, question: &str) -> Option<Vec<String>> {
-    let (method, target, body) = ("GET".to_owned(), TARGET.to_owned(), question.to_owned().into());
-    let request =
-        Carried { method, target, headers: Vec::new(), body, proof: Proof::Anonymous, purpose: Purpose::Plain };
-    let answer = services.federation.carry(group, request).await.ok().filter(|answer| answer.status == 200)?;
-    serde_json::from_slice(&Limited::new(answer.body, ANSWER_BYTES_MAX).collect().await.ok()?.to_bytes()).ok()
+    let request = Carried::internal(TARGET, question.to_owned());
+    services.federation.carry(group, request).await.ok()?.json(ANSWER_BYTES_MAX).await
 }

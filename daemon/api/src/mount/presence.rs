@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hanse_tunnel::message::Report;
-use http_body_util::{BodyExt, Limited};
 use serde::{Deserialize, Serialize};
 
 use super::object::{Agent, AgentId};
 use super::tunnels::Tunnels;
-use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
+use crate::federation::{Carried, CarriedAnswer, Federation};
 use crate::http::body::Body;
 
 /// The target of the carried request that asks. No client can send it.
@@ -33,16 +32,8 @@ impl Presence {
             return own;
         }
         let ask = |daemon| async {
-            let question = Carried {
-                method: "GET".to_owned(),
-                target: TARGET.to_owned(),
-                headers: Vec::new(),
-                body: serde_json::to_vec(&agent.id).ok()?.into(),
-                proof: Proof::Anonymous,
-                purpose: Purpose::Plain,
-            };
-            let answer = federation.carry_to(daemon, question).await.ok().filter(|answer| answer.status == 200)?;
-            serde_json::from_slice(&Limited::new(answer.body, ANSWER_BYTES_MAX).collect().await.ok()?.to_bytes()).ok()
+            let question = Carried::internal(TARGET, serde_json::to_vec(&agent.id).ok()?);
+            federation.carry_to(daemon, question).await.ok()?.json(ANSWER_BYTES_MAX).await
         };
         let asked =
             federation.daemons(&agent.regions).into_iter().map(|daemon| tokio::time::timeout(PATIENCE, ask(daemon)));

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::federation::{Carried, Federation, Proof, Purpose};
+use crate::federation::{Carried, Federation};
 
 /// The target of these requests. The listener does not serve it.
 pub(crate) const TARGET: &str = "/publications/v1";
@@ -74,14 +74,7 @@ pub(crate) async fn ask(
     question: &Question,
 ) -> Result<Page, PublicationError> {
     let unavailable = |why: &dyn ToString| PublicationError::Unavailable(why.to_string());
-    let request = Carried {
-        method: "GET".to_owned(),
-        target: TARGET.to_owned(),
-        headers: Vec::new(),
-        body: serde_json::to_vec(question).map_err(|error| unavailable(&error))?.into(),
-        proof: Proof::Anonymous,
-        purpose: Purpose::Plain,
-    };
+    let request = Carried::internal(TARGET, serde_json::to_vec(question).map_err(|error| unavailable(&error))?);
     let answer = federation.carry(group, request).await.map_err(|error| unavailable(&error))?;
     match answer.status {
         200 => {}

@@ -9,9 +9,8 @@ use hanse_store::home::Home;
 use hanse_store::key::Scope;
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
-use http_body_util::{BodyExt, Limited};
 
-use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
+use crate::federation::{Carried, CarriedAnswer, Federation};
 use crate::http::body::Body;
 use crate::http::status::Failure;
 use crate::limits::MERGE_PATIENCE;
@@ -47,16 +46,7 @@ pub(super) async fn caught_up(federation: &dyn Federation) {
 }
 
 async fn cursor_of(federation: &dyn Federation, group: &GroupId) -> Option<Vec<(u32, u32, u64)>> {
-    let request = Carried {
-        method: "GET".to_owned(),
-        target: TARGET.to_owned(),
-        headers: Vec::new(),
-        body: Bytes::new(),
-        proof: Proof::Anonymous,
-        purpose: Purpose::Plain,
-    };
-    let answer = federation.carry(group, request).await.ok().filter(|answer| answer.status == 200)?;
-    serde_json::from_slice(&Limited::new(answer.body, CURSOR_BYTES_MAX).collect().await.ok()?.to_bytes()).ok()
+    federation.carry(group, Carried::internal(TARGET, Bytes::new())).await.ok()?.json(CURSOR_BYTES_MAX).await
 }
 
 /// The response at [`TARGET`].
