@@ -1,9 +1,10 @@
 //! `hanse api bind`. It accepts no claim unless the user names it.
 
 use clap::Args;
+use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 
-use super::catalog::{self, APIS, explained, is_well_named, items, problems, resource_name, text};
+use super::catalog::{self, APIS, explained, is_well_named, problems, resource_name};
 use crate::client::ClientError;
 use crate::kube::{Kube, unless};
 use crate::output;

@@ -1,5 +1,6 @@
 //! `hanse api catalog`, and claims in plain words.
 
+use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 
 use crate::client::ClientError;
@@ -102,12 +103,4 @@ pub(super) fn problems(object: &Value) -> Vec<String> {
     std::collections::BTreeSet::from_iter(wrong.map(|condition| format!("problem: {}", text(&condition["message"]))))
         .into_iter()
         .collect()
-}
-
-pub(super) fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-pub(super) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }

@@ -1,8 +1,7 @@
 //! The difference between two schemas, as lines for people.
 
+use hanse_schema::value::{items, text};
 use serde_json::{Map, Value};
-
-use super::catalog::{items, text};
 
 const LINES_MAX: usize = 20;
 

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use hanse_schema::decode::{FieldValidation, decode};
 use hanse_schema::kind::by_kind;
+use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 use serde_saphyr::DuplicateKeyPolicy;
 
-use super::catalog::{items, text};
 use crate::client::ClientError;
 use crate::kube::download;
 use crate::yaml;

@@ -3,10 +3,11 @@
 use std::io::Write;
 
 use clap::Args;
+use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::catalog::{self, APIS, explained, items, problems, resource_name, text};
+use super::catalog::{self, APIS, explained, problems, resource_name};
 use super::difference;
 use super::manifests::Manifests;
 use crate::client::ClientError;

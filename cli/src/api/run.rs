@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use hanse_schema::value::{items, text};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::{self, JoinSet};
 
-use super::catalog::{self, APIS, items, text};
+use super::catalog::{self, APIS};
 use super::process::{Consumer, Program, log};
 use crate::client::ClientError;
 use crate::kube::Kube;

@@ -1,5 +1,6 @@
 //! The resources that a workspace serves, as `kubectl api-resources` lists them.
 
+use hanse_schema::value::{items, text, texts};
 use http::Method;
 use serde_json::Value;
 
@@ -30,41 +31,34 @@ pub(crate) fn resources(kube: &Kube, workspace: &str) -> Result<Vec<Resource>, C
             accept: AGGREGATED,
             body: &Value::Null,
         })?;
-        for group in list(&page["items"]) {
-            let entries = list(&group["versions"]).flat_map(|version| list(&version["resources"]));
+        for group in items(&page["items"]) {
+            let entries = items(&group["versions"]).iter().flat_map(|version| items(&version["resources"]));
             found.extend(entries.map(|entry| Resource {
-                group: text(&group["metadata"]["name"]),
-                plural: text(&entry["resource"]),
-                kind: text(&entry["responseKind"]["kind"]),
-                short_names: list(&entry["shortNames"]).map(text).collect(),
+                group: text(&group["metadata"]["name"]).to_owned(),
+                plural: text(&entry["resource"]).to_owned(),
+                kind: text(&entry["responseKind"]["kind"]).to_owned(),
+                short_names: texts(&entry["shortNames"]),
                 is_namespaced: entry["scope"] == "Namespaced",
             }));
         }
-        let core = list(&page["versions"]).map(|version| (String::new(), text(version)));
-        let named =
-            list(&page["groups"]).map(|group| (text(&group["name"]), text(&group["preferredVersion"]["version"])));
+        let core = items(&page["versions"]).iter().map(|version| ("", text(version)));
+        let named = items(&page["groups"])
+            .iter()
+            .map(|group| (text(&group["name"]), text(&group["preferredVersion"]["version"])));
         for (group, version) in core.chain(named) {
-            let below = format!("{}/{}", escaped(&group), escaped(&version));
+            let below = format!("{}/{}", escaped(group), escaped(version));
             let page = kube.get(&format!("{path}/{}", below.trim_start_matches('/')))?;
-            found.extend(list(&page["resources"]).filter(|entry| !text(&entry["name"]).contains('/')).map(|entry| {
-                Resource {
-                    group: group.clone(),
-                    plural: text(&entry["name"]),
-                    kind: text(&entry["kind"]),
-                    short_names: list(&entry["shortNames"]).map(text).collect(),
+            found.extend(items(&page["resources"]).iter().filter(|entry| !text(&entry["name"]).contains('/')).map(
+                |entry| Resource {
+                    group: group.to_owned(),
+                    plural: text(&entry["name"]).to_owned(),
+                    kind: text(&entry["kind"]).to_owned(),
+                    short_names: texts(&entry["shortNames"]),
                     is_namespaced: entry["namespaced"] == true,
-                }
-            }));
+                },
+            ));
         }
     }
     found.sort_by(|a, b| a.group.cmp(&b.group));
     Ok(found)
-}
-
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
 }
