@@ -5,6 +5,9 @@
 //! for sixteen resolutions (15 MiB, half of an idle daemon), and openraft makes one histogram even when its figures are
 //! switched off. The price is resolution: a percentile is right to within a factor of two.
 //!
+//! Version 0.2.4 still does so (`LOG_SCALES` in its `log_scale.rs`). Delete this crate once the original fills only the
+//! table in use.
+//!
 //! It must not know what is counted.
 
 use std::fmt;

@@ -1,7 +1,9 @@
-//! Stands in for `openraft-rt` 0.10.2, which openraft 0.10.2 requires and our package index does not have.
+//! Stands in for `openraft-rt` 0.10.2, which openraft 0.10.2 requires. Cargo could not resolve that version when this
+//! was last checked (December 2026): the newest that it found was 0.10.0-alpha.37.
 //!
-//! It declares what openraft calls, and implements it on tokio's own types. When the original can be had, delete this crate and use
-//! its `DeterministicRng<TokioRuntime>` for [`SeededTokio`].
+//! It declares what openraft calls, and implements it on tokio's own types. Once `cargo info openraft-rt@0.10.2`
+//! succeeds outside this workspace, delete this crate and use the original's `DeterministicRng<TokioRuntime>`
+//! for [`SeededTokio`].
 
 #![expect(missing_docs, reason = "openraft dictates the names, and each does what tokio's item of that name does")]
 
