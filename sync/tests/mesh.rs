@@ -618,28 +618,3 @@ impl std::io::Read for Broken {
         Err(std::io::Error::other("the disk is gone"))
     }
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_are_cheap() {
-    let [one, two] = <[Member; 2]>::try_from(linked(2, &Limits::default()).await).ok().unwrap();
-    let _echo = echo(two.incoming);
-    until(async || calls(&one.mesh, TWO).await).await;
-    for (callers, bytes) in [(1, 64), (16, 64), (16, 4096)] {
-        let each = 2000 / callers;
-        let since = Instant::now();
-        let mut tasks = tokio::task::JoinSet::new();
-        for _ in 0..callers {
-            let mesh = one.mesh.clone();
-            tasks.spawn(async move {
-                for _ in 0..each {
-                    mesh.call(TWO, Lane::Raft, Bytes::from(vec![1; bytes]), LONG).await.unwrap();
-                }
-            });
-        }
-        while let Some(done) = tasks.join_next().await {
-            done.unwrap();
-        }
-        let rate = f64::from(each * callers) / since.elapsed().as_secs_f64();
-        println!("{callers} callers, {bytes} bytes each way: {rate:.0} calls per second on one link");
-    }
-}

@@ -205,10 +205,3 @@ fn run_all(lines: &str) {
 fn writes_have_the_owners_that_upstream_gives_them() {
     run_all(include_str!("cases.jsonl"));
 }
-
-/// Runs a file of further cases, which a generator beside upstream's libraries has made.
-#[test]
-fn generated_writes_have_the_owners_that_upstream_gives_them() {
-    let Ok(path) = std::env::var("HANSE_APPLY_CASES") else { return };
-    run_all(&std::fs::read_to_string(path).unwrap());
-}

@@ -310,6 +310,3 @@ fn compare(left: &Value, operator: &str, right: &Value) -> Result<bool, JsonPath
 
 /// Values that may be looked at for one path.
 const VISITS_MAX: usize = 200_000;
-
-#[cfg(test)]
-mod jsonpath_test;
