@@ -1,8 +1,4 @@
 //! Requests to join: by whom they are believed, and what else a connection without a certificate can do, which is nothing.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may panic as the test does")]
-
-#[allow(dead_code, unreachable_pub, reason = "each test binary uses a part of it")]
-mod support;
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -14,7 +10,8 @@ use hanse_sync::lane::Lane;
 use hanse_sync::limit::Limits;
 use hanse_sync::mesh::Incoming;
 use hanse_sync::peer::Guests;
-use support::{Authority, Member, echo, peer, socket, start, stranger, stranger_without_certificate, until};
+
+use crate::support::{Authority, Member, echo, peer, socket, start, stranger, stranger_without_certificate, until};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 

@@ -1,8 +1,5 @@
 //! The mesh between real sockets: what it carries, whom it lets in, and how it behaves when peers go and come.
 
-#[allow(dead_code, unreachable_pub, reason = "each test binary uses a part of it")]
-mod support;
-
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
@@ -15,7 +12,8 @@ use hanse_sync::limit::Limits;
 use hanse_sync::mesh::{LinkState, Mesh, MeshConfig};
 use hanse_sync::net::MeshNet;
 use hanse_sync::peer::Peer;
-use support::{Authority, Cable, Member, echo, linked, opened, peer, socket, start, until};
+
+use crate::support::{self, Authority, Cable, Member, echo, linked, opened, peer, socket, start, until};
 
 const ONE: DaemonId = DaemonId(1);
 const TWO: DaemonId = DaemonId(2);

@@ -1,8 +1,4 @@
 //! Peers that come and go, and identities that end, while the mesh runs.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may panic as the test does")]
-
-#[allow(dead_code, unreachable_pub, reason = "each test binary uses a part of it")]
-mod support;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +12,8 @@ use hanse_sync::lane::Lane;
 use hanse_sync::limit::Limits;
 use hanse_sync::mesh::{LinkState, Mesh};
 use hanse_sync::peer::{Guests, Peer};
-use support::{Authority, Cable, Member, echo, opened, peer, socket, start, stranger, until};
+
+use crate::support::{Authority, Cable, Member, echo, opened, peer, socket, start, stranger, until};
 use tokio::task::JoinSet;
 
 const ONE: DaemonId = DaemonId(1);

@@ -1,8 +1,4 @@
 //! The pull session on a real mesh.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may panic as the test does")]
-
-#[allow(dead_code, unreachable_pub, reason = "each test binary uses a part of it")]
-mod support;
 
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -19,7 +15,8 @@ use hanse_sync::mesh::Mesh;
 use hanse_sync::message::{BATCH_BYTES_MAX, CHANGES_MAX, Message, Notice, Refusal};
 use hanse_sync::session::{Batch, Beat, ChangeSource, Pulled, Puller, SessionError, serve};
 use hanse_sync::stream::Stream;
-use support::{Member, linked};
+
+use crate::support::{Member, linked};
 use tokio::sync::watch;
 
 const TWO: DaemonId = DaemonId(2);
