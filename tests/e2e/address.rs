@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpListener;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -64,8 +63,7 @@ fn haproxy_serves_through_drained_restarts_and_a_death_under_load() -> Result<()
         return Ok(());
     }
     let mut federation = Federation::up("eu", 3)?;
-    let (address, here) =
-        (TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string(), federation.path().display().to_string());
+    let (address, here) = (federation.spare_address()?.to_string(), federation.path().display().to_string());
     let mut text = fs::read_to_string(project().join("docs/operate/haproxy.cfg"))?;
     for member in federation.members()? {
         text = text.replace(&format!("{}.example.net:6443", member.name), &member.api);

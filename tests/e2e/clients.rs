@@ -288,7 +288,6 @@ fn helm_installs_upgrades_and_rolls_back() -> Result<()> {
 fn answers_are_those_that_were_recorded_of_kube_apiserver() -> Result<()> {
     let Some(mut python) = python() else { return Ok(()) };
     python.current_dir(project().join("tests/side-by-side")).env("HANSED", hanse_tests::binary::binary("hansed")?);
-    let _turn = Federation::turn();
     let output = python.args(["compare.py", "--jobs=1", "--replay=answers.json"]).output()?;
     let (said, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     // The table of all scenarios would push the differences out of sight.

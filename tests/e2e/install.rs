@@ -6,7 +6,6 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use hanse_tests::binary::{binary, project};
-use hanse_tests::federation::Federation;
 use hanse_tests::machine::{Machine, hindrance};
 
 /// In the order of their names.
@@ -60,7 +59,7 @@ fn the_installation_works_line_by_line_and_survives_accidents() -> Result<()> {
         println!("skipped: {why}");
         return Ok(());
     }
-    let (_turn, packages) = (Federation::turn(), tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?);
+    let packages = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     let mut build = Command::new(project().join("packaging/deb"));
     let built = build
         .env("PROGRAMS", binary("")?)

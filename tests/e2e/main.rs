@@ -1,4 +1,4 @@
-//! Real daemons, real disks, real QUIC, real kubectl. One federation at a time; each file holds one promise.
+//! Real daemons, real disks, real QUIC, real kubectl. Tests run in parallel, each on ports of its own; each file holds one promise.
 
 #![allow(clippy::print_stdout, reason = "a test tells what it saw, and what it skipped")]
 

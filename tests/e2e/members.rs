@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{TcpListener, UdpSocket};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -43,9 +42,9 @@ pub(crate) fn refused(program: &str, federation: &Federation, line: &str, why: &
 }
 
 /// The end of a `hansed join` line: a free place on this machine.
-fn place(name: &str) -> Result<String> {
-    let api = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-    let peers = UdpSocket::bind("127.0.0.1:0")?.local_addr()?;
+fn place(federation: &Federation, name: &str) -> Result<String> {
+    let api = federation.spare_address()?;
+    let peers = federation.spare_address()?;
     Ok(format!("--name {name} --data-dir {name} --api-listen {api} --peers-listen {peers}"))
 }
 
@@ -56,7 +55,7 @@ fn token(federation: &Federation, flags: &str) -> Result<String> {
 /// Lets a daemon join as a voter, starts it, and waits until it votes.
 pub(crate) async fn grow(federation: &mut Federation, name: &str) -> Result<()> {
     let token = token(federation, "--role voter")?;
-    let (ok, out, err) = typed("hansed", federation, &format!("join --token {token} {}", place(name)?))?;
+    let (ok, out, err) = typed("hansed", federation, &format!("join --token {token} {}", place(federation, name)?))?;
     ensure!(ok, "{name} cannot join: {out}{err}");
     println!("$ hansed join ... --name {name}\n{err}");
     federation.start(name)?;
@@ -189,8 +188,8 @@ fn move_away(federation: &Federation, daemons: &[&str], files: &[&str]) -> Resul
     let mut moved = String::new();
     for name in daemons {
         let member = members.iter().find(|member| member.name == *name).context("it is a member")?;
-        let api = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-        moved = UdpSocket::bind("127.0.0.1:0")?.local_addr()?.to_string();
+        let api = federation.spare_address()?.to_string();
+        moved = federation.spare_address()?.to_string();
         for file in files {
             let path = federation.path().join(file).join("hansed.toml");
             let text = fs::read_to_string(&path)?.replace(&member.api, &api);
@@ -307,22 +306,32 @@ fn a_token_lets_one_daemon_in_and_nobody_else() -> Result<()> {
     // Who cannot sign uses nothing up.
     let (key, away) = (federation.path().join("pki/region-eu.key"), federation.path().join("away.key"));
     fs::rename(&key, &away)?;
-    refused("hansed", &federation, &format!("join --token {good} {}", place("eu-2")?), "region-eu.key")?;
+    refused("hansed", &federation, &format!("join --token {good} {}", place(&federation, "eu-2")?), "region-eu.key")?;
     let listed = hanse(&federation, "token list")?;
     ensure!(listed.contains("open") && !hanse(&federation, "members")?.contains("eu-2"), "{listed}");
     fs::rename(&away, &key)?;
-    let joined = typed("hansed", &federation, &format!("join --token {good} {}", place("eu-2")?))?;
+    let joined = typed("hansed", &federation, &format!("join --token {good} {}", place(&federation, "eu-2")?))?;
     ensure!(joined.0, "{joined:?}");
-    refused("hansed", &federation, &format!("join --token {good} {}", place("eu-3")?), "used by another daemon")?;
+    refused(
+        "hansed",
+        &federation,
+        &format!("join --token {good} {}", place(&federation, "eu-3")?),
+        "used by another daemon",
+    )?;
     // The same daemon, whose answer was lost, gets it again.
     fs::remove_file(federation.path().join("eu-2/hansed.toml"))?;
-    let again = typed("hansed", &federation, &format!("join --token {good} {}", place("eu-2")?))?;
+    let again = typed("hansed", &federation, &format!("join --token {good} {}", place(&federation, "eu-2")?))?;
     ensure!(again.0, "{again:?}");
-    refused("hansed", &federation, &format!("join --token {good} {}", place("eu-2")?), "has joined already")?;
+    refused(
+        "hansed",
+        &federation,
+        &format!("join --token {good} {}", place(&federation, "eu-2")?),
+        "has joined already",
+    )?;
     let short = token(&federation, "--ttl 1s")?;
     std::thread::sleep(Duration::from_millis(1200));
-    refused("hansed", &federation, &format!("join --token {short} {}", place("eu-4")?), "has expired")?;
-    refused("hansed", &federation, &format!("join --token x{short} {}", place("eu-4")?), "no token")?;
+    refused("hansed", &federation, &format!("join --token {short} {}", place(&federation, "eu-4")?), "has expired")?;
+    refused("hansed", &federation, &format!("join --token x{short} {}", place(&federation, "eu-4")?), "no token")?;
     let revoked = token(&federation, "--role voter")?;
     let tokens = federation.hanse("eu-1", &["token", "list", "-o", "json"])?;
     let open = tokens["tokens"].as_array().and_then(|tokens| tokens.iter().find(|token| token["state"] == "open"));
@@ -333,7 +342,7 @@ fn a_token_lets_one_daemon_in_and_nobody_else() -> Result<()> {
     let id = used["id"].as_str().context("a token has an id")?;
     refused("hanse", &federation, &format!("token revoke {id}"), "`hanse members remove eu-2`")?;
     ensure!(used["daemon_name"] == "eu-2" && hanse(&federation, "token list")?.contains("eu-2"), "{used}");
-    refused("hansed", &federation, &format!("join --token {revoked} {}", place("eu-4")?), "not known")?;
+    refused("hansed", &federation, &format!("join --token {revoked} {}", place(&federation, "eu-4")?), "not known")?;
     refused("hanse", &federation, "token create --ttl 2h", "60 minutes")?;
     refused("hanse", &federation, "members remove eu-1", "the only voter")?;
     refused("hanse", &federation, "members promote eu-2", "eu-2 is not there")?;
@@ -341,7 +350,12 @@ fn a_token_lets_one_daemon_in_and_nobody_else() -> Result<()> {
     // The keys may have been replaced because of it.
     hanse(&federation, "members remove eu-2")?;
     fs::remove_file(federation.path().join("eu-2/hansed.toml"))?;
-    refused("hansed", &federation, &format!("join --token {good} {}", place("eu-2")?), "was removed since")?;
+    refused(
+        "hansed",
+        &federation,
+        &format!("join --token {good} {}", place(&federation, "eu-2")?),
+        "was removed since",
+    )?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     federation.stop()
 }
@@ -356,7 +370,7 @@ fn a_daemon_that_starts_long_after_it_has_joined_is_new_to_the_other_regions_too
         eventually("us holds rows of eu", &us, WORKSPACES, |list| names(list) == ["org"]).await
     })?;
     let token = token(&federation, "--role voter")?;
-    let (ok, _, err) = typed("hansed", &federation, &format!("join --token {token} {}", place("eu-2")?))?;
+    let (ok, _, err) = typed("hansed", &federation, &format!("join --token {token} {}", place(&federation, "eu-2")?))?;
     ensure!(ok, "{err}");
     until("us hears of eu-2", || {
         Ok(federation.hanse("us-1", &["members", "-o", "json"])?.to_string().contains("eu-2"))
@@ -393,8 +407,13 @@ pub(crate) fn found(federation: &mut Federation, region: &str) -> Result<()> {
     let (ok, _, err) = typed("hansed", federation, &line)?;
     ensure!(ok, "{err}");
     let (name, token) = (format!("{region}-1"), token(federation, &format!("--new-region {region}"))?);
-    refused("hansed", federation, &format!("join --token {token} {}", place(&name)?), "needs its authority")?;
-    let line = format!("join --token {token} --authority {region}.pem {}", place(&name)?);
+    refused(
+        "hansed",
+        federation,
+        &format!("join --token {token} {}", place(federation, &name)?),
+        "needs its authority",
+    )?;
+    let line = format!("join --token {token} --authority {region}.pem {}", place(federation, &name)?);
     let (ok, _, err) = typed("hansed", federation, &line)?;
     ensure!(ok, "{err}");
     federation.start(&name)

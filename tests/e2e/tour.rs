@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -228,8 +227,8 @@ fn the_page_of_members_works_line_by_line() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
     let mut places = Vec::new();
     for position in 0..4 {
-        let (there, api) = (6543 + 10 * position, TcpListener::bind("127.0.0.1:0")?.local_addr()?);
-        let peers = UdpSocket::bind("127.0.0.1:0")?.local_addr()?;
+        let (there, api) = (6543 + 10 * position, federation.spare_address()?);
+        let peers = federation.spare_address()?;
         places.push((format!("127.0.0.1:{there}"), api.to_string()));
         places.push((format!("127.0.0.1:{}", there + 1), peers.to_string()));
     }

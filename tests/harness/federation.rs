@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -16,9 +15,7 @@ use serde_json::Value;
 use crate::binary::binary;
 use crate::client::{Access, Client, certificates};
 use crate::link::Link;
-
-/// Two federations at once would measure each other on a small machine: one test at a time holds this.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+use crate::ports::Ports;
 
 /// How long a federation may take until it is ready, in a build without optimization on a busy machine.
 const READY: Duration = Duration::from_secs(60);
@@ -31,7 +28,7 @@ pub struct Federation {
     links: BTreeMap<String, Link>,
     /// What the daemons log, as `HANSE_LOG` has it; nothing: their default.
     logging: Option<&'static str>,
-    _turn: MutexGuard<'static, ()>,
+    ports: Ports,
 }
 
 /// One daemon as its configuration describes it.
@@ -58,26 +55,21 @@ impl Federation {
         Self::up_logging(regions, daemons, None)
     }
 
-    /// Waits until no federation of another test runs, and keeps it so.
-    pub fn turn() -> MutexGuard<'static, ()> {
-        ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// As [`Federation::up`], with what the daemons are to log (`HANSE_LOG`).
     ///
     /// # Errors
     /// As for [`Federation::up`].
     pub fn up_logging(regions: &str, daemons: usize, logging: Option<&'static str>) -> Result<Self> {
-        let turn = Self::turn();
+        let ports = Ports::lease(regions.split(',').count() * daemons)?;
+        let base = ports.base();
         let mut federation = Self {
             directory: tempfile::tempdir()?,
             up: None,
             daemons: BTreeMap::new(),
             links: BTreeMap::new(),
             logging,
-            _turn: turn,
+            ports,
         };
-        let base = free_ports(regions.split(',').count() * daemons)?;
         federation.run_up(&[
             "--regions",
             regions,
@@ -94,14 +86,14 @@ impl Federation {
     /// # Errors
     /// It is no such directory, or not ready in time.
     pub fn open(kept: &Path, change: impl FnOnce(&Path) -> Result<()>) -> Result<Self> {
-        let turn = Self::turn();
         let directory = tempfile::tempdir()?;
         let copied = Command::new("cp").arg("-r").arg(kept.join(".")).arg(directory.path()).status()?;
         ensure!(copied.success(), "{} cannot be copied", kept.display());
+        let ports = Ports::lease(members_in(directory.path())?.len())?;
         let mut federation =
-            Self { directory, up: None, daemons: BTreeMap::new(), links: BTreeMap::new(), logging: None, _turn: turn };
+            Self { directory, up: None, daemons: BTreeMap::new(), links: BTreeMap::new(), logging: None, ports };
         let members = federation.members()?;
-        let (from, to) = (members[0].peers.port() - 1, free_ports(members.len())?);
+        let (from, to) = (members[0].peers.port() - 1, federation.ports.base());
         let moved = |path: PathBuf, place: &dyn Fn(u16) -> String| -> Result<()> {
             let (mut text, steps) = (fs::read_to_string(&path)?, 0..u16::try_from(members.len() * 10)?);
             // By way of names that no port has, since the new ports may be among the old ones.
@@ -198,27 +190,15 @@ impl Federation {
     /// # Errors
     /// The files are not those of `hansed up`.
     pub fn members(&self) -> Result<Vec<Daemon>> {
-        let mut members = Vec::new();
-        for entry in fs::read_dir(self.path())? {
-            let path = entry?.path().join("hansed.toml");
-            let Ok(text) = fs::read_to_string(&path) else { continue };
-            let config: toml::Table = text.parse()?;
-            let text = |table: &str, key: &str| -> Result<String> {
-                let value = config.get(table).and_then(|table| table.get(key)).and_then(toml::Value::as_str);
-                Ok(value.with_context(|| format!("{}: no {table}.{key}", path.display()))?.to_owned())
-            };
-            let directory = path.parent().and_then(Path::file_name).context("a directory has a name")?;
-            members.push(Daemon {
-                name: directory.to_string_lossy().into_owned(),
-                region: config.get("region").and_then(toml::Value::as_str).context("a daemon has a region")?.to_owned(),
-                id: config.get("daemon").and_then(toml::Value::as_integer).context("a daemon has an id")?,
-                api: text("api", "listen")?,
-                peers: text("peers", "listen")?.parse()?,
-            });
-        }
-        members.sort_by_key(|daemon| daemon.peers.port());
-        ensure!(!members.is_empty(), "no daemon in {}", self.path().display());
-        Ok(members)
+        members_in(self.path())
+    }
+
+    /// An address for a daemon that joins or moves, or for a proxy. No other test uses it.
+    ///
+    /// # Errors
+    /// The federation's spare ports are used up.
+    pub fn spare_address(&self) -> Result<SocketAddr> {
+        self.ports.spare_address()
     }
 
     /// A client of a daemon, by name, as kcp-admin.
@@ -492,28 +472,34 @@ impl Drop for Federation {
     }
 }
 
+fn members_in(federation: &Path) -> Result<Vec<Daemon>> {
+    let mut members = Vec::new();
+    for entry in fs::read_dir(federation)? {
+        let path = entry?.path().join("hansed.toml");
+        let Ok(text) = fs::read_to_string(&path) else { continue };
+        let config: toml::Table = text.parse()?;
+        let text = |table: &str, key: &str| -> Result<String> {
+            let value = config.get(table).and_then(|table| table.get(key)).and_then(toml::Value::as_str);
+            Ok(value.with_context(|| format!("{}: no {table}.{key}", path.display()))?.to_owned())
+        };
+        let directory = path.parent().and_then(Path::file_name).context("a directory has a name")?;
+        members.push(Daemon {
+            name: directory.to_string_lossy().into_owned(),
+            region: config.get("region").and_then(toml::Value::as_str).context("a daemon has a region")?.to_owned(),
+            id: config.get("daemon").and_then(toml::Value::as_integer).context("a daemon has an id")?,
+            api: text("api", "listen")?,
+            peers: text("peers", "listen")?.parse()?,
+        });
+    }
+    members.sort_by_key(|daemon| daemon.peers.port());
+    ensure!(!members.is_empty(), "no daemon in {}", federation.display());
+    Ok(members)
+}
+
 fn runs(pid: Pid) -> bool {
     // A zombie holds its files and ports until its last thread has ended (proc_pid_stat(5): state, num_threads).
     let stat = fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero())).unwrap_or_default();
     stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with('Z') || rest.split(' ').nth(17) != Some("1"))
-}
-
-/// A base with free ports for so many daemons. Somebody else may take one before the daemon does: rare, and a failure
-/// that says so.
-fn free_ports(daemons: usize) -> Result<u16> {
-    let span = u16::try_from(daemons * 10)?;
-    for attempt in 0..200_u16 {
-        let offset = u16::try_from(std::process::id() % 97)? * 100 + attempt * 130;
-        let base = 20_000 + offset % 12_000;
-        let free = (0..span).step_by(10).all(|step| {
-            TcpListener::bind(("127.0.0.1", base + step)).is_ok()
-                && UdpSocket::bind(("127.0.0.1", base + step + 1)).is_ok()
-        });
-        if free {
-            return Ok(base);
-        }
-    }
-    bail!("no free ports from 20000 on")
 }
 
 /// The path of a file of the federation, for messages and environments.

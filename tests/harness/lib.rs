@@ -12,5 +12,6 @@ pub mod export;
 pub mod federation;
 pub mod link;
 pub mod machine;
+pub mod ports;
 pub mod relay;
 pub mod tenant;

@@ -190,6 +190,7 @@ const FIRST_PORT: u16 = 6443;
 /// join later, which must not take the ports of one that is down just now.
 const FOUNDERS_PORTS: u16 = 21_000;
 const LATER_PORTS: u16 = 8_000;
-const PORTS: u16 = 11_000;
+/// Both ranges end below the ports of `tests/harness/ports.rs`.
+const PORTS: u16 = 5_000;
 /// Addresses of a region below that of its clients.
 const DAEMONS_MAX: usize = 190;
