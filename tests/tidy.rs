@@ -273,14 +273,18 @@ fn links_of_the_manual_lead_to_files_and_the_readme_links_every_page() -> Result
 }
 
 #[test]
-fn no_test_is_switched_off_and_nothing_is_left_for_later() -> Result<()> {
+fn an_ignored_test_gives_its_reason_and_nothing_is_left_for_later() -> Result<()> {
     let mut found = Vec::new();
     sources(&project(), &mut found)?;
-    let banned = [concat!("#[ig", "nore"), concat!("TO", "DO"), concat!("FIX", "ME"), concat!("unimplement", "ed!")];
+    let banned = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("unimplement", "ed!")];
     for path in found {
         let text = fs::read_to_string(&path)?;
         for word in banned {
             ensure!(!text.contains(word), "{} holds {word}", path.display());
+        }
+        for rest in text.split(concat!("#[ig", "nore")).skip(1) {
+            let has_reason = [" = \"needs ", " = \"slow: "].iter().any(|start| rest.starts_with(start));
+            ensure!(has_reason, "{} ignores a test without \"needs …\" or \"slow: …\"", path.display());
         }
     }
     Ok(())

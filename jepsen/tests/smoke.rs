@@ -22,22 +22,21 @@ fn printed(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// Whether this machine lets the harness have disks of its own; says so where it does not.
-fn has_disks(test: &str) -> Result<bool> {
-    let output = Command::new(env!("CARGO_BIN_EXE_jepsen")).arg("doctor").output()?;
-    let text = printed(&output);
-    let has = text.contains("--net switch --disk fuse");
-    if !has {
-        eprintln!("SKIPPED {test}: it takes root, /dev/net/tun and /dev/fuse\n{text}");
-    }
-    Ok(has)
+/// Fails unless this machine lets the harness have networks and disks of its own.
+fn require_disks() -> Result<()> {
+    let text = printed(&Command::new(env!("CARGO_BIN_EXE_jepsen")).arg("doctor").output()?);
+    ensure!(
+        text.contains("--net switch --disk fuse"),
+        "this test needs /dev/net/tun and /dev/fuse: run it as root on a machine that has them
+{text}"
+    );
+    Ok(())
 }
 
 #[test]
+#[ignore = "needs root, /dev/net/tun and /dev/fuse"]
 fn the_power_of_a_region_goes_and_nothing_acknowledged_is_lost() -> Result<()> {
-    if !has_disks("the loss of power")? {
-        return Ok(());
-    }
+    require_disks()?;
     let out = out()?;
     let output = jepsen(&["power", "--rounds", "2", "--seed", "7"], out.path()).output()?;
     let text = printed(&output);
@@ -58,10 +57,9 @@ fn a_leader_is_killed_on_a_machine_that_allows_nothing_else() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, /dev/net/tun and /dev/fuse"]
 fn a_harness_that_is_killed_leaves_no_daemon_no_mount_and_no_namespace() -> Result<()> {
-    if !has_disks("the killed harness")? {
-        return Ok(());
-    }
+    require_disks()?;
     let out = out()?;
     let mut child = jepsen(&["power", "--rounds", "1000", "--seed", "7"], out.path()).stdout(Stdio::piped()).spawn()?;
     let result = kill_in_the_middle(&mut child, out.path());

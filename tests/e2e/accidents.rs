@@ -3,9 +3,10 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use hanse_tests::binary::binary;
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 
 use crate::load::Load;
 use crate::members::{dies, until};
@@ -40,13 +41,13 @@ fn data_and_keys_are_for_their_owner_only_and_a_start_repairs_them() -> Result<(
 }
 
 #[test]
+#[ignore = "needs kubectl, and the right to mount"]
 fn restore_and_recover_work_on_a_mount_point_that_is_short_of_room_and_inodes() -> Result<()> {
+    needs::programs(&["kubectl"])?;
     let mut federation = Federation::up("eu", 1)?;
     let own_mounts = "unshare --map-root-user --mount";
-    if typed(&federation, own_mounts, "kubectl version --client; mount -t tmpfs none pki").is_err() {
-        println!("skipped: no kubectl, or no right to mount");
-        return Ok(());
-    }
+    typed(&federation, own_mounts, "mount -t tmpfs none pki")
+        .context("this test needs the right to mount: run it as root, or allow user namespaces")?;
     typed(&federation, "", "kubectl --kubeconfig kubeconfig create cm kept; hanse --data-dir . backup region --to b")?;
     federation.stop()?;
     let lines = r#"export KUBECONFIG=$PWD/kubeconfig; cd eu-1; trap 'kill $(jobs -p) || true' EXIT

@@ -11,19 +11,19 @@ use anyhow::{Result, bail, ensure};
 use hanse_tests::binary::project;
 use hanse_tests::client::{Access, Client};
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::shell::{Shell, kubectl_is_here};
+use crate::shell::Shell;
 use crate::{CONFIGMAPS, configmap, eventually, runtime};
 
 const DAEMONS: [&str; 3] = ["eu-1", "eu-2", "eu-3"];
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_kubeconfig_of_up_survives_the_death_of_each_daemon() -> Result<()> {
-    if !kubectl_is_here() {
-        return Ok(());
-    }
+    needs::programs(&["kubectl"])?;
     let mut federation = Federation::up("eu", 3)?;
     let shell = Shell::new(&federation, &[])?;
     for name in DAEMONS {
@@ -57,11 +57,9 @@ async fn write(client: Client, writer: usize, counts: Arc<[AtomicUsize; 2]>) -> 
 }
 
 #[test]
+#[ignore = "needs haproxy"]
 fn haproxy_serves_through_drained_restarts_and_a_death_under_load() -> Result<()> {
-    if std::process::Command::new("haproxy").arg("-v").output().is_err() {
-        println!("skipped: no haproxy on this machine");
-        return Ok(());
-    }
+    needs::programs(&["haproxy"])?;
     let mut federation = Federation::up("eu", 3)?;
     let (address, here) = (federation.spare_address()?.to_string(), federation.path().display().to_string());
     let mut text = fs::read_to_string(project().join("docs/operate/haproxy.cfg"))?;

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use hanse_tests::binary::project;
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 use hanse_tests::tenant;
 use serde_json::json;
 
@@ -26,48 +27,35 @@ const DAEMON: &str = "eu-1";
 /// How long a program may take beside its time under load, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(240);
 
-/// A command's success, or what it complained of; none where there is no such command.
-fn ran(command: &mut Command) -> Option<Result<(), String>> {
-    let output = command.output().ok()?;
-    let complaint = String::from_utf8_lossy(&output.stderr).into_owned();
-    Some(if output.status.success() { Ok(()) } else { Err(complaint) })
+/// Runs a command that fetches or builds a program. It yields the processor to the daemons of other tests.
+fn prepare(directory: &Path, words: &[&str]) -> Result<()> {
+    // Several tests need one program, and neither Go nor pip guards its output against a second run.
+    static PREPARING: Mutex<()> = Mutex::new(());
+    let _alone = PREPARING.lock();
+    let output = Command::new("nice").args(words).current_dir(directory).output()?;
+    ensure!(
+        output.status.success(),
+        "`{}` fails:
+{}",
+        words.join(" "),
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
 }
 
-/// The program of Go, or why there is none on this machine. A program that does not compile is an error.
-fn go_program() -> Result<Result<PathBuf, String>> {
-    // Two tests need it, and Go does not guard its output against a second build.
-    static BUILDING: Mutex<()> = Mutex::new(());
-    let _alone = BUILDING.lock();
-    let go = |arguments: &[&str]| ran(Command::new("go").current_dir(project().join("tests/go")).args(arguments));
-    if !matches!(go(&["version"]), Some(Ok(()))) {
-        return Ok(Err("no Go on this machine".to_owned()));
-    }
-    // Brings the modules here, and nothing but them.
-    if let Some(Err(complaint)) = go(&["list", "-deps", "."]) {
-        return Ok(Err(format!("Go's modules cannot be had: {complaint}")));
-    }
-    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join("go-clients");
-    let built = go(&["build", "-o", &program.to_string_lossy(), "."]);
-    ensure!(built == Some(Ok(())), "tests/go: {built:?}");
-    Ok(Ok(program))
+fn go_program() -> Result<PathBuf> {
+    needs::programs(&["go"])?;
+    let program = concat!(env!("CARGO_TARGET_TMPDIR"), "/go-clients");
+    prepare(&project().join("tests/go"), &["go", "build", "-o", program, "."])?;
+    Ok(program.into())
 }
 
-/// The program with kube-rs, or why there is none: its crates are not among those of the project. One that does not compile
-/// is an error.
-fn kube_program() -> Result<Result<PathBuf, String>> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let sources = project().join("tests/kube");
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kube");
-    let cargo = |arguments: &[&str]| {
-        let mut command = Command::new(&cargo);
-        ran(command.current_dir(&sources).env("CARGO_TARGET_DIR", &target).args(arguments).arg("--locked"))
-    };
-    if let Some(Err(complaint)) = cargo(&["fetch", "--quiet"]) {
-        return Ok(Err(format!("the crates of kube-rs cannot be had: {complaint}")));
-    }
-    let built = cargo(&["build", "--quiet"]);
-    ensure!(built == Some(Ok(())), "tests/kube: {built:?}");
-    Ok(Ok(target.join("debug/hanse-tests-kube")))
+/// The program with kube-rs. Cargo downloads its crates, which are not among those of the project.
+fn kube_program() -> Result<PathBuf> {
+    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
+    let target = concat!(env!("CARGO_TARGET_TMPDIR"), "/kube");
+    prepare(&project().join("tests/kube"), &[&cargo, "build", "--quiet", "--locked", "--target-dir", target])?;
+    Ok(Path::new(target).join("debug/hanse-tests-kube"))
 }
 
 /// The running program; it ends with this value.
@@ -153,14 +141,9 @@ fn seconds() -> Result<u64> {
 }
 
 #[test]
+#[ignore = "needs Go"]
 fn clients_of_go_lose_nothing_under_a_restart() -> Result<()> {
-    let program = match go_program()? {
-        Ok(program) => program,
-        Err(why) => {
-            println!("skipped: {why}");
-            return Ok(());
-        }
-    };
+    let program = go_program()?;
     let mut federation = Federation::up("eu", 1)?;
     let mut command = Command::new(program);
     command.arg("-kubeconfig").arg(federation.path().join("kubeconfig"));
@@ -170,8 +153,9 @@ fn clients_of_go_lose_nothing_under_a_restart() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs Go"]
 fn a_controller_of_all_consumers_misses_no_event_under_a_restart() -> Result<()> {
-    let Ok(program) = go_program()?.inspect_err(|why| println!("skipped: {why}")) else { return Ok(()) };
+    let program = go_program()?;
     let mut federation = Federation::up("eu", 1)?;
     let mut command = Command::new(program);
     command.args(["-only=provider", "-kubeconfig"]).arg(federation.path().join("kubeconfig"));
@@ -180,14 +164,9 @@ fn a_controller_of_all_consumers_misses_no_event_under_a_restart() -> Result<()>
 }
 
 #[test]
+#[ignore = "needs the network, for the crates of kube-rs"]
 fn controllers_of_kube_rs_lose_nothing_under_a_restart() -> Result<()> {
-    let program = match kube_program()? {
-        Ok(program) => program,
-        Err(why) => {
-            println!("skipped: {why}");
-            return Ok(());
-        }
-    };
+    let program = kube_program()?;
     let mut federation = Federation::up("eu", 1)?;
     let mut command = Command::new(program);
     command.arg(federation.path().join("kubeconfig"));
@@ -214,14 +193,9 @@ async fn account_kubeconfig(federation: &Federation, daemon: &str) -> Result<Pat
 }
 
 #[test]
+#[ignore = "needs Go, and the network for the crates of kube-rs"]
 fn the_libraries_work_as_a_service_account_through_every_region() -> Result<()> {
-    let (go, kube) = match (go_program()?, kube_program()?) {
-        (Ok(go), Ok(kube)) => (go, kube),
-        (Err(why), _) | (_, Err(why)) => {
-            println!("skipped: {why}");
-            return Ok(());
-        }
-    };
+    let (go, kube) = (go_program()?, kube_program()?);
     let mut federation = Federation::up("eu,us,ap", 1)?;
     let scenarios = ["dynamic", "informers", "manager"];
     for daemon in ["eu-1", "us-1", "ap-1"] {
@@ -236,20 +210,19 @@ fn the_libraries_work_as_a_service_account_through_every_region() -> Result<()> 
     federation.stop()
 }
 
-/// A folder into which a line has installed packages; none where they cannot be had.
-fn installed(name: &str, line: &str) -> Option<PathBuf> {
-    static INSTALLING: Mutex<()> = Mutex::new(());
-    let _alone = INSTALLING.lock();
-    let line = format!("mkdir -p {name} && cd {name} && {line}");
-    let done = ran(Command::new("timeout").args(["300", "sh", "-c", &line]).current_dir(env!("CARGO_TARGET_TMPDIR")))?;
-    done.inspect_err(|why| println!("skipped: {why}")).ok()?;
-    Some(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name))
+/// A folder into which a line has installed packages.
+fn installed(name: &str, line: &str) -> Result<PathBuf> {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    std::fs::create_dir_all(&folder)?;
+    prepare(&folder, &["timeout", "600", "sh", "-c", line])?;
+    Ok(folder)
 }
 
-fn python() -> Option<Command> {
+fn python() -> Result<Command> {
+    needs::programs(&["python3"])?;
     let folder =
         installed("python", "{ [ -x bin/pip ] || python3 -m venv .; } && bin/pip install -q kubernetes==34.1.0")?;
-    Some(Command::new(folder.join("bin/python")))
+    Ok(Command::new(folder.join("bin/python")))
 }
 
 fn run_alone(command: &mut Command, scenarios: &[&str], restarts: usize) -> Result<()> {
@@ -259,34 +232,36 @@ fn run_alone(command: &mut Command, scenarios: &[&str], restarts: usize) -> Resu
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_client_of_python_works_and_keeps_a_quiet_watch() -> Result<()> {
-    let Some(mut python) = python() else { return Ok(()) };
+    let mut python = python()?;
     run_alone(python.arg(project().join("tests/clients/python.py")), &["typed", "dynamic", "quiet"], 0)
 }
 
 #[test]
+#[ignore = "needs Node.js"]
 fn the_client_of_javascript_loses_nothing_under_a_restart() -> Result<()> {
+    needs::programs(&["node", "npm"])?;
     let line = "npm install --prefix . --ignore-scripts --no-audit @kubernetes/client-node@1.4.0 ws@8";
-    let Some(folder) = installed("javascript", line) else { return Ok(()) };
+    let folder = installed("javascript", line)?;
     std::fs::copy(project().join("tests/clients/javascript.mjs"), folder.join("main.mjs"))?;
     run_alone(Command::new("node").arg(folder.join("main.mjs")), &["informer", "websocket"], 1)
 }
 
 #[test]
+#[ignore = "needs Helm and kubectl"]
 fn helm_installs_upgrades_and_rolls_back() -> Result<()> {
-    let path =
-        format!("{}:{}/.cache/hanse/bin", std::env::var("PATH")?, std::env::home_dir().unwrap_or_default().display());
-    if ran(Command::new("sh").args(["-c", "helm version && command -v kubectl"]).env("PATH", &path)) != Some(Ok(())) {
-        println!("skipped: no Helm; docs/tour/programs installs it");
-        return Ok(());
-    }
+    needs::programs(&["kubectl"])?;
+    let path = format!("{}:{}", needs::cluster_programs(&["helm"])?.display(), std::env::var("PATH")?);
     let mut helm = Command::new(project().join("tests/clients/helm"));
     run_alone(helm.env("PATH", path), &["install", "upgrade", "rollback", "uninstall"], 0)
 }
 
 #[test]
+#[ignore = "needs Python and openssl"]
 fn answers_are_those_that_were_recorded_of_kube_apiserver() -> Result<()> {
-    let Some(mut python) = python() else { return Ok(()) };
+    let mut python = python()?;
+    needs::programs(&["openssl"])?;
     python.current_dir(project().join("tests/side-by-side")).env("HANSED", hanse_tests::binary::binary("hansed")?);
     let output = python.args(["compare.py", "--jobs=1", "--replay=answers.json"]).output()?;
     let (said, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

@@ -4,20 +4,19 @@
 mod samples;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
-use hanse_tests::binary::project;
 use hanse_tests::client::Client;
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 use serde_json::{Value, json};
 
 use crate::runtime;
-use crate::shell::{Shell, kubectl_is_here};
+use crate::shell::Shell;
 
-/// Where the published definitions are, next to the project.
-const DATA: &str = "../shared/data/crds";
+/// Folders of `tests/fetch-data`.
 const PROJECTS: [&str; 5] = ["cert-manager", "gateway-api", "argo-cd", "crossplane", "open-cluster-management"];
 const CRDS: &str = "/clusters/root/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
@@ -130,15 +129,10 @@ fn real_definitions(federation: &Federation, data: &Path) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubectl and the files of tests/fetch-data"]
 fn definitions_of_five_projects_are_served_enforced_and_deleted() -> Result<()> {
-    let data: PathBuf = project().join(DATA);
-    if !data.is_dir() {
-        println!("skipped: no {}", data.display());
-        return Ok(());
-    }
-    if !kubectl_is_here() {
-        return Ok(());
-    }
+    let data = needs::data("crds")?;
+    needs::programs(&["kubectl"])?;
     let mut federation = Federation::up("local", 1)?;
     real_definitions(&federation, &data.canonicalize()?)?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);

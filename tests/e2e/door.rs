@@ -1,11 +1,10 @@
 //! At the door: a client on a real socket has an answer to each request that is refused, whatever becomes of its body.
 
-use std::process::Command;
-
 use anyhow::Result;
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 
-use crate::shell::{Shell, Step, kubectl_is_here, works};
+use crate::shell::{Shell, Step, works};
 
 const STEPS: &[Step] = &[
     works(
@@ -34,11 +33,9 @@ const STEPS: &[Step] = &[
 ];
 
 #[test]
+#[ignore = "needs kubectl and curl"]
 fn a_refused_write_has_its_answer() -> Result<()> {
-    if !kubectl_is_here() || Command::new("curl").arg("--version").output().is_err() {
-        println!("skipped: this takes kubectl and curl");
-        return Ok(());
-    }
+    needs::programs(&["kubectl", "curl"])?;
     let mut federation = Federation::up("eu", 1)?;
     Shell::new(&federation, &[])?.run_all(STEPS)?;
     federation.stop()

@@ -4,12 +4,15 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 
 use crate::identity::reconfigure;
 use crate::{WORKSPACES, eventually, runtime, workspace};
 
 #[test]
+#[ignore = "needs curl"]
 fn a_workspace_answers_at_the_root_of_its_host_name_in_every_region() -> Result<()> {
+    needs::programs(&["curl"])?;
     let mut federation = Federation::up("eu,us", 1)?;
     reconfigure(&mut federation, "[api]\n", "[api]\ndomain = \"ws.hanse.test\"\n")?;
     let made = runtime()?.block_on(async {
@@ -26,8 +29,7 @@ fn a_workspace_answers_at_the_root_of_its_host_name_in_every_region() -> Result<
             .arg(federation.path().join("pki/api-ca.crt"))
             .args(["-H", &format!("Authorization: Bearer {}", access.token.unwrap_or_default())])
             .arg(format!("https://{id}.ws.hanse.test/apis/core.kcp.io/v1alpha1/logicalclusters/cluster"))
-            .output()
-            .context("this test needs curl")?;
+            .output()?;
         ensure!(String::from_utf8_lossy(&output.stdout).contains("\"root:org\""), "{output:?}");
     }
     federation.stop()

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use hanse_tests::client::{Access, Client};
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 use serde_json::{Value, json};
 
 use crate::{CONFIGMAPS, runtime};
@@ -156,18 +157,13 @@ fn the_key_of_service_accounts_is_rotated_under_load_without_a_failed_request() 
 }
 
 #[test]
+#[ignore = "needs Go"]
 fn oidc_users_get_in_everywhere_while_the_issuer_rotates_its_keys() -> Result<()> {
-    let go = || {
-        let mut go = Command::new("go");
-        go.current_dir(hanse_tests::binary::project().join("tests/go"));
-        go
-    };
-    if !go().args(["list", "./issuer"]).output().is_ok_and(|output| output.status.success()) {
-        println!("skipped: no Go on this machine");
-        return Ok(());
-    }
+    needs::programs(&["go"])?;
+    let mut go = Command::new("go");
+    go.current_dir(hanse_tests::binary::project().join("tests/go"));
     let mut federation = Federation::up("eu,us", 1)?;
-    let mut process = go().args(["run", "./issuer"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let mut process = go.args(["run", "./issuer"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
     let mut orders = process.stdin.take().context("the input is piped")?;
     let mut lines = BufReader::new(process.stdout.take().context("the output is piped")?).lines();
     let mut next = || anyhow::Ok(serde_json::from_str::<Value>(&lines.next().context("the issuer has ended")??)?);

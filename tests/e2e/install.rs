@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use hanse_tests::binary::{binary, project};
 use hanse_tests::machine::{Machine, hindrance};
+use hanse_tests::needs;
 
 /// In the order of their names.
 const HOSTS: &str = "192.0.2.1 eu-1.example.net\n192.0.2.2 eu-2.example.net\n192.0.2.3 eu-3.example.net\n192.0.2.5 us-1.example.net us.example.net
@@ -41,6 +42,7 @@ impl Site {
 
 /// `cargo install` reads the manifests and not the settings of a checkout, which switch tokio's unstable features on.
 #[test]
+#[ignore = "slow: checks all dependencies again, with other flags"]
 fn the_programs_build_without_the_settings_of_a_checkout() -> Result<()> {
     // The daemons of other tests run meanwhile.
     let mut cargo = Command::new("nice");
@@ -54,11 +56,12 @@ fn the_programs_build_without_the_settings_of_a_checkout() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, systemd, dpkg-dev and kubectl"]
 fn the_installation_works_line_by_line_and_survives_accidents() -> Result<()> {
     if let Some(why) = hindrance() {
-        println!("skipped: {why}");
-        return Ok(());
+        bail!("this test needs root, and Debian's systemd: {why}");
     }
+    needs::programs(&["kubectl", "dpkg-shlibdeps"])?;
     let packages = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     let mut build = Command::new(project().join("packaging/deb"));
     let built = build
@@ -137,16 +140,14 @@ sed -Ei 's#"([a-z-]*\.key|tokens.csv)"#"/run/credentials/hansed.service/\1"#' ha
 systemctl restart hansed; hansed check; until hanse status; do sleep 1; done; systemctl is-active hansed"##;
 
 #[test]
+#[ignore = "needs systemd-analyze"]
 fn the_unit_is_hardened() -> Result<()> {
+    needs::programs(&["systemd-analyze"])?;
     let unit = project().join("systemd/hansed.service");
-    let analyze = Command::new("systemd-analyze")
+    let output = Command::new("systemd-analyze")
         .args(["security", "--offline=true", "--threshold=15", "--no-pager"])
         .arg(&unit)
-        .output();
-    let Ok(output) = analyze else {
-        println!("skipped: no systemd-analyze on this machine");
-        return Ok(());
-    };
+        .output()?;
     let shown = String::from_utf8_lossy(&output.stdout);
     println!("{}", shown.lines().last().unwrap_or_default());
     ensure!(output.status.success(), "more exposed than 1.5:\n{shown}");

@@ -6,8 +6,9 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 
-use crate::shell::{Shell, Step, fails, kubectl_is_here, works};
+use crate::shell::{Shell, Step, fails, works};
 
 const FILES: [(&str, &str); 6] = [
     ("namespace.yaml", "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: shop\n"),
@@ -279,10 +280,9 @@ const DELETIONS: &[Step] = &[
 ];
 
 #[test]
+#[ignore = "needs kubectl"]
 fn kubectl_walks_every_verb() -> Result<()> {
-    if !kubectl_is_here() {
-        return Ok(());
-    }
+    needs::programs(&["kubectl"])?;
     let mut federation = Federation::up("local", 1)?;
     let shell = Shell::new(&federation, &FILES)?;
     for steps in [WRITES, READS, WORKSPACES, DELETIONS] {

@@ -1,6 +1,6 @@
 //! Real daemons, real disks, real QUIC, real kubectl. Tests run in parallel, each on ports of its own; each file holds one promise.
 
-#![allow(clippy::print_stdout, reason = "a test tells what it saw, and what it skipped")]
+#![allow(clippy::print_stdout, reason = "a test tells what it saw")]
 
 mod accidents;
 mod address;

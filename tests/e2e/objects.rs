@@ -5,8 +5,9 @@ mod files;
 
 use anyhow::{Result, ensure};
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 
-use crate::shell::{Shell, Step, fails, kubectl_is_here, works};
+use crate::shell::{Shell, Step, fails, works};
 
 const DEFINITION: &[Step] = &[
     works("kubectl create -f crd.yaml --dry-run=server", &["kiosks.example.com created (server dry run)"]),
@@ -830,10 +831,9 @@ done < <(exec kubectl get ki -l 'row!=1,row!=2' --watch --output-watch-events); 
 );
 
 #[test]
+#[ignore = "needs kubectl"]
 fn kubectl_walks_built_in_kinds_and_custom_resources_as_on_kubernetes() -> Result<()> {
-    if !kubectl_is_here() {
-        return Ok(());
-    }
+    needs::programs(&["kubectl"])?;
     let mut federation = Federation::up("local", 1)?;
     let shell = Shell::new(&federation, &files::FILES)?;
     let mut wrong = Vec::new();

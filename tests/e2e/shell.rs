@@ -26,15 +26,6 @@ pub(crate) const fn fails(line: &'static str, shows: &'static [&'static str]) ->
     Step { line, shows, fails: true }
 }
 
-/// Whether this machine has kubectl; says so where it has not.
-pub(crate) fn kubectl_is_here() -> bool {
-    let here = Command::new("kubectl").args(["version", "--client"]).output().is_ok();
-    if !here {
-        println!("skipped: no kubectl on this machine");
-    }
-    here
-}
-
 /// A directory with the files, and what a shell must know.
 pub(crate) struct Shell {
     directory: tempfile::TempDir,

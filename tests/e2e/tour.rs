@@ -13,9 +13,8 @@ use std::process::Command;
 use anyhow::{Context, Result, bail, ensure};
 use hanse_tests::binary::{binary, project};
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 use tempfile::TempDir;
-
-const CERT_MANAGER: &str = "../shared/data/crds/cert-manager";
 
 struct Step {
     command: String,
@@ -115,16 +114,12 @@ fn kubectls(page: &str) -> Result<Vec<Option<PathBuf>>> {
 }
 
 /// Types a page beside a federation of three regions. Its addresses are not the usual ones, and no line of the page needs them.
-fn walk_three_regions(page: &str) -> Result<()> {
-    if Command::new("kubectl").args(["version", "--client"]).output().is_err() {
-        println!("skipped: no kubectl on this machine");
-        return Ok(());
-    }
+fn walk_three_regions(page: &str, places: &[(String, String)]) -> Result<()> {
+    needs::programs(&["kubectl"])?;
     for kubectl in kubectls(page)? {
         let mut federation = Federation::up("eu,us,ap", 1)?;
-        let crds = ("cert-manager.crds.yaml".to_owned(), project().join(CERT_MANAGER).display().to_string());
         let _place =
-            walk(page, &federation, &[crds], kubectl.as_deref()).with_context(|| format!("with {kubectl:?}"))?;
+            walk(page, &federation, places, kubectl.as_deref()).with_context(|| format!("with {kubectl:?}"))?;
         ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
         federation.stop()?;
     }
@@ -171,37 +166,35 @@ fn the_first_commands_of_the_readme_leave_both_programs_ready() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_tour_of_the_readme_works_line_by_line() -> Result<()> {
-    walk_three_regions("README.md")
+    walk_three_regions("README.md", &[])
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_tour_of_five_minutes_works_line_by_line() -> Result<()> {
-    walk_three_regions("docs/use/tour.md")
+    walk_three_regions("docs/use/tour.md", &[])
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_tour_of_tenants_works_line_by_line() -> Result<()> {
-    walk_three_regions("docs/use/tenants.md")
+    walk_three_regions("docs/use/tenants.md", &[])
 }
 
 #[test]
+#[ignore = "needs kubectl and the files of tests/fetch-data"]
 fn the_tour_of_an_offered_api_works_line_by_line() -> Result<()> {
-    if !project().join(CERT_MANAGER).is_dir() {
-        println!("skipped: {CERT_MANAGER} is not there");
-        return Ok(());
-    }
-    walk_three_regions("docs/use/offer.md")
+    let crds = needs::data("crds/cert-manager")?.display().to_string();
+    walk_three_regions("docs/use/offer.md", &[("cert-manager.crds.yaml".to_owned(), crds)])
 }
 
 #[test]
+#[ignore = "needs kubectl, curl, openssl and the programs of docs/tour/programs"]
 fn the_tour_of_mounted_clusters_works_line_by_line() -> Result<()> {
-    let usual = || std::env::home_dir().unwrap_or_default().join(".cache/hanse/bin");
-    let programs = std::env::var_os("HANSE_CLUSTER_PROGRAMS").map_or_else(usual, Into::into);
-    if !["helm", "kwok"].iter().all(|name| programs.join(name).exists()) {
-        println!("skipped: docs/tour/programs has not run");
-        return Ok(());
-    }
+    needs::programs(&["kubectl", "curl", "openssl"])?;
+    let programs = needs::cluster_programs(&["helm", "kwok", "etcd", "kube-apiserver"])?;
     let (page, places) =
         ("docs/use/clusters.md", [("$(docs/tour/programs)".to_owned(), programs.display().to_string())]);
     for kubectl in kubectls(page)? {
@@ -218,8 +211,10 @@ fn the_tour_of_mounted_clusters_works_line_by_line() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubectl and jq"]
 fn the_page_about_backups_works_line_by_line() -> Result<()> {
-    walk_three_regions("docs/operate/backup.md")
+    needs::programs(&["jq"])?;
+    walk_three_regions("docs/operate/backup.md", &[])
 }
 
 #[test]

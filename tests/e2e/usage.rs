@@ -6,8 +6,9 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use hanse_tests::binary::{binary, project};
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 
-use crate::shell::{Shell, kubectl_is_here};
+use crate::shell::Shell;
 
 /// A line, and a piece of what it prints.
 const LINES: &[(&str, &str)] = &[
@@ -61,10 +62,9 @@ const FUNCTIONS: &str = r#"edited() { sed "$1" d/hansed.toml >d/new; hansed chec
 tab() { source <(hanse completions bash); COMP_WORDBREAKS=: COMP_LINE=$1 COMP_POINT=${#1} _hanse_with_names; echo "[${COMPREPLY[*]}]"; }"#;
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_command_lines_answer_as_people_expect() -> Result<()> {
-    if !kubectl_is_here() {
-        return Ok(());
-    }
+    needs::programs(&["kubectl"])?;
     let federation = Federation::up("eu,us", 1)?;
     let shell = Shell::new(&federation, &[])?;
     let first = format!(

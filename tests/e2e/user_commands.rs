@@ -3,8 +3,9 @@
 use anyhow::{Context, Result, ensure};
 use hanse_tests::binary::{binary, project};
 use hanse_tests::federation::Federation;
+use hanse_tests::needs;
 
-use crate::shell::{Shell, Step, fails, kubectl_is_here, works};
+use crate::shell::{Shell, Step, fails, works};
 
 /// `config FILE CLUSTER USER` writes a kubeconfig from fields in YAML.
 const FUNCTIONS: &str = r#"
@@ -105,9 +106,7 @@ const FORMER_PATHS: &[Step] = &[
 
 /// Types the steps beside a federation of these regions.
 fn type_all(regions: &str, steps: &[Step]) -> Result<()> {
-    if !kubectl_is_here() {
-        return Ok(());
-    }
+    needs::programs(&["kubectl"])?;
     let federation = Federation::up(regions, 1)?;
     let tour = |name: &str| std::fs::read_to_string(project().join("docs/tour").join(name));
     let first = format!("HANSE='{}'{FUNCTIONS}", binary("hanse")?.to_str().context("a path is text")?);
@@ -118,16 +117,19 @@ fn type_all(regions: &str, steps: &[Step]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn hanse_needs_no_kubectl_and_takes_its_kubeconfigs() -> Result<()> {
     type_all("eu,us", KUBECONFIGS)
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn publish_refuses_unknown_fields_and_removes_only_with_prune() -> Result<()> {
     type_all("eu", PUBLISHING)
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn bind_and_run_follow_the_workspace_and_not_its_former_path() -> Result<()> {
     type_all("eu", FORMER_PATHS)
 }

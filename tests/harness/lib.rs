@@ -12,6 +12,7 @@ pub mod export;
 pub mod federation;
 pub mod link;
 pub mod machine;
+pub mod needs;
 pub mod ports;
 pub mod relay;
 pub mod tenant;

@@ -93,11 +93,9 @@ mod tests {
     use super::give_to_owner_of_directory;
 
     #[test]
+    #[ignore = "needs root"]
     fn what_root_makes_belongs_to_the_owner_of_its_directory() {
-        if !rustix::process::geteuid().is_root() {
-            println!("skipped: only root can give files away");
-            return;
-        }
+        assert!(rustix::process::geteuid().is_root(), "only root can give files away: run this test as root");
         let directory = tempfile::tempdir().unwrap();
         let inner = directory.path().join("data/log");
         fs::create_dir_all(&inner).unwrap();

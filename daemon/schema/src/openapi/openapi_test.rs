@@ -1,8 +1,6 @@
 //! Holds the tables to the published OpenAPI of Kubernetes, and the documents to what clients look for.
 
 use std::collections::BTreeSet;
-use std::io::Write as _;
-use std::path::PathBuf;
 
 use super::{document, group_versions, path};
 use crate::field::{TypeDescriptor, used_types};
@@ -24,16 +22,12 @@ const PUBLISHED: [(&str, &str); 9] = [
     ("coordination.k8s.io", "v1"),
 ];
 
-/// The published document of a group and version; nothing, with a line that says so, where the data is absent.
-fn published(group: &str, version: &str) -> Option<Value> {
-    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data/openapi-v3");
+/// The published document of a group and version.
+fn published(group: &str, version: &str) -> Value {
+    let root = std::env::home_dir().unwrap().join(".cache/hanse/data/openapi-v3");
     let file = root.join(format!("{}_openapi.json", path(group, version).replace('/', "__")));
-    let Ok(bytes) = std::fs::read(&file) else {
-        // Written to the handle itself: what a passing test prints is not shown.
-        writeln!(std::io::stderr(), "skipped: {} is absent", file.file_name().unwrap().to_string_lossy()).unwrap();
-        return None;
-    };
-    Some(serde_json::from_slice(&bytes).unwrap())
+    assert!(file.is_file(), "this test needs {}: run tests/fetch-data", file.display());
+    serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap()
 }
 
 /// What of a property is a fact, without words and defaults.
@@ -65,9 +59,10 @@ fn facts(property: &Value) -> String {
 }
 
 #[test]
+#[ignore = "needs the files of tests/fetch-data"]
 fn the_tables_agree_with_the_published_openapi() {
     for (group, version) in PUBLISHED {
-        let Some(published) = published(group, version) else { continue };
+        let published = published(group, version);
         let ours = document(&KINDS, group, version).unwrap();
         let schemas = |document: &Value| document["components"]["schemas"].as_object().unwrap().clone();
         let theirs = schemas(&published);
@@ -97,9 +92,10 @@ fn the_tables_agree_with_the_published_openapi() {
 }
 
 #[test]
+#[ignore = "needs the files of tests/fetch-data"]
 fn the_operations_agree_with_the_published_openapi() {
     for (group, version) in PUBLISHED {
-        let Some(published) = published(group, version) else { continue };
+        let published = published(group, version);
         let ours = document(&KINDS, group, version).unwrap();
         for (path, item) in ours["paths"].as_object().unwrap() {
             let wanted = &published["paths"][path];

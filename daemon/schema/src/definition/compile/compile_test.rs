@@ -8,9 +8,6 @@ use crate::structural::decode::restore;
 use saphyr_parser::{Event, Parser, ScalarStyle};
 use serde_json::{Map, Value, json};
 
-/// Definitions that people apply, when they are there.
-const DEFINITIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/data/crds");
-
 /// Reads YAML documents as generated definitions use them: no anchors, no tags.
 fn documents(text: &str) -> Vec<Value> {
     let mut parser = Parser::new_from_str(text);
@@ -75,14 +72,12 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 #[test]
+#[ignore = "needs the files of tests/fetch-data"]
 fn definitions_that_people_apply_are_accepted_and_compile() {
-    let folder = Path::new(DEFINITIONS);
-    if !folder.exists() {
-        println!("skipped: no definitions at {}", folder.display());
-        return;
-    }
+    let folder = std::env::home_dir().unwrap().join(".cache/hanse/data/crds");
+    assert!(folder.is_dir(), "this test needs {}: run tests/fetch-data", folder.display());
     let mut paths = Vec::new();
-    files(folder, &mut paths);
+    files(&folder, &mut paths);
     paths.sort();
     let kind = by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition").unwrap();
     let (mut count, mut rules) = (0, 0);
