@@ -28,9 +28,12 @@ pub fn build() -> Result<Programs> {
             cargo.env_remove(name);
         }
     }
-    // As the README's commands have built them, `cargo run --release --bin hansed` and `cargo test --workspace`: another
-    // selection has other features, and compiles all dependencies again.
-    cargo.arg(if directory.ends_with("release") { "--release" } else { "--workspace" });
+    // Another selection than README's commands has other features, and compiles dependencies again.
+    match directory.file_name().context("a profile has a directory")? {
+        // Selecting a test adds the features of all dev-dependencies, as `cargo test --workspace` does.
+        name if name == "debug" => cargo.args(["--workspace", "--test", "tidy"]),
+        profile => cargo.arg("--profile").arg(profile),
+    };
     ensure!(
         cargo.status().context("cargo can be started")?.success(),
         "cargo build of hansed and hanse fails; or give --hansed and --hanse"

@@ -42,9 +42,12 @@ fn build() -> Result<PathBuf> {
             cargo.env_remove(name);
         }
     }
-    // As the README's commands have built them, `cargo test --workspace` and `cargo run --release --bin hansed`: another
-    // selection has other features, and compiles all dependencies again.
-    cargo.arg(if cfg!(debug_assertions) { "--workspace" } else { "--release" });
+    // Another selection than README's commands has other features, and compiles dependencies again.
+    match directory.file_name().context("a profile has a directory")? {
+        // Selecting a test adds the features of all dev-dependencies, as `cargo test --workspace` does.
+        name if name == "debug" => cargo.args(["--workspace", "--test", "tidy"]),
+        profile => cargo.arg("--profile").arg(profile),
+    };
     ensure!(cargo.status().context("cargo can be started")?.success(), "cargo build of hansed and hanse fails");
     Ok(directory)
 }
