@@ -150,18 +150,35 @@ fn the_first_commands_of_the_readme_leave_both_programs_ready() -> Result<()> {
     let page = fs::read_to_string(project().join("README.md"))?;
     let first =
         page.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).context("README has commands")?;
-    let [build, path, start] = first.lines().collect::<Vec<_>>()[..] else { bail!("three commands: {first}") };
-    ensure!(build.starts_with("cargo build --release"), "{build}");
+    let (build, start) = first.trim().split_once(" && ").context("one line builds and starts")?;
+    ensure!(build == "cargo build --release" && start == "target/release/hansed up", "{first}");
     let built = executables(build)?;
     ensure!(["hanse", "hansed"].iter().all(|name| built.contains(*name)), "{build} builds {built:?}");
-    // What it has built is found by the names that the rest of the page types.
+    // The printed commands work in a fresh shell. Other tests type those of kubectl.
     let federation = Federation::up("local", 1)?;
-    let place = checkout(&federation)?;
-    let typed = format!("{path}\n{start} --help && hanse --help && command -v hansed hanse");
-    let output = Command::new("bash").args(["-c", &typed]).current_dir(place.path()).output()?;
-    let found = String::from_utf8_lossy(&output.stdout).into_owned();
-    let is_ours = found.lines().filter(|line| line.contains("target/release/hanse")).count() == 2;
-    ensure!(output.status.success() && is_ours && start == "hansed up", "{found}");
+    let typed: Vec<&str> = federation.next_steps().lines().filter(|line| !line.contains("  kubectl ")).collect();
+    let typed = format!(
+        "{}
+command -v hansed hanse; test -f \"$KUBECONFIG\"",
+        typed.join(
+            "
+"
+        )
+    );
+    let output = Command::new("bash").args(["-ec", &typed]).env_remove("KUBECONFIG").output()?;
+    let found = String::from_utf8_lossy(&output.stdout);
+    let programs = format!(
+        "{}
+{}
+",
+        binary("hansed")?.display(),
+        binary("hanse")?.display()
+    );
+    ensure!(
+        output.status.success() && found.contains("local-1") && found.ends_with(&programs),
+        "{typed}
+{output:?}"
+    );
     Ok(())
 }
 

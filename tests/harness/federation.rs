@@ -29,6 +29,7 @@ pub struct Federation {
     /// What the daemons log, as `HANSE_LOG` has it; nothing: their default.
     logging: Option<&'static str>,
     ports: Ports,
+    next_steps: String,
 }
 
 /// One daemon as its configuration describes it.
@@ -69,6 +70,7 @@ impl Federation {
             links: BTreeMap::new(),
             logging,
             ports,
+            next_steps: String::new(),
         };
         federation.run_up(&[
             "--regions",
@@ -90,8 +92,15 @@ impl Federation {
         let copied = Command::new("cp").arg("-r").arg(kept.join(".")).arg(directory.path()).status()?;
         ensure!(copied.success(), "{} cannot be copied", kept.display());
         let ports = Ports::lease(members_in(directory.path())?.len())?;
-        let mut federation =
-            Self { directory, up: None, daemons: BTreeMap::new(), links: BTreeMap::new(), logging: None, ports };
+        let mut federation = Self {
+            directory,
+            up: None,
+            daemons: BTreeMap::new(),
+            links: BTreeMap::new(),
+            logging: None,
+            ports,
+            next_steps: String::new(),
+        };
         let members = federation.members()?;
         let (from, to) = (members[0].peers.port() - 1, federation.ports.base());
         let moved = |path: PathBuf, place: &dyn Fn(u16) -> String| -> Result<()> {
@@ -183,6 +192,12 @@ impl Federation {
     #[must_use]
     pub fn path(&self) -> &Path {
         self.directory.path()
+    }
+
+    /// The commands that `hansed up` has printed for its user to type.
+    #[must_use]
+    pub fn next_steps(&self) -> &str {
+        &self.next_steps
     }
 
     /// All daemons, in the order of the configuration.
@@ -450,7 +465,14 @@ impl Federation {
         loop {
             let left = end.saturating_duration_since(Instant::now());
             match lines.recv_timeout(left) {
-                Ok(line) if line.starts_with("ready") => return Ok(()),
+                Ok(line) if line.starts_with("Ctrl-C") => {
+                    printed
+                        .split_once("ready\n\n")
+                        .context("`hansed up` says ready")?
+                        .1
+                        .clone_into(&mut self.next_steps);
+                    return Ok(());
+                }
                 Ok(line) => printed = printed + &line + "\n",
                 Err(_) => bail!("`hansed up` is not ready:\n{printed}"),
             }

@@ -272,10 +272,21 @@ fn next_steps(prepared: &Prepared) -> String {
         None => String::new(),
     };
     format!(
-        "  export KUBECONFIG={}\n  kubectl get workspaces\n{other}  hanse --data-dir {} status\n\nCtrl-C ends all daemons; the data stays.",
+        "  export KUBECONFIG={}{}\n  kubectl get workspaces\n{other}  hanse --data-dir {} status\n\nCtrl-C ends all daemons; the data stays.",
         quoted(&prepared.kubeconfig),
+        path_assignment().unwrap_or_default(),
         quoted(&prepared.directory)
     )
+}
+
+/// The assignment that lets a shell find the `hanse` beside this program, unless the `PATH` has that directory.
+fn path_assignment() -> Option<String> {
+    let program = std::env::current_exe().ok()?;
+    let directory = program.parent().filter(|directory| directory.join("hanse").is_file())?;
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_listed =
+        std::env::split_paths(&path).any(|entry| entry.canonicalize().is_ok_and(|entry| entry == directory));
+    (!is_listed).then(|| format!(" PATH={}:\"$PATH\"", quoted(directory)))
 }
 
 /// A region's name on the command line.
