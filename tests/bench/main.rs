@@ -1,4 +1,4 @@
-//! The benchmark: `cargo run --release -p hanse-tests --bin hanse-bench`. With names of parts (`objects`, `definitions`...) as
+//! The benchmark: `cargo run --profile dist -p hanse-tests --bin hanse-bench`. With names of parts (`objects`, `definitions`...) as
 //! arguments, only those run.
 //!
 //! Server and load are separate processes that talk over TLS and HTTP/2. The server's processor time is read from the

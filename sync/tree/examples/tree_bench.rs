@@ -1,4 +1,4 @@
-//! What the tree costs: `cargo run --release -p hanse-tree --example tree_bench [workspaces ...]`.
+//! What the tree costs: `cargo run --profile dist -p hanse-tree --example tree_bench [workspaces ...]`.
 //!
 //! Each line says what was measured; there is no randomness, so that only the machine makes a difference.
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
