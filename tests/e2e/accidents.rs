@@ -68,7 +68,8 @@ fn restore_and_recover_work_on_a_mount_point_that_is_short_of_room_and_inodes() 
 }
 
 #[test]
-fn status_names_the_replica_whose_state_differs() -> Result<()> {
+#[ignore = "slow: runs alone, because a starved leader compares its replicas less often"]
+fn serial_status_names_the_replica_whose_state_differs() -> Result<()> {
     let mut federation = Federation::up("eu", 3)?;
     runtime()?.block_on(async {
         let client = federation.client("eu-3")?;

@@ -271,7 +271,8 @@ fn identities(federation: &Federation) -> Result<BTreeSet<i64>> {
 }
 
 #[test]
-fn a_region_of_three_is_restored_on_one_daemon_and_the_others_join_it_anew() -> Result<()> {
+#[ignore = "slow: runs alone, because a starved region holds elections that fail its writes"]
+fn serial_a_region_of_three_is_restored_on_one_daemon_and_the_others_join_it_anew() -> Result<()> {
     let all = ["eu-1", "eu-2", "eu-3"];
     let mut federation = Federation::up("eu", 3)?;
     let runtime = runtime()?;

@@ -194,7 +194,8 @@ fn kept(directory: &Path) -> Result<Vec<String>> {
 }
 
 #[test]
-fn a_region_that_has_lost_its_majority_begins_anew_from_one_disk_and_loses_nothing_that_it_held() -> Result<()> {
+#[ignore = "slow: runs alone, because a starved region holds elections that fail its writes"]
+fn serial_a_region_that_has_lost_its_majority_begins_anew_from_one_disk_and_loses_nothing_that_it_held() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
     let runtime = runtime()?;
     runtime.block_on(async {

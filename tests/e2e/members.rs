@@ -91,7 +91,8 @@ pub(crate) fn dies(federation: &Federation, name: &str, saying: &str) -> Result<
 }
 
 #[test]
-fn a_region_grows_to_three_and_five_and_shrinks_under_load_and_loses_nothing() -> Result<()> {
+#[ignore = "slow: runs alone, because a starved region holds elections that fail its writes"]
+fn serial_a_region_grows_to_three_and_five_and_shrinks_under_load_and_loses_nothing() -> Result<()> {
     let mut federation = Federation::up("eu", 1)?;
     let runtime = runtime()?;
     runtime.block_on(async {
@@ -207,7 +208,8 @@ fn is_found(federation: &Federation, by: &str, address: &str) -> Result<bool> {
 }
 
 #[test]
-fn a_daemon_that_moves_to_another_address_is_found_there_by_all() -> Result<()> {
+#[ignore = "slow: runs alone, because a starved region holds elections that fail its writes"]
+fn serial_a_daemon_that_moves_to_another_address_is_found_there_by_all() -> Result<()> {
     let mut federation = Federation::up("eu,us", 3)?;
     let runtime = runtime()?;
     runtime.block_on(async {

@@ -108,7 +108,8 @@ async fn roll(federation: &mut Federation, daemons: &[&str], by: &[&str]) -> Res
 }
 
 #[test]
-fn restarting_all_daemons_one_after_another_under_load_fails_no_request_that_is_tried_twice() -> Result<()> {
+#[ignore = "slow: runs alone, because a starved region holds elections that fail its writes"]
+fn serial_restarting_all_daemons_one_after_another_under_load_fails_no_request_that_is_tried_twice() -> Result<()> {
     const DAEMONS: [&str; 3] = ["eu-1", "eu-2", "eu-3"];
     let mut federation = Federation::up("eu", 3)?;
     runtime()?.block_on(roll(&mut federation, &DAEMONS, &DAEMONS))?;
@@ -117,7 +118,8 @@ fn restarting_all_daemons_one_after_another_under_load_fails_no_request_that_is_
 }
 
 #[test]
-fn restarting_all_daemons_of_a_home_fails_no_request_from_another_region_that_is_tried_twice() -> Result<()> {
+#[ignore = "slow: runs alone, because a starved region holds elections that fail its writes"]
+fn serial_restarting_all_daemons_of_a_home_fails_no_request_from_another_region_that_is_tried_twice() -> Result<()> {
     let mut federation = Federation::up("eu,us", 3)?;
     runtime()?.block_on(roll(&mut federation, &["eu-1", "eu-2", "eu-3"], &["us-1", "us-2"]))?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);

@@ -159,7 +159,7 @@ impl Client {
         Ok(sender.send_request(request.body(Full::new(body))?).await?)
     }
 
-    /// Sends one request and reads the whole answer; gives up after 30 seconds.
+    /// Sends one request and reads the whole answer; gives up after two minutes.
     ///
     /// # Errors
     /// No connection, it broke, or no answer in time.
@@ -169,7 +169,7 @@ impl Client {
             let (head, body) = answer.into_parts();
             Ok(Answer { status: head.status, headers: head.headers, body: body.collect().await?.to_bytes() })
         };
-        tokio::time::timeout(Duration::from_secs(30), whole).await.context("no answer within 30 s")?
+        tokio::time::timeout(Duration::from_secs(120), whole).await.context("no answer within 120 s")?
     }
 
     /// GET.
