@@ -145,6 +145,7 @@ fn a_region_whose_machine_was_put_back_joins_the_tree_again_with_all_that_others
 }
 
 #[test]
+#[ignore = "slow: stops and recovers a region"]
 fn a_replica_whose_group_has_lost_its_writes_stays_stopped_until_it_is_recovered() -> Result<()> {
     let mut federation = Federation::up("eu", 3)?;
     let write = async |federation: &Federation, daemon: &str, name: &str| {

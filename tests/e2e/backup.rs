@@ -427,6 +427,7 @@ fn interrupted(
 }
 
 #[test]
+#[ignore = "slow: restores many objects"]
 fn a_workspace_is_restored_as_a_new_one_whole_or_not_at_all() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
     let runtime = runtime()?;

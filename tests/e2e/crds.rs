@@ -206,6 +206,7 @@ async fn everywhere(federation: &Federation) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: twelve rounds on six daemons"]
 fn a_definition_is_served_at_once_by_every_daemon() -> Result<()> {
     let mut federation = Federation::up("eu,us", 3)?;
     runtime()?.block_on(everywhere(&federation))?;

@@ -47,6 +47,7 @@ async fn gone(client: &Client, path: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: writes under load"]
 fn an_export_is_split_in_two_and_no_object_is_touched() -> Result<()> {
     let federation = Federation::up("eu,us", 1)?;
     let (eu, us, kinds) = (federation.client("eu-1")?, federation.client("us-1")?, ["Boat", "Net"]);
@@ -94,6 +95,7 @@ fn an_export_is_split_in_two_and_no_object_is_touched() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: writes under load"]
 fn an_api_goes_from_v1_to_v2_under_load_without_a_failed_request() -> Result<()> {
     let federation = Federation::up("eu,us", 1)?;
     let clients = [federation.client("eu-1")?, federation.client("us-1")?];

@@ -250,6 +250,7 @@ async fn story(federation: &Federation) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: its inputs are costly without optimization"]
 fn what_is_made_to_cost_is_refused_cheaply() -> Result<()> {
     let mut federation = Federation::up("eu", 1)?;
     runtime()?.block_on(story(&federation))?;

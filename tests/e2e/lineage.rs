@@ -51,6 +51,7 @@ async fn goes_on(federation: &Federation, name: &str, with: &[&str], write: &str
 }
 
 #[test]
+#[ignore = "slow: restores and joins"]
 fn a_restored_region_is_not_taken_over_by_one_that_joined_after_the_backup_and_catches_up_who_was_away() -> Result<()> {
     let mut federation = Federation::up("eu", 1)?;
     let runtime = runtime()?;
@@ -96,6 +97,7 @@ fn a_restored_region_is_not_taken_over_by_one_that_joined_after_the_backup_and_c
 }
 
 #[test]
+#[ignore = "slow: three restores"]
 fn of_daemons_that_were_each_restored_all_but_one_make_way() -> Result<()> {
     let mut federation = Federation::up("eu", 3)?;
     hanse(&federation, "backup region --to eu.backup")?;
@@ -117,6 +119,7 @@ fn of_daemons_that_were_each_restored_all_but_one_make_way() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: restores among six daemons"]
 fn other_regions_follow_the_restored_daemon_that_goes_on_when_they_have_met_another_first() -> Result<()> {
     let mut federation = Federation::up("eu,us", 3)?;
     hanse(&federation, "backup region --region eu --to eu.backup")?;

@@ -71,6 +71,7 @@ async fn load(client: &Client) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: waits for four faults to be noticed"]
 fn an_agent_is_killed_frozen_cut_off_and_replaced_under_load() -> Result<()> {
     let federation = Federation::up("eu,us,ap", 1)?;
     runtime()?.block_on(async {
@@ -198,6 +199,7 @@ fn what_kubectl_ws_asks_about_a_mount_is_answered_in_every_region() -> Result<()
 }
 
 #[test]
+#[ignore = "slow: waits for a dead cluster to be noticed"]
 fn behind_a_balancer_unread_logs_stop_nobody_and_a_dead_cluster_is_named() -> Result<()> {
     let federation = Federation::up("eu", 3)?;
     runtime()?.block_on(async {

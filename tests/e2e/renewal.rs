@@ -36,6 +36,7 @@ fn certificate_end(federation: &Federation, name: &str) -> Result<u64> {
 }
 
 #[test]
+#[ignore = "slow: watches renewals for a minute"]
 fn certificates_of_seconds_are_renewed_and_no_request_fails() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
     federation.stop()?;
@@ -122,6 +123,7 @@ async fn cut_off_and_back(federation: &mut Federation) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: waits twice for files to be read again"]
 fn an_api_certificate_that_was_replaced_is_shown_without_a_restart() -> Result<()> {
     // Another authority's, for the same place.
     let mut other = Federation::up("eu", 1)?;

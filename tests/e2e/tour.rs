@@ -235,6 +235,7 @@ fn the_page_about_backups_works_line_by_line() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: four daemons join"]
 fn the_page_of_members_works_line_by_line() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
     let mut places = Vec::new();

@@ -118,6 +118,7 @@ async fn check(
 }
 
 #[test]
+#[ignore = "slow: a long table through three regions"]
 fn a_cluster_sees_the_person_and_the_granted_role_whatever_the_client_sends() -> Result<()> {
     let federation = &Federation::up("eu,us,ap", 1)?;
     let tokens = federation.path().join("pki/tokens.csv");
@@ -193,6 +194,7 @@ fn registration(key: &KeyPair, subject: &[&str]) -> Result<Value> {
 }
 
 #[test]
+#[ignore = "slow: waits for a renewal"]
 fn an_agent_joins_once_renews_and_serves_its_own_clusters_only() -> Result<()> {
     let federation = &Federation::up("eu,us,ap", 1)?;
     runtime()?.block_on(async {

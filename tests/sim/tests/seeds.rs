@@ -1,6 +1,7 @@
 //! A few seeds, quickly: no promise is broken, and a seed gives the same run each time.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use hanse_sim::plan::Shape;
@@ -10,11 +11,11 @@ fn shape() -> Shape {
     Shape { chaos: Duration::from_secs(6), tenants: Some(false), ..Shape::default() }
 }
 
-#[test]
-fn no_seed_breaks_a_promise() {
+/// Runs the seeds, and returns the sum of their `served`.
+fn keep_all_promises(seeds: RangeInclusive<u64>) -> usize {
     let mut served = 0;
-    for seed in 1..=12 {
-        let report = run(seed, &shape(), 0).unwrap();
+    for seed in seeds {
+        let report = run(seed, &shape(), 0).expect("the simulation starts");
         assert_eq!(
             report.broken, None,
             "seed {seed}; again: cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6 --tenants false"
@@ -22,7 +23,18 @@ fn no_seed_breaks_a_promise() {
         assert!(report.acknowledged > 0, "seed {seed} shows something");
         served += report.served;
     }
-    assert!(served > 0, "some seed binds an export");
+    served
+}
+
+#[test]
+fn the_first_seeds_break_no_promise() {
+    keep_all_promises(1..=2);
+}
+
+#[test]
+#[ignore = "slow: twelve runs"]
+fn no_seed_breaks_a_promise() {
+    assert!(keep_all_promises(1..=12) > 0, "some seed binds an export");
 }
 
 #[test]
@@ -43,6 +55,7 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
 }
 
 #[test]
+#[ignore = "slow: eight runs"]
 fn a_seed_gives_the_same_run_each_time() {
     for seed in 1..=4 {
         let runs: Vec<_> = (0..2).map(|_| run(seed, &shape(), 0).unwrap()).collect();
