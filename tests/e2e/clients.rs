@@ -194,7 +194,7 @@ async fn account_kubeconfig(federation: &Federation, daemon: &str) -> Result<Pat
 
 #[test]
 #[ignore = "needs Go, and the network for the crates of kube-rs"]
-fn the_libraries_work_as_a_service_account_through_every_region() -> Result<()> {
+fn serial_the_libraries_work_as_a_service_account_through_every_region() -> Result<()> {
     let (go, kube) = (go_program()?, kube_program()?);
     let mut federation = Federation::up("eu,us,ap", 1)?;
     let scenarios = ["dynamic", "informers", "manager"];
