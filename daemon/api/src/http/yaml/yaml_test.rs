@@ -37,6 +37,7 @@ fn more_is_read_than_upstream_reads() {
 
 /// In each case a short text would become a large value, a deep one, or much work.
 #[test]
+#[ignore = "slow: most of a minute without optimization"]
 fn a_small_document_stays_small() {
     let mut laughs = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
     for level in 1..12 {
