@@ -9,6 +9,7 @@ pub(crate) mod piece;
 pub mod query;
 pub mod request;
 pub mod request_body;
+mod schema_errors;
 pub mod status;
 
 pub(crate) mod answer;

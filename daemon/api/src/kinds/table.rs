@@ -12,7 +12,7 @@ use bytes::Bytes;
 use hanse_base::id::Revision;
 use hanse_schema::convert::{from_stored, is_converted};
 use hanse_schema::kind::Kind;
-use hanse_schema::protobuf::{self, ListEncoder, Unencodable};
+use hanse_schema::protobuf::{self, ListEncoder};
 use hanse_schema::table::{cells, column_definitions};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -95,12 +95,6 @@ pub(crate) type ShapedAs = (String, Shape, bool);
 
 /// Shorter lists would push the runs of long ones out of the cache.
 const KEPT_ITEMS_MIN: usize = 100;
-
-impl From<Unencodable> for Failure {
-    fn from(error: Unencodable) -> Self {
-        Self::Internal(format!("an object cannot be written as protobuf: {error}"))
-    }
-}
 
 impl Shaper {
     /// A shaper for objects of a kind as they are stored. `include` matters for tables only.

@@ -1,6 +1,6 @@
 //! From a body to an object of the path's kind, name and namespace.
 
-use hanse_schema::decode::{DecodeError, FieldValidation, decode};
+use hanse_schema::decode::{FieldValidation, decode};
 use hanse_schema::kind::Kind;
 use hanse_schema::{convert, metadata, protobuf};
 use serde_json::Value;
@@ -10,12 +10,6 @@ use crate::http::negotiate::{self, BodyType};
 use crate::http::status::Failure;
 use crate::http::yaml;
 use crate::verbs::call::Call;
-
-impl From<DecodeError> for Failure {
-    fn from(error: DecodeError) -> Self {
-        Self::BadRequest(error.to_string())
-    }
-}
 
 /// The body as an object in the stored form, in canonical form and in the namespace of the path, with its warnings. What
 /// clients send there without meaning it is taken away: the version 0, and owners that are named twice.

@@ -3,7 +3,7 @@
 use hanse_schema::apply::set::Set;
 use hanse_schema::apply::shape::Shape;
 use hanse_schema::apply::update::{Force, OneVersion, Versions};
-use hanse_schema::apply::{ApplyError, FIELD_MANAGER_CONFLICT, Scaled, Writer, ignored, name};
+use hanse_schema::apply::{Scaled, Writer, ignored, name};
 use hanse_schema::kind::{CustomVersion, Kind};
 use hanse_schema::metadata;
 use hanse_schema::types::autoscaling::SCALE;
@@ -11,25 +11,9 @@ use http::header::USER_AGENT;
 use serde_json::Value;
 
 use crate::http::query::WriteOptions;
-use crate::http::status::{Cause, Failure};
+use crate::http::status::Failure;
 use crate::kinds::conversion_memo::ConversionMemo;
 use crate::verbs::call::Call;
-
-impl From<ApplyError> for Failure {
-    fn from(error: ApplyError) -> Self {
-        match error {
-            ApplyError::Conflict { message, causes } => Self::ApplyConflict(
-                message,
-                causes
-                    .into_iter()
-                    .map(|cause| Cause::new(FIELD_MANAGER_CONFLICT, cause.message, &cause.field))
-                    .collect(),
-            ),
-            ApplyError::BadRequest(why) => Self::BadRequest(why),
-            ApplyError::Internal(why) => Self::Unknown(why),
-        }
-    }
-}
 
 /// Writes down what one request does to the owners of fields.
 pub(crate) struct Manager<'a> {

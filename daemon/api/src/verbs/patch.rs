@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hanse_schema::cause::Cause;
 use hanse_schema::convert::{from_stored, to_stored};
 use hanse_schema::decode::{DecodeError, FieldValidation, redecode};
-use hanse_schema::patch::{Parsed, PatchError, PatchType, apply, parse_body};
+use hanse_schema::patch::{Parsed, PatchType, apply, parse_body};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
@@ -21,19 +21,6 @@ use crate::verbs::change::change_or_create;
 use crate::verbs::default_role;
 use crate::verbs::form::Form;
 use crate::verbs::write::Wanted;
-
-impl From<PatchError> for Failure {
-    fn from(error: PatchError) -> Self {
-        match error {
-            PatchError::Malformed(text) => Self::BadRequest(text),
-            PatchError::TooLarge(text) => Self::TooLarge(text),
-            PatchError::Inapplicable(why) => {
-                tracing::debug!(why, "a patch does not fit its object");
-                Self::Inapplicable
-            }
-        }
-    }
-}
 
 /// Changes the object as the body says.
 pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
