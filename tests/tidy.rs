@@ -22,10 +22,6 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("openraft-rt", &[]),
     ("hanse-raft", &["hanse-base", "hanse-metrics", "openraft-rt"]),
     ("hanse-sync", &["hanse-base"]),
-    (
-        "hanse-api",
-        &["hanse-base", "hanse-metrics", "hanse-store", "hanse-schema", "hanse-cel", "hanse-trust", "hanse-tunnel"],
-    ),
     ("hanse-controllers", &["hanse-base", "hanse-store", "hanse-schema"]),
     (
         "hansed",
@@ -35,7 +31,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hanse-backup",
             "hanse-store",
             "hanse-schema",
-            "hanse-api",
+            API,
             "hanse-controllers",
             "hanse-raft",
             "hanse-sync",
@@ -49,11 +45,11 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hanse-usage", &[]),
     ("hanse", &["hanse-agent", "hanse-backup", "hanse-schema", "hanse-usage"]),
     ("hanse-tests", &["hanse-base"]),
-    ("hanse-sim", &["hanse-api", "hanse-base", "hanse-store", "hanse-raft", "hanse-sync", "hanse-tree", "hansed"]),
+    ("hanse-sim", &[API, "hanse-base", "hanse-store", "hanse-raft", "hanse-sync", "hanse-tree", "hansed"]),
     (
         "hanse-fuzz",
         &[
-            "hanse-api",
+            API,
             "hanse-backup",
             "hanse-base",
             "hanse-cel",
@@ -67,6 +63,27 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("jepsen", &[]),
 ];
+/// Stands in [`ARROWS`] for all crates of the API.
+const API: &str = "hanse-api";
+/// The crates of the API, from the top. Each may use those below it, and [`API_GROUND`].
+const API_LAYERS: &[&str] = &[
+    "hanse-api",
+    "hanse-api-server",
+    "hanse-api-workspace",
+    "hanse-api-verbs",
+    "hanse-api-admission",
+    "hanse-api-export",
+    "hanse-api-context",
+    "hanse-api-mount",
+    "hanse-api-authz",
+    "hanse-api-publication",
+    "hanse-api-kinds",
+    "hanse-api-authn",
+    "hanse-api-http",
+    "hanse-api-egress",
+];
+const API_GROUND: &[&str] =
+    &["hanse-base", "hanse-metrics", "hanse-store", "hanse-schema", "hanse-cel", "hanse-trust", "hanse-tunnel"];
 /// The floors of a large room, from the top: folders, and files that stand beside them. Each uses only those below it.
 const FLOORS: &[(&str, &[&str])] = &[
     (
@@ -133,8 +150,12 @@ fn arrows_between_rooms_are_those_of_the_plan() -> Result<()> {
         .args(["metadata", "--format-version", "1", "--no-deps", "--offline"])
         .output()?;
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-    let plan: BTreeMap<&str, BTreeSet<&str>> =
+    let mut plan: BTreeMap<&str, BTreeSet<&str>> =
         ARROWS.iter().map(|(room, uses)| (*room, uses.iter().copied().collect())).collect();
+    plan.values_mut().filter(|uses| uses.contains(API)).for_each(|uses| uses.extend(API_LAYERS));
+    for (index, layer) in API_LAYERS.iter().enumerate() {
+        plan.insert(layer, API_LAYERS[index + 1..].iter().chain(API_GROUND).copied().collect());
+    }
     for package in metadata["packages"].as_array().context("cargo lists packages")? {
         let name = package["name"].as_str().context("a package has a name")?;
         let allowed = plan.get(name).with_context(|| format!("{name} is not in the plan"))?;

@@ -34,7 +34,6 @@
 mod cache;
 pub mod limits;
 
-pub mod egress;
 pub mod http;
 
 pub mod config_file;

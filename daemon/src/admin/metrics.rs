@@ -6,9 +6,9 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
-use hanse_api::egress::HttpsEgress;
 use hanse_api::publication::copy;
 use hanse_api::server::api::Api;
+use hanse_api_egress::HttpsEgress;
 use hanse_controllers::tally::Tally;
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;
@@ -323,7 +323,7 @@ fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
         ("The API", hanse_api::context::metrics::METRICS.to_vec()),
         ("Fairness", hanse_api::server::fairness::METRICS.to_vec()),
         ("Mounted clusters", hanse_api::mount::METRICS.to_vec()),
-        ("Webhooks", hanse_api::egress::metrics::METRICS.to_vec()),
+        ("Webhooks", hanse_api_egress::metrics::METRICS.to_vec()),
         ("The audit log", hanse_api::audit::queue::METRICS.to_vec()),
         ("The group", hanse_raft::measure::METRICS.to_vec()),
         ("State, links, tree, controllers, process", METRICS.to_vec()),

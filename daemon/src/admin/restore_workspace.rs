@@ -340,10 +340,10 @@ mod tests {
     use bytes::Bytes;
     use hanse_api::auth::authenticate::Authenticator;
     use hanse_api::auth::token_file::TokenTable;
-    use hanse_api::egress::HttpsEgress;
-    use hanse_api::egress::address::AddressRules;
     use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
     use hanse_api::server::api::{Api, ApiConfig};
+    use hanse_api_egress::HttpsEgress;
+    use hanse_api_egress::address::AddressRules;
     use hanse_backup::head::{Head, Subject};
     use hanse_backup::writer::Writer;
     use hanse_base::clock::{Clock, SystemClock};

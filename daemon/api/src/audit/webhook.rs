@@ -6,8 +6,8 @@ use bytes::Bytes;
 use hanse_base::net::BoxFuture;
 
 use crate::audit::queue::{Sink, SinkError};
-use crate::egress::endpoint::Endpoint;
-use crate::egress::{Caller, Fault};
+use hanse_api_egress::endpoint::Endpoint;
+use hanse_api_egress::{Caller, Fault};
 
 /// The sink.
 pub struct Webhook {

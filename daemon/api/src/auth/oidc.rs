@@ -19,7 +19,7 @@ use crate::auth::external::Answers;
 use crate::auth::jws::Compact;
 use crate::auth::user::User;
 use crate::config_file::{self, FileError};
-use crate::egress::Caller;
+use hanse_api_egress::Caller;
 use key_set::KeySet;
 use mapping::Mapping;
 

@@ -13,8 +13,8 @@ use tokio::sync::Semaphore;
 use crate::auth::external::{self, Answers, WAITING_MAX};
 use crate::auth::token::Refused;
 use crate::auth::user::User;
-use crate::egress::endpoint::Endpoint;
-use crate::egress::{Caller, Fault};
+use hanse_api_egress::endpoint::Endpoint;
+use hanse_api_egress::{Caller, Fault};
 
 /// The webhook, with its recent answers.
 pub struct TokenWebhook {

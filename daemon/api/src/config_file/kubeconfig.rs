@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use crate::config_file::{FileError, document};
-use crate::egress::endpoint::Endpoint;
+use hanse_api_egress::endpoint::Endpoint;
 
 /// The server and the credentials of the current context. Reads the files that it names, relative to its own `path`.
 ///

@@ -14,7 +14,6 @@ use crate::auth::authenticate::Authenticator;
 use crate::auth::token::Issuer;
 use crate::auth::user::User;
 use crate::context::metrics::Metrics;
-use crate::egress::Egress;
 use crate::federation::Federation;
 use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
@@ -22,6 +21,7 @@ use crate::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
 use crate::publication::region_keys::RegionKeys;
+use hanse_api_egress::Egress;
 
 /// One for each daemon.
 pub(crate) struct Services {

@@ -14,10 +14,10 @@ use hanse_schema::kind::{ConversionWebhook, Custom};
 use hanse_schema::metadata;
 use serde_json::{Map, Value, json};
 
-use crate::egress::endpoint::Endpoint;
-use crate::egress::{Egress, Post};
 use crate::http::status::Failure;
 use crate::kinds::stored_object;
+use hanse_api_egress::endpoint::Endpoint;
+use hanse_api_egress::{Egress, Post};
 
 /// Calls the webhooks for one request.
 #[derive(Clone)]
@@ -200,7 +200,7 @@ fn sorted(map: &Value) -> Value {
 /// A webhook is given this many objects at once, at most.
 const OBJECTS_PER_CALL: usize = 500;
 /// A webhook is given about this many bytes at once, at most, unless a single object has more: converted objects may be larger, and
-/// an answer may have [`crate::egress::EGRESS_ANSWER_BYTES_MAX`].
+/// an answer may have [`hanse_api_egress::EGRESS_ANSWER_BYTES_MAX`].
 const BYTES_PER_CALL: usize = 1 << 20;
 /// As upstream waits for a conversion.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -25,7 +25,6 @@ use crate::auth::certificate::ClientCertificate;
 use crate::auth::user::User;
 use crate::context::metrics::{Counted, Metrics, Origin};
 use crate::context::services::{Services, Slot};
-use crate::egress::Egress;
 use crate::export::reconciler::Reconciler;
 use crate::federation::envelope::{all_headers, received_headers};
 use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
@@ -55,6 +54,7 @@ use crate::server::internal;
 use crate::server::pages;
 use crate::server::websocket::Handshake;
 use crate::workspace::arrival;
+use hanse_api_egress::Egress;
 
 /// Marks a request whose connection has one of the places for health probes and administrators.
 #[derive(Clone, Copy)]

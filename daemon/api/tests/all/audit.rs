@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use hanse_api::audit::policy::Policy;
 use hanse_api::audit::webhook::Webhook;
 use hanse_api::audit::{Audit, Overflow};
-use hanse_api::egress::endpoint::Endpoint;
+use hanse_api_egress::endpoint::Endpoint;
 use serde_json::{Value, json};
 
 use crate::fixture::{MAPS, Region, map, region};

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hanse_api::egress::address::AddressRules;
-use hanse_api::egress::endpoint::Endpoint;
-use hanse_api::egress::{EGRESS_ANSWER_BYTES_MAX, Egress, EgressError, Fault, HttpsEgress, Post};
+use hanse_api_egress::address::AddressRules;
+use hanse_api_egress::endpoint::Endpoint;
+use hanse_api_egress::{EGRESS_ANSWER_BYTES_MAX, Egress, EgressError, Fault, HttpsEgress, Post};
 use hanse_base::id::ClusterId;
 use tokio::net::TcpListener;
 

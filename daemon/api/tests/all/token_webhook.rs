@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hanse_api::auth::token_webhook::TokenWebhook;
-use hanse_api::egress::Caller;
-use hanse_api::egress::endpoint::Endpoint;
+use hanse_api_egress::Caller;
+use hanse_api_egress::endpoint::Endpoint;
 use serde_json::{Value, json};
 
 use crate::fixture::{ISSUER, MAPS, region};

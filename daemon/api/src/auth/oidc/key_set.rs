@@ -16,8 +16,8 @@ use super::key::Key;
 use super::spec;
 use crate::auth::external::WAITING_MAX;
 use crate::auth::jws::Compact;
-use crate::egress::Caller;
-use crate::egress::endpoint::Endpoint;
+use hanse_api_egress::Caller;
+use hanse_api_egress::endpoint::Endpoint;
 
 pub(super) struct KeySet {
     issuer: String,

@@ -12,7 +12,7 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 
 use super::AuthenticationConfiguration;
-use crate::egress::{Caller, Egress, EgressError, Fault, Post};
+use hanse_api_egress::{Caller, Egress, EgressError, Fault, Post};
 
 const NOW_S: u64 = 1_790_000_000;
 const FILE: &str = r#"

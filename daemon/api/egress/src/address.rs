@@ -29,7 +29,7 @@ impl Network {
 
     /// Whether the address is in the range.
     #[must_use]
-    pub fn contains(&self, address: IpAddr) -> bool {
+    pub(crate) fn contains(&self, address: IpAddr) -> bool {
         match (self.address, address) {
             (IpAddr::V4(own), IpAddr::V4(other)) => {
                 let ignored = 32_u32.saturating_sub(self.bits);
@@ -89,7 +89,7 @@ impl AddressRules {
 
     /// Whether the address may be called. Who allows `127.0.0.1` allows the machine, by whatever address.
     #[must_use]
-    pub fn allow(&self, address: IpAddr) -> bool {
+    pub(crate) fn allow(&self, address: IpAddr) -> bool {
         let address = plain(address);
         let within = |networks: &[Network]| networks.iter().any(|network| network.contains(address));
         let here =
@@ -130,7 +130,7 @@ fn plain(address: IpAddr) -> IpAddr {
 
 /// Addresses that are no place for a webhook: this machine, the link, nobody, everybody, and where clouds tell a machine its
 /// secrets.
-pub const ALWAYS_DENIED: &[Network] = &[
+pub(crate) const ALWAYS_DENIED: &[Network] = &[
     Network::v4(0, 0, 0, 0, 8),
     Network::v4(127, 0, 0, 0, 8),
     Network::v4(169, 254, 0, 0, 16),

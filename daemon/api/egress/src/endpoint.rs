@@ -11,7 +11,7 @@ use rustls_pki_types::ServerName;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::egress::trust;
+use crate::trust;
 
 /// A URL to be called, and what its certificate is verified against.
 #[derive(Clone)]
@@ -117,14 +117,14 @@ impl Endpoint {
     }
 
     /// Sends this bearer token with every call.
-    pub(crate) fn with_token(self, token: &str) -> Result<Self, String> {
+    pub fn with_token(self, token: &str) -> Result<Self, String> {
         let mut header = HeaderValue::from_str(&format!("Bearer {token}")).or(Err("the token must be one line"))?;
         header.set_sensitive(true);
         Ok(Self { authorization: Some(header), ..self })
     }
 
     /// Shows this client certificate, PEM. May read the system's roots from disk.
-    pub(crate) fn with_certificate(self, chain: &[u8], key: &[u8]) -> Result<Self, String> {
+    pub fn with_certificate(self, chain: &[u8], key: &[u8]) -> Result<Self, String> {
         let (config, bundle) = match &self.trust {
             Trust::System => (trust::system()?, [0; 32]),
             Trust::Bundle(config, digest) => (Arc::clone(config), *digest),
@@ -135,7 +135,7 @@ impl Endpoint {
     }
 
     /// Another URL, which may have a query, verified against the same certificates.
-    pub(crate) fn at(&self, url: &str) -> Result<Self, EndpointError> {
+    pub fn at(&self, url: &str) -> Result<Self, EndpointError> {
         let base = url.split_once('?').map_or(url, |(base, _query)| base);
         Ok(Self { url: url.to_owned(), trust: self.trust.clone(), ..Self::new(base, None)? })
     }

@@ -7,7 +7,7 @@ use hanse_metrics::exposition::Exposition;
 use hanse_metrics::histogram::Histogram;
 use hanse_metrics::metric::Metric;
 
-use crate::egress::Fault;
+use crate::Fault;
 
 const OUTCOMES: [&str; 10] = [
     "answered",

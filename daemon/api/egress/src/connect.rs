@@ -17,9 +17,9 @@ use tokio::sync::Semaphore;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::egress::address::AddressRules;
-use crate::egress::endpoint::Endpoint;
-use crate::egress::{Fault, HttpsEgress, trust};
+use crate::address::AddressRules;
+use crate::endpoint::Endpoint;
+use crate::{Fault, HttpsEgress, trust};
 
 /// What sends requests on an open connection.
 pub(crate) enum Sender {

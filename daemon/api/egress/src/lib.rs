@@ -39,12 +39,12 @@ use tokio::sync::{OnceCell, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::egress::address::AddressRules;
-use crate::egress::connect::{SendError, Sender};
-use crate::egress::endpoint::{Endpoint, Trust};
-use crate::egress::metrics::Metrics;
-use crate::egress::pool::Pool;
-use crate::egress::slots::{Permit, Slots};
+use crate::address::AddressRules;
+use crate::connect::{SendError, Sender};
+use crate::endpoint::{Endpoint, Trust};
+use crate::metrics::Metrics;
+use crate::pool::Pool;
+use crate::slots::{Permit, Slots};
 
 /// One call of a webhook: a POST of a JSON document.
 #[derive(Debug, Clone)]
@@ -96,8 +96,8 @@ pub trait Egress: Send + Sync + 'static {
 /// A way out, and the logical cluster whose limits its calls count against.
 #[derive(Clone)]
 pub struct Caller {
-    pub(crate) egress: Arc<dyn Egress>,
-    pub(crate) cluster: ClusterId,
+    pub egress: Arc<dyn Egress>,
+    pub cluster: ClusterId,
 }
 
 impl Caller {
@@ -111,11 +111,11 @@ impl Caller {
         Self { egress, cluster: ClusterId::new("system:operator").expect("it is an id") }
     }
 
-    pub(crate) async fn get(&self, endpoint: &Arc<Endpoint>) -> Result<Bytes, Fault> {
+    pub async fn get(&self, endpoint: &Arc<Endpoint>) -> Result<Bytes, Fault> {
         self.egress.get(self.call(endpoint, Bytes::new())).await
     }
 
-    pub(crate) async fn post(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Result<Bytes, EgressError> {
+    pub async fn post(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Result<Bytes, EgressError> {
         self.egress.post(self.call(endpoint, body)).await
     }
 
@@ -129,7 +129,7 @@ impl Caller {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EgressError {
     /// Where the call went, with its parameters.
-    pub url: String,
+    pub(crate) url: String,
     /// What went wrong.
     pub fault: Fault,
 }
@@ -352,18 +352,18 @@ fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fa
 /// The body of an answer, as upstream reads of a webhook. Above it the call has failed.
 pub const EGRESS_ANSWER_BYTES_MAX: usize = 3 * 1024 * 1024;
 /// The longest patience that a caller can have: that of conversion, and the most that a webhook's `timeoutSeconds` can be.
-pub const EGRESS_PATIENCE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const EGRESS_PATIENCE_MAX: Duration = Duration::from_secs(30);
 /// New connections that one call opens, while the other side closes them without processing its request.
 const CONNECTIONS_PER_CALL_MAX: usize = 3;
 /// How long a call of a [`Caller`] may take.
 const CALLER_PATIENCE: Duration = Duration::from_secs(10);
 /// Calls at work at once. Above it a call waits as long as its patience lasts; so with the next two.
-pub const EGRESS_CALLS_MAX: usize = 512;
+pub(crate) const EGRESS_CALLS_MAX: usize = 512;
 /// Calls at work at once for one logical cluster.
-pub const EGRESS_CALLS_PER_CLUSTER_MAX: usize = 64;
+pub(crate) const EGRESS_CALLS_PER_CLUSTER_MAX: usize = 64;
 /// Calls at work at once to one host and port.
-pub const EGRESS_CALLS_PER_HOST_MAX: usize = 128;
+pub(crate) const EGRESS_CALLS_PER_HOST_MAX: usize = 128;
 /// Names that are resolved at once.
-pub const EGRESS_RESOLUTIONS_MAX: usize = 32;
+pub(crate) const EGRESS_RESOLUTIONS_MAX: usize = 32;
 /// Connections that are kept for the next call. Above it the longest unused is closed.
-pub const EGRESS_IDLE_CONNECTIONS_MAX: usize = 128;
+pub(crate) const EGRESS_IDLE_CONNECTIONS_MAX: usize = 128;

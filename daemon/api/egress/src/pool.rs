@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::egress::EGRESS_IDLE_CONNECTIONS_MAX;
-use crate::egress::connect::Sender;
-use crate::egress::endpoint::Destination;
+use crate::EGRESS_IDLE_CONNECTIONS_MAX;
+use crate::connect::Sender;
+use crate::endpoint::Destination;
 
 /// At most [`EGRESS_IDLE_CONNECTIONS_MAX`] connections, the longest unused first. A connection of HTTP/2 stands in it from
 /// its beginning and is shared; one of HTTP/1.1 only while it is unused.
