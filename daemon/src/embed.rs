@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use hanse_api::auth::authenticate::Authenticator;
 use hanse_api::auth::token_file::TokenTable;
-use hanse_api::limits::WorkspaceLimits;
 use hanse_api::server::api::Api;
+use hanse_api_http::limits::WorkspaceLimits;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_raft::group::{Environment, Group};
 use hanse_store::home::Home;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_api::federation::Reserved;
+use hanse_api_http::federation::Reserved;
 use hanse_base::id::{ClusterId, DaemonId, GroupId, RegionName};
 use hanse_store::home::Home;
 use hanse_store::memory::MemoryHome;

@@ -4,7 +4,7 @@ pub mod kubeconfig;
 
 use serde::de::DeserializeOwned;
 
-use crate::http::yaml;
+use hanse_api_http::yaml;
 
 /// Why a file cannot be used, and what to write instead. Never shows a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -19,13 +19,13 @@ use crate::auth::user::User;
 use crate::context::annotations::Annotations;
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
-use crate::federation::Purpose;
-use crate::http::query::Query;
-use crate::http::request::ResourcePath;
-use crate::http::status::{Failure, Subject};
 use crate::kinds::binding::Claim;
 use crate::kinds::conversion::Converter;
 use crate::kinds::view::View;
+use hanse_api_http::federation::Purpose;
+use hanse_api_http::query::Query;
+use hanse_api_http::request::ResourcePath;
+use hanse_api_http::status::{Failure, Subject};
 
 /// A request, understood and permitted, at the right place.
 pub(crate) struct Context<'a> {

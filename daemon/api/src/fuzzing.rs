@@ -6,10 +6,10 @@ use hanse_store::key::{Key, Scope};
 
 use crate::admission::review::{ReviewVersion, Verdict};
 use crate::auth::token::Issuer;
-use crate::http::query::Query;
-use crate::http::yaml;
 use crate::kinds::conversion;
 use crate::verbs::{delete_options, list};
+use hanse_api_http::query::Query;
+use hanse_api_http::yaml;
 
 /// A body in YAML: what is read is written and read as the same.
 pub fn yaml(body: &[u8]) -> bool {

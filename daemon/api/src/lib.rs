@@ -31,13 +31,7 @@
 //! limits       numbers
 //! ```
 
-mod cache;
-pub mod limits;
-
-pub mod http;
-
 pub mod config_file;
-pub mod federation;
 
 pub mod auth;
 pub(crate) mod kinds;

@@ -28,13 +28,6 @@ use crate::context::Context;
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
 use crate::export::maximum;
-use crate::federation::Proof;
-use crate::federation::locate::Located;
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::request::{ADMIN_CLUSTER, AgentVerb, Request, RequestKind, ResourcePath, Verb};
-use crate::http::request_body::RequestBody;
-use crate::http::status::{Failure, Subject, qualified};
 use crate::kinds::binding::{Claim, definition_by_identity};
 use crate::kinds::conversion::Converter;
 use crate::kinds::definitions::Found;
@@ -47,6 +40,13 @@ use crate::route::registration::Write;
 use crate::verbs;
 use crate::verbs::call::Call;
 use crate::workspace;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::Proof;
+use hanse_api_http::federation::locate::Located;
+use hanse_api_http::request::{ADMIN_CLUSTER, AgentVerb, Request, RequestKind, ResourcePath, Verb};
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::{Failure, Subject, qualified};
 
 /// Answers a request that is permitted.
 ///

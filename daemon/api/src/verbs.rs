@@ -36,11 +36,11 @@ pub(crate) mod delete_options;
 
 use hanse_schema::kind::Part;
 
-use crate::http::body::Answer;
-use crate::http::request::Verb;
-use crate::http::request_body::RequestBody;
-use crate::http::status::Failure;
 use crate::verbs::call::Call;
+use hanse_api_http::body::Answer;
+use hanse_api_http::request::Verb;
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::Failure;
 
 /// Answers a request for objects.
 ///

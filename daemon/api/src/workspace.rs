@@ -30,13 +30,13 @@ use hanse_schema::kind::Kind;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 
-use crate::federation::envelope::{carried_headers, target};
-use crate::federation::{Carried, Proof, Purpose};
-use crate::http::body::Answer;
-use crate::http::request::{Request, ResourcePath, Verb};
-use crate::http::request_body::RequestBody;
-use crate::http::status::Failure;
 use crate::verbs::call::Call;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::envelope::{carried_headers, target};
+use hanse_api_http::federation::{Carried, Proof, Purpose};
+use hanse_api_http::request::{Request, ResourcePath, Verb};
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::Failure;
 
 pub(crate) use create::new_id;
 pub(crate) use merge::parent_known;

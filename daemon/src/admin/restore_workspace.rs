@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_api::federation::{Federation, Reserved};
 use hanse_api::server::api::Api;
 use hanse_api::workspace::restore::{Plan, Rank, Target, derived_id};
+use hanse_api_http::federation::{Federation, Reserved};
 use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::{Reader, verify};
 use hanse_base::clock::Clock;
@@ -340,10 +340,10 @@ mod tests {
     use bytes::Bytes;
     use hanse_api::auth::authenticate::Authenticator;
     use hanse_api::auth::token_file::TokenTable;
-    use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
     use hanse_api::server::api::{Api, ApiConfig};
     use hanse_api_egress::HttpsEgress;
     use hanse_api_egress::address::AddressRules;
+    use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
     use hanse_backup::head::{Head, Subject};
     use hanse_backup::writer::Writer;
     use hanse_base::clock::{Clock, SystemClock};
@@ -490,7 +490,7 @@ mod tests {
             commit: ("", ""),
             url: url.clone(),
             domain: None,
-            workspaces: hanse_api::limits::WorkspaceLimits::default(),
+            workspaces: hanse_api_http::limits::WorkspaceLimits::default(),
             root_ca: String::new(),
             egress: Arc::new(HttpsEgress::new(AddressRules::default())),
             authenticator: Authenticator::new(TokenTable::default(), None),

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hanse_api::limits::WorkspaceLimits;
+use hanse_api_http::limits::WorkspaceLimits;
 use hanse_base::id::is_segment;
 use serde::Deserialize;
 use toml::Spanned;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
+use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;

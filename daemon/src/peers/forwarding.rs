@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream;
-use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Reserved};
-use hanse_api::http::body::{Body, BodyError};
-use hanse_api::limits::CARRIED_HEAD_BYTES_MAX;
+use hanse_api_http::body::{Body, BodyError};
+use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Reserved};
+use hanse_api_http::limits::CARRIED_HEAD_BYTES_MAX;
 use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_sync::error::LinkError;
 use hanse_sync::lane::Lane;
@@ -93,7 +93,7 @@ impl Forwarding {
         links.into_iter().map(|link| link.peer.daemon).collect()
     }
 
-    /// See [`hanse_api::federation::Federation::carry`].
+    /// See [`hanse_api_http::federation::Federation::carry`].
     pub(crate) async fn carry(&self, to: &GroupId, request: Carried) -> Result<CarriedAnswer, CarryError> {
         let region = region_of(to);
         let head = request.encode_head().map_err(|error| unreachable(&region, error.to_string()))?;
@@ -114,7 +114,7 @@ impl Forwarding {
         Err(unreachable(&region, why))
     }
 
-    /// See [`hanse_api::federation::Federation::daemons`].
+    /// See [`hanse_api_http::federation::Federation::daemons`].
     pub(crate) fn linked(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)> {
         let mut links = self.mesh.links();
         links.retain(|link| regions.contains(&link.peer.region) && is_connected(&link.state));
@@ -123,7 +123,7 @@ impl Forwarding {
         links.into_iter().map(|link| (link.peer.region, link.peer.daemon)).collect()
     }
 
-    /// See [`hanse_api::federation::Federation::carry_to`].
+    /// See [`hanse_api_http::federation::Federation::carry_to`].
     pub(crate) async fn carry_to(
         &self,
         (region, daemon): (RegionName, DaemonId),
@@ -136,7 +136,7 @@ impl Forwarding {
         })
     }
 
-    /// See [`hanse_api::federation::Federation::reserve_name`]. Asking twice for the same id is harmless, so every
+    /// See [`hanse_api_http::federation::Federation::reserve_name`]. Asking twice for the same id is harmless, so every
     /// daemon of the region is tried.
     pub(crate) async fn reserve_name(&self, question: &Question) -> Result<Reserved, CarryError> {
         let region = region_of(&question.group);

@@ -4,7 +4,7 @@
 //! daemon, and is checked like any input.
 
 use bytes::Bytes;
-use hanse_api::federation::Reserved;
+use hanse_api_http::federation::Reserved;
 use hanse_base::id::{ClusterId, GroupId, is_segment};
 
 /// Asks a parent's home to hold a name.
@@ -113,7 +113,7 @@ pub(crate) const NAME_MESSAGE_BYTES_MAX: usize = 4096;
 
 #[cfg(test)]
 mod tests {
-    use hanse_api::federation::Reserved;
+    use hanse_api_http::federation::Reserved;
     use hanse_base::id::{ClusterId, GroupId};
     use proptest::prelude::{any, proptest};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hanse_api::federation::Reserved;
+use hanse_api_http::federation::Reserved;
 use hanse_base::clock::Clock;
 use hanse_base::id::ClusterId;
 use hanse_store::home::Home;
@@ -44,7 +44,7 @@ mod tests {
     use std::sync::Arc;
 
     use futures_util::FutureExt;
-    use hanse_api::federation::Reserved;
+    use hanse_api_http::federation::Reserved;
     use hanse_base::clock::{Clock, SystemClock};
     use hanse_base::id::GroupId;
     use hanse_store::home::Home;

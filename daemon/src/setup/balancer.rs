@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use hanse_api::limits::{ACCEPT_PAUSE, ConnectionLimits};
+use hanse_api_http::limits::{ACCEPT_PAUSE, ConnectionLimits};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 

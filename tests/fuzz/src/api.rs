@@ -5,13 +5,13 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use hanse_api::auth::token::Issuer;
 use hanse_api::auth::token_file::TokenTable;
-use hanse_api::federation::{Carried, CarriedAnswer, Proof, Purpose, Secret};
 use hanse_api::fuzzing;
-use hanse_api::http::body::Body;
-use hanse_api::http::negotiate::{self, BodyType, PatchType, Spoken};
-use hanse_api::http::query::{ListOptions, Query, WriteOptions};
-use hanse_api::http::request::{ClusterText, Request};
 use hanse_api_egress::address::Network;
+use hanse_api_http::body::Body;
+use hanse_api_http::federation::{Carried, CarriedAnswer, Proof, Purpose, Secret};
+use hanse_api_http::negotiate::{self, BodyType, PatchType, Spoken};
+use hanse_api_http::query::{ListOptions, Query, WriteOptions};
+use hanse_api_http::request::{ClusterText, Request};
 use hanse_base::id::ClusterId;
 use http::Method;
 use rcgen::KeyPair;
@@ -51,7 +51,7 @@ fn request(bytes: &[u8]) -> bool {
     assert!(request.rest.starts_with('/') && request.raw_query == query);
     let below = Request::parse(&method, &request.rest, &request.raw_query);
     assert!(
-        below.is_ok_and(|below| below.rest == request.rest) || request.target != hanse_api::http::request::Target::Host
+        below.is_ok_and(|below| below.rest == request.rest) || request.target != hanse_api_http::request::Target::Host
     );
     true
 }

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hanse_api::limits::WorkspaceLimits;
+use hanse_api_http::limits::WorkspaceLimits;
 use hanse_store::state::State;
 use tokio::sync::watch;
 

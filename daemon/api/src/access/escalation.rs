@@ -11,7 +11,7 @@ use crate::access::decision::Rights;
 use crate::access::defaults::everything;
 use crate::access::role::{Binding, RoleKind};
 use crate::access::rule::{Action, RBAC, Rule};
-use crate::http::status::{Failure, Subject};
+use hanse_api_http::status::{Failure, Subject};
 
 /// Comparisons of names for one write: a rule stands for the product of its lists. Above it: 403.
 const COMPARISONS_MAX: usize = 50_000_000;

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use crate::auth::user::{AUTHENTICATED, SCOPES, User};
-use crate::http::lifecycle::{STAGES, Stage};
+use hanse_api_http::lifecycle::{STAGES, Stage};
 
 /// Key of `extra`: further users, as JSON, whose rights the user has.
 pub(crate) const WARRANT: &str = "authorization.kcp.io/warrant";

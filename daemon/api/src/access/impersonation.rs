@@ -7,9 +7,9 @@ use crate::access::defaults::GLOBAL_GROUPS;
 use crate::access::identity::{ACCOUNT_PREFIX, confine};
 use crate::access::rule::Action;
 use crate::auth::user::{AUTHENTICATED, MASTERS, User};
-use crate::http::headers::IMPERSONATE;
-use crate::http::query::{Plus, percent_decode};
-use crate::http::status::{Failure, Subject};
+use hanse_api_http::headers::IMPERSONATE;
+use hanse_api_http::query::{Plus, percent_decode};
+use hanse_api_http::status::{Failure, Subject};
 
 const UNAUTHENTICATED: &str = "system:unauthenticated";
 

@@ -4,8 +4,8 @@ use hanse_schema::cause::quote;
 use hanse_schema::value::{items, texts};
 use serde_json::Value;
 
-use crate::http::request::{Request, RequestKind, Verb};
-use crate::http::status::{Failure, Subject};
+use hanse_api_http::request::{Request, RequestKind, Verb};
+use hanse_api_http::status::{Failure, Subject};
 
 /// The API group of roles and bindings.
 pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";

@@ -12,9 +12,9 @@ use crate::access::identity::{ORIGIN, confine};
 use crate::access::policies::{Freshness, Policies};
 use crate::auth::oidc::JwtAuthenticator;
 use crate::auth::user::{AUTHENTICATED, User};
-use crate::cache::Cache;
 use crate::kinds::workspace_type::{AUTHENTICATIONS, type_of};
 use hanse_api_egress::{Caller, Egress};
+use hanse_api_http::cache::Cache;
 
 /// Configurations that are kept compiled, with their issuers' keys. Above it those that were not used lately are compiled again.
 const CONFIGURATIONS_CACHED: usize = 1_024;

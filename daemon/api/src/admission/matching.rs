@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use crate::admission::attributes::{Action, Attributes, Operation};
 use crate::admission::write_rules::NAMESPACES;
-use crate::http::status::{Failure, Subject};
+use hanse_api_http::status::{Failure, Subject};
 
 /// What is to be matched.
 #[derive(Debug)]

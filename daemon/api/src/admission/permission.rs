@@ -13,8 +13,8 @@ use crate::admission::attributes::Operation;
 use crate::admission::write_rules::is_signing_request;
 use crate::context::Context;
 use crate::export::maximum;
-use crate::http::request::Verb;
-use crate::http::status::Failure;
+use hanse_api_http::request::Verb;
+use hanse_api_http::status::Failure;
 
 /// Checks them.
 ///

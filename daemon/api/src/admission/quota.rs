@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::admission::attributes::{Action, Operation};
 use crate::context::Context;
-use crate::http::status::qualified;
+use hanse_api_http::status::qualified;
 
 const QUOTAS: &str = "resourcequotas";
 /// Resources that a quota may name without `count/`.

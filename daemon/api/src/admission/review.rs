@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::admission::attributes::Attributes;
-use crate::http::status::{Denial, Failure};
+use hanse_api_http::status::{Denial, Failure};
 
 /// The version of reviews that a webhook is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,8 +11,8 @@ use crate::admission::kcp_rules;
 use crate::admission::reserved_keys::{IDLE_ANNOTATIONS, is_reserved};
 use crate::auth::user::User;
 use crate::context::Context;
-use crate::http::status::{Cause, Failure, Subject};
 use crate::kinds::definitions::{DEFINITIONS, definition_of, is_definition};
+use hanse_api_http::status::{Cause, Failure, Subject};
 
 /// Where namespaces are stored.
 pub(crate) const NAMESPACES: &str = "namespaces";

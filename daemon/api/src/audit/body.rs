@@ -4,8 +4,8 @@ use hanse_schema::kind::by_plural;
 use hanse_schema::protobuf;
 use serde_json::Value;
 
-use crate::http::request::ResourcePath;
-use crate::http::yaml;
+use hanse_api_http::request::ResourcePath;
+use hanse_api_http::yaml;
 
 /// Whether bodies at this path hold secrets. Messages of errors may quote them, too.
 pub(super) fn is_secret(path: &ResourcePath) -> bool {

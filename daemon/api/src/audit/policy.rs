@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::auth::user::User;
 use crate::config_file::{self, FileError};
-use crate::http::request::ResourcePath;
+use hanse_api_http::request::ResourcePath;
 
 /// A policy, checked.
 #[derive(Default, Deserialize)]
@@ -174,7 +174,7 @@ fn admits<T>(list: &[T], matches: impl Fn(&T) -> bool) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::request::{Request, RequestKind};
+    use hanse_api_http::request::{Request, RequestKind};
 
     fn parse(rules: &str) -> Result<Policy, FileError> {
         Policy::parse(&format!("apiVersion: audit.k8s.io/v1\nkind: Policy\nmetadata: {{name: a}}\nrules: [{rules}]"))

@@ -16,12 +16,12 @@ use super::{Audit, Overflow, body};
 use crate::auth::user::User;
 use crate::context::annotations::Annotations;
 use crate::context::services::Services;
-use crate::http::body::{Answer, Body};
-use crate::http::headers::AUDIT_ID;
-use crate::http::request::{Request, RequestKind, ResourcePath, Target, Verb};
-use crate::http::request_body::RequestBody;
-use crate::http::status::Failure;
 use crate::route::authorization::{Permit, Place};
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::headers::AUDIT_ID;
+use hanse_api_http::request::{Request, RequestKind, ResourcePath, Target, Verb};
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::Failure;
 
 /// A request as it has arrived.
 pub(crate) struct Arrival<'a> {

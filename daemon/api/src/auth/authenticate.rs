@@ -14,8 +14,8 @@ use crate::auth::token::{Bearer, Issuer, PublicKeys, Refused};
 use crate::auth::token_file::TokenTable;
 use crate::auth::token_webhook::TokenWebhook;
 use crate::auth::user::User;
-use crate::federation::{Proof, Secret};
-use crate::http::status::Failure;
+use hanse_api_http::federation::{Proof, Secret};
+use hanse_api_http::status::Failure;
 
 /// Whom credentials name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -243,8 +243,8 @@ mod tests {
     use proptest::prelude::proptest;
 
     use super::{Authenticator, Holder, TokenTable, User};
-    use crate::federation::{Proof, Secret};
-    use crate::http::status::Failure;
+    use hanse_api_http::federation::{Proof, Secret};
+    use hanse_api_http::status::Failure;
 
     const FILE: &str =
         "# comment\n\nabc,kcp-admin,u1,\"system:kcp:admin, team\"\ndef,\"joe \"\"x\"\"\",,\nghi,solo,u3\n";

@@ -5,7 +5,7 @@ use std::ops::Range;
 use sha2::{Digest, Sha256};
 
 use crate::auth::user::User;
-use crate::cache::Cache;
+use hanse_api_http::cache::Cache;
 
 /// An authenticated user, without the groups that only the server may give.
 pub(super) fn user(name: &str, uid: &str, groups: impl Iterator<Item = String>) -> User {

@@ -30,7 +30,7 @@ use tokio::sync::watch;
 use crate::auth::jws::{Compact, TOKEN_BYTES_MAX};
 use crate::auth::user::User;
 use crate::config_file::FileError;
-use crate::http::status::Failure;
+use hanse_api_http::status::Failure;
 
 pub(crate) use claims::Reference;
 use claims::{Audiences, Claims, Private};

@@ -13,7 +13,7 @@ use hanse_metrics::histogram::{Histogram, SIZES};
 use hanse_metrics::metric::Metric;
 use hanse_schema::kind::by_plural;
 
-use crate::http::request::{Request, RequestKind, ResourcePath, Verb};
+use hanse_api_http::request::{Request, RequestKind, ResourcePath, Verb};
 
 /// The verbs that are told apart; the last stands for what is no request that is understood.
 const VERBS: [&str; 9] = ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "none"];
@@ -314,7 +314,7 @@ mod tests {
     use http::Method;
 
     use super::{CLASSES, CODES, Counted, Metrics, Origin, VERBS};
-    use crate::http::request::Request;
+    use hanse_api_http::request::Request;
 
     fn counted(method: Method, path: &str) -> (&'static str, &'static str) {
         let counted = Counted::of(&Request::parse(&method, path, "").unwrap());

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::http::answer;
-use crate::http::body::Answer;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
 
 /// More do not fit into an answer.
 const WARNINGS_MAX: usize = 256;

@@ -14,14 +14,14 @@ use crate::auth::authenticate::Authenticator;
 use crate::auth::token::Issuer;
 use crate::auth::user::User;
 use crate::context::metrics::Metrics;
-use crate::federation::Federation;
-use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
-use crate::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
 use crate::publication::region_keys::RegionKeys;
 use hanse_api_egress::Egress;
+use hanse_api_http::federation::Federation;
+use hanse_api_http::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
+use hanse_api_http::status::Failure;
 
 /// One for each daemon.
 pub(crate) struct Services {
@@ -39,7 +39,7 @@ pub(crate) struct Services {
     pub(crate) definitions: Definitions,
     pub(crate) policies: Policies,
     pub(crate) workspace_issuers: WorkspaceIssuers,
-    pub(crate) workspaces: crate::limits::WorkspaceLimits,
+    pub(crate) workspaces: hanse_api_http::limits::WorkspaceLimits,
     pub(crate) tunnels: Arc<Tunnels>,
     /// Of requests for mounted clusters.
     pub(crate) seats: Seats,

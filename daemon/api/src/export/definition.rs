@@ -20,11 +20,11 @@ use super::offer::{Offer, Resource};
 use crate::access::policies::Freshness;
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::http::status::Failure;
 use crate::kinds::binding::{EXPORT_LABEL, hashed};
 use crate::kinds::stored_object::{parsed, set_label};
 use crate::publication::copy::Origin;
 use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+use hanse_api_http::status::Failure;
 
 /// Labels of a bound definition, which are read without parsing it.
 pub(super) const SCHEMA_NAME: &str = "schema";

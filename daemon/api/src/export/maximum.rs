@@ -9,7 +9,7 @@ use crate::access::identity::Identity;
 use crate::access::rule::Action;
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::http::status::Failure;
+use hanse_api_http::status::Failure;
 
 const PREFIX: &str = "apis.kcp.io:binding:";
 

@@ -25,7 +25,6 @@ use super::endpoints::{PARTITION_SETS, PARTITIONS, SLICES};
 use super::offer::Offer;
 use super::{binding, claims, defaults, definition, endpoints, identity, unbinding};
 use crate::context::services::Services;
-use crate::http::status::Failure;
 use crate::kinds::binding::{EXPORT_LABEL, definitions_scope, hashed};
 use crate::kinds::definitions::DEFINITIONS;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
@@ -33,6 +32,7 @@ use crate::kinds::shard::SHARDS;
 use crate::kinds::workspace_type::WORKSPACE_TYPES;
 use crate::publication::copy::{self, Origin};
 use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+use hanse_api_http::status::Failure;
 
 /// At least between two steps, so that a burst of events takes few. After a longer step the pause is as long, so that requests keep a core.
 const PAUSE: Duration = Duration::from_millis(20);

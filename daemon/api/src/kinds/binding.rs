@@ -15,8 +15,8 @@ use hanse_store::state::State;
 use serde_json::Value;
 use sha2::{Digest, Sha224, Sha256};
 
-use crate::http::status::qualified;
 use crate::kinds::workspace_type::SYSTEM_EXPORTS;
+use hanse_api_http::status::qualified;
 
 /// Label of bindings and endpoint slices: the [`hashed`] export.
 pub(crate) const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";

@@ -8,10 +8,10 @@ use std::sync::{Arc, LazyLock};
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 
-use crate::http::body::Answer;
-use crate::http::status::Failure;
 use crate::kinds::discovery::{self, Discovery};
 use crate::kinds::openapi::{self, Defined, OpenApi};
+use hanse_api_http::body::Answer;
+use hanse_api_http::status::Failure;
 
 /// The documents of one set of kinds: the built-in ones and those of definitions.
 #[derive(Debug)]

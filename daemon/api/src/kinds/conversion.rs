@@ -14,10 +14,10 @@ use hanse_schema::kind::{ConversionWebhook, Custom};
 use hanse_schema::metadata;
 use serde_json::{Map, Value, json};
 
-use crate::http::status::Failure;
 use crate::kinds::stored_object;
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_egress::{Egress, Post};
+use hanse_api_http::status::Failure;
 
 /// Calls the webhooks for one request.
 #[derive(Clone)]

@@ -24,14 +24,14 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::cache::Cache;
-use crate::http::status::{Failure, Subject, qualified};
 use crate::kinds::binding::{Binding, definition_key, definitions_scope};
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::cluster_lock::{ClusterLock, ClusterLocks};
 use crate::kinds::openapi::Defined;
 use crate::kinds::stored_object::parsed;
-use crate::limits::{CATALOGUES_CACHED, DEFINITIONS_CACHED};
+use hanse_api_http::cache::Cache;
+use hanse_api_http::limits::{CATALOGUES_CACHED, DEFINITIONS_CACHED};
+use hanse_api_http::status::{Failure, Subject, qualified};
 
 /// Where CustomResourceDefinitions are stored.
 pub(crate) const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";

@@ -16,12 +16,12 @@ use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 use serde_json::json;
 
-use crate::http::body::{Answer, Body};
-use crate::http::negotiate::{self, DiscoveryForm, Format};
-use crate::http::status::Failure;
-use crate::http::yaml;
 use crate::kinds::document::Document;
 use group::Group;
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::negotiate::{self, DiscoveryForm, Format};
+use hanse_api_http::status::Failure;
+use hanse_api_http::yaml;
 
 /// A path of discovery, below the logical cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, VARY};
 use http::{HeaderValue, StatusCode};
 use sha2::{Digest, Sha256};
 
-use crate::http::body::{Answer, Body};
+use hanse_api_http::body::{Answer, Body};
 
 /// The document. Cheap to clone: all clones share the bytes.
 #[derive(Debug, Clone)]

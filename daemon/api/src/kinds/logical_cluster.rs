@@ -11,8 +11,8 @@ use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
 use sha2::{Digest, Sha224};
 
-use crate::http::lifecycle::{INITIALIZING, STAGES, Stage, TERMINATING};
 use crate::kinds::stored_object::set_label;
+use hanse_api_http::lifecycle::{INITIALIZING, STAGES, Stage, TERMINATING};
 
 /// Where LogicalClusters are stored.
 pub(crate) const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";

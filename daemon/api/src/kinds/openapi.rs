@@ -18,11 +18,11 @@ use http::{HeaderValue, StatusCode};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::http::body::{Answer, Body};
-use crate::http::negotiate;
-use crate::http::status::Failure;
 use crate::kinds::document::{self, Document};
 use chapter::Chapter;
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::negotiate;
+use hanse_api_http::status::Failure;
 use hanse_schema::kind::Kind;
 use shelf::Shelf;
 

@@ -12,10 +12,10 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::federation::locate::look;
-use crate::http::request::ClusterText;
 use crate::kinds::binding::hashed;
 use crate::kinds::stored_object::set_annotation;
+use hanse_api_http::federation::locate::look;
+use hanse_api_http::request::ClusterText;
 
 /// How the annotations begin. The server overwrites those that a client sends.
 pub(crate) const PINNED: &str = "references.hanse.dev/";

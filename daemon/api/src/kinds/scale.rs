@@ -3,7 +3,7 @@
 use hanse_schema::kind::{Scale, Text};
 use serde_json::{Map, Value, json};
 
-use crate::http::status::Failure;
+use hanse_api_http::status::Failure;
 
 /// The wanted number of replicas, where the object has one.
 pub(crate) fn wanted(scale: &Scale, object: &Value) -> Result<Option<i64>, Failure> {

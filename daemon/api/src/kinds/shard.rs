@@ -9,7 +9,7 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
-use crate::http::request::{ADMIN_CLUSTER, ResourcePath};
+use hanse_api_http::request::{ADMIN_CLUSTER, ResourcePath};
 
 /// Where Shards are stored.
 pub(crate) const SHARDS: &str = "shards.core.kcp.io";

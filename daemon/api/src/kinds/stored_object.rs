@@ -7,8 +7,8 @@ use hanse_schema::metadata;
 use hanse_store::object::Draft;
 use serde_json::{Map, Value};
 
-use crate::http::status::Failure;
-use crate::limits::OBJECT_BYTES_MAX;
+use hanse_api_http::limits::OBJECT_BYTES_MAX;
+use hanse_api_http::status::Failure;
 
 /// Annotation of every object: the logical cluster that it is in.
 pub(crate) const CLUSTER_ANNOTATION: &str = "kcp.io/cluster";

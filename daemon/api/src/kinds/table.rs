@@ -18,12 +18,12 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::http::derived::{Derived, runs};
-use crate::http::negotiate::{Format, MetaVersion, Shape};
-use crate::http::piece::Piece;
-use crate::http::status::Failure;
 use crate::kinds::stored_object::parsed;
-use crate::limits::BODY_CHUNK_BYTES;
+use hanse_api_http::derived::{Derived, runs};
+use hanse_api_http::limits::BODY_CHUNK_BYTES;
+use hanse_api_http::negotiate::{Format, MetaVersion, Shape};
+use hanse_api_http::piece::Piece;
+use hanse_api_http::status::Failure;
 
 /// What of the object a table's row carries (`includeObject=`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -364,7 +364,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{Include, ListEncoder, ListHead, Shaper};
-    use crate::http::negotiate::{Format, MetaVersion, Shape};
+    use hanse_api_http::negotiate::{Format, MetaVersion, Shape};
 
     const V1: MetaVersion = MetaVersion::V1;
 

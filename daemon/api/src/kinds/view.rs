@@ -19,12 +19,12 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::http::piece::Piece;
-use crate::http::status::Failure;
 use crate::kinds::conversion::Converter;
 use crate::kinds::conversion_memo::ConversionMemo;
 use crate::kinds::definitions::Found;
 use crate::kinds::stored_object::parsed;
+use hanse_api_http::piece::Piece;
+use hanse_api_http::status::Failure;
 
 /// How the objects of one kind are read and written by one request.
 #[derive(Clone)]

@@ -9,11 +9,11 @@ use hanse_store::state::{ROOT, State};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::federation::locate::root;
-use crate::http::lifecycle::STAGES;
 use crate::kinds::logical_cluster::PATH_ANNOTATION;
 use crate::kinds::shard;
 use crate::kinds::stored_object::{parsed, set_annotation};
+use hanse_api_http::federation::locate::root;
+use hanse_api_http::lifecycle::STAGES;
 
 /// Where WorkspaceTypes are stored.
 pub(crate) const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";

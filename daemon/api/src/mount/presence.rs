@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::object::{Agent, AgentId};
 use super::tunnels::Tunnels;
-use crate::federation::{Carried, CarriedAnswer, Federation};
-use crate::http::body::Body;
+use hanse_api_http::body::Body;
+use hanse_api_http::federation::{Carried, CarriedAnswer, Federation};
 
 /// The target of the carried request that asks. No client can send it.
 pub(crate) const TARGET: &str = "/presence/v1";

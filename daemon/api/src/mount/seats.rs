@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hanse_base::id::ClusterId;
 
-use crate::http::status::Failure;
+use hanse_api_http::status::Failure;
 
 /// For one user in one cluster, for one cluster, and for all. The last leaves a quarter of the listener's connections to others.
 const LIMITS: [(usize, &str); 3] =

@@ -20,7 +20,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::{Mutex, Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::http::body::{Answer, Body, BodyError, Duplex};
+use hanse_api_http::body::{Answer, Body, BodyError, Duplex};
 
 /// Idle data connections. A further one is closed.
 const IDLE_CONNECTIONS_MAX: usize = 256;

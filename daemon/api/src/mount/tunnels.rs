@@ -11,8 +11,8 @@ use tokio::sync::watch;
 
 use super::object::{Agent, AgentId};
 use super::tunnel::{Link, Tunnel};
-use crate::cache::Cache;
-use crate::http::body::Duplex;
+use hanse_api_http::body::Duplex;
+use hanse_api_http::cache::Cache;
 
 /// Processes of one agent. A further one replaces the oldest.
 const INSTANCES_MAX: usize = 8;

@@ -5,7 +5,7 @@ use futures_util::{StreamExt, TryStreamExt};
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http_body_util::BodyExt;
 
-use crate::http::body::{Answer, Body, BodyError};
+use hanse_api_http::body::{Answer, Body, BodyError};
 
 /// As client-go's decoder (k8s.io/apimachinery/pkg/runtime/serializer/streaming). A longer event ends the watch.
 const EVENT_BYTES_MAX: usize = 16 << 20;

@@ -12,13 +12,13 @@ use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use serde_json::json;
 
-use crate::federation::Federation;
-use crate::limits::WorkspaceLimits;
 use crate::publication::copy;
 use crate::publication::excerpt::PUBLISHED;
 use crate::publication::intake::Intake;
 pub use crate::publication::message::PublicationError;
 use crate::publication::message::{Page, Question, ask};
+use hanse_api_http::federation::Federation;
+use hanse_api_http::limits::WorkspaceLimits;
 
 /// A copy without changes is confirmed by a commit this often, or four times within the limit of its age.
 const CONFIRM_EVERY: Duration = Duration::from_secs(300);

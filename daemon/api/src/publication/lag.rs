@@ -12,9 +12,9 @@ use hanse_base::id::{GroupId, Revision};
 use hanse_store::state::State;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::federation::Federation;
 use crate::publication::copy;
 use crate::publication::message::{PublicationError, Question, ask};
+use hanse_api_http::federation::Federation;
 
 /// A change usually arrives within this time. After it the copy counts as behind.
 pub(crate) const GRACE: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::federation::{Carried, Federation};
+use hanse_api_http::federation::{Carried, Federation};
 
 /// The target of these requests. The listener does not serve it.
 pub(crate) const TARGET: &str = "/publications/v1";

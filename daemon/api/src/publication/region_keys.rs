@@ -8,10 +8,10 @@ use hanse_schema::metadata;
 use hanse_store::state::State;
 
 use crate::auth::token::PublicKeys;
-use crate::cache::Cache;
 use crate::kinds::shard::{self, SHARDS};
 use crate::kinds::stored_object::parsed;
 use crate::publication::copy;
+use hanse_api_http::cache::Cache;
 
 /// Annotation of a Shard.
 pub(crate) const KEYS_ANNOTATION: &str = "hanse.dev/service-account-keys";

@@ -12,16 +12,16 @@ use crate::access::policies::Freshness;
 use crate::access::rule::{Action, RBAC};
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::locate::root;
-use crate::http::answer::json_page;
-use crate::http::body::Answer;
-use crate::http::request::EXPORT_SERVICE;
-use crate::http::status::Failure;
 use crate::kinds::workspace_type::region_urls;
 use crate::publication::copy;
 use crate::publication::excerpt::{EXPORTS, scope};
 use crate::publication::lag::GRACE;
 use crate::route::inquiry::Inquiry;
+use hanse_api_http::answer::json_page;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::locate::root;
+use hanse_api_http::request::EXPORT_SERVICE;
+use hanse_api_http::status::Failure;
 
 /// Workspaces that are looked at before other requests run.
 const SLICE: usize = 64;

@@ -15,17 +15,17 @@ use crate::access::identity::{confine, global_name};
 use crate::auth::certificate::scoped::certified_key;
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::envelope::{all_headers, carried_answer, target};
-use crate::federation::locate::Located;
-use crate::federation::{Carried, Proof, Purpose};
-use crate::http::answer::json_page;
-use crate::http::body::{Answer, Body};
-use crate::http::request::{AgentVerb, Request, RequestKind};
-use crate::http::status::Failure;
 use crate::kinds::shard;
 use crate::mount::object::Agent;
 use crate::route::inquiry::Inquiry;
 use crate::route::mounted::not_here;
+use hanse_api_http::answer::json_page;
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::federation::envelope::{all_headers, carried_answer, target};
+use hanse_api_http::federation::locate::Located;
+use hanse_api_http::federation::{Carried, Proof, Purpose};
+use hanse_api_http::request::{AgentVerb, Request, RequestKind};
+use hanse_api_http::status::Failure;
 
 /// The ClusterAgent that the request names, if the proof is its key, or its invitation for a registration. Roles do not count.
 ///

@@ -11,10 +11,6 @@ use crate::access::impersonation;
 use crate::access::rule::Action;
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::locate::{Located, locate, look, root};
-use crate::federation::{Proof, Purpose};
-use crate::http::request::{AgentVerb, ClusterText, Request, RequestKind, Target, Verb};
-use crate::http::status::{Failure, Subject};
 use crate::kinds::shard::is_shards;
 use crate::mount::object as mount;
 use crate::route::inquiry::Inquiry;
@@ -22,6 +18,10 @@ use crate::route::lifecycle::Controller;
 use crate::route::provider::{Opened, Provider};
 use crate::route::{agent, mounted};
 use crate::workspace::{self, orphan};
+use hanse_api_http::federation::locate::{Located, locate, look, root};
+use hanse_api_http::federation::{Proof, Purpose};
+use hanse_api_http::request::{AgentVerb, ClusterText, Request, RequestKind, Target, Verb};
+use hanse_api_http::status::{Failure, Subject};
 
 /// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
 /// clusters without it, and a rename between decision and answer leads nowhere else.

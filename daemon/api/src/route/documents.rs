@@ -9,19 +9,19 @@ use http::{HeaderMap, HeaderName};
 
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
-use crate::federation::Purpose;
-use crate::federation::locate::Located;
-use crate::http::answer::json_page;
-use crate::http::body::Answer;
-use crate::http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind};
-use crate::http::request_body::RequestBody;
-use crate::http::status::Failure;
 use crate::kinds::catalogue::Catalogue;
 use crate::kinds::{discovery, openapi};
 use crate::route::authorization::{Permit, Place};
 use crate::route::forwarding::forward;
 use crate::route::inquiry::Inquiry;
 use crate::route::provider::Opened;
+use hanse_api_http::answer::json_page;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::Purpose;
+use hanse_api_http::federation::locate::Located;
+use hanse_api_http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind};
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::Failure;
 
 /// The document that a request is for.
 ///

@@ -9,12 +9,12 @@ use http_body_util::BodyStream;
 
 use crate::context::metrics::CarriedOut;
 use crate::context::services::{Services, Slot};
-use crate::federation::envelope::{carried_answer, carried_headers, target};
-use crate::federation::locate::Located;
-use crate::federation::{Carried, CarriedAnswer, CarryError, Purpose};
-use crate::http::body::{Answer, Body, BodyError};
-use crate::http::status::Failure;
 use crate::route::inquiry::Inquiry;
+use hanse_api_http::body::{Answer, Body, BodyError};
+use hanse_api_http::federation::envelope::{carried_answer, carried_headers, target};
+use hanse_api_http::federation::locate::Located;
+use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Purpose};
+use hanse_api_http::status::Failure;
 
 /// Has the home of the logical cluster answer.
 pub(super) async fn forward(

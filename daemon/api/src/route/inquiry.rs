@@ -8,10 +8,10 @@ use crate::access::rule::Action;
 use crate::auth::user::User;
 use crate::context::annotations::Annotations;
 use crate::context::refusal_warnings::RefusalWarnings;
-use crate::federation::{Proof, Purpose};
-use crate::http::request::{Request, RequestKind};
-use crate::http::request_body::RequestBody;
-use crate::http::status::Failure;
+use hanse_api_http::federation::{Proof, Purpose};
+use hanse_api_http::request::{Request, RequestKind};
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::Failure;
 
 /// A request whose sender is known, on its way to where it is answered.
 pub(crate) struct Inquiry<'a> {

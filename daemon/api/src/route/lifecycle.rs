@@ -17,12 +17,12 @@ use crate::access::policies::Freshness;
 use crate::access::rule::{Action, Rule, TENANCY};
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::locate::locate;
-use crate::http::lifecycle::{Lifecycle, Stage};
-use crate::http::request::{ClusterText, RequestKind};
-use crate::http::status::{Failure, Subject};
 use crate::kinds::logical_cluster::{awaits, label};
 use crate::route::inquiry::Inquiry;
+use hanse_api_http::federation::locate::locate;
+use hanse_api_http::lifecycle::{Lifecycle, Stage};
+use hanse_api_http::request::{ClusterText, RequestKind};
+use hanse_api_http::status::{Failure, Subject};
 
 /// The initializer or terminator that a user may act as.
 pub(super) struct Controller {

@@ -17,18 +17,18 @@ use crate::access::identity::{ACCOUNT_PREFIX, ORIGIN, global_name};
 use crate::access::rule::Action;
 use crate::auth::user::{SCOPES, User};
 use crate::context::services::Services;
-use crate::federation::envelope::{all_headers, carried_answer};
-use crate::federation::{Carried, CarryError, Purpose};
-use crate::http::answer::json_page;
-use crate::http::body::{Answer, Body, BodyError};
-use crate::http::request::{Request, Target};
-use crate::http::status::Failure;
 use crate::mount::object::Mount;
 use crate::mount::presence::Presence;
 use crate::mount::tunnel::SendError;
 use crate::mount::watch::whole_events;
 use crate::route::inactive::{self, MOUNT_PAGE};
 use crate::route::inquiry::Inquiry;
+use hanse_api_http::answer::json_page;
+use hanse_api_http::body::{Answer, Body, BodyError};
+use hanse_api_http::federation::envelope::{all_headers, carried_answer};
+use hanse_api_http::federation::{Carried, CarryError, Purpose};
+use hanse_api_http::request::{Request, Target};
+use hanse_api_http::status::Failure;
 
 /// How long an answer may go on when the daemon stops.
 const STOP_PATIENCE: Duration = Duration::from_secs(2);

@@ -20,8 +20,6 @@ use crate::auth::user::User;
 use crate::context::services::Services;
 use crate::export::offer::Offer;
 use crate::export::{claims, definition, maximum};
-use crate::http::request::{ExportName, RequestKind, ResourcePath, Verb};
-use crate::http::status::{Failure, Subject, qualified};
 use crate::kinds::binding::{
     Binding, Claim, EXPORT_LABEL, Reach, claimable, claimed_storage, definition_by_identity, definition_key,
     definitions_scope, hashed,
@@ -31,6 +29,8 @@ use crate::kinds::definitions::Found;
 use crate::publication::excerpt;
 use crate::route::inactive;
 use crate::route::inquiry::Inquiry;
+use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
+use hanse_api_http::status::{Failure, Subject, qualified};
 
 /// What a provider's request is answered from.
 pub(crate) enum Opened {

@@ -12,10 +12,6 @@ use serde_json::{Value, json};
 
 use crate::auth::certificate::scoped;
 use crate::context::services::Services;
-use crate::federation::{Proof, Purpose};
-use crate::http::answer::json_page;
-use crate::http::body::Answer;
-use crate::http::status::Failure;
 use crate::kinds::shard;
 use crate::kinds::stored_object::draft;
 use crate::mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
@@ -23,6 +19,10 @@ use crate::publication::excerpt::{AGENTS, MOUNTS};
 use crate::route::agent;
 use crate::route::inquiry::Inquiry;
 use crate::workspace::new_id;
+use hanse_api_http::answer::json_page;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::{Proof, Purpose};
+use hanse_api_http::status::Failure;
 
 /// An agent that is off for longer needs a new invitation.
 const CERTIFICATE_SECONDS: u64 = 30 * 24 * 3_600;

@@ -10,15 +10,15 @@ use crate::auth::token::account::confirm;
 use crate::auth::token::{Bearer, Refused};
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::locate::{Located, locate, look};
-use crate::federation::{Carried, Proof, Purpose, Secret};
-use crate::http::request::{ClusterText, Request, RequestKind, Target};
-use crate::http::status::Failure;
 use crate::kinds::logical_cluster::MARKED_INACTIVE;
 use crate::publication::copy;
 use crate::publication::excerpt::SERVICE_ACCOUNTS;
 use crate::route::authorization::is_for_home;
 use crate::route::{agent, inactive};
+use hanse_api_http::federation::locate::{Located, locate, look};
+use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
+use hanse_api_http::request::{ClusterText, Request, RequestKind, Target};
+use hanse_api_http::status::Failure;
 
 /// The user of a request that shows a token. As in kcp, a request at the host is meant for the token's own logical cluster.
 ///

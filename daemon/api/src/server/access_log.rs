@@ -15,9 +15,9 @@ use crate::audit::record::Record;
 use crate::auth::user::User;
 use crate::context::metrics::{Counted, Origin};
 use crate::context::refusal_warnings::RefusalWarnings;
-use crate::http::body::Answer;
-use crate::http::status::Failure;
-use crate::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
+use hanse_api_http::body::Answer;
+use hanse_api_http::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
+use hanse_api_http::status::Failure;
 
 /// What is known of a request while it is answered.
 pub(crate) struct RequestInfo {
@@ -149,7 +149,7 @@ mod tests {
 
     use super::{Answered, LineLimit, RequestInfo, Weight, is_valid};
     use crate::context::metrics::Origin;
-    use crate::limits::LINES_PER_SECOND_MAX;
+    use hanse_api_http::limits::LINES_PER_SECOND_MAX;
 
     #[test]
     fn an_id_from_outside_is_taken_when_it_is_plain() {

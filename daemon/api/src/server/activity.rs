@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::limits::ConnectionLimits;
+use hanse_api_http::limits::ConnectionLimits;
 
 /// Looks at a connection within its time limit, which it outlives by one such part at most.
 const LOOKS: u32 = 16;

@@ -26,17 +26,7 @@ use crate::auth::user::User;
 use crate::context::metrics::{Counted, Metrics, Origin};
 use crate::context::services::{Services, Slot};
 use crate::export::reconciler::Reconciler;
-use crate::federation::envelope::{all_headers, received_headers};
-use crate::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
-use crate::http::answer;
-use crate::http::body::{Answer, Body};
-use crate::http::headers::AUDIT_ID;
-use crate::http::request::Probe;
-use crate::http::request::{Request, RequestKind};
-use crate::http::request_body::RequestBody;
-use crate::http::status::Failure;
 use crate::kinds::definitions::Definitions;
-use crate::limits::{REQUEST_PATIENCE, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
 use crate::mount;
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
@@ -55,6 +45,16 @@ use crate::server::pages;
 use crate::server::websocket::Handshake;
 use crate::workspace::arrival;
 use hanse_api_egress::Egress;
+use hanse_api_http::answer;
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::federation::envelope::{all_headers, received_headers};
+use hanse_api_http::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
+use hanse_api_http::headers::AUDIT_ID;
+use hanse_api_http::limits::{REQUEST_PATIENCE, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
+use hanse_api_http::request::Probe;
+use hanse_api_http::request::{Request, RequestKind};
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::Failure;
 
 /// Marks a request whose connection has one of the places for health probes and administrators.
 #[derive(Clone, Copy)]
@@ -557,7 +557,7 @@ impl Api {
         out.into_text()
     }
 
-    /// Beats while the listener's loop lives, at least every [`PULSE_INTERVAL`](crate::limits::PULSE_INTERVAL).
+    /// Beats while the listener's loop lives, at least every [`PULSE_INTERVAL`](hanse_api_http::limits::PULSE_INTERVAL).
     #[must_use]
     pub fn pulse(&self) -> &Pulse {
         &self.pulse

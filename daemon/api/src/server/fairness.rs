@@ -26,10 +26,10 @@ use serde::Deserialize;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use crate::http::body::Answer;
-use crate::http::status::Failure;
 pub(crate) use class::Class;
 use flow::{Flow, Flows};
+use hanse_api_http::body::Answer;
+use hanse_api_http::status::Failure;
 
 /// What one workspace, and one user in it, may take of one daemon: `[fairness]` of the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]

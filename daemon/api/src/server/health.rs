@@ -8,8 +8,8 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName};
 use http::{HeaderValue, StatusCode};
 
-use crate::http::body::{Answer, Body};
-use crate::http::request::Probe;
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::request::Probe;
 
 /// One named check. It must answer at once: it reads state, it does not go out and measure.
 pub struct Check {

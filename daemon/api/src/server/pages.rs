@@ -8,14 +8,14 @@ use http::header::CONTENT_TYPE;
 
 use crate::auth::token;
 use crate::context::services::Services;
-use crate::http::answer::json_page;
-use crate::http::body::{Answer, Body};
-use crate::http::request::{Probe, Request, RequestKind};
-use crate::http::status::Failure;
-use crate::http::version::version;
 use crate::publication::copy;
 use crate::route::authorization::Place;
 use crate::server::health::{self, Asked, Check};
+use hanse_api_http::answer::json_page;
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::request::{Probe, Request, RequestKind};
+use hanse_api_http::status::Failure;
+use hanse_api_http::version::version;
 
 /// Whether a request is for one of them.
 pub(crate) fn has(kind: &RequestKind) -> bool {

@@ -15,9 +15,9 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 
-use crate::http::body::{Answer, Body, Duplex};
-use crate::http::status::Failure;
-use crate::limits::{CLOSING_PATIENCE, REQUEST_PATIENCE};
+use hanse_api_http::body::{Answer, Body, Duplex};
+use hanse_api_http::limits::{CLOSING_PATIENCE, REQUEST_PATIENCE};
+use hanse_api_http::status::Failure;
 
 /// A browser cannot set headers, and sends its token as a protocol (k8s.io/apiserver/pkg/authentication/request/websocket).
 const TOKEN_PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";

@@ -6,10 +6,10 @@ use hanse_schema::{convert, metadata, protobuf};
 use serde_json::Value;
 
 use crate::admission::write_rules;
-use crate::http::negotiate::{self, BodyType};
-use crate::http::status::Failure;
-use crate::http::yaml;
 use crate::verbs::call::Call;
+use hanse_api_http::negotiate::{self, BodyType};
+use hanse_api_http::status::Failure;
+use hanse_api_http::yaml;
 
 /// The body as an object in the stored form, in canonical form and in the namespace of the path, with its warnings. What
 /// clients send there without meaning it is taken away: the version 0, and owners that are named twice.

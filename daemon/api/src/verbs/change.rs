@@ -5,7 +5,7 @@
 //! state that holds everything acknowledged.
 //!
 //! As upstream, attempts are not counted: one is lost only to somebody else's success, and the request's own time ends
-//! them ([`REQUEST_PATIENCE`](crate::limits::REQUEST_PATIENCE)). A client that says which version it has seen is refused
+//! them ([`REQUEST_PATIENCE`](hanse_api_http::limits::REQUEST_PATIENCE)). A client that says which version it has seen is refused
 //! at once.
 
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use http::StatusCode;
 use serde_json::Value;
 
 use crate::admission::write_rules;
-use crate::http::query::WriteOptions;
-use crate::http::request::Verb;
-use crate::http::status::Failure;
 use crate::kinds::cluster_lock::ClusterLock;
 use crate::kinds::definitions::Settled;
 use crate::kinds::stored_object::stored;
 use crate::verbs::call::Call;
 use crate::verbs::create::store_new;
 use crate::verbs::write::{Changed, Wanted, Write};
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::request::Verb;
+use hanse_api_http::status::Failure;
 
 /// Changes the object as [`change`] does, or makes the one that `new` gives where there is none. The status tells which.
 ///

@@ -8,19 +8,19 @@ use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
 use http::StatusCode;
 
 use crate::admission::write_rules;
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::query::WriteOptions;
-use crate::http::status::{Failure, Subject};
 use crate::kinds::definitions::Settled;
 use crate::kinds::stored_object;
 use crate::kinds::stored_object::stored;
-use crate::limits::ATTEMPTS_MAX;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::namespace_defaults::Beginning;
 use crate::verbs::write::{Changed, Wanted, Write};
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::limits::ATTEMPTS_MAX;
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::status::{Failure, Subject};
 
 /// Makes the object that the body holds.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

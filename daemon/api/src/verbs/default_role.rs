@@ -5,8 +5,8 @@ use serde_json::Value;
 use crate::access::defaults;
 use crate::access::role::{Binding, RoleKind};
 use crate::access::rule::RBAC;
-use crate::http::status::Failure;
 use crate::verbs::call::Call;
+use hanse_api_http::status::Failure;
 
 /// What stands in for an object that is not stored; else 404.
 pub(super) fn instead(call: &Call<'_>, name: &str) -> Result<Value, Failure> {

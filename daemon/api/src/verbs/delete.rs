@@ -14,9 +14,6 @@ use http::StatusCode;
 use serde_json::Value;
 
 use crate::admission::write_rules;
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::status::Failure;
 use crate::kinds::definitions::is_definition;
 use crate::kinds::stored_object;
 use crate::kinds::stored_object::parsed;
@@ -26,6 +23,9 @@ use crate::verbs::change::is_newest;
 use crate::verbs::delete_options::{DeleteOptions, Propagation};
 use crate::verbs::form::Form;
 use crate::verbs::write::check_deletion;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::status::Failure;
 
 /// Deletes the object.
 pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -8,17 +8,17 @@ use hanse_store::object::Object;
 use hanse_store::txn::{Outcome, Precondition, Refusal, Txn};
 
 use crate::admission::write_rules;
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::query::ListOptions;
-use crate::http::status::Failure;
-use crate::limits::DELETE_BATCH_MAX;
 use crate::verbs::call::Call;
 use crate::verbs::delete::{delete_one, plan};
 use crate::verbs::delete_options::DeleteOptions;
 use crate::verbs::form::Form;
 use crate::verbs::list;
 use crate::verbs::selection::Selection;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::limits::DELETE_BATCH_MAX;
+use hanse_api_http::query::ListOptions;
+use hanse_api_http::status::Failure;
 
 /// Deletes the objects and answers with the list of them.
 pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -8,11 +8,11 @@ use hanse_schema::protobuf;
 use hanse_schema::types::meta::DELETE_OPTIONS;
 use serde_json::{Value, json};
 
-use crate::http::negotiate::{self, BodyType};
-use crate::http::query::{Query, dry_run_causes};
-use crate::http::status::{Failure, Subject};
-use crate::http::yaml;
 use crate::verbs::call::Call;
+use hanse_api_http::negotiate::{self, BodyType};
+use hanse_api_http::query::{Query, dry_run_causes};
+use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::yaml;
 
 /// `DeleteOptions`, from the body and from the query.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -195,7 +195,7 @@ fn of_query(query: &Query) -> Result<Value, Failure> {
 #[cfg(test)]
 mod tests {
     use super::{DeleteOptions, Propagation};
-    use crate::http::query::Query;
+    use hanse_api_http::query::Query;
 
     fn parse(query: &str, body: &str) -> Result<DeleteOptions, u16> {
         DeleteOptions::parse(&Query::parse(query).unwrap(), None, body.as_bytes()).map_err(|failure| failure.code())

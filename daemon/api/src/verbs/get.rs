@@ -7,13 +7,13 @@ use hanse_store::state::State;
 use http::StatusCode;
 
 use crate::export::system;
-use crate::http::body::Answer;
-use crate::http::query::WantedRevision;
-use crate::http::status::Failure;
-use crate::limits::REVISION_PATIENCE;
 use crate::verbs::call::Call;
 use crate::verbs::default_role;
 use crate::verbs::form::Form;
+use hanse_api_http::body::Answer;
+use hanse_api_http::limits::REVISION_PATIENCE;
+use hanse_api_http::query::WantedRevision;
+use hanse_api_http::status::Failure;
 
 /// The object's bytes as they are stored. Without `resourceVersion` it is the newest there is, anywhere.
 pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, Failure> {

@@ -10,15 +10,15 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use http::StatusCode;
 
-use crate::http::body::{Answer, Body};
-use crate::http::query::{ListOptions, RevisionMatch, WantedRevision};
-use crate::http::status::Failure;
 use crate::kinds::table::ListHead;
 use crate::kinds::view::View;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
 use crate::verbs::selection::{Objects, Selection};
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::query::{ListOptions, RevisionMatch, WantedRevision};
+use hanse_api_http::status::Failure;
 
 /// One page of a list.
 pub(crate) struct Page<T = (Key, Arc<Object>)> {

@@ -9,11 +9,6 @@ use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
 
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::negotiate;
-use crate::http::query::WriteOptions;
-use crate::http::status::Failure;
 use crate::verbs::body::agree_on_name;
 use crate::verbs::body::agree_on_namespace;
 use crate::verbs::call::Call;
@@ -21,6 +16,11 @@ use crate::verbs::change::change_or_create;
 use crate::verbs::default_role;
 use crate::verbs::form::Form;
 use crate::verbs::write::Wanted;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::negotiate;
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::status::Failure;
 
 /// Changes the object as the body says.
 pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -17,15 +17,15 @@ use crate::access::policy::Policy;
 use crate::access::rule::{Action, Rule};
 use crate::auth::user::User;
 use crate::export::{self, maximum};
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::headers::DEEP_REVIEW;
-use crate::http::query::WriteOptions;
-use crate::http::status::Failure;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::token_review;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::headers::DEEP_REVIEW;
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::status::Failure;
 
 /// Answers the question in the body.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -13,13 +13,6 @@ use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
 
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::negotiate;
-use crate::http::query::{WantedRevision, WriteOptions};
-use crate::http::request::Verb;
-use crate::http::request_body::RequestBody;
-use crate::http::status::Failure;
 use crate::kinds::scale::{dotted, of, set, wanted};
 use crate::kinds::stored_object::parsed;
 use crate::verbs::body::agree_on_name;
@@ -32,6 +25,13 @@ use crate::verbs::managed_fields::set_entries;
 use crate::verbs::patch::misfit;
 use crate::verbs::server_side_apply::Applied;
 use crate::verbs::write::Wanted;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::negotiate;
+use hanse_api_http::query::{WantedRevision, WriteOptions};
+use hanse_api_http::request::Verb;
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::Failure;
 
 /// Answers a request for the scale of an object.
 pub(crate) async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {

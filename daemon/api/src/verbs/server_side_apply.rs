@@ -6,11 +6,6 @@ use hanse_schema::decode::redecode;
 use hanse_schema::metadata;
 use serde_json::Value;
 
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::query::WriteOptions;
-use crate::http::status::Failure;
-use crate::http::yaml;
 use crate::verbs::body::agree_on_name;
 use crate::verbs::body::agree_on_namespace;
 use crate::verbs::call::Call;
@@ -18,6 +13,11 @@ use crate::verbs::change::change_or_create;
 use crate::verbs::form::Form;
 use crate::verbs::managed_fields::Manager;
 use crate::verbs::write::Wanted;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::status::Failure;
+use hanse_api_http::yaml;
 
 /// Makes the object what the body says, as far as it says anything, or creates it.
 pub(crate) async fn apply(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

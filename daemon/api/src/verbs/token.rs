@@ -18,15 +18,15 @@ use serde_json::Value;
 
 use crate::admission::Operation;
 use crate::auth::token::{Grant, Issuer, Reference};
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::query::WriteOptions;
-use crate::http::status::{Failure, Subject};
 use crate::kinds::stored_object;
 use crate::verbs::body::{agree_on_namespace, sent};
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::write::check_unstored;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::status::{Failure, Subject};
 
 /// Signs the token that the body asks for.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -6,8 +6,8 @@ use crate::auth::authenticate::Holder;
 use crate::auth::token::Refused;
 use crate::auth::token::account::confirm;
 use crate::auth::user::User;
-use crate::http::status::Failure;
 use crate::verbs::call::Call;
+use hanse_api_http::status::Failure;
 
 /// Whose token it is. One that is not known is an answer, not an error.
 pub(crate) async fn status(call: &Call<'_>, review: &Value) -> Result<Value, Failure> {

@@ -4,16 +4,16 @@ use bytes::Bytes;
 use hanse_schema::kind::Part;
 use serde_json::Value;
 
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::query::WriteOptions;
-use crate::http::status::Failure;
 use crate::verbs::body::agree_on_name;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::change::{change_or_create, expect_uid};
 use crate::verbs::form::Form;
 use crate::verbs::write::Wanted;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::status::Failure;
 
 /// Replaces the object with what the body holds.
 pub(crate) async fn update(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

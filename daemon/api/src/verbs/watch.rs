@@ -33,22 +33,22 @@ use tokio::time::{Instant, Sleep};
 
 use crate::context::metrics::WatchEnd;
 use crate::context::services::{Services, Slot};
-use crate::http::answer::STATUS_KIND;
-use crate::http::body::{Answer, Body, BodyError};
-use crate::http::derived::Derived;
-use crate::http::negotiate::Format;
-use crate::http::query::{ListOptions, WantedRevision};
-use crate::http::status::Failure;
 use crate::kinds::logical_cluster;
 use crate::kinds::table::{INITIAL_EVENTS_END, ShapedAs, Shaper};
 use crate::kinds::view::View;
-use crate::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_PATIENCE, WATCH_PATIENCE};
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
 use crate::verbs::selection::{Selection, is_across_consumers};
 use consumers::Consumers;
 use definition::{Change, Definition};
+use hanse_api_http::answer::STATUS_KIND;
+use hanse_api_http::body::{Answer, Body, BodyError};
+use hanse_api_http::derived::Derived;
+use hanse_api_http::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_PATIENCE, WATCH_PATIENCE};
+use hanse_api_http::negotiate::Format;
+use hanse_api_http::query::{ListOptions, WantedRevision};
+use hanse_api_http::status::Failure;
 
 /// Opens the stream.
 pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {

@@ -21,8 +21,6 @@ use crate::admission::Operation;
 use crate::admission::write_rules::{self, AFTER_ADMISSION};
 use crate::auth::user::User;
 use crate::export;
-use crate::http::query::WriteOptions;
-use crate::http::status::Failure;
 use crate::kinds::definitions::Settled;
 use crate::kinds::stored_object;
 use crate::verbs::account_secret;
@@ -30,6 +28,8 @@ use crate::verbs::body::agree_on_namespace;
 use crate::verbs::call::Call;
 use crate::verbs::delete_options::DeleteOptions;
 use crate::verbs::managed_fields::Manager;
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::status::Failure;
 
 /// What a verb wants the object to be.
 pub(crate) struct Wanted {

@@ -19,16 +19,16 @@ use crate::auth::user::User;
 use crate::context::Context;
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
-use crate::federation::{Proof, Purpose};
-use crate::http::query::WriteOptions;
-use crate::http::request::{Request, RequestKind, ResourcePath};
-use crate::http::status::Failure;
 use crate::kinds::conversion::Converter;
 use crate::kinds::definitions::Found;
 use crate::kinds::stored_object::parsed;
 use crate::kinds::view::View;
 use crate::verbs::call::Call;
 use crate::verbs::write::Wanted;
+use hanse_api_http::federation::{Proof, Purpose};
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::request::{Request, RequestKind, ResourcePath};
+use hanse_api_http::status::Failure;
 
 /// The maps of the metadata that admission may change on arrival. Type, place and identity stay.
 const MAPS: [&str; 2] = ["labels", "annotations"];

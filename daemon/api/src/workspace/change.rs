@@ -19,20 +19,9 @@ use super::row_write::{RowWrite, may_set_system_fields};
 use super::{RowView, Sender, merge, orphan, row};
 use crate::admission::Operation;
 use crate::admission::write_rules;
-use crate::federation::envelope::{carried_answer, with_warnings};
-use crate::federation::{CarriedAnswer, Purpose};
-use crate::http::answer;
-use crate::http::body::{Answer, Body};
-use crate::http::headers::ROW_VERSION;
-use crate::http::negotiate;
-use crate::http::query::{ListOptions, WriteOptions};
-use crate::http::request::Verb;
-use crate::http::status::{Failure, Subject};
-use crate::http::yaml::{Read, to_json};
 use crate::kinds::logical_cluster;
 use crate::kinds::stored_object;
 use crate::kinds::stored_object::parsed;
-use crate::limits::REVISION_PATIENCE;
 use crate::verbs::body::agree_on_name;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
@@ -44,6 +33,17 @@ use crate::verbs::patch::Patch;
 use crate::verbs::selection::Selection;
 use crate::verbs::server_side_apply::Applied;
 use crate::verbs::write::Wanted;
+use hanse_api_http::answer;
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::federation::envelope::{carried_answer, with_warnings};
+use hanse_api_http::federation::{CarriedAnswer, Purpose};
+use hanse_api_http::headers::ROW_VERSION;
+use hanse_api_http::limits::REVISION_PATIENCE;
+use hanse_api_http::negotiate;
+use hanse_api_http::query::{ListOptions, WriteOptions};
+use hanse_api_http::request::Verb;
+use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::yaml::{Read, to_json};
 
 /// Updates or patches a Workspace.
 pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -19,14 +19,14 @@ use crate::access::identity::global_name;
 use crate::access::rule::RBAC;
 use crate::admission::reserved_keys::is_reserved;
 use crate::auth::user::User;
-use crate::http::lifecycle::STAGES;
-use crate::http::status::Failure;
 use crate::kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};
 use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use crate::kinds::workspace_type::TYPE_CLUSTER;
 use crate::mount::object as mount;
 use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 use crate::verbs::namespace_defaults::{Beginning, Plain, quoted};
+use hanse_api_http::lifecycle::STAGES;
+use hanse_api_http::status::Failure;
 
 /// Finalizer of every Workspace: it goes when its logical cluster is empty.
 pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";

@@ -17,16 +17,16 @@ use crate::access::identity::Identity;
 use crate::access::rule::{Action, TENANCY};
 use crate::auth::user::User;
 use crate::context::Context;
-use crate::federation::envelope::carried_answer;
-use crate::federation::locate::{home_name, root, unburied};
-use crate::http::body::Answer;
-use crate::http::request::Verb;
-use crate::http::status::Failure;
 use crate::kinds::shard;
 use crate::kinds::stored_object::{self, parsed};
 use crate::verbs::call::Call;
 use crate::verbs::create::generated_name;
 use crate::verbs::form::Form;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::envelope::carried_answer;
+use hanse_api_http::federation::locate::{home_name, root, unburied};
+use hanse_api_http::request::Verb;
+use hanse_api_http::status::Failure;
 
 /// Id and name of the workspace that the homes stand below.
 const HOMES: &str = "homes";

@@ -10,9 +10,9 @@ use crate::access::decision::Rights;
 use crate::access::rule::{Action, TENANCY};
 use crate::auth::user::User;
 use crate::context::services::Services;
-use crate::federation::locate::Located;
-use crate::http::request::{Request, RequestKind};
-use crate::http::status::{Failure, Subject};
+use hanse_api_http::federation::locate::Located;
+use hanse_api_http::request::{Request, RequestKind};
+use hanse_api_http::status::{Failure, Subject};
 
 /// Children whose owners may read the discovery of a parent. The others need `kubectl --raw`.
 const CHILDREN_ASKED_MAX: usize = 64;

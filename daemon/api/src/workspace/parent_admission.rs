@@ -16,14 +16,14 @@ use serde_json::{Value, json};
 use super::Sender;
 use crate::admission::{Admission, Operation};
 use crate::context::Context;
-use crate::federation::envelope::impersonation;
-use crate::federation::{Carried, Proof, Purpose};
-use crate::http::answer::json_page;
-use crate::http::body::Answer;
-use crate::http::request::{ResourcePath, Verb};
-use crate::http::status::{Denial, Failure};
 use crate::kinds::stored_object::parsed;
 use crate::verbs::call::Call;
+use hanse_api_http::answer::json_page;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::envelope::impersonation;
+use hanse_api_http::federation::{Carried, Proof, Purpose};
+use hanse_api_http::request::{ResourcePath, Verb};
+use hanse_api_http::status::{Denial, Failure};
 
 /// Annotation of a parent: with `strict`, no child is made while its name cannot be reserved.
 const NAMING_ANNOTATION: &str = "hanse.dev/naming";
@@ -114,7 +114,7 @@ impl<'a> ParentAdmission<'a> {
         let rest = format!("/apis/{}/{}/workspaces/-/{SEGMENT}", self.call.kind.group, self.call.kind.version);
         let carried = Carried {
             method: "POST".to_owned(),
-            target: crate::federation::envelope::target(self.parent, &rest, self.sender.request),
+            target: hanse_api_http::federation::envelope::target(self.parent, &rest, self.sender.request),
             headers: impersonation(self.call.headers)
                 .chain([("content-type".to_owned(), "application/json".to_owned())])
                 .collect(),

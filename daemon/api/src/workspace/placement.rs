@@ -6,9 +6,9 @@ use hanse_schema::selector::label::Selector;
 use hanse_store::state::{ROOT, State};
 use serde_json::Value;
 
-use crate::federation::RegionView;
-use crate::http::status::{Failure, Subject};
 use crate::kinds::shard::{self, Room};
+use hanse_api_http::federation::RegionView;
+use hanse_api_http::status::{Failure, Subject};
 
 /// Chooses a region for a Workspace by `spec.location.selector` over the regions' labels.
 ///
@@ -87,7 +87,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::place;
-    use crate::federation::RegionView;
+    use hanse_api_http::federation::RegionView;
 
     fn regions() -> Vec<RegionView> {
         let view = |name: &str, reachable: bool, local: bool| RegionView {

@@ -17,19 +17,19 @@ use super::{Sender, arrival, content, orphan, row, types};
 use crate::access::decision::NO_ENTRY;
 use crate::access::rule::{Action, TENANCY};
 use crate::admission::write_rules;
-use crate::federation::locate::locate;
-use crate::http::answer;
-use crate::http::body::Answer;
-use crate::http::headers::ROW_VERSION;
-use crate::http::query::WriteOptions;
-use crate::http::request::ClusterText;
-use crate::http::status::{Failure, Subject};
 use crate::kinds::stored_object::parsed;
 use crate::kinds::workspace_type::TYPE_CLUSTER;
-use crate::limits::ATTEMPTS_MAX;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::write::Wanted;
+use hanse_api_http::answer;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::locate::locate;
+use hanse_api_http::headers::ROW_VERSION;
+use hanse_api_http::limits::ATTEMPTS_MAX;
+use hanse_api_http::query::WriteOptions;
+use hanse_api_http::request::ClusterText;
+use hanse_api_http::status::{Failure, Subject};
 
 /// Where the workspace is to stand.
 #[derive(Debug, Deserialize)]

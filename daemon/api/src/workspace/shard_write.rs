@@ -11,18 +11,18 @@ use serde_json::{Value, json};
 
 use super::{Sender, merge};
 use crate::context::Context;
-use crate::federation::envelope::{carried_answer, carried_headers};
-use crate::http::answer::whole;
-use crate::http::body::Answer;
-use crate::http::query::Query;
-use crate::http::request::{ResourcePath, Verb};
-use crate::http::request_body::RequestBody;
-use crate::http::status::Failure;
 use crate::kinds::shard::{self, CORDON};
 use crate::kinds::stored_object::parsed;
 use crate::verbs;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
+use hanse_api_http::answer::whole;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::envelope::{carried_answer, carried_headers};
+use hanse_api_http::query::Query;
+use hanse_api_http::request::{ResourcePath, Verb};
+use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::status::Failure;
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 

@@ -23,7 +23,6 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use crate::auth::token::Issuer;
-use crate::federation::locate::root;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::kinds::reference;
 use crate::kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
@@ -32,6 +31,7 @@ use crate::kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
 use crate::publication::copy;
 use crate::publication::excerpt::scope;
 use crate::publication::region_keys::KEYS_ANNOTATION;
+use hanse_api_http::federation::locate::root;
 
 /// Between two steps, so that a burst of creations takes few writes of their count.
 const PAUSE: Duration = Duration::from_millis(250);

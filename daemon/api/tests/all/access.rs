@@ -1,7 +1,7 @@
 //! Authorization beyond the table: rules, escalation, impersonation, scopes and warrants, and what refusals tell.
 
 use bytes::Bytes;
-use hanse_api::federation::{Carried, Proof, Purpose, Secret};
+use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
 use serde_json::{Value, json};
 
 use crate::fixture::{MAPS, Region, synchronize};

@@ -11,14 +11,14 @@ use hanse_api::auth::authenticate::Authenticator;
 use hanse_api::auth::token::Issuer;
 use hanse_api::auth::token_file::TokenTable;
 use hanse_api::export::reconciler::Reconciler;
-use hanse_api::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
-use hanse_api::http::body::Answer;
-use hanse_api::http::request_body::RequestBody;
-use hanse_api::limits::WorkspaceLimits;
 use hanse_api::server::api::{Api, ApiConfig};
 use hanse_api::workspace::content::root_objects;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_egress::address::AddressRules;
+use hanse_api_http::body::Answer;
+use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
+use hanse_api_http::limits::WorkspaceLimits;
+use hanse_api_http::request_body::RequestBody;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};
 use hanse_base::net::BoxFuture;
@@ -201,8 +201,7 @@ impl Federation for Link {
             let request = Carried::decode(&head, request.body).expect("a head is decoded");
             let answer = peer.answer_carried(self.local.group(), request).await;
             let head = answer.encode_head().expect("the answer fits into a head");
-            Ok(CarriedAnswer::decode(&head, hanse_api::http::body::Body::boxed(answer.body))
-                .expect("a head is decoded"))
+            Ok(CarriedAnswer::decode(&head, hanse_api_http::body::Body::boxed(answer.body)).expect("a head is decoded"))
         })
     }
 
@@ -471,7 +470,7 @@ pub(crate) async fn read(answer: Answer) -> Reply {
 
 /// A watch under way.
 pub(crate) struct Watcher {
-    frames: BodyStream<hanse_api::http::body::Body>,
+    frames: BodyStream<hanse_api_http::body::Body>,
     rest: Vec<u8>,
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hanse_api::federation::{Carried, Proof, Purpose};
+use hanse_api_http::federation::{Carried, Proof, Purpose};
 use hanse_base::id::ClusterId;
 use hanse_store::history::HistoryLimits;
 use hanse_store::home::Home;

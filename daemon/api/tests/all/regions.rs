@@ -79,7 +79,7 @@ async fn who_carries_is_not_who_asks() {
 
 #[tokio::test]
 async fn a_request_is_carried_once_only() {
-    use hanse_api::federation::{Carried, Proof, Purpose, Secret};
+    use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
     let regions = two().await;
     let carried = |token: &str| Carried {
         method: "GET".into(),

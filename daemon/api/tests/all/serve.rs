@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use hanse_api::limits::ConnectionLimits;
 use hanse_api::server::listener::{client_verifier, tls_config};
+use hanse_api_http::limits::ConnectionLimits;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::{ClientConfig, HandshakeKind, RootCertStore, SupportedProtocolVersion};

@@ -25,7 +25,7 @@ use crate::admission::policy::validating::details;
 use crate::admission::policy::{Binding, MUTATING, MUTATING_BINDINGS, Policies, Policy, binds, namespace_of};
 use crate::admission::reinvocation::Round;
 use crate::admission::version;
-use crate::http::status::{Denial, Failure};
+use hanse_api_http::status::{Denial, Failure};
 
 /// One change that a policy makes.
 #[derive(Debug)]

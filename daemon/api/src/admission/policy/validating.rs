@@ -17,7 +17,7 @@ use crate::admission::policy::{
 use crate::admission::review::Shown;
 use crate::admission::version;
 use crate::admission::warnings::Warnings;
-use crate::http::status::{Denial, Failure, Subject};
+use hanse_api_http::status::{Denial, Failure, Subject};
 
 /// One thing that must be true.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use crate::admission::review::Shown;
 use crate::admission::version;
 use crate::admission::warnings::Warnings;
 use crate::admission::webhook::{CallError, Webhook, Webhooks, note};
-use crate::http::status::Failure;
+use hanse_api_http::status::Failure;
 
 /// A webhook that is to be asked, and what it is shown.
 #[derive(Clone, Copy)]

@@ -8,7 +8,7 @@ use crate::admission::review::{Shown, Verdict};
 use crate::admission::version;
 use crate::admission::warnings::Warnings;
 use crate::admission::webhook::{CallError, Webhook, Webhooks, note};
-use crate::http::status::Failure;
+use hanse_api_http::status::Failure;
 
 impl Webhooks {
     /// Asks the webhooks that match. Of several that refuse, the first in order is told.

@@ -13,7 +13,7 @@ use hanse_store::state::State;
 use serde::Deserialize;
 
 use super::{Bearer, Claims, Compact, LEEWAY_MS, Private, Refused};
-use crate::http::status::Failure;
+use hanse_api_http::status::Failure;
 
 /// Whether the account and what the token is bound to are there. What the local replica shows is believed, as upstream believes
 /// its caches; when something is missing there, a state that holds everything acknowledged decides.

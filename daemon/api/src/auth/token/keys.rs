@@ -12,8 +12,8 @@ use super::Refused;
 use super::claims::Claims;
 use super::signer::{PublicKey, Signer};
 use crate::auth::jws::Compact;
-use crate::cache::Cache;
 use crate::config_file::FileError;
+use hanse_api_http::cache::Cache;
 
 /// One content of the key file.
 pub(crate) struct Keys {

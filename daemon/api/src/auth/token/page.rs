@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::signer::{ALGORITHM, PublicKey};
 use super::{Issuer, PublicKeys};
-use crate::http::body::{Answer, Body};
-use crate::http::request::OpenIdPath;
+use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::request::OpenIdPath;
 
 /// The page. `url` is where clients of this region find the logical cluster, or the host.
 pub(crate) fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Answer {

@@ -7,7 +7,7 @@ use proptest::prelude::proptest;
 use serde_json::{Value, json};
 
 use super::{Grant, Issuer, Reference, Refused, TOKEN_BYTES_MAX};
-use crate::http::status::Failure;
+use hanse_api_http::status::Failure;
 
 const NAME: &str = "https://hanse.test";
 const NOW_S: u64 = 1_790_000_000;

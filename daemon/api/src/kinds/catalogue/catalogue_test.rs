@@ -8,8 +8,8 @@ use hanse_schema::structural::schema::Schema;
 use serde_json::{Value, json};
 
 use super::{Catalogue, Defined};
-use crate::http::body::Answer;
 use crate::kinds::{discovery, openapi};
+use hanse_api_http::body::Answer;
 
 const ALL: &[Verb] = &[
     Verb::Create,

@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 
 use super::protobuf::{self, Form as Field, put_bytes};
 use super::{Form, JSON, PROTOBUF_V2, PROTOBUF_V3};
-use crate::http::version;
 use crate::kinds::document::Document;
+use hanse_api_http::version;
 
 /// A document of v3.
 pub(super) fn v3(document: &Value, hash: &str, form: Form) -> Document {

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{OpenApi, Place};
 
-fn json(answer: crate::http::body::Answer) -> Value {
+fn json(answer: hanse_api_http::body::Answer) -> Value {
     serde_json::from_slice(&answer.into_body().into_bytes().unwrap()).unwrap()
 }
 

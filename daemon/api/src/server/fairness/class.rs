@@ -3,10 +3,10 @@
 use hanse_base::id::ClusterId;
 
 use crate::auth::user::{SCOPES, User};
-use crate::federation::Purpose;
-use crate::http::request::{RequestKind, Verb};
 use crate::route::authorization::Place;
 use crate::route::inquiry::Inquiry;
+use hanse_api_http::federation::Purpose;
+use hanse_api_http::request::{RequestKind, Verb};
 
 /// What fairness knows of a request.
 pub(crate) struct Class<'a> {

@@ -6,7 +6,7 @@ use hanse_base::id::ClusterId;
 use super::class::Level;
 use super::*;
 use crate::auth::user::User;
-use crate::http::body::Body;
+use hanse_api_http::body::Body;
 
 fn fairness(shares: &str) -> Fairness {
     Fairness::new(serde_json::from_str(shares).unwrap())

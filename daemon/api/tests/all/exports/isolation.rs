@@ -1,6 +1,6 @@
 //! What providers and consumers cannot do to each other.
 
-use hanse_api::federation::{Carried, Proof, Purpose};
+use hanse_api_http::federation::{Carried, Proof, Purpose};
 
 use super::*;
 use crate::tenants::{SHOP, named};

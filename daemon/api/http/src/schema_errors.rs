@@ -6,7 +6,7 @@ use hanse_schema::decode::DecodeError;
 use hanse_schema::patch::PatchError;
 use hanse_schema::protobuf::Unencodable;
 
-use crate::http::status::{Cause, Failure};
+use crate::status::{Cause, Failure};
 
 impl From<DecodeError> for Failure {
     fn from(error: DecodeError) -> Self {

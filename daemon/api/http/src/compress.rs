@@ -13,20 +13,20 @@ use flate2::{Compression, Crc};
 use http::HeaderValue;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, VARY};
 
-use crate::http::body::{Answer, Body};
-use crate::http::derived::{Derived, runs};
-use crate::http::negotiate::takes_gzip;
-use crate::http::piece::{Piece, written};
+use crate::body::{Answer, Body};
+use crate::derived::{Derived, runs};
+use crate::negotiate::takes_gzip;
+use crate::piece::{Piece, written};
 
 /// Bodies up to this size are sent as they are: the bytes saved would not be worth the time.
-pub const PLAIN_BYTES_MAX: usize = 128 * 1024;
+pub(crate) const PLAIN_BYTES_MAX: usize = 128 * 1024;
 
 /// Compresses the answer's body when the client takes gzip and the body is worth it; otherwise the same answer.
 ///
 /// It works for as long as the body is large: callers on an asynchronous runtime run it where
 /// blocking is allowed when [`worthwhile`] says that there is something to do.
 #[must_use]
-pub fn compressed(accept_encoding: Option<&[u8]>, answer: Answer) -> Answer {
+pub(crate) fn compressed(accept_encoding: Option<&[u8]>, answer: Answer) -> Answer {
     if !worthwhile(accept_encoding, &answer) {
         return answer;
     }
@@ -46,7 +46,7 @@ pub fn compressed(accept_encoding: Option<&[u8]>, answer: Answer) -> Answer {
 
 /// Whether [`compressed`] would compress: the client takes gzip, the size is known and large, nothing is encoded yet.
 #[must_use]
-pub fn worthwhile(accept_encoding: Option<&[u8]>, answer: &Answer) -> bool {
+pub(crate) fn worthwhile(accept_encoding: Option<&[u8]>, answer: &Answer) -> bool {
     let size = http_body::Body::size_hint(answer.body()).exact();
     size.is_some_and(|size| size > PLAIN_BYTES_MAX as u64)
         && !answer.headers().contains_key(CONTENT_ENCODING)
@@ -100,7 +100,7 @@ mod tests {
     use http::header::{CONTENT_ENCODING, VARY};
 
     use super::{PLAIN_BYTES_MAX, compressed};
-    use crate::http::body::{Answer, Body};
+    use crate::body::{Answer, Body};
 
     #[test]
     fn a_large_answer_is_compressed_and_comes_back_whole() {

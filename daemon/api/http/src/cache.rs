@@ -5,7 +5,7 @@ use std::hash::Hash;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The cache. Holds at most twice its size, and what was used since the last change of generations for certain.
-pub(crate) struct Cache<K, V> {
+pub struct Cache<K, V> {
     size: usize,
     generations: Mutex<Generations<K, V>>,
 }
@@ -17,12 +17,12 @@ struct Generations<K, V> {
 
 impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
     /// An empty cache whose generations hold this many entries.
-    pub(crate) fn new(size: usize) -> Self {
+    pub fn new(size: usize) -> Self {
         Self { size, generations: Mutex::new(Generations { young: HashMap::new(), old: HashMap::new() }) }
     }
 
     /// What was put in last.
-    pub(crate) fn get(&self, key: &K) -> Option<V> {
+    pub fn get(&self, key: &K) -> Option<V> {
         let mut generations = self.locked();
         if let Some(value) = generations.young.get(key) {
             return Some(value.clone());
@@ -33,7 +33,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
     }
 
     /// Puts a value in the place of any other.
-    pub(crate) fn put(&self, key: K, value: V) {
+    pub fn put(&self, key: K, value: V) {
         self.keep(&mut self.locked(), key, value);
     }
 

@@ -18,24 +18,24 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::http::status::Failure;
+use crate::status::Failure;
 use build::Builder;
-pub(crate) use object::{applied, applied_duplicates, as_json, object};
+pub use object::{applied, applied_duplicates, as_json, object};
 use problem::Problem;
 use tree::Tree;
 
 /// A YAML document as JSON.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Read {
+pub struct Read {
     /// The value; null for an empty text.
-    pub(crate) value: Value,
+    pub value: Value,
     /// What a strict reader says about keys that are given twice: `line 3: key "a" already set in map`.
-    pub(crate) duplicates: Vec<String>,
+    pub duplicates: Vec<String>,
 }
 
 impl Read {
     /// The duplicates as upstream's strict reader words them.
-    pub(crate) fn complaint(&self) -> Option<String> {
+    pub fn complaint(&self) -> Option<String> {
         let lines = self.duplicates.join("\n  ");
         (!self.duplicates.is_empty()).then(|| format!("yaml: unmarshal errors:\n  {lines}"))
     }
@@ -45,7 +45,7 @@ impl Read {
 ///
 /// # Errors
 /// It is no YAML, or holds what JSON cannot, or grows beyond its limits.
-pub(crate) fn to_json(body: &[u8]) -> Result<Read, Problem> {
+pub fn to_json(body: &[u8]) -> Result<Read, Problem> {
     // Nearly every body is JSON, which is YAML; what is not plain JSON takes the long way.
     if let Some(value) = plain::json(body) {
         return Ok(Read { value, duplicates: Vec::new() });
@@ -85,7 +85,7 @@ fn is_allowed(c: char) -> bool {
 ///
 /// # Errors
 /// The bytes are not JSON, which no answer of this server is.
-pub(crate) fn from_json(json: &[u8]) -> Result<Bytes, Failure> {
+pub fn from_json(json: &[u8]) -> Result<Bytes, Failure> {
     let value: Value = serde_json::from_slice(json)
         .or_else(|_too_deep| hanse_schema::json::parse(json))
         .map_err(|error| Failure::Internal(format!("an answer is not JSON and cannot be shown as YAML: {error}")))?;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use futures_util::TryStreamExt;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 
-use crate::http::status::Failure;
 use crate::limits::{REQUEST_BYTES_MAX, REQUEST_PATIENCE, TOO_LARGE_BYTES_MAX, UNREAD_BYTES_MAX, UNREAD_PATIENCE};
+use crate::status::Failure;
 
 /// The body of a request, not yet read.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub enum RequestBody {
 
 impl RequestBody {
     /// How many bytes its sender has announced; nothing, where it has not.
-    pub(crate) fn announced(&self) -> u64 {
+    pub fn announced(&self) -> u64 {
         match self {
             Self::Whole(bytes) => bytes.len() as u64,
             Self::Incoming(incoming) => http_body::Body::size_hint(incoming).lower(),
@@ -48,7 +48,7 @@ impl RequestBody {
     /// Takes what nobody has read of it and drops it, before the request is answered with this status. Many clients write all of
     /// a request before they read any of the answer: unread bytes would end the connection (HTTP/1.1) or the stream (HTTP/2)
     /// under their hands. Whether it has come to its end; a long or a slow one is not waited for.
-    pub(crate) async fn pass_over(&mut self, status: http::StatusCode) -> bool {
+    pub async fn pass_over(&mut self, status: http::StatusCode) -> bool {
         let Self::Incoming(incoming) = self else { return true };
         let (bytes_max, patience) = match status {
             // Its sender may write here, and only has to hear that this is too much.

@@ -10,7 +10,7 @@ use hanse_schema::cause::Cause;
 use hanse_schema::cause::quote;
 use hanse_schema::decode::FieldValidation;
 
-use crate::http::status::Failure;
+use crate::status::Failure;
 
 /// The parameters of a request, decoded, in their order. The first of a name counts, but for lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl Query {
     }
 
     /// Narrows the label selector. The requirement comes first, so that nothing of the client's text can swallow it.
-    pub(crate) fn require_label(&mut self, requirement: &str) {
+    pub fn require_label(&mut self, requirement: &str) {
         let selector = match self.text("labelSelector").trim() {
             "" => requirement.to_owned(),
             own => format!("{requirement},{own}"),
@@ -67,7 +67,7 @@ impl Query {
 
     /// Whether a boolean parameter is given and neither `false` nor `0`, as upstream reads them.
     #[must_use]
-    pub fn flag(&self, name: &str) -> bool {
+    pub(crate) fn flag(&self, name: &str) -> bool {
         self.optional_flag(name).unwrap_or(false)
     }
 
@@ -118,7 +118,7 @@ impl Query {
 
     /// Whether answers are to be indented.
     #[must_use]
-    pub fn pretty(&self) -> bool {
+    pub(crate) fn pretty(&self) -> bool {
         self.flag("pretty")
     }
 }
@@ -334,7 +334,7 @@ impl WriteOptions {
 }
 
 /// Only `All` is a value of `dryRun`.
-pub(crate) fn dry_run_causes<'a>(values: impl Iterator<Item = &'a str>) -> Vec<Cause> {
+pub fn dry_run_causes<'a>(values: impl Iterator<Item = &'a str>) -> Vec<Cause> {
     let values: Vec<&str> = values.collect();
     let cause = || {
         let message = format!(r#"Unsupported value: {}: supported values: "All""#, serde_json::json!(values));
@@ -345,13 +345,13 @@ pub(crate) fn dry_run_causes<'a>(values: impl Iterator<Item = &'a str>) -> Vec<C
 
 /// What a `+` stands for: itself in a path, a space in a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Plus {
+pub enum Plus {
     IsPlus,
     IsSpace,
 }
 
 /// Percent-decodes a text; `None` when an escape is broken or the result is not UTF-8.
-pub(crate) fn percent_decode(text: &str, plus: Plus) -> Option<Cow<'_, str>> {
+pub fn percent_decode(text: &str, plus: Plus) -> Option<Cow<'_, str>> {
     let special = |byte: &u8| *byte == b'%' || (*byte == b'+' && plus == Plus::IsSpace);
     if !text.as_bytes().iter().any(special) {
         return Some(Cow::Borrowed(text));

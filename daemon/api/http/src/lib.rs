@@ -5,17 +5,21 @@
 pub mod body;
 pub mod lifecycle;
 pub mod negotiate;
-pub(crate) mod piece;
+pub mod piece;
 pub mod query;
 pub mod request;
 pub mod request_body;
 mod schema_errors;
 pub mod status;
 
-pub(crate) mod answer;
-pub mod compress;
-pub(crate) mod derived;
-pub(crate) mod headers;
-pub(crate) mod indent;
+pub mod answer;
+mod compress;
+pub mod derived;
+pub mod headers;
+pub mod indent;
 pub mod version;
 pub mod yaml;
+
+pub mod cache;
+pub mod federation;
+pub mod limits;

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use crate::cache::Cache;
-use crate::http::piece::{Piece, Place};
+use crate::piece::{Piece, Place};
 
 const RUN_BYTES: usize = 64 << 10;
 /// What is computed from more bytes is not kept.
@@ -14,16 +14,16 @@ const SOURCE_BYTES_MAX: usize = 72 << 10;
 type Held<V> = (V, Arc<[Piece]>);
 
 /// Values by their form and their source.
-pub(crate) struct Derived<F, V>(Cache<(F, Vec<Place>), Held<V>>);
+pub struct Derived<F, V>(Cache<(F, Vec<Place>), Held<V>>);
 
 impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
     /// Holds at most so many bytes of sources, and their values.
-    pub(crate) fn new(bytes: usize) -> Self {
+    pub fn new(bytes: usize) -> Self {
         Self(Cache::new(bytes / SOURCE_BYTES_MAX / 2))
     }
 
     /// `compute` may depend on nothing but the form and the source.
-    pub(crate) fn get<E>(&self, form: F, source: &[Piece], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
+    pub fn get<E>(&self, form: F, source: &[Piece], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
         let key = (form, source.iter().map(Piece::place).collect());
         if let Some((value, _)) = self.0.get(&key) {
             return Ok(value);
@@ -39,7 +39,7 @@ impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
 
 /// Cuts a list into runs of some 30 objects. A run ends where the address or the size of a piece says, so that a changed object
 /// moves no other end.
-pub(crate) fn runs(pieces: &[Piece]) -> impl Iterator<Item = &[Piece]> {
+pub fn runs(pieces: &[Piece]) -> impl Iterator<Item = &[Piece]> {
     let mut bytes = 0;
     pieces.chunk_by(move |piece, next| {
         bytes += piece.len();

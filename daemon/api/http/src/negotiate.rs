@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 
 use hanse_schema::protobuf;
 
-use crate::http::status::Failure;
+use crate::status::Failure;
 
 /// How an answer is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,7 +145,7 @@ impl BodyType {
 
     /// The media type.
     #[must_use]
-    pub fn media_type(self) -> &'static str {
+    pub(crate) fn media_type(self) -> &'static str {
         match self {
             Self::Json => JSON,
             Self::Yaml => YAML,
@@ -249,7 +249,7 @@ pub fn takes_json(accept: Option<&[u8]>) -> bool {
 ///
 /// # Errors
 /// [`Failure::NotAcceptable`], listing what is served.
-pub(crate) fn one_of<T: Copy>(accept: Option<&[u8]>, served: &[(&'static str, T)]) -> Result<T, Failure> {
+pub fn one_of<T: Copy>(accept: Option<&[u8]>, served: &[(&'static str, T)]) -> Result<T, Failure> {
     let find = |entry: &Entry<'_>| served.iter().find(|(media_type, _)| entry.is_of(media_type)).map(|(_, form)| *form);
     let types: Vec<&str> = served.iter().map(|(media_type, _)| *media_type).collect();
     with_entries(accept, |entries| entries.iter().find_map(find)).ok_or_else(|| not_acceptable(&types))
@@ -503,7 +503,7 @@ mod tests {
 
     #[test]
     fn a_refusal_lists_what_is_served() {
-        let message = |failure: crate::http::status::Failure| (failure.code(), failure.message());
+        let message = |failure: crate::status::Failure| (failure.code(), failure.message());
         let protobuf = Some(&b"application/vnd.kubernetes.protobuf"[..]);
         assert_eq!(
             message(answer(protobuf, Spoken::Text).unwrap_err()),

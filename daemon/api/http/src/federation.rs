@@ -1,9 +1,9 @@
 //! The port through which the API reaches other regions: who they are, how a request is carried to one, and how a
 //! name is reserved at one. The daemon implements it on QUIC; tests fake it.
 
-pub mod carried;
-pub(crate) mod envelope;
-pub(crate) mod locate;
+pub(crate) mod carried;
+pub mod envelope;
+pub mod locate;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,8 +16,8 @@ use hanse_store::home::Home;
 use http_body_util::{BodyExt, Limited};
 use serde::de::DeserializeOwned;
 
-use crate::http::body::Body;
-use crate::http::status::Failure;
+use crate::body::Body;
+use crate::status::Failure;
 
 /// A text that never shows in logs or `Debug`.
 #[derive(Clone, PartialEq, Eq)]
@@ -93,7 +93,7 @@ pub struct Carried {
 
 impl Carried {
     /// A GET that a daemon sends on its own account, without a user.
-    pub(crate) fn internal(target: &str, body: impl Into<Bytes>) -> Self {
+    pub fn internal(target: &str, body: impl Into<Bytes>) -> Self {
         Self {
             method: "GET".to_owned(),
             target: target.to_owned(),
@@ -124,7 +124,7 @@ pub struct CarriedAnswer {
 
 impl CarriedAnswer {
     /// The JSON of a response with the status 200. `None` for any other, and for a body that is larger or unreadable.
-    pub(crate) async fn json<T: DeserializeOwned>(self, bytes_max: usize) -> Option<T> {
+    pub async fn json<T: DeserializeOwned>(self, bytes_max: usize) -> Option<T> {
         let body = (self.status == 200).then_some(self.body)?;
         serde_json::from_slice(&Limited::new(body, bytes_max).collect().await.ok()?.to_bytes()).ok()
     }

@@ -85,10 +85,10 @@ pub const STREAM_BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// The body of a request. Above it: 413.
 pub const REQUEST_BYTES_MAX: usize = 3 * 1024 * 1024;
 /// What is read, and dropped, of a body that is too large, so that its sender comes to read the 413. Above it: as below.
-pub const TOO_LARGE_BYTES_MAX: usize = 32 * 1024 * 1024;
+pub(crate) const TOO_LARGE_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// What is read, and dropped, of any other body that an answer did not need, so that the connection can go on; Go's net/http reads
 /// as much (`maxPostHandlerReadBytes`). Above it the answer leaves at once, and ends a connection of HTTP/1.1.
-pub const UNREAD_BYTES_MAX: usize = 256 * 1024;
+pub(crate) const UNREAD_BYTES_MAX: usize = 256 * 1024;
 /// One stored object. Above it: 413.
 pub const OBJECT_BYTES_MAX: usize = 1_572_864;
 /// The path and query of a request. Above it: 414.
@@ -102,7 +102,7 @@ pub const HEADER_PATIENCE: Duration = Duration::from_secs(90);
 /// A request that is no watch and has no answer by then: 504. The parameter `timeout` makes it less.
 pub const REQUEST_PATIENCE: Duration = Duration::from_secs(60);
 /// How long an answer waits for a body that it did not need. After it: as above [`UNREAD_BYTES_MAX`].
-pub const UNREAD_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const UNREAD_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a connection that the server ends takes, and drops, what its client is still sending. Closed before, it would be
 /// reset, and the client could lose an answer that it has not read yet.
 pub const CLOSING_PATIENCE: Duration = Duration::from_millis(500);
@@ -132,7 +132,7 @@ pub const CATALOGUES_CACHED: usize = 4_096;
 /// Pieces of a list are joined to chunks of this size.
 pub const BODY_CHUNK_BYTES: usize = 64 * 1024;
 /// Objects that one page of a list reads at most before it is cut, whatever `limit` says. Without `limit`: all.
-pub const LIST_LIMIT_MAX: u64 = 1_000_000;
+pub(crate) const LIST_LIMIT_MAX: u64 = 1_000_000;
 /// Objects that one transaction of a deletecollection removes.
 pub const DELETE_BATCH_MAX: usize = 256;
 /// How often a generated name, the creation of a definition or the move of a workspace is tried when others come between. After it: 409.
@@ -140,7 +140,7 @@ pub const ATTEMPTS_MAX: usize = 8;
 /// Headers and parts of a carried request.
 pub const CARRIED_HEAD_BYTES_MAX: usize = 256 * 1024;
 /// Warnings of one answer; upstream drops those above 4 KiB in sum, so does this.
-pub const WARNING_BYTES_MAX: usize = 4 * 1024;
+pub(crate) const WARNING_BYTES_MAX: usize = 4 * 1024;
 
 /// An id of a request that comes from outside. A longer one is replaced.
 pub const AUDIT_ID_BYTES_MAX: usize = 64;

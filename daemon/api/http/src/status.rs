@@ -26,7 +26,7 @@ impl Subject {
 
     /// `configmaps`, or `workspaces.tenancy.kcp.io`.
     #[must_use]
-    pub fn qualified(&self) -> String {
+    pub(crate) fn qualified(&self) -> String {
         qualified(&self.group, &self.resource)
     }
 
@@ -45,11 +45,11 @@ impl Subject {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cause {
     /// Machine-readable type, for example `FieldValueInvalid`.
-    pub reason: String,
+    pub(crate) reason: String,
     /// In words, without the field.
-    pub message: String,
+    pub(crate) message: String,
     /// Path of the field, for example `metadata.name`; may be empty.
-    pub field: String,
+    pub(crate) field: String,
 }
 
 impl Cause {
@@ -158,10 +158,10 @@ struct Details {
 }
 
 /// Seconds that a client waits after an answer that asks it to come again.
-pub const RETRY_AFTER_SECONDS: u64 = 1;
+pub(crate) const RETRY_AFTER_SECONDS: u64 = 1;
 
 /// Most causes that an answer lists.
-pub const CAUSES_MAX: usize = 100;
+pub(crate) const CAUSES_MAX: usize = 100;
 
 impl Failure {
     /// 422 from causes: the first [`CAUSES_MAX`], and one more that says how many are left out. A small request can break

@@ -12,9 +12,9 @@ use std::borrow::Cow;
 
 use hanse_base::id::{ClusterId, is_segment};
 
-use crate::http::lifecycle::{Lifecycle, STAGES};
-use crate::http::query::{Plus, Query, percent_decode};
-use crate::http::status::Failure;
+use crate::lifecycle::{Lifecycle, STAGES};
+use crate::query::{Plus, Query, percent_decode};
+use crate::status::Failure;
 
 /// Which question is asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -260,9 +260,9 @@ pub struct Request {
 }
 
 /// The logical cluster, each region's own, that `/services/admin` stands for.
-pub(crate) const ADMIN_CLUSTER: &str = "system:shards";
+pub const ADMIN_CLUSTER: &str = "system:shards";
 /// How the URLs of the virtual workspaces of exports begin.
-pub(crate) const EXPORT_SERVICE: &str = "/services/apiexport/";
+pub const EXPORT_SERVICE: &str = "/services/apiexport/";
 /// Longest text behind `/clusters/`: deeper trees than this allows cannot be written in a URL.
 const CLUSTER_TEXT_BYTES_MAX: usize = 4096;
 
@@ -295,7 +295,7 @@ impl Request {
     }
 
     /// A request that is not ours to understand, where its path names a mounted cluster. The page about its grants stays ours.
-    pub(crate) fn mounted(path: &str, query: &str, is_mounted: impl Fn(&ClusterText) -> bool) -> Option<Self> {
+    pub fn mounted(path: &str, query: &str, is_mounted: impl Fn(&ClusterText) -> bool) -> Option<Self> {
         let (target, rest) = split_target(path).ok()?;
         (matches!(&target, Target::Cluster(text) if is_mounted(text)) && rest != "/access/who-can").then(|| Self {
             lifecycle: None,
@@ -310,12 +310,12 @@ impl Request {
     }
 
     /// Whether it concerns a tunnel. These have limits of their own, so that a slow cluster holds no seat of a workspace's.
-    pub(crate) fn is_tunneled(&self) -> bool {
+    pub fn is_tunneled(&self) -> bool {
         matches!(self.kind, RequestKind::Mounted | RequestKind::Agent(_, AgentVerb::Control | AgentVerb::Data))
     }
 
     /// What stands before `/clusters/` in its path.
-    pub(crate) fn service(&self) -> String {
+    pub fn service(&self) -> String {
         if let Some((cluster, name)) = &self.export {
             return format!("{EXPORT_SERVICE}{cluster}/{name}");
         }
@@ -514,7 +514,7 @@ mod tests {
     use proptest::prelude::proptest;
 
     use super::{DiscoveryPath, OpenApiPath, Probe, Request, RequestKind, Target, Verb};
-    use crate::http::status::Failure;
+    use crate::status::Failure;
 
     fn parse(method: &str, target: &str) -> Result<Request, Failure> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));

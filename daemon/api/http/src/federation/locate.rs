@@ -5,14 +5,14 @@ use hanse_store::home::Home;
 use hanse_store::state::{ROOT, State};
 use sha2::{Digest, Sha224};
 
-use crate::http::request::ClusterText;
-use crate::http::status::Failure;
+use crate::request::ClusterText;
+use crate::status::Failure;
 
 /// A logical cluster and the group that it is at home in.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Located {
-    pub(crate) cluster: ClusterId,
-    pub(crate) group: GroupId,
+pub struct Located {
+    pub cluster: ClusterId,
+    pub group: GroupId,
 }
 
 /// Looks at the local view first, which knows nearly always; a name that it does not know is looked for once more in a
@@ -20,7 +20,7 @@ pub(crate) struct Located {
 ///
 /// # Errors
 /// 503: the second look needs a majority of the region.
-pub(crate) async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option<Located>, Failure> {
+pub async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option<Located>, Failure> {
     if let Some(located) = look(&home.view(), text) {
         return Ok(Some(located));
     }
@@ -28,7 +28,7 @@ pub(crate) async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option
 }
 
 /// As [`locate`], by one state.
-pub(crate) fn look(state: &State, text: &ClusterText) -> Option<Located> {
+pub fn look(state: &State, text: &ClusterText) -> Option<Located> {
     let cluster = match text.id() {
         Some(id) => id,
         None => match text.as_str().strip_prefix("user:") {
@@ -44,13 +44,13 @@ pub(crate) fn look(state: &State, text: &ClusterText) -> Option<Located> {
 }
 
 /// The logical cluster at the top of the tree.
-pub(crate) fn root() -> ClusterId {
+pub fn root() -> ClusterId {
     ClusterId::new(ROOT).expect("root is the id of a logical cluster")
 }
 
 /// The id of a user's home workspace: eight bytes of the name's SHA-224 in base 36, with a `0` for each zero byte in front (kcp
 /// contract §1).
-pub(crate) fn home_name(user: &str) -> String {
+pub fn home_name(user: &str) -> String {
     let number = Sha224::digest(user).iter().take(8).fold(0_u64, |number, byte| number << 8 | u64::from(*byte));
     let rests = std::iter::successors(Some(number), |rest| Some(rest / 36)).take_while(|rest| *rest > 0);
     let digits: Vec<char> = rests.filter_map(|rest| char::from_digit(u32::try_from(rest % 36).ok()?, 36)).collect();
@@ -58,7 +58,7 @@ pub(crate) fn home_name(user: &str) -> String {
 }
 
 /// The first of `name`, `name-2`, `name-3` … that no deleted workspace has had: an id is never used twice.
-pub(crate) fn unburied(state: &State, name: &str) -> ClusterId {
+pub fn unburied(state: &State, name: &str) -> ClusterId {
     let names = [name.to_owned()].into_iter().chain((2_u64..).map(|round| format!("{name}-{round}")));
     let mut ids = names.map_while(|name| ClusterId::new(&name).ok());
     ids.find(|id| state.tree().get(id).is_none_or(|node| !node.row.deleted))

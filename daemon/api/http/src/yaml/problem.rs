@@ -5,7 +5,7 @@ use saphyr_parser::ScanError;
 /// Why a document cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Problem(String);
+pub struct Problem(String);
 
 impl Problem {
     /// A problem of the document as a whole.

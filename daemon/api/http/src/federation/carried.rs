@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hanse_base::id::ClusterId;
 
 use crate::federation::{Carried, CarriedAnswer, Proof, Purpose, Secret};
-use crate::http::headers::IMPERSONATE;
+use crate::headers::IMPERSONATE;
 use crate::limits::{CARRIED_HEAD_BYTES_MAX, HEADERS_MAX, REQUEST_BYTES_MAX, TARGET_BYTES_MAX};
 
 /// Bytes that are no head.
@@ -134,7 +134,7 @@ impl CarriedAnswer {
     ///
     /// # Errors
     /// The bytes are no head of a version that this daemon knows.
-    pub fn decode(head: &[u8], body: crate::http::body::Body) -> Result<Self, HeadError> {
+    pub fn decode(head: &[u8], body: crate::body::Body) -> Result<Self, HeadError> {
         let head: v1::AnswerHead = decode(head)?;
         check_headers(&head.headers)?;
         if !(100..600).contains(&head.status) {
@@ -198,8 +198,8 @@ mod tests {
     use hanse_base::id::ClusterId;
     use proptest::prelude::{any, prop, prop_assert_eq, proptest};
 
+    use crate::body::Body;
     use crate::federation::{Carried, CarriedAnswer, Proof, Purpose, Secret};
-    use crate::http::body::Body;
 
     fn carried(proof: Proof, purpose: Purpose) -> Carried {
         Carried {

@@ -11,8 +11,8 @@ use hanse_base::net::BoxFuture;
 use http_body::{Frame, SizeHint};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::http::piece::{Piece, written};
 use crate::limits::BODY_CHUNK_BYTES;
+use crate::piece::{Piece, written};
 
 /// An answer on its way to the socket.
 pub type Answer = http::Response<Body>;
@@ -39,7 +39,7 @@ pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// Serves an upgraded connection to its end.
-pub type Takeover = Box<dyn FnOnce(Box<dyn Duplex>) -> BoxFuture<'static, ()> + Send>;
+pub(crate) type Takeover = Box<dyn FnOnce(Box<dyn Duplex>) -> BoxFuture<'static, ()> + Send>;
 
 impl Body {
     /// Nothing.
@@ -56,7 +56,7 @@ impl Body {
 
     /// Shared pieces: they are copied only into the chunk that is being sent, so a long list costs its references.
     #[must_use]
-    pub(crate) fn pieces(pieces: Vec<Piece>) -> Self {
+    pub fn pieces(pieces: Vec<Piece>) -> Self {
         let left = pieces.iter().map(|piece| piece.len() as u64).sum();
         Self(Inner::Pieces { pieces: pieces.into(), left })
     }
@@ -87,7 +87,7 @@ impl Body {
     }
 
     /// The same stream, which ends cleanly with `end` at the latest.
-    pub(crate) fn until(self, end: impl Future<Output = ()> + Send + 'static) -> Self {
+    pub fn until(self, end: impl Future<Output = ()> + Send + 'static) -> Self {
         match self.0 {
             Inner::Stream(stream) => Self::stream(futures_util::StreamExt::take_until(stream, end)),
             Inner::Upgrade(serve) => Self::upgrade(|connection| async {
@@ -115,7 +115,7 @@ impl Body {
     }
 
     /// Keeps a value until the stream is dropped. A body that is no stream drops it at once.
-    pub(crate) fn holding(self, value: impl Send + 'static) -> Self {
+    pub fn holding(self, value: impl Send + 'static) -> Self {
         match self.0 {
             Inner::Stream(stream) => Self::stream(futures_util::StreamExt::inspect(stream, move |_| {
                 let _held = &value;

@@ -4,37 +4,37 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stage {
     /// What the controller is called: in the spec of a type, in labels and in groups.
-    pub(crate) actor: &'static str,
+    pub actor: &'static str,
     /// The field that lists those who are not done yet.
-    pub(crate) list: &'static str,
+    pub list: &'static str,
     /// The verb that the controller needs on the type.
-    pub(crate) verb: &'static str,
+    pub verb: &'static str,
     /// The phase of a logical cluster that waits for it.
-    pub(crate) phase: &'static str,
+    pub phase: &'static str,
     /// How the URLs of its virtual workspaces begin.
-    pub(crate) prefix: &'static str,
+    pub prefix: &'static str,
 }
 
-pub(crate) const INITIALIZING: Stage = Stage {
+pub const INITIALIZING: Stage = Stage {
     actor: "initializer",
     list: "initializers",
     verb: "initialize",
     phase: "Initializing",
     prefix: "/services/initializingworkspaces/",
 };
-pub(crate) const TERMINATING: Stage = Stage {
+pub const TERMINATING: Stage = Stage {
     actor: "terminator",
     list: "terminators",
     verb: "terminate",
     phase: "Terminating",
     prefix: "/services/terminatingworkspaces/",
 };
-pub(crate) const STAGES: [Stage; 2] = [INITIALIZING, TERMINATING];
+pub const STAGES: [Stage; 2] = [INITIALIZING, TERMINATING];
 
 /// The virtual workspace that a request stands below.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lifecycle {
-    pub(crate) stage: &'static Stage,
+    pub stage: &'static Stage,
     /// The logical cluster of the type, by id or path, and behind a last `:` its name.
-    pub(crate) of_type: String,
+    pub of_type: String,
 }

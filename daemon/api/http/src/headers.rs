@@ -3,10 +3,10 @@
 use http::header::HeaderName;
 
 /// The id of a request: the client's, where that is plain, or one that the server gives. The answer repeats it.
-pub(crate) const AUDIT_ID: HeaderName = HeaderName::from_static("audit-id");
+pub const AUDIT_ID: HeaderName = HeaderName::from_static("audit-id");
 /// With it the home tells the daemon that carried a write which version the row of a workspace has now. No client sees it.
-pub(crate) const ROW_VERSION: HeaderName = HeaderName::from_static("hanse-row-version");
+pub const ROW_VERSION: HeaderName = HeaderName::from_static("hanse-row-version");
 /// How the headers begin that name the user to act as.
-pub(crate) const IMPERSONATE: &str = "impersonate-";
+pub const IMPERSONATE: &str = "impersonate-";
 /// With `true`, a SubjectAccessReview of `system:masters` asks the roles alone.
-pub(crate) const DEEP_REVIEW: HeaderName = HeaderName::from_static("x-kcp-internal-deep-subjectaccessreview");
+pub const DEEP_REVIEW: HeaderName = HeaderName::from_static("x-kcp-internal-deep-subjectaccessreview");

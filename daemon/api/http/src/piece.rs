@@ -11,7 +11,7 @@ use hanse_store::object::Object;
 
 /// Some fixed text, and the bytes of a source without their first ones.
 #[derive(Clone)]
-pub(crate) struct Piece {
+pub struct Piece {
     before: &'static str,
     source: Source,
     skipped: usize,
@@ -42,7 +42,7 @@ impl From<Arc<Object>> for Piece {
 
 impl Piece {
     /// A whole JSON object as an item of a list, without the opening brace and the fields of `start` if it begins with them.
-    pub(crate) fn into_item(self, is_first: bool, start: Option<&str>) -> Self {
+    pub fn into_item(self, is_first: bool, start: Option<&str>) -> Self {
         let start = start.filter(|start| match &self.source {
             Source::Bytes(bytes) => bytes.starts_with(start.as_bytes()),
             Source::Object(object) => object.begins_with(start.as_bytes()),
@@ -62,7 +62,7 @@ impl Piece {
     }
 
     /// Appends its bytes.
-    pub(crate) fn write(&self, to: &mut Vec<u8>) {
+    pub fn write(&self, to: &mut Vec<u8>) {
         let text = match &self.source {
             Source::Bytes(bytes) => Cow::Borrowed(&**bytes),
             Source::Object(object) => object.text(),
@@ -72,7 +72,7 @@ impl Piece {
     }
 
     /// Its bytes; shared, where nothing stands before them.
-    pub(crate) fn bytes(&self) -> Bytes {
+    pub fn bytes(&self) -> Bytes {
         match &self.source {
             Source::Bytes(bytes) if self.before.is_empty() => bytes.slice(self.skipped..),
             Source::Object(object) if self.before.is_empty() => object.bytes().slice(self.skipped..),
@@ -80,7 +80,7 @@ impl Piece {
         }
     }
 
-    pub(crate) fn place(&self) -> Place {
+    pub fn place(&self) -> Place {
         let address = match &self.source {
             Source::Bytes(bytes) => bytes.as_ptr().addr(),
             Source::Object(object) => Arc::as_ptr(object).addr(),

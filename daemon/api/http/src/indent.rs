@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::de::IgnoredAny;
 
 /// Two spaces for each level, and a line feed at the end. What is no JSON stays as it is.
-pub(crate) fn indented(json: &Bytes) -> Bytes {
+pub fn indented(json: &Bytes) -> Bytes {
     if serde_json::from_slice::<IgnoredAny>(json).is_err() {
         return json.clone();
     }

@@ -6,29 +6,29 @@ use hanse_schema::types::meta::STATUS;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WARNING, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, StatusCode};
 
-use crate::http::body::{Answer, Body};
-use crate::http::compress;
-use crate::http::headers::ROW_VERSION;
-use crate::http::indent::indented;
-use crate::http::negotiate::{self, Format};
-use crate::http::status::Failure;
-use crate::http::yaml;
+use crate::body::{Answer, Body};
+use crate::compress;
+use crate::headers::ROW_VERSION;
+use crate::indent::indented;
 use crate::limits::WARNING_BYTES_MAX;
+use crate::negotiate::{self, Format};
+use crate::status::Failure;
+use crate::yaml;
 
 /// Whether the answer is to be indented: asked for by parameter, or read by people.
-pub(crate) fn wants_pretty(parts: &http::request::Parts) -> bool {
+pub fn wants_pretty(parts: &http::request::Parts) -> bool {
     let query = parts.uri.query().unwrap_or_default();
     let asked = query.split('&').find_map(|pair| pair.strip_prefix("pretty="));
     negotiate::pretty(asked, user_agent(&parts.headers))
 }
 
 /// What the client says that it is.
-pub(crate) fn user_agent(headers: &HeaderMap) -> Option<&str> {
+pub fn user_agent(headers: &HeaderMap) -> Option<&str> {
     headers.get(http::header::USER_AGENT).and_then(|agent| agent.to_str().ok())
 }
 
 /// An error's answer, in a form that the client takes; as JSON when it takes none, for every client reads that.
-pub(crate) fn failure(failure: &Failure, accept: Option<&[u8]>, pretty: bool) -> Answer {
+pub fn failure(failure: &Failure, accept: Option<&[u8]>, pretty: bool) -> Answer {
     let json = failure.to_bytes();
     let (format, bytes) = match negotiate::status(accept) {
         Format::Json if pretty => (Format::Json, indented(&json)),
@@ -53,10 +53,10 @@ pub(crate) fn failure(failure: &Failure, accept: Option<&[u8]>, pretty: bool) ->
 }
 
 /// Group and version, and the name, of `Status`.
-pub(crate) const STATUS_KIND: (&str, &str) = ("v1", "Status");
+pub const STATUS_KIND: (&str, &str) = ("v1", "Status");
 
 /// The headers that every answer has.
-pub(crate) fn finish(answer: &mut Answer) {
+pub fn finish(answer: &mut Answer) {
     let headers = answer.headers_mut();
     headers.remove(ROW_VERSION);
     if !headers.contains_key(CACHE_CONTROL) {
@@ -65,7 +65,7 @@ pub(crate) fn finish(answer: &mut Answer) {
 }
 
 /// Compresses a large answer for those who take it, on a thread where it holds nobody up.
-pub(crate) async fn compressed(accept_encoding: Option<HeaderValue>, answer: Answer) -> Answer {
+pub async fn compressed(accept_encoding: Option<HeaderValue>, answer: Answer) -> Answer {
     if !compress::worthwhile(accept_encoding.as_ref().map(HeaderValue::as_bytes), &answer) {
         return answer;
     }
@@ -75,12 +75,12 @@ pub(crate) async fn compressed(accept_encoding: Option<HeaderValue>, answer: Ans
 }
 
 /// The bytes of a body that is no stream.
-pub(crate) fn whole(body: Body) -> Result<Bytes, Failure> {
+pub fn whole(body: Body) -> Result<Bytes, Failure> {
     body.into_bytes().or(Err(Failure::Internal("a stream cannot be rewritten".to_owned())))
 }
 
 /// Adds `Warning: 299 - "text"` headers. Texts that cannot stand in a header, and those beyond the limit, are left out.
-pub(crate) fn warn(answer: &mut Answer, warnings: &[String]) {
+pub fn warn(answer: &mut Answer, warnings: &[String]) {
     let mut left = WARNING_BYTES_MAX;
     for text in warnings {
         let text: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
@@ -94,7 +94,7 @@ pub(crate) fn warn(answer: &mut Answer, warnings: &[String]) {
 }
 
 /// A page of JSON.
-pub(crate) fn json_page(bytes: Bytes) -> Answer {
+pub fn json_page(bytes: Bytes) -> Answer {
     let mut answer = Answer::new(Body::whole(bytes));
     let json = HeaderValue::from_static("application/json");
     answer.headers_mut().insert(CONTENT_TYPE, json);

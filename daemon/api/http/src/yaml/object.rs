@@ -7,15 +7,15 @@ use hanse_schema::kind::Kind;
 use serde_json::Value;
 
 use super::to_json;
-use crate::http::negotiate::BodyType;
-use crate::http::status::Failure;
+use crate::negotiate::BodyType;
+use crate::status::Failure;
 
 /// Reads an object that was sent to an endpoint of this kind as YAML. Keys that are given twice are told of as upstream does:
 /// with the lines that they stand on.
 ///
 /// # Errors
 /// 400 as for JSON, and for what is no YAML.
-pub(crate) fn object(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<Decoded, Failure> {
+pub fn object(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<Decoded, Failure> {
     let read =
         to_json(body).map_err(|problem| Failure::BadRequest(unrecognized(&kind.kind, body, &problem.to_string())))?;
     let decoded = decode(kind, read.value.to_string().as_bytes(), validation);
@@ -45,7 +45,7 @@ const STRICT: &str = "strict decoding error: ";
 ///
 /// # Errors
 /// 400 for what is no YAML.
-pub(crate) fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b, [u8]>, Failure> {
+pub fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b, [u8]>, Failure> {
     if sent != BodyType::Yaml {
         return Ok(Cow::Borrowed(body));
     }
@@ -57,7 +57,7 @@ pub(crate) fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<
 ///
 /// # Errors
 /// 400 for what is no YAML, or no object.
-pub(crate) fn applied(body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
+pub fn applied(body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
     let refused = |why: String| Failure::BadRequest(format!("error decoding YAML: {why}"));
     let read = to_json(body).map_err(|problem| refused(format!("{CONVERTING}{problem}")))?;
     let kind = match &read.value {
@@ -77,7 +77,7 @@ pub(crate) fn applied(body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
 ///
 /// # Errors
 /// 400 when the request is strict.
-pub(crate) fn applied_duplicates(duplicates: Vec<String>, validation: FieldValidation) -> Result<Vec<String>, Failure> {
+pub fn applied_duplicates(duplicates: Vec<String>, validation: FieldValidation) -> Result<Vec<String>, Failure> {
     match validation {
         FieldValidation::Ignore => Ok(Vec::new()),
         FieldValidation::Warn => Ok(duplicates),
