@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hanse_api::auth::authenticate::Authenticator;
-use hanse_api::auth::token_file::TokenTable;
 use hanse_api::server::api::Api;
+use hanse_api_authn::authenticate::Authenticator;
+use hanse_api_authn::token_file::TokenTable;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_raft::group::{Environment, Group};

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use hanse_api::auth::authenticate::Authenticator;
 use hanse_api::server::api::{Api, ApiConfig};
 use hanse_api::server::health::Check;
+use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_http::federation::Federation;
 use hanse_base::clock::Clock;

@@ -15,13 +15,13 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use http::HeaderMap;
 
-use crate::auth::user::User;
 use crate::context::annotations::Annotations;
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
 use crate::kinds::binding::Claim;
 use crate::kinds::conversion::Converter;
 use crate::kinds::view::View;
+use hanse_api_authn::user::User;
 use hanse_api_http::federation::Purpose;
 use hanse_api_http::query::Query;
 use hanse_api_http::request::ResourcePath;

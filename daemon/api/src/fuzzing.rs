@@ -5,9 +5,9 @@ use hanse_base::id::ClusterId;
 use hanse_store::key::{Key, Scope};
 
 use crate::admission::review::{ReviewVersion, Verdict};
-use crate::auth::token::Issuer;
 use crate::kinds::conversion;
 use crate::verbs::{delete_options, list};
+use hanse_api_authn::token::Issuer;
 use hanse_api_http::query::Query;
 use hanse_api_http::yaml;
 

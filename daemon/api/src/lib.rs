@@ -31,9 +31,6 @@
 //! limits       numbers
 //! ```
 
-pub mod config_file;
-
-pub mod auth;
 pub(crate) mod kinds;
 
 pub mod publication;

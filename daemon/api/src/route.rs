@@ -23,7 +23,6 @@ use hanse_store::state::{ROOT, State};
 
 use crate::access::rule::Action;
 use crate::admission::Admission;
-use crate::auth::user::User;
 use crate::context::Context;
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
@@ -40,6 +39,7 @@ use crate::route::registration::Write;
 use crate::verbs;
 use crate::verbs::call::Call;
 use crate::workspace;
+use hanse_api_authn::user::User;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::Proof;

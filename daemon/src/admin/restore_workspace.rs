@@ -338,9 +338,9 @@ mod tests {
     use std::time::Duration;
 
     use bytes::Bytes;
-    use hanse_api::auth::authenticate::Authenticator;
-    use hanse_api::auth::token_file::TokenTable;
     use hanse_api::server::api::{Api, ApiConfig};
+    use hanse_api_authn::authenticate::Authenticator;
+    use hanse_api_authn::token_file::TokenTable;
     use hanse_api_egress::HttpsEgress;
     use hanse_api_egress::address::AddressRules;
     use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};

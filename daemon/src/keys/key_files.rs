@@ -5,9 +5,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hanse_api::auth::authenticate::Authenticator;
-use hanse_api::auth::token::Issuer;
-use hanse_api::auth::token_file::TokenTable;
+use hanse_api_authn::authenticate::Authenticator;
+use hanse_api_authn::token::Issuer;
+use hanse_api_authn::token_file::TokenTable;
 use hanse_sync::identity::{Identity, peer_of_chain};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;

@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hanse_api::auth::token_file;
-use hanse_api::config_file::{self, FileError};
+use hanse_api_authn::config_file::{self, FileError};
+use hanse_api_authn::token_file;
 use hanse_base::random::{Random, SystemRandom};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,

@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use hanse_api::auth::authenticate::Authenticator;
-use hanse_api::auth::certificate::scoped;
-use hanse_api::auth::token::Issuer;
+use hanse_api_authn::authenticate::Authenticator;
+use hanse_api_authn::certificate::scoped;
+use hanse_api_authn::token::Issuer;
 use hanse_base::id::ClusterId;
 use hanse_controllers::settings::Signer;
 

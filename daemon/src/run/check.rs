@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hanse_api::auth::token_file;
+use hanse_api_authn::token_file;
 
 use super::{RunError, audit_log};
 use crate::config::Config;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Args;
-use hanse_api::auth::token_file;
+use hanse_api_authn::token_file;
 use hanse_base::id::{DaemonId, RegionName, is_segment};
 use hanse_sync::join::{JoinError, Target, call, root};
 use hanse_usage::quoted;

@@ -3,9 +3,9 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use hanse_api::auth::token::Issuer;
-use hanse_api::auth::token_file::TokenTable;
 use hanse_api::fuzzing;
+use hanse_api_authn::token::Issuer;
+use hanse_api_authn::token_file::TokenTable;
 use hanse_api_egress::address::Network;
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::{Carried, CarriedAnswer, Proof, Purpose, Secret};

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::access::role::{AGGREGATED, Binding};
 use crate::access::rule::{RBAC, Rule, TENANCY};
-use crate::auth::user::{AUTHENTICATED, KCP_ADMIN, MASTERS};
+use hanse_api_authn::user::{AUTHENTICATED, KCP_ADMIN, MASTERS};
 
 /// kcp's group that enters every logical cluster.
 pub(crate) const CLUSTER_ADMINS: &str = "system:kcp:logical-cluster-admin";

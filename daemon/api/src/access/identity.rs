@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use crate::auth::user::{AUTHENTICATED, SCOPES, User};
+use hanse_api_authn::user::{AUTHENTICATED, SCOPES, User};
 use hanse_api_http::lifecycle::{STAGES, Stage};
 
 /// Key of `extra`: further users, as JSON, whose rights the user has.

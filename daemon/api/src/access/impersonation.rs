@@ -6,7 +6,7 @@ use crate::access::decision::Rights;
 use crate::access::defaults::GLOBAL_GROUPS;
 use crate::access::identity::{ACCOUNT_PREFIX, confine};
 use crate::access::rule::Action;
-use crate::auth::user::{AUTHENTICATED, MASTERS, User};
+use hanse_api_authn::user::{AUTHENTICATED, MASTERS, User};
 use hanse_api_http::headers::IMPERSONATE;
 use hanse_api_http::query::{Plus, percent_decode};
 use hanse_api_http::status::{Failure, Subject};

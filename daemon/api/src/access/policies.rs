@@ -16,12 +16,12 @@ use serde_json::Value;
 
 use crate::access::decision::Rights;
 use crate::access::policy::{Entry, Policy, ROLE_BINDINGS, ROLES};
-use crate::auth::user::User;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::publication::copy;
 use crate::publication::excerpt::{DECIDING, excerpt, published, scope};
 use crate::publication::lag::Lags;
 use crate::publication::message::{PublicationError, Question, ask};
+use hanse_api_authn::user::User;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::status::Failure;

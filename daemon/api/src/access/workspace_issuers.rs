@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use crate::access::identity::{ORIGIN, confine};
 use crate::access::policies::{Freshness, Policies};
-use crate::auth::oidc::JwtAuthenticator;
-use crate::auth::user::{AUTHENTICATED, User};
 use crate::kinds::workspace_type::{AUTHENTICATIONS, type_of};
+use hanse_api_authn::oidc::JwtAuthenticator;
+use hanse_api_authn::user::{AUTHENTICATED, User};
 use hanse_api_egress::{Caller, Egress};
 use hanse_api_http::cache::Cache;
 

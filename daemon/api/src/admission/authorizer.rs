@@ -7,9 +7,9 @@ use hanse_cel::library::authorizer::{Authorizer, Decision, Question, Target};
 
 use crate::access::decision::Rights;
 use crate::access::rule::Action;
-use crate::auth::user::User;
 use crate::context::Context;
 use crate::context::services::Services;
+use hanse_api_authn::user::User;
 
 struct Asked {
     services: Arc<Services>,

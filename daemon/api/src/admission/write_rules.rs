@@ -9,9 +9,9 @@ use serde_json::{Map, Value};
 
 use crate::admission::kcp_rules;
 use crate::admission::reserved_keys::{IDLE_ANNOTATIONS, is_reserved};
-use crate::auth::user::User;
 use crate::context::Context;
 use crate::kinds::definitions::{DEFINITIONS, definition_of, is_definition};
+use hanse_api_authn::user::User;
 use hanse_api_http::status::{Cause, Failure, Subject};
 
 /// Where namespaces are stored.
@@ -221,7 +221,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::may_change_metadata;
-    use crate::auth::user::User;
+    use hanse_api_authn::user::User;
 
     fn may(group: &str, new: &Value, old: Option<&Value>) -> Result<(), String> {
         let user = User { name: "u".into(), uid: String::new(), groups: vec![group.into()], ..User::default() };

@@ -5,8 +5,8 @@
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-use crate::auth::user::User;
-use crate::config_file::{self, FileError};
+use hanse_api_authn::config_file::{self, FileError};
+use hanse_api_authn::user::User;
 use hanse_api_http::request::ResourcePath;
 
 /// A policy, checked.

@@ -10,14 +10,14 @@ use tokio::sync::watch;
 
 use crate::access::policies::Policies;
 use crate::access::workspace_issuers::WorkspaceIssuers;
-use crate::auth::authenticate::Authenticator;
-use crate::auth::token::Issuer;
-use crate::auth::user::User;
 use crate::context::metrics::Metrics;
 use crate::kinds::definitions::Definitions;
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
 use crate::publication::region_keys::RegionKeys;
+use hanse_api_authn::authenticate::Authenticator;
+use hanse_api_authn::token::Issuer;
+use hanse_api_authn::user::User;
 use hanse_api_egress::Egress;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};

@@ -18,12 +18,12 @@ use super::breakage;
 use super::changes::{Changes, Problem};
 use super::offer::{Offer, Resource};
 use crate::access::policies::Freshness;
-use crate::auth::user::User;
 use crate::context::services::Services;
 use crate::kinds::binding::{EXPORT_LABEL, hashed};
 use crate::kinds::stored_object::{parsed, set_label};
 use crate::publication::copy::Origin;
 use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+use hanse_api_authn::user::User;
 use hanse_api_http::status::Failure;
 
 /// Labels of a bound definition, which are read without parsing it.

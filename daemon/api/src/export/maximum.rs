@@ -7,8 +7,8 @@ use super::offer::Offer;
 use crate::access::decision::Rights;
 use crate::access::identity::Identity;
 use crate::access::rule::Action;
-use crate::auth::user::User;
 use crate::context::services::Services;
+use hanse_api_authn::user::User;
 use hanse_api_http::status::Failure;
 
 const PREFIX: &str = "apis.kcp.io:binding:";

@@ -7,10 +7,10 @@ use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_schema::metadata;
 use hanse_store::state::State;
 
-use crate::auth::token::PublicKeys;
 use crate::kinds::shard::{self, SHARDS};
 use crate::kinds::stored_object::parsed;
 use crate::publication::copy;
+use hanse_api_authn::token::PublicKeys;
 use hanse_api_http::cache::Cache;
 
 /// Annotation of a Shard.

@@ -16,7 +16,6 @@ use hanse_store::workspace::WORKSPACES;
 use crate::access::decision::{DENIED, Rights};
 use crate::access::impersonation;
 use crate::access::rule::Action;
-use crate::auth::user::User;
 use crate::context::services::Services;
 use crate::export::offer::Offer;
 use crate::export::{claims, definition, maximum};
@@ -29,6 +28,7 @@ use crate::kinds::definitions::Found;
 use crate::publication::excerpt;
 use crate::route::inactive;
 use crate::route::inquiry::Inquiry;
+use hanse_api_authn::user::User;
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use hanse_api_http::status::{Failure, Subject, qualified};
 

@@ -10,7 +10,6 @@ use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use hanse_tunnel::message::{CLUSTERS_MAX, Registered, Registration};
 use serde_json::{Value, json};
 
-use crate::auth::certificate::scoped;
 use crate::context::services::Services;
 use crate::kinds::shard;
 use crate::kinds::stored_object::draft;
@@ -19,6 +18,7 @@ use crate::publication::excerpt::{AGENTS, MOUNTS};
 use crate::route::agent;
 use crate::route::inquiry::Inquiry;
 use crate::workspace::new_id;
+use hanse_api_authn::certificate::scoped;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::{Proof, Purpose};

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::access::rule::Action;
-use crate::auth::token::account::confirm;
-use crate::auth::token::{Bearer, Refused};
-use crate::auth::user::User;
 use crate::context::services::Services;
 use crate::kinds::logical_cluster::MARKED_INACTIVE;
 use crate::publication::copy;
 use crate::publication::excerpt::SERVICE_ACCOUNTS;
 use crate::route::authorization::is_for_home;
 use crate::route::{agent, inactive};
+use hanse_api_authn::token::account::confirm;
+use hanse_api_authn::token::{Bearer, Refused};
+use hanse_api_authn::user::User;
 use hanse_api_http::federation::locate::{Located, locate, look};
 use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
 use hanse_api_http::request::{ClusterText, Request, RequestKind, Target};

@@ -21,11 +21,11 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::auth::certificate::KeyPossession;
 use crate::server::activity::Activity;
 use crate::server::api::{Api, Reserved};
 use crate::server::socket::Socket;
 use crate::server::tcp::Tcp;
+use hanse_api_authn::certificate::KeyPossession;
 use hanse_api_http::limits::{
     ACCEPT_PAUSE, CLOSING_PATIENCE, ConnectionLimits, HANDSHAKE_PATIENCE, HEADER_BYTES_MAX, HEADER_PATIENCE,
     HEADERS_MAX, KEEPALIVE, PING_INTERVAL, PING_PATIENCE, PULSE_INTERVAL, SHUTDOWN_PATIENCE, STREAM_BUFFER_BYTES_MAX,

@@ -6,9 +6,9 @@ use hanse_schema::metadata;
 use hanse_store::key::Key;
 use serde_json::Value;
 
-use crate::auth::token::{Grant, Reference};
 use crate::kinds::stored_object;
 use crate::verbs::call::Call;
+use hanse_api_authn::token::{Grant, Reference};
 use hanse_api_http::status::Failure;
 
 /// Fills a new object that is such a Secret. To be called when it has its name and uid, which the token is bound to.

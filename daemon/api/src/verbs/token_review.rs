@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::auth::authenticate::Holder;
-use crate::auth::token::Refused;
-use crate::auth::token::account::confirm;
-use crate::auth::user::User;
 use crate::verbs::call::Call;
+use hanse_api_authn::authenticate::Holder;
+use hanse_api_authn::token::Refused;
+use hanse_api_authn::token::account::confirm;
+use hanse_api_authn::user::User;
 use hanse_api_http::status::Failure;
 
 /// Whose token it is. One that is not known is an answer, not an error.

@@ -19,7 +19,6 @@ use serde_json::Value;
 
 use crate::admission::Operation;
 use crate::admission::write_rules::{self, AFTER_ADMISSION};
-use crate::auth::user::User;
 use crate::export;
 use crate::kinds::definitions::Settled;
 use crate::kinds::stored_object;
@@ -28,6 +27,7 @@ use crate::verbs::body::agree_on_namespace;
 use crate::verbs::call::Call;
 use crate::verbs::delete_options::DeleteOptions;
 use crate::verbs::managed_fields::Manager;
+use hanse_api_authn::user::User;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
 

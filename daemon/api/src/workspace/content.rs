@@ -18,13 +18,13 @@ use super::types::Inherited;
 use crate::access::identity::global_name;
 use crate::access::rule::RBAC;
 use crate::admission::reserved_keys::is_reserved;
-use crate::auth::user::User;
 use crate::kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};
 use crate::kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use crate::kinds::workspace_type::TYPE_CLUSTER;
 use crate::mount::object as mount;
 use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 use crate::verbs::namespace_defaults::{Beginning, Plain, quoted};
+use hanse_api_authn::user::User;
 use hanse_api_http::lifecycle::STAGES;
 use hanse_api_http::status::Failure;
 
@@ -292,7 +292,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{NewCluster, first_objects, of_row, ready, root_objects};
-    use crate::auth::user::User;
+    use hanse_api_authn::user::User;
 
     #[test]
     fn root_begins_with_its_cluster_its_namespaces_and_their_accounts() {

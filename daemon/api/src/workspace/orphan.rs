@@ -8,8 +8,8 @@ use hanse_store::state::State;
 
 use crate::access::decision::Rights;
 use crate::access::rule::{Action, TENANCY};
-use crate::auth::user::User;
 use crate::context::services::Services;
+use hanse_api_authn::user::User;
 use hanse_api_http::federation::locate::Located;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::status::{Failure, Subject};

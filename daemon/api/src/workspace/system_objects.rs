@@ -22,7 +22,6 @@ use hanse_store::workspace::WORKSPACES;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::auth::token::Issuer;
 use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::kinds::reference;
 use crate::kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
@@ -31,6 +30,7 @@ use crate::kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
 use crate::publication::copy;
 use crate::publication::excerpt::scope;
 use crate::publication::region_keys::KEYS_ANNOTATION;
+use hanse_api_authn::token::Issuer;
 use hanse_api_http::federation::locate::root;
 
 /// Between two steps, so that a burst of creations takes few writes of their count.

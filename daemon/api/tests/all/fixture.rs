@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use hanse_api::auth::authenticate::Authenticator;
-use hanse_api::auth::token::Issuer;
-use hanse_api::auth::token_file::TokenTable;
 use hanse_api::export::reconciler::Reconciler;
 use hanse_api::server::api::{Api, ApiConfig};
 use hanse_api::workspace::content::root_objects;
+use hanse_api_authn::authenticate::Authenticator;
+use hanse_api_authn::token::Issuer;
+use hanse_api_authn::token_file::TokenTable;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_egress::address::AddressRules;
 use hanse_api_http::body::Answer;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hanse_api::auth::token::Issuer;
+use hanse_api_authn::token::Issuer;
 use hanse_store::history::HistoryLimits;
 
 use crate::fixture::{ISSUER, regions_signing, synchronize};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use hanse_api::auth::token_webhook::TokenWebhook;
+use hanse_api_authn::token_webhook::TokenWebhook;
 use hanse_api_egress::Caller;
 use hanse_api_egress::endpoint::Endpoint;
 use serde_json::{Value, json};

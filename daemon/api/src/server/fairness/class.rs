@@ -2,9 +2,9 @@
 
 use hanse_base::id::ClusterId;
 
-use crate::auth::user::{SCOPES, User};
 use crate::route::authorization::Place;
 use crate::route::inquiry::Inquiry;
+use hanse_api_authn::user::{SCOPES, User};
 use hanse_api_http::federation::Purpose;
 use hanse_api_http::request::{RequestKind, Verb};
 

@@ -5,7 +5,7 @@ use hanse_base::id::ClusterId;
 
 use super::class::Level;
 use super::*;
-use crate::auth::user::User;
+use hanse_api_authn::user::User;
 use hanse_api_http::body::Body;
 
 fn fairness(shares: &str) -> Fairness {

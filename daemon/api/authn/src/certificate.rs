@@ -15,8 +15,8 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate, X509Name};
 
-use crate::auth::external;
-use crate::auth::user::User;
+use crate::external;
+use crate::user::User;
 
 /// The certificate chain of a connection, with the result of its verification after the handshake.
 #[derive(Debug, Clone)]
@@ -67,14 +67,14 @@ fn validity(chain: &[Vec<u8>]) -> Range<u64> {
 
 /// The listener's verifier: asks for a certificate, accepts any chain, and checks that the client holds the key.
 #[derive(Debug)]
-pub(crate) struct KeyPossession {
+pub struct KeyPossession {
     authorities: Arc<dyn ClientCertVerifier>,
     /// Some clients show a certificate only if the server names its issuer.
     issuers: Vec<DistinguishedName>,
 }
 
 impl KeyPossession {
-    pub(crate) fn new(authorities: Arc<dyn ClientCertVerifier>) -> Self {
+    pub fn new(authorities: Arc<dyn ClientCertVerifier>) -> Self {
         let issuers = [authorities.root_hint_subjects(), &[scoped::issuer_name().into()]].concat();
         Self { authorities, issuers }
     }

@@ -48,9 +48,9 @@ pub(crate) struct Private {
 
 /// One object, and not a later one of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Reference {
-    pub(crate) name: String,
-    pub(crate) uid: String,
+pub struct Reference {
+    pub name: String,
+    pub uid: String,
 }
 
 /// RFC 7519 has one audience as a text and many as a list.

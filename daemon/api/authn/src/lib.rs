@@ -11,3 +11,5 @@ pub mod token;
 pub mod token_file;
 pub mod token_webhook;
 pub mod user;
+
+pub mod config_file;

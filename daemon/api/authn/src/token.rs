@@ -13,10 +13,10 @@
 //!
 //! Reading order: `claims`, `signer`, `keys`, [`Issuer`], `secret`, `holder`, `page`.
 
-pub(crate) mod account;
+pub mod account;
 mod claims;
 mod keys;
-pub(crate) mod page;
+pub mod page;
 mod signer;
 
 use std::collections::BTreeMap;
@@ -27,15 +27,15 @@ use arc_swap::ArcSwap;
 use hanse_base::id::ClusterId;
 use tokio::sync::watch;
 
-use crate::auth::jws::{Compact, TOKEN_BYTES_MAX};
-use crate::auth::user::User;
 use crate::config_file::FileError;
+use crate::jws::{Compact, TOKEN_BYTES_MAX};
+use crate::user::User;
 use hanse_api_http::status::Failure;
 
-pub(crate) use claims::Reference;
+pub use claims::Reference;
 use claims::{Audiences, Claims, Private};
 use keys::Keys;
-pub(crate) use keys::PublicKeys;
+pub use keys::PublicKeys;
 pub use signer::KeyRefused;
 use signer::Signer;
 
@@ -51,23 +51,23 @@ pub struct Issuer {
 pub(crate) type HomeKeys<'a> = &'a (dyn Fn(&ClusterId) -> Option<Arc<PublicKeys>> + Send + Sync);
 
 /// What a new token is to say.
-pub(crate) struct Grant<'a> {
-    pub(crate) cluster: &'a ClusterId,
-    pub(crate) namespace: &'a str,
-    pub(crate) account: Reference,
-    pub(crate) secret: Option<Reference>,
-    pub(crate) audiences: Vec<String>,
+pub struct Grant<'a> {
+    pub cluster: &'a ClusterId,
+    pub namespace: &'a str,
+    pub account: Reference,
+    pub secret: Option<Reference>,
+    pub audiences: Vec<String>,
     /// Chosen at random.
-    pub(crate) id: String,
+    pub id: String,
     /// Seconds since the epoch.
-    pub(crate) issued: u64,
+    pub issued: u64,
     /// How long it is good; `None` for one that ends with its Secret and not before.
-    pub(crate) seconds: Option<u64>,
+    pub seconds: Option<u64>,
 }
 
 /// Why a token is refused, in upstream's words. Tells nothing of the token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refused {
+pub enum Refused {
     #[error("invalid bearer token")]
     Unknown,
     #[error("oidc: {0}")]
@@ -104,7 +104,7 @@ pub struct Bearer {
     claims: Arc<Claims>,
     cluster: ClusterId,
     /// The audiences that it shares with whom it was shown to.
-    pub(crate) audiences: Vec<String>,
+    pub audiences: Vec<String>,
 }
 
 impl Issuer {
@@ -134,7 +134,7 @@ impl Issuer {
         self.published.subscribe()
     }
 
-    pub(crate) fn public_keys(&self) -> Arc<PublicKeys> {
+    pub fn public_keys(&self) -> Arc<PublicKeys> {
         Arc::clone(&self.keys.load().public)
     }
 
@@ -145,7 +145,7 @@ impl Issuer {
     }
 
     /// The audience of the API itself: what a token is for when nobody says it.
-    pub(crate) fn audience(&self) -> &str {
+    pub fn audience(&self) -> &str {
         &self.name
     }
 
@@ -153,7 +153,7 @@ impl Issuer {
     ///
     /// # Errors
     /// 413 for one that fits into no header, 500 when the system has no randomness.
-    pub(crate) fn sign(&self, grant: Grant<'_>) -> Result<String, Failure> {
+    pub fn sign(&self, grant: Grant<'_>) -> Result<String, Failure> {
         let claims = Claims {
             issuer: self.name.clone(),
             subject: user_name(grant.namespace, &grant.account.name),
@@ -181,12 +181,12 @@ impl Issuer {
 
     /// A payload with a good signature, whatever it says.
     #[cfg(feature = "fuzzing")]
-    pub(crate) fn sign_payload(&self, payload: &[u8]) -> Option<String> {
+    pub fn sign_payload(&self, payload: &[u8]) -> Option<String> {
         self.keys.load().signing.sign(payload)
     }
 
     /// Whether a text says that it is a token of this issuer, which is not to be believed.
-    pub(crate) fn is_named_by(&self, token: &str) -> bool {
+    pub fn is_named_by(&self, token: &str) -> bool {
         Compact::new(token).and_then(|token| token.issuer()).is_some_and(|issuer| issuer == self.name)
     }
 
@@ -194,7 +194,7 @@ impl Issuer {
     ///
     /// # Errors
     /// See [`Refused`].
-    pub(crate) fn verify(
+    pub fn verify(
         &self,
         token: &str,
         wanted: &[String],
@@ -246,18 +246,18 @@ fn check_time(claims: &Claims, now_ms: u64) -> Result<(), Refused> {
 
 impl Bearer {
     /// The logical cluster that the token is good in.
-    pub(crate) fn cluster(&self) -> &ClusterId {
+    pub fn cluster(&self) -> &ClusterId {
         &self.cluster
     }
 
     /// `<namespace>/<name>` and the uid of its account, unless the token is also bound to a Secret.
-    pub(crate) fn unbound_account(&self) -> Option<(String, &str)> {
+    pub fn unbound_account(&self) -> Option<(String, &str)> {
         let Private { namespace, account, secret, .. } = &self.claims.private;
         secret.is_none().then(|| (format!("{namespace}/{}", account.name), &*account.uid))
     }
 
     /// The account, as a user.
-    pub(crate) fn user(&self) -> User {
+    pub fn user(&self) -> User {
         let Private { cluster, namespace, account, .. } = &self.claims.private;
         let mut extra = BTreeMap::from([(CLUSTER_KEY.to_owned(), vec![cluster.clone()])]);
         if !self.claims.id.is_empty() {

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::key::Key;
 use super::spec;
-use crate::auth::external::WAITING_MAX;
-use crate::auth::jws::Compact;
+use crate::external::WAITING_MAX;
+use crate::jws::Compact;
 use hanse_api_egress::Caller;
 use hanse_api_egress::endpoint::Endpoint;
 

@@ -3,7 +3,7 @@
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
-use crate::auth::jws::{Head, decoded};
+use crate::jws::{Head, decoded};
 
 pub(super) struct Key {
     id: Option<String>,

@@ -10,9 +10,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::auth::external::{self, Answers, WAITING_MAX};
-use crate::auth::token::Refused;
-use crate::auth::user::User;
+use crate::external::{self, Answers, WAITING_MAX};
+use crate::token::Refused;
+use crate::user::User;
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_egress::{Caller, Fault};
 

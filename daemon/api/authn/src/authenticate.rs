@@ -8,12 +8,12 @@ use hanse_base::id::{ClusterId, GroupId};
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
 
-use crate::auth::certificate::{self, ClientCertificate, Verified, scoped};
-use crate::auth::oidc::AuthenticationConfiguration;
-use crate::auth::token::{Bearer, Issuer, PublicKeys, Refused};
-use crate::auth::token_file::TokenTable;
-use crate::auth::token_webhook::TokenWebhook;
-use crate::auth::user::User;
+use crate::certificate::{self, ClientCertificate, Verified, scoped};
+use crate::oidc::AuthenticationConfiguration;
+use crate::token::{Bearer, Issuer, PublicKeys, Refused};
+use crate::token_file::TokenTable;
+use crate::token_webhook::TokenWebhook;
+use crate::user::User;
 use hanse_api_http::federation::{Proof, Secret};
 use hanse_api_http::status::Failure;
 
@@ -73,12 +73,12 @@ impl Authenticator {
         Self { believed: Some(regions), ..self }
     }
 
-    pub(crate) fn believes(&self, region: &GroupId) -> bool {
+    pub fn believes(&self, region: &GroupId) -> bool {
         self.believed.as_ref().is_none_or(|believed| believed.contains(region))
     }
 
     /// Also accepts what the home of a logical cluster has signed for it.
-    pub(crate) fn with_home_keys(self, of_home: Box<KeyLookup>) -> Self {
+    pub fn with_home_keys(self, of_home: Box<KeyLookup>) -> Self {
         Self { of_home, ..self }
     }
 
@@ -140,7 +140,7 @@ impl Authenticator {
     }
 
     /// Verifies the chain that a client showed in its handshake. `None` when it showed none.
-    pub(crate) fn certificate(&self, chain: Vec<Vec<u8>>, now_ms: u64) -> Option<ClientCertificate> {
+    pub fn certificate(&self, chain: Vec<Vec<u8>>, now_ms: u64) -> Option<ClientCertificate> {
         (!chain.is_empty()).then(|| ClientCertificate { verified: self.verify(&chain, now_ms), chain: Arc::new(chain) })
     }
 
@@ -157,7 +157,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// Why it is nobody's.
-    pub(crate) async fn holder_of(
+    pub async fn holder_of(
         &self,
         token: &str,
         wanted: Option<&[String]>,
@@ -187,7 +187,7 @@ impl Authenticator {
     }
 
     /// Whether a request without credentials may go on to authorization.
-    pub(crate) fn admits_anonymous(&self, path: &str) -> bool {
+    pub fn admits_anonymous(&self, path: &str) -> bool {
         self.configuration.load().as_ref().is_none_or(|configuration| configuration.admits_anonymous(path))
     }
 

@@ -18,8 +18,8 @@ use yasna::models::{GeneralizedTime, ObjectIdentifier, UTCTime};
 use yasna::{Tag, construct_der};
 
 use super::{Verified, user_of, validity};
-use crate::auth::token::{HomeKeys, Issuer};
-use crate::auth::user::{MASTERS, SCOPES};
+use crate::token::{HomeKeys, Issuer};
+use crate::user::{MASTERS, SCOPES};
 
 /// A certificate, PEM, with the subject and the key of a signing request, PEM. Nothing else of the request is copied.
 ///
@@ -61,7 +61,7 @@ pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Rang
 }
 
 /// The hash of the key of a signing request, PEM, whose subject is this name and nothing else.
-pub(crate) fn requested_key(request: &[u8], name: &str) -> Option<String> {
+pub fn requested_key(request: &[u8], name: &str) -> Option<String> {
     let (_, pem) = parse_x509_pem(request).ok()?;
     let info = X509CertificationRequest::from_der(&pem.contents).ok()?.1.certification_request_info;
     let is_named = info.subject.iter_attributes().count() == 1 && user_of(&info.subject)?.name == name;
@@ -69,17 +69,12 @@ pub(crate) fn requested_key(request: &[u8], name: &str) -> Option<String> {
 }
 
 /// The hash of the key of a chain's leaf.
-pub(crate) fn certified_key(chain: &[Vec<u8>]) -> Option<String> {
+pub fn certified_key(chain: &[Vec<u8>]) -> Option<String> {
     Some(format!("{:x}", Sha256::digest(X509Certificate::from_der(chain.first()?).ok()?.1.public_key().raw)))
 }
 
 /// The user of a certificate of [`issue`], scoped to its logical cluster.
-pub(in crate::auth) fn verify(
-    issuer: &Issuer,
-    chain: &[Vec<u8>],
-    now_ms: u64,
-    of_home: HomeKeys<'_>,
-) -> Option<Verified> {
+pub(crate) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64, of_home: HomeKeys<'_>) -> Option<Verified> {
     let der = chain.first()?;
     // The handshake proves the key only of a certificate that rustls can parse.
     ParsedCertificate::try_from(&der.as_slice().into()).ok()?;

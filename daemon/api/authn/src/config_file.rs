@@ -9,7 +9,7 @@ use hanse_api_http::yaml;
 /// Why a file cannot be used, and what to write instead. Never shows a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct FileError(pub(crate) String);
+pub struct FileError(pub String);
 
 /// Decodes UTF-8 or UTF-16, with or without a byte-order mark. Every line of the result ends with a line feed alone.
 ///
@@ -36,7 +36,7 @@ pub fn text(bytes: &[u8]) -> Result<String, FileError> {
 }
 
 /// Reads a YAML or JSON document of a kind, without its `apiVersion` and `kind`. An error names the path of the field.
-pub(crate) fn document<T: DeserializeOwned>(text: &str, kind: &str, versions: &[&str]) -> Result<T, FileError> {
+pub fn document<T: DeserializeOwned>(text: &str, kind: &str, versions: &[&str]) -> Result<T, FileError> {
     let read = yaml::to_json(text.as_bytes()).map_err(|problem| FileError(problem.to_string()))?;
     if let Some(complaint) = read.complaint() {
         return Err(FileError(complaint));

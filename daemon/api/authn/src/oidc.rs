@@ -15,10 +15,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::auth::external::Answers;
-use crate::auth::jws::Compact;
-use crate::auth::user::User;
 use crate::config_file::{self, FileError};
+use crate::external::Answers;
+use crate::jws::Compact;
+use crate::user::User;
 use hanse_api_egress::Caller;
 use key_set::KeySet;
 use mapping::Mapping;
@@ -50,7 +50,7 @@ impl AuthenticationConfiguration {
 }
 
 /// Verifies the tokens of a list of issuers, wherever that list comes from. Calls an issuer when it first needs its keys.
-pub(crate) struct JwtAuthenticator {
+pub struct JwtAuthenticator {
     issuers: Vec<JwtIssuer>,
     verified: Answers<Arc<User>>,
 }
@@ -62,7 +62,7 @@ struct JwtIssuer {
 }
 
 impl JwtAuthenticator {
-    pub(crate) fn new(entries: Vec<spec::Jwt>, own_issuer: &str, caller: &Caller) -> Result<Self, String> {
+    pub fn new(entries: Vec<spec::Jwt>, own_issuer: &str, caller: &Caller) -> Result<Self, String> {
         if entries.len() > ISSUERS_MAX {
             return Err(format!("jwt: write at most {ISSUERS_MAX} issuers"));
         }
@@ -88,7 +88,7 @@ impl JwtAuthenticator {
     }
 
     /// The token's user, or why it is refused. `None` when it names none of these issuers.
-    pub(crate) async fn user(&self, token: &str, now_ms: u64) -> Option<Result<Arc<User>, String>> {
+    pub async fn user(&self, token: &str, now_ms: u64) -> Option<Result<Arc<User>, String>> {
         if let Some(user) = self.verified.get(token, now_ms) {
             return Some(Ok(user));
         }

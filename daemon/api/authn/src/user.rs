@@ -22,14 +22,14 @@ pub const MASTERS: &str = "system:masters";
 /// kcp's administrators: everything but what is reserved to [`MASTERS`].
 pub const KCP_ADMIN: &str = "system:kcp:admin";
 /// Everybody who has shown valid credentials.
-pub(crate) const AUTHENTICATED: &str = "system:authenticated";
+pub const AUTHENTICATED: &str = "system:authenticated";
 /// Key of `extra`: the logical clusters in which the user counts. Elsewhere he is nobody.
-pub(crate) const SCOPES: &str = "authentication.kcp.io/scopes";
+pub const SCOPES: &str = "authentication.kcp.io/scopes";
 
 impl User {
     /// The user of a request without credentials.
     #[must_use]
-    pub fn anonymous() -> Self {
+    pub(crate) fn anonymous() -> Self {
         Self {
             name: "system:anonymous".to_owned(),
             uid: String::new(),
@@ -39,7 +39,7 @@ impl User {
     }
 
     /// Whom admission sees when an operator restores a workspace. It has no rights.
-    pub(crate) fn restorer() -> Self {
+    pub fn restorer() -> Self {
         Self { name: "system:hanse:restore".to_owned(), ..Self::default() }
     }
 
@@ -50,28 +50,28 @@ impl User {
     }
 
     /// Whether the user is in [`MASTERS`], without a scope.
-    pub(crate) fn is_master(&self) -> bool {
+    pub fn is_master(&self) -> bool {
         self.is_in(MASTERS) && !self.extra.contains_key(SCOPES)
     }
 
     /// Whether the user may do everything in all logical clusters.
-    pub(crate) fn is_administrator(&self) -> bool {
+    pub fn is_administrator(&self) -> bool {
         (self.is_in(MASTERS) || self.is_in(KCP_ADMIN)) && !self.extra.contains_key(SCOPES)
     }
 
     /// The values of a key of `extra`.
-    pub(crate) fn extra(&self, key: &str) -> &[String] {
+    pub fn extra(&self, key: &str) -> &[String] {
         self.extra.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// A service account of whichever logical cluster is asked.
-    pub(crate) fn account(namespace: &str, name: &str) -> Self {
+    pub fn account(namespace: &str, name: &str) -> Self {
         let groups = ["system:serviceaccounts".to_owned(), format!("system:serviceaccounts:{namespace}")];
         Self::authenticated(&format!("system:serviceaccount:{namespace}:{name}"), "", groups.into_iter())
     }
 
     /// Reads a `UserInfo`, a warrant or the spec of a review: they differ in the field that has the name.
-    pub(crate) fn from_json(user: &Value, name: &str) -> Self {
+    pub fn from_json(user: &Value, name: &str) -> Self {
         let text = |field: &str| user[field].as_str().unwrap_or_default().to_owned();
         let texts =
             |list: &Value| list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect();
@@ -80,7 +80,7 @@ impl User {
     }
 
     /// As Kubernetes' `UserInfo`.
-    pub(crate) fn to_json(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         let mut info = Map::new();
         if !self.name.is_empty() {
             info.insert("username".to_owned(), Value::from(self.name.as_str()));
@@ -97,7 +97,7 @@ impl User {
         Value::Object(info)
     }
 
-    pub(crate) fn authenticated(name: &str, uid: &str, groups: impl Iterator<Item = String>) -> Self {
+    pub fn authenticated(name: &str, uid: &str, groups: impl Iterator<Item = String>) -> Self {
         let mut groups: Vec<String> = groups.filter(|group| !group.is_empty() && group != AUTHENTICATED).collect();
         groups.push(AUTHENTICATED.to_owned());
         Self { name: name.to_owned(), uid: uid.to_owned(), groups, extra: BTreeMap::new() }

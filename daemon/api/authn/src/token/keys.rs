@@ -11,8 +11,8 @@ use sha2::{Digest, Sha256};
 use super::Refused;
 use super::claims::Claims;
 use super::signer::{PublicKey, Signer};
-use crate::auth::jws::Compact;
 use crate::config_file::FileError;
+use crate::jws::Compact;
 use hanse_api_http::cache::Cache;
 
 /// One content of the key file.
@@ -22,7 +22,7 @@ pub(crate) struct Keys {
 }
 
 /// The keys that verify what one region signs.
-pub(crate) struct PublicKeys {
+pub struct PublicKeys {
     keys: Vec<PublicKey>,
     /// The claims of tokens with a good signature, by the token's hash. It ends with these keys, so a removed key leaves nothing.
     verified: Cache<[u8; 32], Arc<Claims>>,
@@ -54,13 +54,13 @@ impl PublicKeys {
     }
 
     /// Reads [`PublicKeys::text`]. What is no key verifies nothing.
-    pub(crate) fn parse(text: &str) -> Arc<Self> {
+    pub fn parse(text: &str) -> Arc<Self> {
         let points = text.split(',').take(KEYS_MAX).filter_map(|point| URL_SAFE_NO_PAD.decode(point).ok());
         Self::new(points.map(PublicKey::new).collect())
     }
 
     /// The form in which a region publishes them.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         self.all().map(|key| URL_SAFE_NO_PAD.encode(&key.point)).collect::<Vec<_>>().join(",")
     }
 

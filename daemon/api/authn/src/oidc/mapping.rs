@@ -14,9 +14,9 @@ use hanse_cel::value::shape::Shape;
 use serde_json::{Value, json};
 
 use super::spec;
-use crate::auth::external;
-use crate::auth::token::CREDENTIAL_KEY;
-use crate::auth::user::User;
+use crate::external;
+use crate::token::CREDENTIAL_KEY;
+use crate::user::User;
 
 pub(super) struct Mapping {
     claim_rules: Vec<Rule>,

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use sha2::{Digest, Sha256};
 
-use crate::auth::user::User;
+use crate::user::User;
 use hanse_api_http::cache::Cache;
 
 /// An authenticated user, without the groups that only the server may give.

@@ -14,7 +14,7 @@ use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::request::OpenIdPath;
 
 /// The page. `url` is where clients of this region find the logical cluster, or the host.
-pub(crate) fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Answer {
+pub fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Answer {
     let mut seen = BTreeSet::new();
     let distinct = keys.iter().flat_map(|keys| keys.all()).filter(|key| seen.insert(&key.id));
     let (media_type, content) = match path {

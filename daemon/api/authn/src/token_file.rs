@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use ring::digest::SHA256;
 
-use crate::auth::external;
-use crate::auth::user::User;
 use crate::config_file::{self, FileError};
+use crate::external;
+use crate::user::User;
 
 /// The token file's content. Only hashes are kept and compared, so the time of a look-up reveals nothing of a token.
 #[derive(Default)]

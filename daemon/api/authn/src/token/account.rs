@@ -20,11 +20,7 @@ use hanse_api_http::status::Failure;
 ///
 /// # Errors
 /// 503: that state cannot be had.
-pub(crate) async fn confirm(
-    home: &Arc<dyn Home>,
-    bearer: &Bearer,
-    now_ms: u64,
-) -> Result<Result<(), Refused>, Failure> {
+pub async fn confirm(home: &Arc<dyn Home>, bearer: &Bearer, now_ms: u64) -> Result<Result<(), Refused>, Failure> {
     if check(&home.view(), bearer, now_ms).is_ok() {
         return Ok(Ok(()));
     }

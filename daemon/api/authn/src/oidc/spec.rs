@@ -28,7 +28,7 @@ pub(crate) struct AnonymousCondition {
 /// One issuer, and how its tokens become users.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
-pub(crate) struct Jwt {
+pub struct Jwt {
     pub(super) issuer: Issuer,
     pub(super) claim_validation_rules: Vec<ClaimRule>,
     pub(super) claim_mappings: ClaimMappings,
