@@ -18,14 +18,14 @@ use http::HeaderMap;
 use crate::context::annotations::Annotations;
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
-use crate::kinds::binding::Claim;
-use crate::kinds::conversion::Converter;
-use crate::kinds::view::View;
 use hanse_api_authn::user::User;
 use hanse_api_http::federation::Purpose;
 use hanse_api_http::query::Query;
 use hanse_api_http::request::ResourcePath;
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_kinds::binding::Claim;
+use hanse_api_kinds::conversion::Converter;
+use hanse_api_kinds::view::View;
 
 /// A request, understood and permitted, at the right place.
 pub(crate) struct Context<'a> {

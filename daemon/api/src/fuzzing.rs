@@ -5,11 +5,11 @@ use hanse_base::id::ClusterId;
 use hanse_store::key::{Key, Scope};
 
 use crate::admission::review::{ReviewVersion, Verdict};
-use crate::kinds::conversion;
 use crate::verbs::{delete_options, list};
 use hanse_api_authn::token::Issuer;
 use hanse_api_http::query::Query;
 use hanse_api_http::yaml;
+use hanse_api_kinds::conversion;
 
 /// A body in YAML: what is read is written and read as the same.
 pub fn yaml(body: &[u8]) -> bool {

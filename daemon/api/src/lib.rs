@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-pub(crate) mod kinds;
-
 pub mod publication;
 
 pub mod access;

@@ -27,11 +27,6 @@ use crate::context::Context;
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
 use crate::export::maximum;
-use crate::kinds::binding::{Claim, definition_by_identity};
-use crate::kinds::conversion::Converter;
-use crate::kinds::definitions::Found;
-use crate::kinds::view::View;
-use crate::kinds::{flow_control, shard};
 use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
 use crate::route::provider::Opened;
@@ -47,6 +42,11 @@ use hanse_api_http::federation::locate::Located;
 use hanse_api_http::request::{ADMIN_CLUSTER, AgentVerb, Request, RequestKind, ResourcePath, Verb};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::{Failure, Subject, qualified};
+use hanse_api_kinds::binding::{Claim, definition_by_identity};
+use hanse_api_kinds::conversion::Converter;
+use hanse_api_kinds::definitions::Found;
+use hanse_api_kinds::view::View;
+use hanse_api_kinds::{flow_control, shard};
 
 /// Answers a request that is permitted.
 ///

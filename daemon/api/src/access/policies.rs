@@ -16,7 +16,6 @@ use serde_json::Value;
 
 use crate::access::decision::Rights;
 use crate::access::policy::{Entry, Policy, ROLE_BINDINGS, ROLES};
-use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
 use crate::publication::copy;
 use crate::publication::excerpt::{DECIDING, excerpt, published, scope};
 use crate::publication::lag::Lags;
@@ -25,6 +24,7 @@ use hanse_api_authn::user::User;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 
 /// Logical clusters whose policies are kept parsed. Above it those that were not used lately are parsed again when they are.
 const POLICIES_CACHED: usize = 8_192;

@@ -10,11 +10,11 @@ use serde_json::Value;
 
 use crate::access::identity::{ORIGIN, confine};
 use crate::access::policies::{Freshness, Policies};
-use crate::kinds::workspace_type::{AUTHENTICATIONS, type_of};
 use hanse_api_authn::oidc::JwtAuthenticator;
 use hanse_api_authn::user::{AUTHENTICATED, User};
 use hanse_api_egress::{Caller, Egress};
 use hanse_api_http::cache::Cache;
+use hanse_api_kinds::workspace_type::{AUTHENTICATIONS, type_of};
 
 /// Configurations that are kept compiled, with their issuers' keys. Above it those that were not used lately are compiled again.
 const CONFIGURATIONS_CACHED: usize = 1_024;

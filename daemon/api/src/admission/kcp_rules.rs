@@ -12,11 +12,11 @@ use serde_json::Value;
 use crate::access::identity::lifecycle_of;
 use crate::access::rule::TENANCY;
 use crate::context::Context;
-use crate::kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX, pending, wants_inactive};
-use crate::kinds::shard::{self, CORDON};
-use crate::kinds::workspace_type;
 use hanse_api_http::lifecycle::STAGES;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX, pending, wants_inactive};
+use hanse_api_kinds::shard::{self, CORDON};
+use hanse_api_kinds::workspace_type;
 
 /// Checks a write. `old` is null for a creation.
 ///

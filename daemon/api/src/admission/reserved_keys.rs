@@ -5,8 +5,8 @@
 
 use hanse_schema::export::conversion::PRESERVED;
 
-use crate::kinds::logical_cluster::BYTES_MAX;
 use hanse_api_authn::user::User;
+use hanse_api_kinds::logical_cluster::BYTES_MAX;
 
 /// Whether the user must leave a label or an annotation as it is. `system:masters` is not asked.
 pub(crate) fn is_reserved(user: &User, key: &str) -> bool {

@@ -12,8 +12,8 @@ use serde_json::Value;
 use crate::admission::attributes::{Attributes, Operation};
 use crate::admission::review::Shown;
 use crate::context::Context;
-use crate::kinds::scale;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::scale;
 
 /// An object as the kind shows it, which is the request's own or one of its equivalents.
 ///

@@ -11,7 +11,6 @@ use tokio::sync::watch;
 use crate::access::policies::Policies;
 use crate::access::workspace_issuers::WorkspaceIssuers;
 use crate::context::metrics::Metrics;
-use crate::kinds::definitions::Definitions;
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
 use crate::publication::region_keys::RegionKeys;
@@ -22,6 +21,7 @@ use hanse_api_egress::Egress;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::definitions::Definitions;
 
 /// One for each daemon.
 pub(crate) struct Services {

@@ -13,11 +13,11 @@ use super::changes::{Changes, listed};
 use super::offer::{Offer, provider};
 use super::{binding, claims, definition, system};
 use crate::context::Context;
-use crate::kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};
-use crate::kinds::reference::as_pinned;
-use crate::kinds::workspace_type::{EXTENDED_MAX, type_of};
 use hanse_api_http::lifecycle::INITIALIZING;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};
+use hanse_api_kinds::reference::as_pinned;
+use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
 
 /// The initializer of a workspace whose default bindings are not all bound.
 pub(crate) const INITIALIZER: &str = "system:apibindings";

@@ -10,11 +10,11 @@ use serde_json::{Map, Value, json};
 
 use super::changes::{Changes, listed, owned_by};
 use super::offer::Offer;
-use crate::kinds::binding::{EXPORT_LABEL, hashed};
-use crate::kinds::stored_object::{parsed, set_label};
-use crate::kinds::{reference, shard};
 use hanse_api_http::request::EXPORT_SERVICE;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::binding::{EXPORT_LABEL, hashed};
+use hanse_api_kinds::stored_object::{parsed, set_label};
+use hanse_api_kinds::{reference, shard};
 
 pub(super) const SLICES: &str = "apiexportendpointslices.apis.kcp.io";
 pub(super) const PARTITIONS: &str = "partitions.topology.kcp.io";

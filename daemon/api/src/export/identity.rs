@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::changes::Changes;
 use super::offer::Offer;
 use super::{claims, definition, endpoints};
-use crate::kinds::binding::identity_hash;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::binding::identity_hash;
 
 /// The namespace of the Secrets that the server makes.
 const NAMESPACE: &str = "kcp-system";

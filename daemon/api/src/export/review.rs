@@ -9,8 +9,8 @@ use super::offer::Offer;
 use crate::access::decision::Rights;
 use crate::access::rule::Action;
 use crate::context::Context;
-use crate::kinds::binding::{Binding, Claim, claimed_storage};
 use hanse_api_http::status::{Failure, qualified};
+use hanse_api_kinds::binding::{Binding, Claim, claimed_storage};
 
 /// Whether the export opens the `resourceAttributes` of a review to the user. A claim counts whatever its selector.
 ///

@@ -12,8 +12,8 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
 use serde::Deserialize;
 
-use crate::kinds::binding::hashed;
 use crate::publication::excerpt::{self, CONVERSIONS, DECIDING, SCHEMAS};
+use hanse_api_kinds::binding::hashed;
 
 const CURSORS: &str = "published/cursors";
 const LEFT_OUT: &str = "left-out";

@@ -10,10 +10,10 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
-use crate::kinds::logical_cluster::LOGICAL_CLUSTERS;
-use crate::kinds::reference::PINNED;
-use crate::kinds::shard::{REPRESENTATION, SHARDS};
-use crate::kinds::workspace_type::{AUTHENTICATIONS, WORKSPACE_TYPES};
+use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
+use hanse_api_kinds::reference::PINNED;
+use hanse_api_kinds::shard::{REPRESENTATION, SHARDS};
+use hanse_api_kinds::workspace_type::{AUTHENTICATIONS, WORKSPACE_TYPES};
 
 pub(crate) const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
 pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";

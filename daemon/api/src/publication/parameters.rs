@@ -17,9 +17,9 @@ use hanse_store::state::State;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::kinds::definitions::{DEFINITIONS, Definitions, Found};
-use crate::kinds::stored_object::parsed;
 use crate::publication::excerpt::{EXPORTS, scope};
+use hanse_api_kinds::definitions::{DEFINITIONS, Definitions, Found};
+use hanse_api_kinds::stored_object::parsed;
 
 /// The field of a binding's copy that holds its [`Parameters`].
 pub(crate) const FIELD: &str = "parameters";

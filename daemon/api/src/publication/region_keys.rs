@@ -7,11 +7,11 @@ use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_schema::metadata;
 use hanse_store::state::State;
 
-use crate::kinds::shard::{self, SHARDS};
-use crate::kinds::stored_object::parsed;
 use crate::publication::copy;
 use hanse_api_authn::token::PublicKeys;
 use hanse_api_http::cache::Cache;
+use hanse_api_kinds::shard::{self, SHARDS};
+use hanse_api_kinds::stored_object::parsed;
 
 /// Annotation of a Shard.
 pub(crate) const KEYS_ANNOTATION: &str = "hanse.dev/service-account-keys";

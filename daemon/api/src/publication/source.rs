@@ -12,13 +12,13 @@ use hanse_store::key::Key;
 use hanse_store::state::State;
 use tokio::sync::watch;
 
-use crate::kinds::definitions::Definitions;
 use crate::publication::excerpt::{CLUSTER_ROLES, DECIDING, EXPORTS, OF_PROVIDERS, PUBLISHED, excerpt, scope};
 use crate::publication::message::{ANSWER_BYTES_MAX, Item, Page, Question};
 use crate::publication::parameters::{self, Reference};
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::CarriedAnswer;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::definitions::Definitions;
 
 /// A page ends with the object that takes it above one of these.
 const PAGE_BYTES: usize = 1 << 20;

@@ -11,7 +11,6 @@ use crate::access::decision::{Rights, grants};
 use crate::access::policies::Freshness;
 use crate::access::rule::{Action, RBAC};
 use crate::context::services::Services;
-use crate::kinds::workspace_type::region_urls;
 use crate::publication::copy;
 use crate::publication::excerpt::{EXPORTS, scope};
 use crate::publication::lag::GRACE;
@@ -22,6 +21,7 @@ use hanse_api_http::body::Answer;
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::request::EXPORT_SERVICE;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::workspace_type::region_urls;
 
 /// Workspaces that are looked at before other requests run.
 const SLICE: usize = 64;

@@ -13,7 +13,6 @@ use serde_json::json;
 
 use crate::access::identity::{confine, global_name};
 use crate::context::services::Services;
-use crate::kinds::shard;
 use crate::mount::object::Agent;
 use crate::route::inquiry::Inquiry;
 use crate::route::mounted::not_here;
@@ -26,6 +25,7 @@ use hanse_api_http::federation::locate::Located;
 use hanse_api_http::federation::{Carried, Proof, Purpose};
 use hanse_api_http::request::{AgentVerb, Request, RequestKind};
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::shard;
 
 /// The ClusterAgent that the request names, if the proof is its key, or its invitation for a registration. Roles do not count.
 ///

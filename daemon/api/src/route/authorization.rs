@@ -10,7 +10,6 @@ use crate::access::identity::lifecycle_of;
 use crate::access::impersonation;
 use crate::access::rule::Action;
 use crate::context::services::Services;
-use crate::kinds::shard::is_shards;
 use crate::mount::object as mount;
 use crate::route::inquiry::Inquiry;
 use crate::route::lifecycle::Controller;
@@ -22,6 +21,7 @@ use hanse_api_http::federation::locate::{Located, locate, look, root};
 use hanse_api_http::federation::{Proof, Purpose};
 use hanse_api_http::request::{AgentVerb, ClusterText, Request, RequestKind, Target, Verb};
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_kinds::shard::is_shards;
 
 /// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
 /// clusters without it, and a rename between decision and answer leads nowhere else.

@@ -9,8 +9,6 @@ use http::{HeaderMap, HeaderName};
 
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
-use crate::kinds::catalogue::Catalogue;
-use crate::kinds::{discovery, openapi};
 use crate::route::authorization::{Permit, Place};
 use crate::route::forwarding::forward;
 use crate::route::inquiry::Inquiry;
@@ -22,6 +20,8 @@ use hanse_api_http::federation::locate::Located;
 use hanse_api_http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::catalogue::Catalogue;
+use hanse_api_kinds::{discovery, openapi};
 
 /// The document that a request is for.
 ///

@@ -16,13 +16,13 @@ use crate::access::impersonation;
 use crate::access::policies::Freshness;
 use crate::access::rule::{Action, Rule, TENANCY};
 use crate::context::services::Services;
-use crate::kinds::logical_cluster::{awaits, label};
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::User;
 use hanse_api_http::federation::locate::locate;
 use hanse_api_http::lifecycle::{Lifecycle, Stage};
 use hanse_api_http::request::{ClusterText, RequestKind};
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_kinds::logical_cluster::{awaits, label};
 
 /// The initializer or terminator that a user may act as.
 pub(super) struct Controller {

@@ -19,18 +19,18 @@ use crate::access::rule::Action;
 use crate::context::services::Services;
 use crate::export::offer::Offer;
 use crate::export::{claims, definition, maximum};
-use crate::kinds::binding::{
-    Binding, Claim, EXPORT_LABEL, Reach, claimable, claimed_storage, definition_by_identity, definition_key,
-    definitions_scope, hashed,
-};
-use crate::kinds::catalogue::Catalogue;
-use crate::kinds::definitions::Found;
 use crate::publication::excerpt;
 use crate::route::inactive;
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::User;
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use hanse_api_http::status::{Failure, Subject, qualified};
+use hanse_api_kinds::binding::{
+    Binding, Claim, EXPORT_LABEL, Reach, claimable, claimed_storage, definition_by_identity, definition_key,
+    definitions_scope, hashed,
+};
+use hanse_api_kinds::catalogue::Catalogue;
+use hanse_api_kinds::definitions::Found;
 
 /// What a provider's request is answered from.
 pub(crate) enum Opened {

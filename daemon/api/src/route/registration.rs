@@ -11,8 +11,6 @@ use hanse_tunnel::message::{CLUSTERS_MAX, Registered, Registration};
 use serde_json::{Value, json};
 
 use crate::context::services::Services;
-use crate::kinds::shard;
-use crate::kinds::stored_object::draft;
 use crate::mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
 use crate::publication::excerpt::{AGENTS, MOUNTS};
 use crate::route::agent;
@@ -23,6 +21,8 @@ use hanse_api_http::answer::json_page;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::{Proof, Purpose};
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::shard;
+use hanse_api_kinds::stored_object::draft;
 
 /// An agent that is off for longer needs a new invitation.
 const CERTIFICATE_SECONDS: u64 = 30 * 24 * 3_600;

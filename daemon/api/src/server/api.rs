@@ -23,7 +23,6 @@ use crate::audit::record::{Arrival, Record, Source};
 use crate::context::metrics::{Counted, Metrics, Origin};
 use crate::context::services::{Services, Slot};
 use crate::export::reconciler::Reconciler;
-use crate::kinds::definitions::Definitions;
 use crate::mount;
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
@@ -55,6 +54,7 @@ use hanse_api_http::request::Probe;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::definitions::Definitions;
 
 /// Marks a request whose connection has one of the places for health probes and administrators.
 #[derive(Clone, Copy)]
@@ -487,7 +487,7 @@ impl Api {
     fn audit_id(&self, given: Option<&http::HeaderValue>) -> http::HeaderValue {
         let known = given.filter(|id| access_log::is_valid(id)).cloned();
         known.unwrap_or_else(|| {
-            let made = http::HeaderValue::from_str(&crate::kinds::stored_object::uuid(&*self.services.random));
+            let made = http::HeaderValue::from_str(&hanse_api_kinds::stored_object::uuid(&*self.services.random));
             made.unwrap_or(http::HeaderValue::from_static("-"))
         })
     }

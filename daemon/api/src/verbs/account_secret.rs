@@ -6,10 +6,10 @@ use hanse_schema::metadata;
 use hanse_store::key::Key;
 use serde_json::Value;
 
-use crate::kinds::stored_object;
 use crate::verbs::call::Call;
 use hanse_api_authn::token::{Grant, Reference};
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::stored_object;
 
 /// Fills a new object that is such a Secret. To be called when it has its name and uid, which the token is bound to.
 ///

@@ -20,15 +20,15 @@ use http::StatusCode;
 use serde_json::Value;
 
 use crate::admission::write_rules;
-use crate::kinds::cluster_lock::ClusterLock;
-use crate::kinds::definitions::Settled;
-use crate::kinds::stored_object::stored;
 use crate::verbs::call::Call;
 use crate::verbs::create::store_new;
 use crate::verbs::write::{Changed, Wanted, Write};
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::cluster_lock::ClusterLock;
+use hanse_api_kinds::definitions::Settled;
+use hanse_api_kinds::stored_object::stored;
 
 /// Changes the object as [`change`] does, or makes the one that `new` gives where there is none. The status tells which.
 ///

@@ -8,9 +8,6 @@ use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
 use http::StatusCode;
 
 use crate::admission::write_rules;
-use crate::kinds::definitions::Settled;
-use crate::kinds::stored_object;
-use crate::kinds::stored_object::stored;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
@@ -21,6 +18,9 @@ use hanse_api_http::body::Answer;
 use hanse_api_http::limits::ATTEMPTS_MAX;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_kinds::definitions::Settled;
+use hanse_api_kinds::stored_object;
+use hanse_api_kinds::stored_object::stored;
 
 /// Makes the object that the body holds.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -14,10 +14,6 @@ use http::StatusCode;
 use serde_json::Value;
 
 use crate::admission::write_rules;
-use crate::kinds::definitions::is_definition;
-use crate::kinds::stored_object;
-use crate::kinds::stored_object::parsed;
-use crate::kinds::stored_object::stored;
 use crate::verbs::call::Call;
 use crate::verbs::change::is_newest;
 use crate::verbs::delete_options::{DeleteOptions, Propagation};
@@ -26,6 +22,10 @@ use crate::verbs::write::check_deletion;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::definitions::is_definition;
+use hanse_api_kinds::stored_object;
+use hanse_api_kinds::stored_object::parsed;
+use hanse_api_kinds::stored_object::stored;
 
 /// Deletes the object.
 pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -9,13 +9,13 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 
 use crate::context::Context;
-use crate::kinds::table::{Include, Shaper};
 use hanse_api_http::answer::{user_agent, whole};
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::indent::indented;
 use hanse_api_http::negotiate::{self, Accepted, Format, Spoken};
 use hanse_api_http::status::Failure;
 use hanse_api_http::yaml;
+use hanse_api_kinds::table::{Include, Shaper};
 
 /// How the objects of a call are to be answered.
 pub(crate) struct Form {

@@ -10,8 +10,6 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use http::StatusCode;
 
-use crate::kinds::table::ListHead;
-use crate::kinds::view::View;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
@@ -19,6 +17,8 @@ use crate::verbs::selection::{Objects, Selection};
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::query::{ListOptions, RevisionMatch, WantedRevision};
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::table::ListHead;
+use hanse_api_kinds::view::View;
 
 /// One page of a list.
 pub(crate) struct Page<T = (Key, Arc<Object>)> {

@@ -10,10 +10,10 @@ use hanse_schema::types::autoscaling::SCALE;
 use http::header::USER_AGENT;
 use serde_json::Value;
 
-use crate::kinds::conversion_memo::ConversionMemo;
 use crate::verbs::call::Call;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::conversion_memo::ConversionMemo;
 
 /// Writes down what one request does to the owners of fields.
 pub(crate) struct Manager<'a> {

@@ -5,8 +5,8 @@ use hanse_base::random::Random;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 
-use crate::kinds::stored_object;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::stored_object;
 
 /// Name of the ConfigMap in every namespace that holds the certificates with which clients verify this API.
 const ROOT_CA: &str = "kube-root-ca.crt";

@@ -13,8 +13,6 @@ use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
 
-use crate::kinds::scale::{dotted, of, set, wanted};
-use crate::kinds::stored_object::parsed;
 use crate::verbs::body::agree_on_name;
 use crate::verbs::body::sent;
 use crate::verbs::call::Call;
@@ -32,6 +30,8 @@ use hanse_api_http::query::{WantedRevision, WriteOptions};
 use hanse_api_http::request::Verb;
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::scale::{dotted, of, set, wanted};
+use hanse_api_kinds::stored_object::parsed;
 
 /// Answers a request for the scale of an object.
 pub(crate) async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {

@@ -13,10 +13,10 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 
 use crate::context::Context;
-use crate::kinds::binding::{Claim, Reach};
-use crate::kinds::stored_object::parsed;
-use crate::kinds::view::View;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::binding::{Claim, Reach};
+use hanse_api_kinds::stored_object::parsed;
+use hanse_api_kinds::view::View;
 
 /// Objects with their keys, in order.
 pub(crate) type Objects = Vec<(Key, Arc<Object>)>;

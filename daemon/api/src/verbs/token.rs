@@ -17,7 +17,6 @@ use http::StatusCode;
 use serde_json::Value;
 
 use crate::admission::Operation;
-use crate::kinds::stored_object;
 use crate::verbs::body::{agree_on_namespace, sent};
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
@@ -27,6 +26,7 @@ use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_kinds::stored_object;
 
 /// Signs the token that the body asks for.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -33,9 +33,6 @@ use tokio::time::{Instant, Sleep};
 
 use crate::context::metrics::WatchEnd;
 use crate::context::services::{Services, Slot};
-use crate::kinds::logical_cluster;
-use crate::kinds::table::{INITIAL_EVENTS_END, ShapedAs, Shaper};
-use crate::kinds::view::View;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
@@ -49,6 +46,9 @@ use hanse_api_http::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_PATIE
 use hanse_api_http::negotiate::Format;
 use hanse_api_http::query::{ListOptions, WantedRevision};
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::logical_cluster;
+use hanse_api_kinds::table::{INITIAL_EVENTS_END, ShapedAs, Shaper};
+use hanse_api_kinds::view::View;
 
 /// Opens the stream.
 pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {

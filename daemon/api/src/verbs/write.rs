@@ -20,8 +20,6 @@ use serde_json::Value;
 use crate::admission::Operation;
 use crate::admission::write_rules::{self, AFTER_ADMISSION};
 use crate::export;
-use crate::kinds::definitions::Settled;
-use crate::kinds::stored_object;
 use crate::verbs::account_secret;
 use crate::verbs::body::agree_on_namespace;
 use crate::verbs::call::Call;
@@ -30,6 +28,8 @@ use crate::verbs::managed_fields::Manager;
 use hanse_api_authn::user::User;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::definitions::Settled;
+use hanse_api_kinds::stored_object;
 
 /// What a verb wants the object to be.
 pub(crate) struct Wanted {

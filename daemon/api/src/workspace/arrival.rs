@@ -18,10 +18,6 @@ use crate::admission::reserved_keys::is_system_key;
 use crate::context::Context;
 use crate::context::refusal_warnings::RefusalWarnings;
 use crate::context::services::Services;
-use crate::kinds::conversion::Converter;
-use crate::kinds::definitions::Found;
-use crate::kinds::stored_object::parsed;
-use crate::kinds::view::View;
 use crate::verbs::call::Call;
 use crate::verbs::write::Wanted;
 use hanse_api_authn::user::User;
@@ -29,6 +25,10 @@ use hanse_api_http::federation::{Proof, Purpose};
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::{Request, RequestKind, ResourcePath};
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::conversion::Converter;
+use hanse_api_kinds::definitions::Found;
+use hanse_api_kinds::stored_object::parsed;
+use hanse_api_kinds::view::View;
 
 /// The maps of the metadata that admission may change on arrival. Type, place and identity stay.
 const MAPS: [&str; 2] = ["labels", "annotations"];

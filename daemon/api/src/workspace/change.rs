@@ -19,9 +19,6 @@ use super::row_write::{RowWrite, may_set_system_fields};
 use super::{RowView, Sender, merge, orphan, row};
 use crate::admission::Operation;
 use crate::admission::write_rules;
-use crate::kinds::logical_cluster;
-use crate::kinds::stored_object;
-use crate::kinds::stored_object::parsed;
 use crate::verbs::body::agree_on_name;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
@@ -44,6 +41,9 @@ use hanse_api_http::query::{ListOptions, WriteOptions};
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::{Failure, Subject};
 use hanse_api_http::yaml::{Read, to_json};
+use hanse_api_kinds::logical_cluster;
+use hanse_api_kinds::stored_object;
+use hanse_api_kinds::stored_object::parsed;
 
 /// Updates or patches a Workspace.
 pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -18,9 +18,6 @@ use super::{Sender, merge, placement, types};
 use crate::admission::write_rules;
 use crate::context::services::Services;
 use crate::export::defaults;
-use crate::kinds::logical_cluster::pending;
-use crate::kinds::shard;
-use crate::kinds::stored_object::parsed;
 use crate::mount::object::referred;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
@@ -37,6 +34,9 @@ use hanse_api_http::lifecycle::INITIALIZING;
 use hanse_api_http::limits::{ATTEMPTS_MAX, REVISION_PATIENCE};
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_kinds::logical_cluster::pending;
+use hanse_api_kinds::shard;
+use hanse_api_kinds::stored_object::parsed;
 
 /// Generated ids: 16 characters of base 36, as kcp's.
 const ID_ALPHABET: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";

@@ -16,8 +16,6 @@ use crate::access::decision::NO_ENTRY;
 use crate::access::identity::Identity;
 use crate::access::rule::{Action, TENANCY};
 use crate::context::Context;
-use crate::kinds::shard;
-use crate::kinds::stored_object::{self, parsed};
 use crate::verbs::call::Call;
 use crate::verbs::create::generated_name;
 use crate::verbs::form::Form;
@@ -27,6 +25,8 @@ use hanse_api_http::federation::envelope::carried_answer;
 use hanse_api_http::federation::locate::{home_name, root, unburied};
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::shard;
+use hanse_api_kinds::stored_object::{self, parsed};
 
 /// Id and name of the workspace that the homes stand below.
 const HOMES: &str = "homes";

@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use super::Sender;
 use crate::admission::{Admission, Operation};
 use crate::context::Context;
-use crate::kinds::stored_object::parsed;
 use crate::verbs::call::Call;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::Answer;
@@ -24,6 +23,7 @@ use hanse_api_http::federation::envelope::impersonation;
 use hanse_api_http::federation::{Carried, Proof, Purpose};
 use hanse_api_http::request::{ResourcePath, Verb};
 use hanse_api_http::status::{Denial, Failure};
+use hanse_api_kinds::stored_object::parsed;
 
 /// Annotation of a parent: with `strict`, no child is made while its name cannot be reserved.
 const NAMING_ANNOTATION: &str = "hanse.dev/naming";

@@ -6,9 +6,9 @@ use hanse_schema::selector::label::Selector;
 use hanse_store::state::{ROOT, State};
 use serde_json::Value;
 
-use crate::kinds::shard::{self, Room};
 use hanse_api_http::federation::RegionView;
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_kinds::shard::{self, Room};
 
 /// Chooses a region for a Workspace by `spec.location.selector` over the regions' labels.
 ///

@@ -17,8 +17,6 @@ use super::{Sender, arrival, content, orphan, row, types};
 use crate::access::decision::NO_ENTRY;
 use crate::access::rule::{Action, TENANCY};
 use crate::admission::write_rules;
-use crate::kinds::stored_object::parsed;
-use crate::kinds::workspace_type::TYPE_CLUSTER;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::write::Wanted;
@@ -30,6 +28,8 @@ use hanse_api_http::limits::ATTEMPTS_MAX;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::ClusterText;
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_kinds::stored_object::parsed;
+use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
 
 /// Where the workspace is to stand.
 #[derive(Debug, Deserialize)]

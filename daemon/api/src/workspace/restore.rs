@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::content;
-use crate::kinds::logical_cluster;
-use crate::kinds::stored_object;
+use hanse_api_kinds::logical_cluster;
+use hanse_api_kinds::stored_object;
 
 /// Where a workspace is restored to.
 #[derive(Debug, Clone)]

@@ -11,8 +11,6 @@ use serde_json::{Value, json};
 
 use super::{Sender, merge};
 use crate::context::Context;
-use crate::kinds::shard::{self, CORDON};
-use crate::kinds::stored_object::parsed;
 use crate::verbs;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
@@ -23,6 +21,8 @@ use hanse_api_http::query::Query;
 use hanse_api_http::request::{ResourcePath, Verb};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
+use hanse_api_kinds::shard::{self, CORDON};
+use hanse_api_kinds::stored_object::parsed;
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 

@@ -12,10 +12,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::admission::attributes::Attributes;
-use crate::kinds::definitions::Found;
-use crate::kinds::stored_object::parsed;
-use crate::kinds::view::View;
 use crate::publication::parameters::{self, Parameters};
+use hanse_api_kinds::definitions::Found;
+use hanse_api_kinds::stored_object::parsed;
+use hanse_api_kinds::view::View;
 
 /// The kind of the parameters.
 #[derive(Debug, Clone, PartialEq, Eq)]

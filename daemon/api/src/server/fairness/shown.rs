@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::Shares;
 use super::class::{Level, SEATS};
 use super::flow::USER_QUEUED_MAX;
-use crate::kinds::flow_control::{GROUP, LEVELS, SCHEMAS, cluster};
 use hanse_api_authn::user::{KCP_ADMIN, MASTERS};
+use hanse_api_kinds::flow_control::{GROUP, LEVELS, SCHEMAS, cluster};
 
 impl Shares {
     /// The objects, for [`SystemObjects`](crate::workspace::system_objects::SystemObjects) to store.

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::kinds::stored_object::parsed;
+use crate::stored_object::parsed;
 use hanse_api_http::derived::{Derived, runs};
 use hanse_api_http::limits::BODY_CHUNK_BYTES;
 use hanse_api_http::negotiate::{Format, MetaVersion, Shape};
@@ -27,7 +27,7 @@ use hanse_api_http::status::Failure;
 
 /// What of the object a table's row carries (`includeObject=`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Include {
+pub enum Include {
     /// Nothing.
     None,
     /// Its metadata: what clients get when they do not say.
@@ -41,7 +41,7 @@ impl Include {
     ///
     /// # Errors
     /// [`Failure::BadRequest`] in upstream's words.
-    pub(crate) fn parse(text: Option<&str>) -> Result<Self, Failure> {
+    pub fn parse(text: Option<&str>) -> Result<Self, Failure> {
         match text.unwrap_or_default() {
             "" | "Metadata" => Ok(Self::Metadata),
             "None" => Ok(Self::None),
@@ -55,7 +55,7 @@ impl Include {
 
 /// What a list says of itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ListHead {
+pub struct ListHead {
     /// Revision of the state that was listed.
     pub revision: Revision,
     /// Where the next page goes on; `None` on the last one.
@@ -81,7 +81,7 @@ impl ListHead {
 
 /// Shapes stored objects of one kind for one answer or one watch. A watch keeps it: only its first table has columns.
 #[derive(Debug)]
-pub(crate) struct Shaper {
+pub struct Shaper {
     kind: Arc<Kind>,
     shape: Shape,
     include: Include,
@@ -91,7 +91,7 @@ pub(crate) struct Shaper {
 }
 
 /// Version, shape, and whether it is protobuf.
-pub(crate) type ShapedAs = (String, Shape, bool);
+pub type ShapedAs = (String, Shape, bool);
 
 /// Shorter lists would push the runs of long ones out of the cache.
 const KEPT_ITEMS_MIN: usize = 100;
@@ -99,27 +99,27 @@ const KEPT_ITEMS_MIN: usize = 100;
 impl Shaper {
     /// A shaper for objects of a kind as they are stored. `include` matters for tables only.
     #[must_use]
-    pub(crate) fn new(kind: Arc<Kind>, shape: Shape, include: Include) -> Self {
+    pub fn new(kind: Arc<Kind>, shape: Shape, include: Include) -> Self {
         Self { kind, shape, include, now_ms: 0, columns_shown: false, is_protobuf: false }
     }
 
     /// Sets the time that ages in a table are counted to.
     #[must_use]
-    pub(crate) fn at(mut self, now_ms: u64) -> Self {
+    pub fn at(mut self, now_ms: u64) -> Self {
         self.now_ms = now_ms;
         self
     }
 
     /// Sets the format; JSON unless this is called. Tables have no protobuf form.
     #[must_use]
-    pub(crate) fn written_as(mut self, format: Format) -> Self {
+    pub fn written_as(mut self, format: Format) -> Self {
         self.is_protobuf = format == Format::Protobuf;
         self
     }
 
     /// Whether stored bytes, and the lines of events, are passed on as they are.
     #[must_use]
-    pub(crate) fn is_identity(&self) -> bool {
+    pub fn is_identity(&self) -> bool {
         self.shape == Shape::Whole && !is_converted(&self.kind) && !self.is_protobuf
     }
 
@@ -127,7 +127,7 @@ impl Shaper {
     ///
     /// # Errors
     /// [`Failure::NotAcceptable`] when the metadata of a list were asked for.
-    pub(crate) fn object(&self, stored: &Bytes) -> Result<Bytes, Failure> {
+    pub fn object(&self, stored: &Bytes) -> Result<Bytes, Failure> {
         match self.shape {
             Shape::Whole if self.is_protobuf => Ok(protobuf::encode(&self.kind, &self.whole(stored)?)?.into()),
             Shape::PartialMetadata(_) if self.is_protobuf => Ok(protobuf::encode_partial(stored)?.into()),
@@ -145,7 +145,7 @@ impl Shaper {
     ///
     /// # Errors
     /// As [`Shaper::object`]; upstream, too, ends a watch that was asked for a shape it cannot have.
-    pub(crate) fn event(&mut self, stored: &Bytes, now_ms: u64) -> Result<Bytes, Failure> {
+    pub fn event(&mut self, stored: &Bytes, now_ms: u64) -> Result<Bytes, Failure> {
         self.now_ms = now_ms;
         let Shape::Table(version) = self.shape else { return self.object(stored) };
         let columns = !std::mem::replace(&mut self.columns_shown, true);
@@ -156,7 +156,7 @@ impl Shaper {
     ///
     /// # Errors
     /// [`Failure::NotAcceptable`] when the metadata of one object were asked for.
-    pub(crate) fn list(&self, head: &ListHead, stored: Vec<Piece>) -> Result<Vec<Piece>, Failure> {
+    pub fn list(&self, head: &ListHead, stored: Vec<Piece>) -> Result<Vec<Piece>, Failure> {
         let metadata = head.to_json();
         if self.is_protobuf {
             return self.protobuf_list(&metadata, &stored);
@@ -199,7 +199,7 @@ impl Shaper {
     }
 
     /// Shapers with equal forms make the same of an object. Tables have none: they show ages.
-    pub(crate) fn form(&self) -> Option<ShapedAs> {
+    pub fn form(&self) -> Option<ShapedAs> {
         (!matches!(self.shape, Shape::Table(_))).then(|| (self.kind.api_version(), self.shape, self.is_protobuf))
     }
 
@@ -274,7 +274,7 @@ impl Shaper {
 }
 
 /// The annotation of the bookmark that ends a watch's initial events (KEP-3157).
-pub(crate) const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
+pub const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
 
 /// The part of a stored object that [`partial`] needs; the rest is skipped without a copy.
 #[derive(Deserialize)]

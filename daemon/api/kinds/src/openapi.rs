@@ -18,7 +18,7 @@ use http::{HeaderValue, StatusCode};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::kinds::document::{self, Document};
+use crate::document::{self, Document};
 use chapter::Chapter;
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::negotiate;
@@ -37,7 +37,7 @@ pub(crate) struct Defined {
 
 /// A path of OpenAPI, below the logical cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place<'a> {
+pub enum Place<'a> {
     /// `/openapi/v3`: where the documents are.
     Index,
     /// `/openapi/v3/<api/v1 or apis/group/version>`, and the value of `?hash=`.

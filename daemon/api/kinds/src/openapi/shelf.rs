@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use crate::kinds::document::Document;
+use crate::document::Document;
 
 /// The shelf. Who asks for a document that is being made waits for it.
 #[derive(Debug)]
@@ -92,7 +92,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::Shelf;
-    use crate::kinds::document::Document;
+    use crate::document::Document;
 
     #[test]
     fn what_was_used_last_stays() {

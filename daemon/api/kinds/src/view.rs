@@ -19,32 +19,32 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::kinds::conversion::Converter;
-use crate::kinds::conversion_memo::ConversionMemo;
-use crate::kinds::definitions::Found;
-use crate::kinds::stored_object::parsed;
+use crate::conversion::Converter;
+use crate::conversion_memo::ConversionMemo;
+use crate::definitions::Found;
+use crate::stored_object::parsed;
 use hanse_api_http::piece::Piece;
 use hanse_api_http::status::Failure;
 
 /// How the objects of one kind are read and written by one request.
 #[derive(Clone)]
-pub(crate) struct View {
+pub struct View {
     found: Found,
     converter: Converter,
     /// Where versions differ in more than their names.
-    pub(crate) memo: Option<Arc<ConversionMemo>>,
+    pub memo: Option<Arc<ConversionMemo>>,
 }
 
 impl View {
     /// A view of the objects of a kind.
-    pub(crate) fn new(found: Found, converter: Converter) -> Self {
+    pub fn new(found: Found, converter: Converter) -> Self {
         let converts =
             found.kind.custom().is_some_and(|custom| custom.conversion.is_some() || !custom.rules.is_empty());
         Self { found, converter, memo: converts.then(Arc::default) }
     }
 
     /// Runs a computation of managed fields until it has had all its conversions.
-    pub(crate) async fn converting<T>(&self, mut compute: impl FnMut() -> T) -> T {
+    pub async fn converting<T>(&self, mut compute: impl FnMut() -> T) -> T {
         loop {
             let result = compute();
             let (Some(memo), Some(custom)) = (&self.memo, self.found.kind.custom()) else { return result };
@@ -55,24 +55,24 @@ impl View {
     }
 
     /// The kind in the version of the request.
-    pub(crate) fn kind(&self) -> &Kind {
+    pub fn kind(&self) -> &Kind {
         &self.found.kind
     }
 
     /// The definition that the view was made by.
-    pub(crate) fn found(&self) -> &Found {
+    pub fn found(&self) -> &Found {
         &self.found
     }
 
     /// Goes on with a definition that was written again; false when it says something else of the kind now. Compiled kinds are
     /// shared by content.
-    pub(crate) fn renew(&mut self, found: &Found) -> bool {
+    pub fn renew(&mut self, found: &Found) -> bool {
         self.found.since = found.since;
         Arc::ptr_eq(&self.found.kind, &found.kind)
     }
 
     /// Whether the stored bytes are what is served.
-    pub(crate) fn passes(&self, object: &Object) -> bool {
+    pub fn passes(&self, object: &Object) -> bool {
         match self.found.kind.custom() {
             None => true,
             Some(custom) => {
@@ -86,7 +86,7 @@ impl View {
 
     /// Fills in the defaults that a write has dropped or not reached, as that of `status` in a creation. kube-apiserver does this
     /// when it reads an object; here the stored bytes are served as they are. [`View::to_stored`] does it for other versions.
-    pub(crate) fn complete(&self, value: &mut Value) {
+    pub fn complete(&self, value: &mut Value) {
         if let Some(custom) = self.found.kind.custom().filter(|custom| self.is_stored_version(custom)) {
             // As in a read, a default that does not fit is left out.
             structural::default::apply(value, &custom.schema).unwrap_or_default();
@@ -94,7 +94,7 @@ impl View {
     }
 
     /// Whether the request speaks the version in which objects are stored.
-    pub(crate) fn is_stored(&self) -> bool {
+    pub fn is_stored(&self) -> bool {
         self.found.kind.custom().is_none_or(|custom| self.is_stored_version(custom))
     }
 
@@ -106,7 +106,7 @@ impl View {
     ///
     /// # Errors
     /// The conversion failed.
-    pub(crate) async fn bytes(&self, object: &Object) -> Result<Bytes, Failure> {
+    pub async fn bytes(&self, object: &Object) -> Result<Bytes, Failure> {
         if self.passes(object) {
             return Ok(object.bytes());
         }
@@ -117,7 +117,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub(crate) async fn restored(&self, stored: &[u8]) -> Result<Bytes, Failure> {
+    pub async fn restored(&self, stored: &[u8]) -> Result<Bytes, Failure> {
         let value = single(self.converted(vec![parsed(stored)?]).await?)?;
         Ok(Bytes::from(value.to_string()))
     }
@@ -126,7 +126,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub(crate) async fn written(&self, stored: Bytes) -> Result<Bytes, Failure> {
+    pub async fn written(&self, stored: Bytes) -> Result<Bytes, Failure> {
         if self.found.kind.custom().is_none_or(|_| begin_with_version(&stored, &self.found.kind.api_version())) {
             return Ok(stored);
         }
@@ -137,7 +137,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub(crate) async fn all(&self, objects: Vec<Arc<Object>>) -> Result<Vec<Piece>, Failure> {
+    pub async fn all(&self, objects: Vec<Arc<Object>>) -> Result<Vec<Piece>, Failure> {
         let others: Vec<usize> = (0..objects.len()).filter(|index| !self.passes(&objects[*index])).collect();
         let mut all: Vec<Piece> = objects.into_iter().map(Piece::from).collect();
         if others.is_empty() {
@@ -154,7 +154,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub(crate) async fn value(&self, object: &Object) -> Result<Value, Failure> {
+    pub async fn value(&self, object: &Object) -> Result<Value, Failure> {
         let value = parsed(&object.bytes())?;
         if self.passes(object) {
             return Ok(value);
@@ -167,7 +167,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub(crate) async fn converted(&self, mut values: Vec<Value>) -> Result<Vec<Value>, Failure> {
+    pub async fn converted(&self, mut values: Vec<Value>) -> Result<Vec<Value>, Failure> {
         let Some(custom) = self.found.kind.custom() else { return Ok(values) };
         let wanted = self.found.kind.api_version();
         let is_other: Vec<bool> = values.iter().map(|value| value["apiVersion"] != wanted).collect();
@@ -186,7 +186,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub(crate) async fn to_stored(&self, value: Value) -> Result<Value, Failure> {
+    pub async fn to_stored(&self, value: Value) -> Result<Value, Failure> {
         let custom = self.found.kind.custom().filter(|custom| !self.is_stored_version(custom));
         let Some(custom) = custom else { return Ok(value) };
         let mut value = single(self.converter.convert(custom, &custom.storage_version, vec![value]).await?)?;

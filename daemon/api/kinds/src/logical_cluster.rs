@@ -11,39 +11,39 @@ use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
 use sha2::{Digest, Sha224};
 
-use crate::kinds::stored_object::set_label;
+use crate::stored_object::set_label;
 use hanse_api_http::lifecycle::{INITIALIZING, STAGES, Stage, TERMINATING};
 
 /// Where LogicalClusters are stored.
-pub(crate) const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
+pub const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
 /// Annotation with the path of the object's workspace.
-pub(crate) const PATH_ANNOTATION: &str = "kcp.io/path";
+pub const PATH_ANNOTATION: &str = "kcp.io/path";
 /// With `true`, these annotations take a ready logical cluster offline. The second is kcp's older name.
 pub(crate) const INACTIVE: [&str; 2] = ["core.kcp.io/inactive", "internal.kcp.io/inactive"];
 /// Annotations that replace the region's limits for one logical cluster. 0 lifts a limit.
-pub(crate) const OBJECTS_MAX: &str = "core.kcp.io/max-total-objects";
-pub(crate) const BYTES_MAX: &str = "hanse.dev/max-total-bytes";
+pub const OBJECTS_MAX: &str = "core.kcp.io/max-total-objects";
+pub const BYTES_MAX: &str = "hanse.dev/max-total-bytes";
 /// kcp's reason for refusing a request to an inactive logical cluster.
-pub(crate) const MARKED_INACTIVE: &str = "logical cluster is marked inactive";
+pub const MARKED_INACTIVE: &str = "logical cluster is marked inactive";
 const LABEL_BYTES_MAX: usize = 63;
 
 /// The key of a logical cluster's LogicalCluster object.
-pub(crate) fn key(id: &ClusterId) -> Option<Key> {
+pub fn key(id: &ClusterId) -> Option<Key> {
     Key::new(LOGICAL_CLUSTERS, id, "", metadata::LOGICAL_CLUSTER_NAME).ok()
 }
 
 /// The initializers or terminators of a LogicalCluster or a Workspace that are not done.
-pub(crate) fn pending<'a>(object: &'a Value, stage: &Stage) -> impl Iterator<Item = &'a str> + use<'a> {
+pub fn pending<'a>(object: &'a Value, stage: &Stage) -> impl Iterator<Item = &'a str> + use<'a> {
     object["status"][stage.list].as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
 /// Whether a LogicalCluster waits for this initializer or terminator now.
-pub(crate) fn awaits(object: &Value, stage: &Stage, name: &str) -> bool {
+pub fn awaits(object: &Value, stage: &Stage, name: &str) -> bool {
     object["status"]["phase"] == stage.phase && pending(object, stage).any(|pending| pending == name)
 }
 
 /// Sets the phase that follows from the rest of a LogicalCluster or a Workspace.
-pub(crate) fn set_phase(object: &mut Value) {
+pub fn set_phase(object: &mut Value) {
     let waits = |stage| pending(object, stage).next().is_some();
     let phase = match metadata::is_deleting(object) {
         true if waits(&TERMINATING) => TERMINATING.phase,
@@ -57,7 +57,7 @@ pub(crate) fn set_phase(object: &mut Value) {
 }
 
 /// Sets the phase of a LogicalCluster, and one label for each controller that it waits for.
-pub(crate) fn settle(object: &mut Value) {
+pub fn settle(object: &mut Value) {
     set_phase(object);
     for stage in &STAGES {
         if let Some(labels) = object["metadata"]["labels"].as_object_mut() {
@@ -72,7 +72,7 @@ pub(crate) fn settle(object: &mut Value) {
 }
 
 /// Key and value of the label that stands for an initializer or a terminator.
-pub(crate) fn label(stage: &Stage, name: &str) -> (String, String) {
+pub fn label(stage: &Stage, name: &str) -> (String, String) {
     let hash: String = Sha224::digest(name).iter().map(|byte| format!("{byte:02x}")).collect();
     let mut key = format!("{}.internal.kcp.io/{hash}", stage.actor);
     key.truncate(LABEL_BYTES_MAX);
@@ -80,22 +80,22 @@ pub(crate) fn label(stage: &Stage, name: &str) -> (String, String) {
 }
 
 /// Whether a LogicalCluster is annotated to be offline.
-pub(crate) fn wants_inactive(object: &Value) -> bool {
+pub fn wants_inactive(object: &Value) -> bool {
     INACTIVE.iter().any(|key| metadata::annotation(object, key) == Some("true"))
 }
 
 /// A limit as an annotation has it. A negative one is none, as in kcp.
-pub(crate) fn limit_of(text: &str) -> Option<u64> {
+pub fn limit_of(text: &str) -> Option<u64> {
     u64::try_from(Quantity::parse(text).ok()?.whole_units().max(0)).ok()
 }
 
 /// The path that a LogicalCluster names.
-pub(crate) fn path(object: &Object) -> Option<String> {
+pub fn path(object: &Object) -> Option<String> {
     metadata::annotation(&hanse_schema::json::parse(&object.bytes()).ok()?, PATH_ANNOTATION).map(str::to_owned)
 }
 
 /// A revision at which the logical cluster had its path, unless it is known to have had it at the given one.
-pub(crate) fn arrived_after(state: &State, id: &ClusterId, revision: Revision) -> Option<Revision> {
+pub fn arrived_after(state: &State, id: &ClusterId, revision: Revision) -> Option<Revision> {
     let key = key(id).filter(|_| id.as_str() != ROOT)?;
     let now = state.get(&key).filter(|now| now.revision() > revision)?;
     let stayed = matches!(state.get_at(&key, revision), Ok(Some(then)) if path(&then) == path(now));

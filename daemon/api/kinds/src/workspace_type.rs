@@ -9,25 +9,25 @@ use hanse_store::state::{ROOT, State};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::kinds::logical_cluster::PATH_ANNOTATION;
-use crate::kinds::shard;
-use crate::kinds::stored_object::{parsed, set_annotation};
+use crate::logical_cluster::PATH_ANNOTATION;
+use crate::shard;
+use crate::stored_object::{parsed, set_annotation};
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::lifecycle::STAGES;
 
 /// Where WorkspaceTypes are stored.
-pub(crate) const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";
+pub const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";
 /// Annotation of a Workspace whose type is not in `root`: the id of the type's logical cluster. Its path may become another's.
-pub(crate) const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
+pub const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
 /// Where WorkspaceAuthenticationConfigurations are stored.
-pub(crate) const AUTHENTICATIONS: &str = "workspaceauthenticationconfigurations.tenancy.kcp.io";
+pub const AUTHENTICATIONS: &str = "workspaceauthenticationconfigurations.tenancy.kcp.io";
 /// Types that one type extends, directly or not. Above it: 403.
-pub(crate) const EXTENDED_MAX: usize = 64;
+pub const EXTENDED_MAX: usize = 64;
 /// The exports of `root` that every workspace has without a stored binding.
-pub(crate) const SYSTEM_EXPORTS: [&str; 2] = ["tenancy.kcp.io", "topology.kcp.io"];
+pub const SYSTEM_EXPORTS: [&str; 2] = ["tenancy.kcp.io", "topology.kcp.io"];
 
 /// kcp's types (kcp contract §5). They hold where `root` has no object of their name, so that no region depends on `root` for them.
-pub(crate) static BUILT_IN: LazyLock<[Arc<Value>; 5]> = LazyLock::new(|| {
+pub static BUILT_IN: LazyLock<[Arc<Value>; 5]> = LazyLock::new(|| {
     let of_root = |name: &str| json!({"name": name, "path": ROOT});
     let only = |names: &[&str]| json!({"types": names.iter().copied().map(of_root).collect::<Value>()});
     let exports = SYSTEM_EXPORTS.map(|export| json!({"path": ROOT, "export": export}));
@@ -48,7 +48,7 @@ pub(crate) static BUILT_IN: LazyLock<[Arc<Value>; 5]> = LazyLock::new(|| {
 });
 
 /// The addresses of all regions.
-pub(crate) fn region_urls(state: &State) -> BTreeSet<String> {
+pub fn region_urls(state: &State) -> BTreeSet<String> {
     let all = shard::scope();
     let url = |bytes: &[u8]| Some(parsed(bytes).ok()?["spec"]["virtualWorkspaceURL"].as_str()?.to_owned());
     let own = state.region().map(|region| region.url.clone());
@@ -56,7 +56,7 @@ pub(crate) fn region_urls(state: &State) -> BTreeSet<String> {
 }
 
 /// Writes a type's path, and the addresses of its virtual workspaces.
-pub(crate) fn settle(object: &mut Value, state: &State, cluster: &ClusterId, urls: &BTreeSet<String>) {
+pub fn settle(object: &mut Value, state: &State, cluster: &ClusterId, urls: &BTreeSet<String>) {
     set_annotation(object, PATH_ANNOTATION, &state.tree().path(cluster).unwrap_or_else(|| cluster.to_string()));
     let name = metadata::name(object);
     let of_region = |url| {
@@ -70,7 +70,7 @@ pub(crate) fn settle(object: &mut Value, state: &State, cluster: &ClusterId, url
 }
 
 /// The logical cluster and the name of a workspace's type.
-pub(crate) fn type_of(state: &State, id: &ClusterId) -> Option<(ClusterId, String)> {
+pub fn type_of(state: &State, id: &ClusterId) -> Option<(ClusterId, String)> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
     struct Row {

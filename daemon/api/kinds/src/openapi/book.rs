@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::protobuf::{self, Form as Field, put_bytes};
 use super::{Form, JSON, PROTOBUF_V2, PROTOBUF_V3};
-use crate::kinds::document::Document;
+use crate::document::Document;
 use hanse_api_http::version;
 
 /// A document of v3.

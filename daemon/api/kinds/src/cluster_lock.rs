@@ -10,18 +10,18 @@ use tokio::sync::OwnedMutexGuard;
 
 /// The lines that writers wait in.
 #[derive(Default)]
-pub(crate) struct ClusterLocks {
+pub struct ClusterLocks {
     by_cluster: Mutex<HashMap<ClusterId, Weak<Line>>>,
 }
 
 type Line = tokio::sync::Mutex<()>;
 
 /// A writer's turn. The next one has its turn when this is dropped.
-pub(crate) struct ClusterLock(#[expect(dead_code, reason = "held, never read")] OwnedMutexGuard<()>);
+pub struct ClusterLock(#[expect(dead_code, reason = "held, never read")] OwnedMutexGuard<()>);
 
 impl ClusterLocks {
     /// Waits until it is the caller's turn in this logical cluster, in order of arrival.
-    pub(crate) async fn take(&self, cluster: &ClusterId) -> ClusterLock {
+    pub async fn take(&self, cluster: &ClusterId) -> ClusterLock {
         let line = self.line(cluster);
         ClusterLock(line.lock_owned().await)
     }

@@ -15,55 +15,55 @@ use hanse_store::state::State;
 use serde_json::Value;
 use sha2::{Digest, Sha224, Sha256};
 
-use crate::kinds::workspace_type::SYSTEM_EXPORTS;
+use crate::workspace_type::SYSTEM_EXPORTS;
 use hanse_api_http::status::qualified;
 
 /// Label of bindings and endpoint slices: the [`hashed`] export.
-pub(crate) const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";
+pub const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";
 /// With the [`hashed`] export behind it: the label of the objects that it has claimed.
-pub(crate) const CLAIMED: &str = "claimed.internal.apis.kcp.io/";
+pub const CLAIMED: &str = "claimed.internal.apis.kcp.io/";
 
 #[derive(Debug)]
-pub(crate) struct Binding {
-    pub(crate) name: String,
+pub struct Binding {
+    pub name: String,
     /// `<logical cluster>:<name>`.
-    pub(crate) export: String,
+    pub export: String,
     /// Storage names.
-    pub(crate) resources: Arc<[String]>,
-    pub(crate) claims: Vec<Claim>,
+    pub resources: Arc<[String]>,
+    pub claims: Vec<Claim>,
     /// Whether its deletion has begun, and takes the objects along.
-    pub(crate) deletes: bool,
+    pub deletes: bool,
 }
 
 /// What a provider may do with one resource of one consumer.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Claim {
+pub struct Claim {
     /// As [`Binding::export`].
-    pub(crate) export: String,
+    pub export: String,
     /// See [`claimed_storage`].
-    pub(crate) storage: String,
-    pub(crate) verbs: Vec<String>,
+    pub storage: String,
+    pub verbs: Vec<String>,
     /// The key of the label.
-    pub(crate) label: String,
-    pub(crate) selector: Selector,
+    pub label: String,
+    pub selector: Selector,
     /// `matchLabels`: the provider's objects get them.
-    pub(crate) labels: Value,
+    pub labels: Value,
     /// Each `resourceSelector` of v1alpha1 that limits it: the binding's, the export's.
-    pub(crate) places: Vec<Vec<Value>>,
+    pub places: Vec<Vec<Value>>,
     /// For a read that no label selector describes.
-    pub(crate) reach: Option<Arc<Reach>>,
+    pub reach: Option<Arc<Reach>>,
 }
 
 /// The objects that several claims open together.
 #[derive(Debug)]
-pub(crate) enum Reach {
+pub enum Reach {
     AnyOf(Vec<Claim>),
     /// By logical cluster.
     ByConsumer(BTreeMap<String, Claim>),
 }
 
 impl Reach {
-    pub(crate) fn opens(&self, key: &Key, object: &Object) -> bool {
+    pub fn opens(&self, key: &Key, object: &Object) -> bool {
         match self {
             Self::AnyOf(claims) => claims.iter().any(|claim| claim.opens(key, object)),
             Self::ByConsumer(claims) => claims.get(key.cluster_str()).is_some_and(|claim| claim.opens(key, object)),
@@ -72,7 +72,7 @@ impl Reach {
 }
 
 impl Binding {
-    pub(crate) fn of(object: &Value) -> Self {
+    pub fn of(object: &Value) -> Self {
         let export = export::bound_export(object);
         let claim = |claim: &Value| {
             let accepted =
@@ -100,32 +100,32 @@ impl Binding {
     }
 
     /// The storage name of `<plural>.<group>`, if this binding serves it.
-    pub(crate) fn storage(&self, resource: &str) -> Option<&str> {
+    pub fn storage(&self, resource: &str) -> Option<&str> {
         self.resources.iter().map(String::as_str).find(|storage| export::shown_name(storage) == resource)
     }
 
-    pub(crate) fn definitions(&self) -> impl Iterator<Item = Key> {
+    pub fn definitions(&self) -> impl Iterator<Item = Key> {
         self.resources.iter().filter_map(|storage| definition_key(storage, &self.export))
     }
 }
 
 impl Claim {
-    pub(crate) fn is_on(&self, storage: &str) -> bool {
+    pub fn is_on(&self, storage: &str) -> bool {
         if self.storage.ends_with(':') { storage.starts_with(&self.storage) } else { storage == self.storage }
     }
 
-    pub(crate) fn allows(&self, verb: &str) -> bool {
+    pub fn allows(&self, verb: &str) -> bool {
         self.verbs.iter().any(|own| own == "*" || own == verb)
     }
 
     /// Whether it opens a stored object.
-    pub(crate) fn opens(&self, key: &Key, object: &Object) -> bool {
+    pub fn opens(&self, key: &Key, object: &Object) -> bool {
         self.covers((key.namespace(), key.name()), |label| object.label(label))
             && self.reach.as_ref().is_none_or(|reach| reach.opens(key, object))
     }
 
     /// Whether it opens the object with this namespace, name and labels.
-    pub(crate) fn covers<'a>(&self, (namespace, name): (&str, &str), label: impl Fn(&str) -> Option<&'a str>) -> bool {
+    pub fn covers<'a>(&self, (namespace, name): (&str, &str), label: impl Fn(&str) -> Option<&'a str>) -> bool {
         let fits = |place: &Value| {
             ["", namespace].contains(&text(&place["namespace"])) && ["", name].contains(&text(&place["name"]))
         };
@@ -134,7 +134,7 @@ impl Claim {
 }
 
 /// The storage name of a claimed built-in resource, or how that of an exported one begins. `None` for what cannot be claimed.
-pub(crate) fn claimed_storage(claim: &Value) -> Option<String> {
+pub fn claimed_storage(claim: &Value) -> Option<String> {
     let resource @ (group, plural) = resource_of(claim);
     match text(&claim["identityHash"]) {
         "" => claimable(resource).map(|kind| kind.storage_name()),
@@ -146,7 +146,7 @@ pub(crate) fn claimed_storage(claim: &Value) -> Option<String> {
 }
 
 /// A built-in kind that providers can claim (kcp contract §8).
-pub(crate) fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
+pub fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
     const OF_KCP: [&str; 6] =
         ["apibindings", "logicalclusters", "partitions", "partitionsets", "workspaces", "workspacetypes"];
     let is_closed = plural.starts_with("selfsubject")
@@ -156,17 +156,17 @@ pub(crate) fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Ki
     by_storage(group, plural).filter(|_| !is_closed)
 }
 
-pub(crate) fn definitions_scope() -> Scope {
+pub fn definitions_scope() -> Scope {
     Scope { resource: BOUND_DEFINITIONS.to_owned(), cluster: ClusterId::new(BOUND_CLUSTER).ok(), namespace: None }
 }
 
 /// Where this group keeps the definition that it serves for one resource of an export.
-pub(crate) fn definition_key(storage: &str, export: &str) -> Option<Key> {
+pub fn definition_key(storage: &str, export: &str) -> Option<Key> {
     Key::new(BOUND_DEFINITIONS, &ClusterId::new(BOUND_CLUSTER).ok()?, storage, export).ok()
 }
 
 /// The definition for `<plural>.<group>:<identity>:`. Of several providers with one identity, the one with the most objects here counts.
-pub(crate) fn definition_by_identity(state: &State, start: &str) -> Option<Key> {
+pub fn definition_by_identity(state: &State, start: &str) -> Option<Key> {
     let (scope, after) = (definitions_scope(), definition_key(start, "-")?);
     let keys = state.list(&scope, Some(&after)).take_while(|(key, _)| key.namespace().starts_with(start));
     let weight = |(key, object): &(&Key, &Arc<Object>)| {
@@ -179,12 +179,12 @@ pub(crate) fn definition_by_identity(state: &State, start: &str) -> Option<Key> 
 }
 
 /// The `identityHash` of a key. The key of a built-in export is its name.
-pub(crate) fn identity_hash(key: &[u8]) -> String {
+pub fn identity_hash(key: &[u8]) -> String {
     Sha256::digest(key).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// SHA-224 in base 62 (kcp contract §8).
-pub(crate) fn hashed(text: &str) -> String {
+pub fn hashed(text: &str) -> String {
     const DIGITS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
     let mut number: Vec<usize> = Sha224::digest(text).iter().copied().map(usize::from).collect();
     let mut digits = Vec::new();

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use hanse_api_http::status::Failure;
 
 /// The wanted number of replicas, where the object has one.
-pub(crate) fn wanted(scale: &Scale, object: &Value) -> Result<Option<i64>, Failure> {
+pub fn wanted(scale: &Scale, object: &Value) -> Result<Option<i64>, Failure> {
     let Some(value) = at(object, &scale.spec_replicas).filter(|value| !value.is_null()) else { return Ok(None) };
     let number = value.as_i64().ok_or_else(|| {
         let field = dotted(&scale.spec_replicas);
@@ -16,12 +16,12 @@ pub(crate) fn wanted(scale: &Scale, object: &Value) -> Result<Option<i64>, Failu
 }
 
 /// A path as definitions write it.
-pub(crate) fn dotted(path: &[Text]) -> String {
+pub fn dotted(path: &[Text]) -> String {
     path.iter().map(|key| format!(".{key}")).collect()
 }
 
 /// The Scale of an object, as those who admit a change see it. Without a number it wants 0.
-pub(crate) fn of(scale: &Scale, object: &Value) -> Value {
+pub fn of(scale: &Scale, object: &Value) -> Value {
     let number = |path: &[Text]| at(object, path).and_then(Value::as_i64).unwrap_or(0);
     let mut about = Map::new();
     for field in ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"] {
@@ -49,7 +49,7 @@ fn at<'a>(object: &'a Value, path: &[Text]) -> Option<&'a Value> {
 }
 
 /// Sets the value at a path, making the objects on the way. Nothing, which is how Scale writes 0, is 0.
-pub(crate) fn set(object: &mut Value, path: &[Text], value: Value) -> Result<(), Failure> {
+pub fn set(object: &mut Value, path: &[Text], value: Value) -> Result<(), Failure> {
     let mut place = object;
     for key in path {
         if place.is_null() {

@@ -8,14 +8,14 @@ use std::sync::{Arc, LazyLock};
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 
-use crate::kinds::discovery::{self, Discovery};
-use crate::kinds::openapi::{self, Defined, OpenApi};
+use crate::discovery::{self, Discovery};
+use crate::openapi::{self, Defined, OpenApi};
 use hanse_api_http::body::Answer;
 use hanse_api_http::status::Failure;
 
 /// The documents of one set of kinds: the built-in ones and those of definitions.
 #[derive(Debug)]
-pub(crate) struct Catalogue {
+pub struct Catalogue {
     discovery: Discovery,
     openapi: OpenApi,
 }
@@ -37,7 +37,7 @@ impl Catalogue {
     }
 
     /// The catalogue of a virtual workspace that serves one of kcp's kinds.
-    pub(crate) fn of_only(plural: &str) -> Arc<Self> {
+    pub fn of_only(plural: &str) -> Arc<Self> {
         let kinds: Vec<Arc<Kind>> = KINDS.iter().filter(|kind| kind.plural == plural).cloned().collect();
         Arc::new(Self::of_some(&kinds, &[]))
     }
@@ -53,7 +53,7 @@ impl Catalogue {
     ///
     /// # Errors
     /// [`Failure::NoSuchPath`] for a group or version that is not served, [`Failure::NotAcceptable`].
-    pub(crate) fn discovery(
+    pub fn discovery(
         &self,
         place: discovery::Place<'_>,
         accept: Option<&[u8]>,
@@ -69,7 +69,7 @@ impl Catalogue {
     ///
     /// # Errors
     /// As [`Catalogue::discovery`].
-    pub(crate) fn openapi(
+    pub fn openapi(
         &self,
         place: openapi::Place<'_>,
         accept: Option<&[u8]>,

@@ -11,13 +11,13 @@ use hanse_api_http::limits::OBJECT_BYTES_MAX;
 use hanse_api_http::status::Failure;
 
 /// Annotation of every object: the logical cluster that it is in.
-pub(crate) const CLUSTER_ANNOTATION: &str = "kcp.io/cluster";
+pub const CLUSTER_ANNOTATION: &str = "kcp.io/cluster";
 
 /// Encodes an object with room for its revision.
 ///
 /// # Errors
 /// 413: it is larger than an object may be.
-pub(crate) fn draft(object: &Value) -> Result<Draft, Failure> {
+pub fn draft(object: &Value) -> Result<Draft, Failure> {
     let Some(draft) = Draft::of(object) else {
         return Err(Failure::Internal("an object without metadata cannot be stored".to_owned()));
     };
@@ -26,7 +26,7 @@ pub(crate) fn draft(object: &Value) -> Result<Draft, Failure> {
 
 /// # Errors
 /// 413: it is larger than an object may be.
-pub(crate) fn within_limit(draft: Draft) -> Result<Draft, Failure> {
+pub fn within_limit(draft: Draft) -> Result<Draft, Failure> {
     if draft.bytes.len() > OBJECT_BYTES_MAX {
         return Err(Failure::TooLarge(format!(
             "the object has {} bytes, the limit is {OBJECT_BYTES_MAX}",
@@ -41,7 +41,7 @@ pub(crate) fn within_limit(draft: Draft) -> Result<Draft, Failure> {
 ///
 /// # Errors
 /// As [`draft`].
-pub(crate) fn lean_draft(mut object: Value) -> Result<Draft, Failure> {
+pub fn lean_draft(mut object: Value) -> Result<Draft, Failure> {
     let whole = draft(&object);
     if !matches!(whole, Err(Failure::TooLarge(_))) {
         return whole;
@@ -54,13 +54,13 @@ pub(crate) fn lean_draft(mut object: Value) -> Result<Draft, Failure> {
 ///
 /// # Errors
 /// Never for what this server has stored.
-pub(crate) fn parsed(bytes: &[u8]) -> Result<Value, Failure> {
+pub fn parsed(bytes: &[u8]) -> Result<Value, Failure> {
     hanse_schema::json::parse(bytes)
         .map_err(|error| Failure::Internal(format!("a stored object cannot be read: {error}")))
 }
 
 /// The bytes of a draft under the revision that it was given.
-pub(crate) fn stored(draft: &Draft, revision: Revision) -> Result<Bytes, Failure> {
+pub fn stored(draft: &Draft, revision: Revision) -> Result<Bytes, Failure> {
     draft.at(revision).ok_or_else(|| Failure::Internal("a draft has no place for its revision".into()))
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn stored(draft: &Draft, revision: Revision) -> Result<Bytes, Failure
 ///
 /// # Errors
 /// Only when the draft is not JSON with metadata, which [`draft`] does not make.
-pub(crate) fn unstored(draft: &Draft) -> Result<Bytes, Failure> {
+pub fn unstored(draft: &Draft) -> Result<Bytes, Failure> {
     let mut object: Value = hanse_schema::json::parse(&draft.bytes)
         .map_err(|error| Failure::Internal(format!("a draft cannot be read: {error}")))?;
     metadata::remove_field(&mut object, "resourceVersion");
@@ -76,17 +76,17 @@ pub(crate) fn unstored(draft: &Draft) -> Result<Bytes, Failure> {
 }
 
 /// Sets the annotation that tells which logical cluster an object is in. Annotations stay sorted by key.
-pub(crate) fn annotate_cluster(object: &mut Value, cluster: &ClusterId) {
+pub fn annotate_cluster(object: &mut Value, cluster: &ClusterId) {
     set_annotation(object, CLUSTER_ANNOTATION, cluster.as_str());
 }
 
 /// Sets an annotation. Annotations stay sorted by key.
-pub(crate) fn set_annotation(object: &mut Value, key: &str, text: &str) {
+pub fn set_annotation(object: &mut Value, key: &str, text: &str) {
     set_in_map(object, "annotations", key, text);
 }
 
 /// Sets a label. Labels stay sorted by key.
-pub(crate) fn set_label(object: &mut Value, key: &str, text: &str) {
+pub fn set_label(object: &mut Value, key: &str, text: &str) {
     set_in_map(object, "labels", key, text);
 }
 
@@ -107,21 +107,21 @@ fn set_in_map(object: &mut Value, field: &str, key: &str, text: &str) {
 }
 
 /// Takes away what only the server sets on a new object; who admits it is not to be misled by what a client has sent.
-pub(crate) fn wipe_system_fields(object: &mut Value) {
+pub fn wipe_system_fields(object: &mut Value) {
     if let Some(metadata) = metadata::of_mut(object) {
         metadata::wipe_system_fields(metadata);
     }
 }
 
 /// A random (version 4) UUID.
-pub(crate) fn uuid(random: &dyn Random) -> String {
+pub fn uuid(random: &dyn Random) -> String {
     let mut bytes = [0_u8; 16];
     random.fill(&mut bytes);
     uuid_of(bytes)
 }
 
 /// The UUID of version 4 that these bytes make.
-pub(crate) fn uuid_of(mut bytes: [u8; 16]) -> String {
+pub fn uuid_of(mut bytes: [u8; 16]) -> String {
     bytes[6] = bytes[6] & 0x0f | 0x40;
     bytes[8] = bytes[8] & 0x3f | 0x80;
     let mut text = String::with_capacity(36);

@@ -16,7 +16,7 @@ use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 use serde_json::json;
 
-use crate::kinds::document::Document;
+use crate::document::Document;
 use group::Group;
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::negotiate::{self, DiscoveryForm, Format};
@@ -25,7 +25,7 @@ use hanse_api_http::yaml;
 
 /// A path of discovery, below the logical cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place<'a> {
+pub enum Place<'a> {
     /// `/api`
     Core,
     /// `/apis`

@@ -8,13 +8,13 @@ use hanse_schema::kind::Custom;
 use hanse_schema::structural::decode::conform;
 use serde_json::Value;
 
-use crate::kinds::conversion::Converter;
+use crate::conversion::Converter;
 
 /// An apply needs up to four for each version in which somebody owns fields.
 const CONVERSIONS_MAX: usize = 64;
 
 #[derive(Default)]
-pub(crate) struct ConversionMemo(Mutex<Conversions>);
+pub struct ConversionMemo(Mutex<Conversions>);
 
 #[derive(Default)]
 struct Conversions {
@@ -30,7 +30,7 @@ impl ConversionMemo {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn get(&self, object: &Value, api_version: &str) -> Result<Value, String> {
+    pub fn get(&self, object: &Value, api_version: &str) -> Result<Value, String> {
         let mut all = self.lock();
         if let Some((_, result)) = all.known.iter().find(|((from, to), _)| to == api_version && from == object) {
             return result.clone();

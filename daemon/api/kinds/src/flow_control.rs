@@ -2,10 +2,10 @@
 
 use hanse_base::id::ClusterId;
 
-pub(crate) const GROUP: &str = "flowcontrol.apiserver.k8s.io";
-pub(crate) const SCHEMAS: &str = "flowschemas";
-pub(crate) const LEVELS: &str = "prioritylevelconfigurations";
+pub const GROUP: &str = "flowcontrol.apiserver.k8s.io";
+pub const SCHEMAS: &str = "flowschemas";
+pub const LEVELS: &str = "prioritylevelconfigurations";
 
-pub(crate) fn cluster() -> ClusterId {
+pub fn cluster() -> ClusterId {
     ClusterId::new("system:flowcontrol").expect("a constant that follows the grammar")
 }

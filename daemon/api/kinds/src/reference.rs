@@ -12,13 +12,13 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::kinds::binding::hashed;
-use crate::kinds::stored_object::set_annotation;
+use crate::binding::hashed;
+use crate::stored_object::set_annotation;
 use hanse_api_http::federation::locate::look;
 use hanse_api_http::request::ClusterText;
 
 /// How the annotations begin. The server overwrites those that a client sends.
-pub(crate) const PINNED: &str = "references.hanse.dev/";
+pub const PINNED: &str = "references.hanse.dev/";
 /// The fields that hold a reference, or a list of them.
 const FIELDS: [&str; 6] = [
     "/spec/defaultAPIBindings",
@@ -38,7 +38,7 @@ struct Reference {
 }
 
 /// Pins the references of an object that a client writes. Those that the stored object has keep their pins.
-pub(crate) fn pin_written(state: &State, object: &mut Value, old: &Value) {
+pub fn pin_written(state: &State, object: &mut Value, old: &Value) {
     if let Some(annotations) = object.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
         annotations.retain(|key, _| !key.starts_with(PINNED));
     }
@@ -51,7 +51,7 @@ pub(crate) fn pin_written(state: &State, object: &mut Value, old: &Value) {
 }
 
 /// Pins the references that have no pin yet. Returns whether all have one now.
-pub(crate) fn pin(state: &State, object: &mut Value) -> bool {
+pub fn pin(state: &State, object: &mut Value) -> bool {
     let mut are_pinned = true;
     for Reference { path, annotation, .. } in references(object) {
         match (metadata::annotation(object, &annotation), resolved(state, &path)) {
@@ -64,7 +64,7 @@ pub(crate) fn pin(state: &State, object: &mut Value) -> bool {
 }
 
 /// The object with the pinned id in place of each path that leads elsewhere by now.
-pub(crate) fn as_pinned<'a>(state: &State, object: &'a Value) -> Cow<'a, Value> {
+pub fn as_pinned<'a>(state: &State, object: &'a Value) -> Cow<'a, Value> {
     let mut pinned = Cow::Borrowed(object);
     for Reference { pointer, path, annotation } in references(object) {
         let Some(id) = metadata::annotation(object, &annotation).filter(|_| !Mutant::PathsResolvedAnew.lives()) else {

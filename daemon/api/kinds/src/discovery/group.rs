@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::order::version_order;
 use super::resource::{discovered, resources};
-use crate::kinds::document::Document;
+use crate::document::Document;
 
 /// A group with its versions, the preferred one first, and each version's kinds by resource name.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use hanse_schema::structural::schema::Schema;
 use serde_json::{Value, json};
 
 use super::{Catalogue, Defined};
-use crate::kinds::{discovery, openapi};
+use crate::{discovery, openapi};
 use hanse_api_http::body::Answer;
 
 const ALL: &[Verb] = &[

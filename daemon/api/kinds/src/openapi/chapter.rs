@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{Form, Kept, SHELF, book, hex};
-use crate::kinds::document::Document;
-use crate::kinds::openapi::Defined;
+use crate::document::Document;
+use crate::openapi::Defined;
 
 /// One group and version.
 #[derive(Debug)]

@@ -24,35 +24,35 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::kinds::binding::{Binding, definition_key, definitions_scope};
-use crate::kinds::catalogue::Catalogue;
-use crate::kinds::cluster_lock::{ClusterLock, ClusterLocks};
-use crate::kinds::openapi::Defined;
-use crate::kinds::stored_object::parsed;
+use crate::binding::{Binding, definition_key, definitions_scope};
+use crate::catalogue::Catalogue;
+use crate::cluster_lock::{ClusterLock, ClusterLocks};
+use crate::openapi::Defined;
+use crate::stored_object::parsed;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::limits::{CATALOGUES_CACHED, DEFINITIONS_CACHED};
 use hanse_api_http::status::{Failure, Subject, qualified};
 
 /// Where CustomResourceDefinitions are stored.
-pub(crate) const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
+pub const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
 /// A kind that a logical cluster serves, and since when.
 #[derive(Clone)]
-pub(crate) struct Found {
-    pub(crate) kind: Arc<Kind>,
+pub struct Found {
+    pub kind: Arc<Kind>,
     /// Revision of its definition; 0 for built-in kinds.
-    pub(crate) since: Revision,
+    pub since: Revision,
     /// Where its definition is.
-    pub(crate) definition: Option<Key>,
+    pub definition: Option<Key>,
 }
 
 impl Found {
-    pub(crate) fn built_in(kind: &Arc<Kind>) -> Self {
+    pub fn built_in(kind: &Arc<Kind>) -> Self {
         Self { kind: Arc::clone(kind), since: Revision::default(), definition: None }
     }
 
     /// Whether the state has a later form of its definition.
-    pub(crate) fn is_outdated(&self, state: &State) -> bool {
+    pub fn is_outdated(&self, state: &State) -> bool {
         self.definition.as_ref().and_then(|key| state.get(key)).is_some_and(|object| object.revision() > self.since)
     }
 }
@@ -90,7 +90,7 @@ impl Compiled {
 type Digested = [u8; 32];
 
 /// What is known of the definitions of all logical clusters.
-pub(crate) struct Definitions {
+pub struct Definitions {
     /// By the definition's key and revision.
     known: Cache<(Key, Revision), Known>,
     by_content: Mutex<HashMap<Digested, Weak<Compiled>>>,
@@ -103,12 +103,12 @@ pub(crate) struct Definitions {
     /// Lets bindings of one export share their list of resources.
     resources: Cache<Arc<[String]>, Arc<[String]>>,
     /// Those who write definitions, exports or bindings of one logical cluster.
-    pub(crate) writers: ClusterLocks,
+    pub writers: ClusterLocks,
 }
 
 impl Definitions {
     /// Knows nothing yet.
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self {
             known: Cache::new(DEFINITIONS_CACHED),
             by_content: Mutex::new(HashMap::new()),
@@ -122,7 +122,7 @@ impl Definitions {
     }
 
     /// The kind of a custom resource in a logical cluster.
-    pub(crate) fn find(
+    pub fn find(
         &self,
         state: &State,
         cluster: &ClusterId,
@@ -132,7 +132,7 @@ impl Definitions {
     }
 
     /// The kind of the definition at a key.
-    pub(crate) fn at(&self, state: &State, key: &Key, version: &str) -> Option<Found> {
+    pub fn at(&self, state: &State, key: &Key, version: &str) -> Option<Found> {
         let object = state.get(key)?;
         let compiled = self.known(key, object).compiled?;
         let kind = compiled.kinds.iter().find(|kind| kind.version == version)?;
@@ -140,7 +140,7 @@ impl Definitions {
     }
 
     /// Where the definition of a resource is. No resource is both defined and bound.
-    pub(crate) fn key(&self, state: &State, cluster: &ClusterId, (group, plural): (&str, &str)) -> Option<Key> {
+    pub fn key(&self, state: &State, cluster: &ClusterId, (group, plural): (&str, &str)) -> Option<Key> {
         definition_of(cluster, group, plural).filter(|key| state.get(key).is_some()).or_else(|| {
             let resource = qualified(group, plural);
             self.bindings(state, cluster)
@@ -150,7 +150,7 @@ impl Definitions {
     }
 
     /// The bindings of a logical cluster.
-    pub(crate) fn bindings(&self, state: &State, cluster: &ClusterId) -> Arc<[Binding]> {
+    pub fn bindings(&self, state: &State, cluster: &ClusterId) -> Arc<[Binding]> {
         let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
         if state.count(&scope) == 0 {
             return Arc::default();
@@ -174,7 +174,7 @@ impl Definitions {
 
     /// The kind that is served under a name in a logical cluster, built-in ones included, in any served version of the group
     /// or in the one given.
-    pub(crate) fn by_kind(
+    pub fn by_kind(
         &self,
         state: &State,
         cluster: &ClusterId,
@@ -190,14 +190,14 @@ impl Definitions {
     }
 
     /// The served versions of a custom resource in a logical cluster.
-    pub(crate) fn versions(&self, state: &State, cluster: &ClusterId, group: &str, plural: &str) -> Vec<Arc<Kind>> {
+    pub fn versions(&self, state: &State, cluster: &ClusterId, group: &str, plural: &str) -> Vec<Arc<Kind>> {
         let Some(key) = self.key(state, cluster, (group, plural)) else { return Vec::new() };
         let compiled = state.get(&key).and_then(|object| self.known(&key, object).compiled);
         compiled.map(|compiled| compiled.kinds.clone()).unwrap_or_default()
     }
 
     /// The documents that tell what a logical cluster serves.
-    pub(crate) fn catalogue(&self, state: &State, cluster: Option<&ClusterId>) -> Arc<Catalogue> {
+    pub fn catalogue(&self, state: &State, cluster: Option<&ClusterId>) -> Arc<Catalogue> {
         let Some(cluster) = cluster else { return Arc::clone(&self.built_in) };
         let bound =
             definitions_scope().cluster.map(|all| state.last_change(&all, BOUND_DEFINITIONS)).unwrap_or_default();
@@ -219,7 +219,7 @@ impl Definitions {
 
     /// The catalogue of these definitions, with all built-in kinds or with some. `bindings` are those of the logical cluster: one that is
     /// being deleted takes no new objects.
-    pub(crate) fn catalogue_of(
+    pub fn catalogue_of(
         &self,
         state: &State,
         keys: &[Key],
@@ -267,7 +267,7 @@ impl Definitions {
     }
 
     /// The group and the names of the definition at a key.
-    pub(crate) fn holder(&self, state: &State, key: &Key) -> Option<Arc<Value>> {
+    pub fn holder(&self, state: &State, key: &Key) -> Option<Arc<Value>> {
         Some(self.known(key, state.get(key)?).holder)
     }
 
@@ -287,7 +287,7 @@ impl Definitions {
 
     /// Who holds names of a group in a logical cluster, beside the definition with this name: the other definitions, and the
     /// built-in kinds.
-    pub(crate) fn holders(&self, state: &State, cluster: &ClusterId, (group, but): (&str, &str)) -> Vec<Arc<Value>> {
+    pub fn holders(&self, state: &State, cluster: &ClusterId, (group, but): (&str, &str)) -> Vec<Arc<Value>> {
         let scope = definitions_of(cluster);
         // A definition is named after its resource and its group.
         let is_other = |name: &str| name != but && name.split_once('.').is_some_and(|(_, of)| of == group);
@@ -343,7 +343,7 @@ impl Definitions {
     ///
     /// # Errors
     /// 503: the other definitions cannot be known.
-    pub(crate) async fn settle(
+    pub async fn settle(
         &self,
         (home, now): (&dyn Home, &str),
         (cluster, kind): (Option<&ClusterId>, &Kind),
@@ -366,7 +366,7 @@ impl Definitions {
 }
 
 /// Holds while nobody has taken or given up names of resources in a logical cluster.
-pub(crate) fn names_unchanged(state: &State, cluster: &ClusterId) -> [Precondition; 2] {
+pub fn names_unchanged(state: &State, cluster: &ClusterId) -> [Precondition; 2] {
     [DEFINITIONS, BINDINGS].map(|resource| Precondition::ResourceUnchanged {
         cluster: cluster.clone(),
         resource: resource.to_owned(),
@@ -383,7 +383,7 @@ fn holder_of(definition: &Value) -> Arc<Value> {
 }
 
 /// Where the definition of a custom resource is; nothing for names that no definition can have.
-pub(crate) fn definition_of(cluster: &ClusterId, group: &str, plural: &str) -> Option<Key> {
+pub fn definition_of(cluster: &ClusterId, group: &str, plural: &str) -> Option<Key> {
     Key::new(DEFINITIONS, cluster, "", &format!("{plural}.{group}")).ok()
 }
 
@@ -393,19 +393,19 @@ pub(crate) fn definitions_of(cluster: &ClusterId) -> Scope {
 }
 
 /// Whether the kind is CustomResourceDefinition.
-pub(crate) fn is_definition(kind: &Kind) -> bool {
+pub fn is_definition(kind: &Kind) -> bool {
     kind.group == "apiextensions.k8s.io" && kind.plural == "customresourcedefinitions"
 }
 
 /// What an object needs to be stored with the status that it was given.
 #[derive(Default)]
-pub(crate) struct Settled {
+pub struct Settled {
     /// Nobody else has taken names meanwhile.
-    pub(crate) conditions: Vec<Precondition>,
+    pub conditions: Vec<Precondition>,
     /// What the same commit writes beside it.
-    pub(crate) operations: Vec<Operation>,
+    pub operations: Vec<Operation>,
     /// To be held until the definition is stored, so that others who write definitions here see it.
-    pub(crate) lock: Option<ClusterLock>,
+    pub lock: Option<ClusterLock>,
 }
 
 /// The parts of a stored definition that say what it serves.

@@ -12,15 +12,15 @@ use serde_json::{Value, json};
 use hanse_api_http::request::{ADMIN_CLUSTER, ResourcePath};
 
 /// Where Shards are stored.
-pub(crate) const SHARDS: &str = "shards.core.kcp.io";
+pub const SHARDS: &str = "shards.core.kcp.io";
 /// A region with this annotation takes no new workspaces, whatever its value.
-pub(crate) const CORDON: &str = "experimental.core.kcp.io/unschedulable";
+pub const CORDON: &str = "experimental.core.kcp.io/unschedulable";
 /// Annotation of a Shard that is a copy.
-pub(crate) const REPRESENTATION: &str = "core.kcp.io/shard-representation";
+pub const REPRESENTATION: &str = "core.kcp.io/shard-representation";
 
 /// How willing a region is to take a workspace, the best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Room {
+pub enum Room {
     Free,
     AboveSoftLimit,
     AtHardLimit,
@@ -28,20 +28,20 @@ pub(crate) enum Room {
 }
 
 /// Whether the path is one of Shards.
-pub(crate) fn is_shards(path: &ResourcePath) -> bool {
+pub fn is_shards(path: &ResourcePath) -> bool {
     path.resource == "shards" && path.group == "core.kcp.io"
 }
 
-pub(crate) fn cluster() -> ClusterId {
+pub fn cluster() -> ClusterId {
     ClusterId::new(ADMIN_CLUSTER).expect("a constant that follows the grammar")
 }
 
-pub(crate) fn scope() -> Scope {
+pub fn scope() -> Scope {
     Scope { resource: SHARDS.to_owned(), cluster: Some(cluster()), namespace: None }
 }
 
 /// A Shard as this region holds it.
-pub(crate) fn get(state: &State, name: &str) -> Option<Value> {
+pub fn get(state: &State, name: &str) -> Option<Value> {
     serde_json::from_slice(&stored(state, name)?).ok()
 }
 
@@ -50,13 +50,13 @@ fn stored(state: &State, name: &str) -> Option<Bytes> {
 }
 
 /// The workspaces that are at home in this group. `root` is none.
-pub(crate) fn used(state: &State) -> u64 {
+pub fn used(state: &State) -> u64 {
     let is_founder = state.region().is_some_and(|region| region.founder == *state.group());
     (state.cluster_count() as u64).saturating_sub(is_founder.into())
 }
 
 /// The room of a region: by the own count for this one, by what it has published for another.
-pub(crate) fn room(state: &State, name: &str) -> Room {
+pub fn room(state: &State, name: &str) -> Room {
     // Most Shards limit nothing, and are not parsed for each new workspace.
     let may_limit = |text: &str| text.contains(CORDON) || text.contains("\"resourceLimits\"");
     let shard = stored(state, name).filter(|bytes| std::str::from_utf8(bytes).is_ok_and(may_limit));
@@ -75,12 +75,12 @@ pub(crate) fn room(state: &State, name: &str) -> Room {
 }
 
 /// A quantity as a count; `None` for a negative one.
-pub(crate) fn number(quantity: &Value) -> Option<u64> {
+pub fn number(quantity: &Value) -> Option<u64> {
     u64::try_from(Quantity::parse(quantity.as_str()?).ok()?.whole_units()).ok()
 }
 
 /// Writes the status of the own Shard.
-pub(crate) fn set_status(shard: &mut Value, used: u64, now: &str) {
+pub fn set_status(shard: &mut Value, used: u64, now: &str) {
     let condition = |kind: &str, status: &str| {
         let mut before = shard["status"]["conditions"].as_array().into_iter().flatten();
         let same = before.find(|before| before["type"] == kind && before["status"] == status);

@@ -14,14 +14,14 @@ use hanse_schema::kind::{ConversionWebhook, Custom};
 use hanse_schema::metadata;
 use serde_json::{Map, Value, json};
 
-use crate::kinds::stored_object;
+use crate::stored_object;
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_egress::{Egress, Post};
 use hanse_api_http::status::Failure;
 
 /// Calls the webhooks for one request.
 #[derive(Clone)]
-pub(crate) struct Converter {
+pub struct Converter {
     egress: Arc<dyn Egress>,
     random: Arc<dyn Random>,
     /// The logical cluster that has the definition; nothing for requests that no custom resource is asked for by.
@@ -30,7 +30,7 @@ pub(crate) struct Converter {
 
 impl Converter {
     /// Calls webhooks on behalf of a logical cluster.
-    pub(crate) fn new(egress: &Arc<dyn Egress>, random: &Arc<dyn Random>, cluster: Option<&ClusterId>) -> Self {
+    pub fn new(egress: &Arc<dyn Egress>, random: &Arc<dyn Random>, cluster: Option<&ClusterId>) -> Self {
         Self { egress: Arc::clone(egress), random: Arc::clone(random), cluster: cluster.cloned() }
     }
 
@@ -38,7 +38,7 @@ impl Converter {
     ///
     /// # Errors
     /// 500 when the webhook gives no answer, or one that is not a conversion of these objects.
-    pub(crate) async fn convert(
+    pub async fn convert(
         &self,
         custom: &Custom,
         api_version: &str,
@@ -120,7 +120,7 @@ fn parts(positions: &[usize], bytes: impl Fn(usize) -> usize) -> Vec<&[usize]> {
 }
 
 /// The converted objects of an answer in `v1`.
-pub(crate) fn read(answer: &[u8], uid: &str, wanted: usize) -> Result<Vec<Value>, String> {
+pub fn read(answer: &[u8], uid: &str, wanted: usize) -> Result<Vec<Value>, String> {
     let review = parsed(answer)?;
     if review["kind"] != "ConversionReview" || review["apiVersion"] != "apiextensions.k8s.io/v1" {
         return Err("expected webhook response of apiextensions.k8s.io/v1, Kind=ConversionReview".to_owned());
