@@ -46,9 +46,9 @@ use crate::admission::reinvocation::{Reinvocation, Round};
 use crate::admission::warnings::Warnings;
 use crate::admission::webhook::Webhooks;
 use crate::context::Context;
-use crate::publication::copy::Origin;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::stored_object;
+use hanse_api_publication::copy::Origin;
 
 /// The chain. One for each daemon.
 pub(crate) struct Admission {

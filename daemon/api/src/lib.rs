@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-pub mod publication;
-
 pub mod access;
 
 pub mod mount;

@@ -6,9 +6,9 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
-use hanse_api::publication::copy;
 use hanse_api::server::api::Api;
 use hanse_api_egress::HttpsEgress;
+use hanse_api_publication::copy;
 use hanse_controllers::tally::Tally;
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;

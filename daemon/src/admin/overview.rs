@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use hanse_api::publication::copy;
+use hanse_api_publication::copy;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;

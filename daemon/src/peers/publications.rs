@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use hanse_api::publication::copy;
-use hanse_api::publication::follower::Follower;
-use hanse_api::publication::lag::Lags;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::WorkspaceLimits;
+use hanse_api_publication::copy;
+use hanse_api_publication::follower::Follower;
+use hanse_api_publication::lag::Lags;
 use hanse_base::clock::Clock;
 use hanse_base::id::GroupId;
 use tokio::sync::watch;

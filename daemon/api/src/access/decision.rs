@@ -11,10 +11,10 @@ use crate::access::identity::{Identity, lifecycle_of};
 use crate::access::policy::Policy;
 use crate::access::role::Binding;
 use crate::access::rule::{Action, RBAC, Rule, TENANCY};
-use crate::publication::excerpt::REQUIRED_GROUPS;
 use hanse_api_authn::user::{KCP_ADMIN, User};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{MARKED_INACTIVE, awaits};
+use hanse_api_publication::excerpt::REQUIRED_GROUPS;
 
 /// kcp's reason for every refusal: a better one would tell strangers about the workspace.
 pub(crate) const DENIED: &str = "access denied";

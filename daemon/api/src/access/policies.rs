@@ -16,15 +16,15 @@ use serde_json::Value;
 
 use crate::access::decision::Rights;
 use crate::access::policy::{Entry, Policy, ROLE_BINDINGS, ROLES};
-use crate::publication::copy;
-use crate::publication::excerpt::{DECIDING, excerpt, published, scope};
-use crate::publication::lag::Lags;
-use crate::publication::message::{PublicationError, Question, ask};
 use hanse_api_authn::user::User;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
+use hanse_api_publication::copy;
+use hanse_api_publication::excerpt::{DECIDING, excerpt, published, scope};
+use hanse_api_publication::lag::Lags;
+use hanse_api_publication::message::{PublicationError, Question, ask};
 
 /// Logical clusters whose policies are kept parsed. Above it those that were not used lately are parsed again when they are.
 const POLICIES_CACHED: usize = 8_192;

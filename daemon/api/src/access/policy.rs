@@ -11,9 +11,9 @@ use crate::access::defaults;
 use crate::access::identity::Identity;
 use crate::access::role::{AGGREGATED, Binding, Role, RoleKind};
 use crate::access::rule::Rule;
-use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::workspace_type::{BUILT_IN, WORKSPACE_TYPES};
+use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
 
 /// Where Roles are stored.
 pub(crate) const ROLES: &str = "roles.rbac.authorization.k8s.io";

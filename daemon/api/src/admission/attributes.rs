@@ -12,8 +12,8 @@ use serde_json::{Map, Value, json};
 
 use crate::admission::write_rules;
 use crate::context::Context;
-use crate::publication::copy::Origin;
 use hanse_api_http::status::{Failure, Subject};
+use hanse_api_publication::copy::Origin;
 
 /// What is done to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
 
-use crate::publication::copy::Origin;
 use hanse_api_http::cache::Cache;
+use hanse_api_publication::copy::Origin;
 
 /// Configurations of one kind, by key and revision. What is compiled takes about as much memory as its object has bytes, so
 /// there is less room for large ones.

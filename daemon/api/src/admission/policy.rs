@@ -26,7 +26,7 @@ use crate::admission::matching::Criteria;
 use crate::admission::policy::mutating::Mutation;
 use crate::admission::policy::params::{ParamKind, ParamRef};
 use crate::admission::policy::validating::{Annotation, Validation};
-use crate::publication::copy::Origin;
+use hanse_api_publication::copy::Origin;
 
 /// Where ValidatingAdmissionPolicies are stored.
 pub(crate) const VALIDATING: &str = "validatingadmissionpolicies.admissionregistration.k8s.io";

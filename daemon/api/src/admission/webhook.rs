@@ -22,11 +22,11 @@ use crate::admission::condition::Conditions;
 use crate::admission::matching::Criteria;
 use crate::admission::review::{self, ReviewVersion, Shown, Verdict};
 use crate::admission::warnings::Warnings;
-use crate::publication::copy::Origin;
 use hanse_api_egress::Post;
 use hanse_api_egress::endpoint::{Endpoint, EndpointError};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::stored_object;
+use hanse_api_publication::copy::Origin;
 
 /// Where MutatingWebhookConfigurations are stored.
 pub(crate) const MUTATING: &str = "mutatingwebhookconfigurations.admissionregistration.k8s.io";

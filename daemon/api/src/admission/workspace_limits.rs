@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use crate::admission::attributes::Operation;
 use crate::context::Context;
-use crate::publication::excerpt::scope;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX};
+use hanse_api_publication::excerpt::scope;
 
 /// Refuses what adds to a logical cluster that is full.
 ///

@@ -13,7 +13,6 @@ use crate::access::workspace_issuers::WorkspaceIssuers;
 use crate::context::metrics::Metrics;
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
-use crate::publication::region_keys::RegionKeys;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::user::User;
@@ -22,6 +21,7 @@ use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::definitions::Definitions;
+use hanse_api_publication::region_keys::RegionKeys;
 
 /// One for each daemon.
 pub(crate) struct Services {

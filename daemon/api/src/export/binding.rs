@@ -13,11 +13,11 @@ use super::changes::{Changes, Problem, listed};
 use super::claims;
 use super::definition::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
 use super::offer::{Offer, Resource};
-use crate::publication::excerpt::{EXPORTS, EXTRA};
 use hanse_api_http::status::qualified;
 use hanse_api_kinds::binding::{Binding, EXPORT_LABEL, definition_key, hashed};
 use hanse_api_kinds::definitions::{definition_of, names_unchanged};
 use hanse_api_kinds::stored_object::{set_annotation, set_label};
+use hanse_api_publication::excerpt::{EXPORTS, EXTRA};
 
 /// Holds a binding until its objects are deleted or handed over.
 pub(super) const FINALIZER: &str = "apis.kcp.io/apibinding-finalizer";

@@ -9,10 +9,10 @@ use hanse_store::state::State;
 use serde_json::{Value, json};
 
 use crate::context::services::Services;
-use crate::publication::excerpt::scope;
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::{Carried, CarriedAnswer};
 use hanse_api_kinds::stored_object::parsed;
+use hanse_api_publication::excerpt::scope;
 
 /// Where daemons ask each other. The listener does not serve it.
 pub(crate) const TARGET: &str = "/exports/v1/broken";

@@ -14,10 +14,10 @@ use hanse_store::txn::{Operation, Precondition, Txn};
 use serde_json::{Value, json};
 
 use crate::context::services::Services;
-use crate::publication::excerpt::scope;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::PATH_ANNOTATION;
 use hanse_api_kinds::stored_object::{self, annotate_cluster, parsed, set_annotation};
+use hanse_api_publication::excerpt::scope;
 
 /// Sweeps over objects stop at one of these, and go on in the next transaction.
 const OPERATIONS_MAX: usize = 2_000;

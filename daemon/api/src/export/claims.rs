@@ -16,10 +16,10 @@ use serde_json::{Value, json};
 
 use super::changes::{Changes, Problem, listed};
 use super::offer::Offer;
-use crate::publication::excerpt::scope;
 use hanse_api_http::status::qualified;
 use hanse_api_kinds::binding::{Binding, CLAIMED, Claim, claimed_storage, definition_by_identity, hashed};
 use hanse_api_kinds::stored_object::{parsed, set_label};
+use hanse_api_publication::excerpt::scope;
 
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
 

@@ -19,12 +19,12 @@ use super::changes::{Changes, Problem};
 use super::offer::{Offer, Resource};
 use crate::access::policies::Freshness;
 use crate::context::services::Services;
-use crate::publication::copy::Origin;
-use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 use hanse_api_authn::user::User;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::binding::{EXPORT_LABEL, hashed};
 use hanse_api_kinds::stored_object::{parsed, set_label};
+use hanse_api_publication::copy::Origin;
+use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
 /// Labels of a bound definition, which are read without parsing it.
 pub(super) const SCHEMA_NAME: &str = "schema";

@@ -12,11 +12,11 @@ use serde_json::Value;
 
 use super::system;
 use crate::context::services::Services;
-use crate::publication::copy::Origin;
-use crate::publication::excerpt::EXPORTS;
 use hanse_api_http::federation::locate::look;
 use hanse_api_http::request::ClusterText;
 use hanse_api_kinds::binding::definition_key;
+use hanse_api_publication::copy::Origin;
+use hanse_api_publication::excerpt::EXPORTS;
 
 pub(crate) struct Offer {
     pub(crate) origin: Origin,

@@ -25,14 +25,14 @@ use super::endpoints::{PARTITION_SETS, PARTITIONS, SLICES};
 use super::offer::Offer;
 use super::{binding, claims, defaults, definition, endpoints, identity, unbinding};
 use crate::context::services::Services;
-use crate::publication::copy::{self, Origin};
-use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::binding::{EXPORT_LABEL, definitions_scope, hashed};
 use hanse_api_kinds::definitions::DEFINITIONS;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::shard::SHARDS;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
+use hanse_api_publication::copy::{self, Origin};
+use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
 /// At least between two steps, so that a burst of events takes few. After a longer step the pause is as long, so that requests keep a core.
 const PAUSE: Duration = Duration::from_millis(20);

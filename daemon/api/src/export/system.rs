@@ -14,11 +14,11 @@ use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::publication::excerpt::EXPORTS;
 use hanse_api_kinds::binding::{EXPORT_LABEL, hashed, identity_hash};
 use hanse_api_kinds::logical_cluster;
 use hanse_api_kinds::stored_object::{CLUSTER_ANNOTATION, parsed, uuid_of};
 use hanse_api_kinds::workspace_type::SYSTEM_EXPORTS;
+use hanse_api_publication::excerpt::EXPORTS;
 
 /// The state as a read of this kind sees it.
 pub(crate) fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc<State> {

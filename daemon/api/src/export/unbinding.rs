@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use super::binding::{FINALIZER, remaining};
 use super::changes::Changes;
-use crate::publication::excerpt::scope;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::binding::Binding;
 use hanse_api_kinds::stored_object::parsed;
+use hanse_api_publication::excerpt::scope;
 
 /// Deletes its objects or waits, as its policy says, and lets it go when it serves nothing. The deletion of a workspace deletes them anyway.
 pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), Failure> {

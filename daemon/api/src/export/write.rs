@@ -17,13 +17,13 @@ use super::{binding, breakage, claims, definition, endpoints, identity};
 use crate::access::decision::Rights;
 use crate::access::rule::Action;
 use crate::context::Context;
-use crate::publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::binding::{Binding, Claim};
 use hanse_api_kinds::definitions::Settled;
 use hanse_api_kinds::reference;
 use hanse_api_kinds::stored_object::set_label;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
+use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS};
 
 /// Bindings of one workspace: each write of one decides all. Above it: 403.
 const BINDINGS_MAX: u64 = 1_000;

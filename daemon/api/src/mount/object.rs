@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::publication::copy::Origin;
-use crate::publication::excerpt::{AGENTS, MOUNTS};
 use hanse_api_http::federation::locate::look;
 use hanse_api_http::request::ClusterText;
+use hanse_api_publication::copy::Origin;
+use hanse_api_publication::excerpt::{AGENTS, MOUNTS};
 
 pub(crate) const API_VERSION: &str = "mounts.hanse.dev/v1alpha1";
 /// Annotation of a new mounted Workspace: the user who administers it in place of its creator.

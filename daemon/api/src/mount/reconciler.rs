@@ -19,9 +19,9 @@ use serde_json::{Value, json};
 use super::object::{Agent, Mount, reference, time, unix_ms};
 use super::presence::Presence;
 use super::tunnels::Tunnels;
-use crate::publication::excerpt::{MOUNTS, scope};
 use hanse_api_http::federation::Federation;
 use hanse_api_kinds::stored_object::{draft, parsed, set_label};
+use hanse_api_publication::excerpt::{MOUNTS, scope};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// `lastContact` of a connected agent is written this often.

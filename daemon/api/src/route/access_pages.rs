@@ -11,9 +11,6 @@ use crate::access::decision::{Rights, grants};
 use crate::access::policies::Freshness;
 use crate::access::rule::{Action, RBAC};
 use crate::context::services::Services;
-use crate::publication::copy;
-use crate::publication::excerpt::{EXPORTS, scope};
-use crate::publication::lag::GRACE;
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::User;
 use hanse_api_http::answer::json_page;
@@ -22,6 +19,9 @@ use hanse_api_http::federation::locate::root;
 use hanse_api_http::request::EXPORT_SERVICE;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::workspace_type::region_urls;
+use hanse_api_publication::copy;
+use hanse_api_publication::excerpt::{EXPORTS, scope};
+use hanse_api_publication::lag::GRACE;
 
 /// Workspaces that are looked at before other requests run.
 const SLICE: usize = 64;

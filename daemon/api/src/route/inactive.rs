@@ -15,13 +15,13 @@ use hanse_store::state::{ROOT, State};
 use hanse_store::workspace::{PHASE_LABEL, WORKSPACES, is_inactive};
 
 use crate::access::rule::{Action, RBAC};
-use crate::publication::copy::Origin;
-use crate::publication::excerpt::scope;
 use crate::route::inquiry::Inquiry;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, MARKED_INACTIVE};
 use hanse_api_kinds::stored_object::parsed;
+use hanse_api_publication::copy::Origin;
+use hanse_api_publication::excerpt::scope;
 
 /// Beside roles and their bindings: the resources by which others get into a workspace.
 const WAYS_IN: [(&str, &str); 4] = [

@@ -19,7 +19,6 @@ use crate::access::rule::Action;
 use crate::context::services::Services;
 use crate::export::offer::Offer;
 use crate::export::{claims, definition, maximum};
-use crate::publication::excerpt;
 use crate::route::inactive;
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::User;
@@ -31,6 +30,7 @@ use hanse_api_kinds::binding::{
 };
 use hanse_api_kinds::catalogue::Catalogue;
 use hanse_api_kinds::definitions::Found;
+use hanse_api_publication::excerpt;
 
 /// What a provider's request is answered from.
 pub(crate) enum Opened {

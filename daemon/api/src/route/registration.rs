@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 
 use crate::context::services::Services;
 use crate::mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
-use crate::publication::excerpt::{AGENTS, MOUNTS};
 use crate::route::agent;
 use crate::route::inquiry::Inquiry;
 use crate::workspace::new_id;
@@ -23,6 +22,7 @@ use hanse_api_http::federation::{Proof, Purpose};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::draft;
+use hanse_api_publication::excerpt::{AGENTS, MOUNTS};
 
 /// An agent that is off for longer needs a new invitation.
 const CERTIFICATE_SECONDS: u64 = 30 * 24 * 3_600;

@@ -7,8 +7,6 @@ use bytes::Bytes;
 
 use crate::access::rule::Action;
 use crate::context::services::Services;
-use crate::publication::copy;
-use crate::publication::excerpt::SERVICE_ACCOUNTS;
 use crate::route::authorization::is_for_home;
 use crate::route::{agent, inactive};
 use hanse_api_authn::token::account::confirm;
@@ -19,6 +17,8 @@ use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
 use hanse_api_http::request::{ClusterText, Request, RequestKind, Target};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::MARKED_INACTIVE;
+use hanse_api_publication::copy;
+use hanse_api_publication::excerpt::SERVICE_ACCOUNTS;
 
 /// The user of a request that shows a token. As in kcp, a request at the host is meant for the token's own logical cluster.
 ///

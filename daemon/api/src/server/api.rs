@@ -26,8 +26,6 @@ use crate::export::reconciler::Reconciler;
 use crate::mount;
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
-use crate::publication::lag::Lags;
-use crate::publication::region_keys::RegionKeys;
 use crate::route;
 use crate::route::authorization::Permit;
 use crate::route::inquiry::Inquiry;
@@ -55,6 +53,8 @@ use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::definitions::Definitions;
+use hanse_api_publication::lag::Lags;
+use hanse_api_publication::region_keys::RegionKeys;
 
 /// Marks a request whose connection has one of the places for health probes and administrators.
 #[derive(Clone, Copy)]

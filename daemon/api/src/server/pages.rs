@@ -7,7 +7,6 @@ use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 
 use crate::context::services::Services;
-use crate::publication::copy;
 use crate::route::authorization::Place;
 use crate::server::health::{self, Asked, Check};
 use hanse_api_authn::token;
@@ -16,6 +15,7 @@ use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::request::{Probe, Request, RequestKind};
 use hanse_api_http::status::Failure;
 use hanse_api_http::version::version;
+use hanse_api_publication::copy;
 
 /// Whether a request is for one of them.
 pub(crate) fn has(kind: &RequestKind) -> bool {

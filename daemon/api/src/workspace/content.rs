@@ -19,7 +19,6 @@ use crate::access::identity::global_name;
 use crate::access::rule::RBAC;
 use crate::admission::reserved_keys::is_reserved;
 use crate::mount::object as mount;
-use crate::publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 use crate::verbs::namespace_defaults::{Beginning, Plain, quoted};
 use hanse_api_authn::user::User;
 use hanse_api_http::lifecycle::STAGES;
@@ -27,6 +26,7 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};
 use hanse_api_kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
+use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 
 /// Finalizer of every Workspace: it goes when its logical cluster is empty.
 pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";

@@ -10,11 +10,11 @@ use hanse_store::key::Scope;
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
 
-use crate::publication::excerpt::scope;
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::{Carried, CarriedAnswer, Federation};
 use hanse_api_http::limits::MERGE_PATIENCE;
 use hanse_api_http::status::Failure;
+use hanse_api_publication::excerpt::scope;
 
 /// Where daemons ask how far a group's own documents are. The listener does not serve it.
 pub(crate) const TARGET: &str = "/tree/v1/cursor";

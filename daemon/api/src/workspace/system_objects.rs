@@ -22,9 +22,6 @@ use hanse_store::workspace::WORKSPACES;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::publication::copy;
-use crate::publication::excerpt::scope;
-use crate::publication::region_keys::KEYS_ANNOTATION;
 use hanse_api_authn::token::Issuer;
 use hanse_api_http::federation::locate::root;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
@@ -32,6 +29,9 @@ use hanse_api_kinds::reference;
 use hanse_api_kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
 use hanse_api_kinds::stored_object::{self, annotate_cluster, set_annotation};
 use hanse_api_kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
+use hanse_api_publication::copy;
+use hanse_api_publication::excerpt::scope;
+use hanse_api_publication::region_keys::KEYS_ANNOTATION;
 
 /// Between two steps, so that a burst of creations takes few writes of their count.
 const PAUSE: Duration = Duration::from_millis(250);

@@ -17,13 +17,13 @@ use crate::access::rule::{Action, TENANCY};
 use crate::export::defaults::DefaultExport;
 use crate::export::offer::provider;
 use crate::export::system;
-use crate::publication::excerpt::REQUIRED_GROUPS;
 use crate::verbs::call::Call;
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::lifecycle::{INITIALIZING, Stage};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::reference::as_pinned;
 use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
+use hanse_api_publication::excerpt::REQUIRED_GROUPS;
 
 /// A WorkspaceType, and where it is.
 #[derive(Debug, Clone)]

@@ -12,10 +12,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::admission::attributes::Attributes;
-use crate::publication::parameters::{self, Parameters};
 use hanse_api_kinds::definitions::Found;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::view::View;
+use hanse_api_publication::parameters::{self, Parameters};
 
 /// The kind of the parameters.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,9 +10,9 @@ use hanse_store::home::Home;
 use hanse_store::hub::Subscription;
 use hanse_store::workspace::is_inactive;
 
-use crate::publication::excerpt::scope;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
+use hanse_api_publication::excerpt::scope;
 
 /// The changes of all LogicalClusters.
 pub(super) struct Consumers {

@@ -9,8 +9,8 @@ use hanse_store::key::Key;
 
 use crate::context::Context;
 use crate::context::services::Services;
-use crate::publication::excerpt::scope;
 use hanse_api_kinds::view::View;
+use hanse_api_publication::excerpt::scope;
 
 /// What a stream of custom resources rests on. When it changes the stream ends, as upstream, and the client comes again from where it
 /// was: what it is sent from there on is made by the new definition. When it has gone nobody can ask for anything any more, so the

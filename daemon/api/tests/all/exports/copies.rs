@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hanse_api::publication::copy;
-use hanse_api::publication::follower::Follower;
 use hanse_api_http::limits::WorkspaceLimits;
+use hanse_api_publication::copy;
+use hanse_api_publication::follower::Follower;
 use hanse_store::home::Home;
 
 use super::*;

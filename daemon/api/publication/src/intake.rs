@@ -15,9 +15,9 @@ use hanse_store::state::State;
 use hanse_store::txn::Operation;
 use serde_json::json;
 
-use crate::publication::copy;
-use crate::publication::excerpt::published;
-use crate::publication::message::{Item, PublicationError};
+use crate::copy;
+use crate::excerpt::published;
+use crate::message::{Item, PublicationError};
 
 /// Marks of one copy. Above it one mark stands for all further objects, and the copy decides nothing.
 const MARKS_MAX: u64 = 10_000;

@@ -12,9 +12,9 @@ use hanse_store::key::Key;
 use hanse_store::state::State;
 use tokio::sync::watch;
 
-use crate::publication::excerpt::{CLUSTER_ROLES, DECIDING, EXPORTS, OF_PROVIDERS, PUBLISHED, excerpt, scope};
-use crate::publication::message::{ANSWER_BYTES_MAX, Item, Page, Question};
-use crate::publication::parameters::{self, Reference};
+use crate::excerpt::{CLUSTER_ROLES, DECIDING, EXPORTS, OF_PROVIDERS, PUBLISHED, excerpt, scope};
+use crate::message::{ANSWER_BYTES_MAX, Item, Page, Question};
+use crate::parameters::{self, Reference};
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::CarriedAnswer;
 use hanse_api_http::status::Failure;
@@ -27,7 +27,7 @@ const PAGE_ITEMS: usize = 1_000;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The answer to a question; 503 as soon as `closing` turns true.
-pub(crate) async fn answer(
+pub async fn answer(
     home: &dyn Home,
     definitions: &Definitions,
     question: &[u8],

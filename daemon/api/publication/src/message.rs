@@ -10,13 +10,13 @@ use serde_json::value::RawValue;
 use hanse_api_http::federation::{Carried, Federation};
 
 /// The target of these requests. The listener does not serve it.
-pub(crate) const TARGET: &str = "/publications/v1";
+pub const TARGET: &str = "/publications/v1";
 /// An answer. A logical cluster that publishes more is decided by the copy, which comes in pages.
 pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Question {
+pub enum Question {
     /// All of one logical cluster, unless it is still at the known revision.
     Cluster { cluster: ClusterId, known: Option<Revision> },
     /// A page of everything, behind a resource, a logical cluster and a name.
@@ -29,22 +29,22 @@ pub(crate) enum Question {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Page {
+pub struct Page {
     /// The items hold all changes up to this revision of the publishing group.
-    pub(crate) revision: Revision,
-    pub(crate) items: Vec<Item>,
+    pub revision: Revision,
+    pub items: Vec<Item>,
     /// Whether the page was full.
     pub(crate) more: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Item {
-    pub(crate) resource: String,
+pub struct Item {
+    pub resource: String,
     pub(crate) cluster: ClusterId,
     pub(crate) name: String,
     /// `None`: nothing is published under this name.
     #[serde(deserialize_with = "alone")]
-    pub(crate) object: Option<Value>,
+    pub object: Option<Value>,
 }
 
 /// Parses an object by itself. Inside its page, one that is just below the parser's limit of depth would make the page unreadable.
@@ -68,11 +68,7 @@ pub enum PublicationError {
 }
 
 /// Asks a daemon of the group.
-pub(crate) async fn ask(
-    federation: &dyn Federation,
-    group: &GroupId,
-    question: &Question,
-) -> Result<Page, PublicationError> {
+pub async fn ask(federation: &dyn Federation, group: &GroupId, question: &Question) -> Result<Page, PublicationError> {
     let unavailable = |why: &dyn ToString| PublicationError::Unavailable(why.to_string());
     let request = Carried::internal(TARGET, serde_json::to_vec(question).map_err(|error| unavailable(&error))?);
     let answer = federation.carry(group, request).await.map_err(|error| unavailable(&error))?;

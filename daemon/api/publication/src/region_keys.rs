@@ -7,30 +7,30 @@ use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_schema::metadata;
 use hanse_store::state::State;
 
-use crate::publication::copy;
+use crate::copy;
 use hanse_api_authn::token::PublicKeys;
 use hanse_api_http::cache::Cache;
 use hanse_api_kinds::shard::{self, SHARDS};
 use hanse_api_kinds::stored_object::parsed;
 
 /// Annotation of a Shard.
-pub(crate) const KEYS_ANNOTATION: &str = "hanse.dev/service-account-keys";
+pub const KEYS_ANNOTATION: &str = "hanse.dev/service-account-keys";
 /// Above it, the keys of regions that were not asked for lately are parsed again.
 const REGIONS_CACHED: usize = 256;
 
 /// The parsed keys, with the revision of the copy that they come from.
-pub(crate) struct RegionKeys(Cache<GroupId, (Revision, Arc<PublicKeys>)>);
+pub struct RegionKeys(Cache<GroupId, (Revision, Arc<PublicKeys>)>);
 
 impl RegionKeys {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self(Cache::new(REGIONS_CACHED))
     }
 
-    pub(crate) fn of_cluster(&self, state: &State, cluster: &ClusterId) -> Option<Arc<PublicKeys>> {
+    pub fn of_cluster(&self, state: &State, cluster: &ClusterId) -> Option<Arc<PublicKeys>> {
         self.of_group(state, state.home_of(cluster)?)
     }
 
-    pub(crate) fn of_group(&self, state: &State, group: &GroupId) -> Option<Arc<PublicKeys>> {
+    pub fn of_group(&self, state: &State, group: &GroupId) -> Option<Arc<PublicKeys>> {
         let object = state.get(&copy::key(group, SHARDS, &shard::cluster(), group.as_str())?)?;
         let before = match self.0.get(group) {
             Some((revision, keys)) if revision == object.revision() => return Some(keys),

@@ -15,18 +15,18 @@ use hanse_api_kinds::reference::PINNED;
 use hanse_api_kinds::shard::{REPRESENTATION, SHARDS};
 use hanse_api_kinds::workspace_type::{AUTHENTICATIONS, WORKSPACE_TYPES};
 
-pub(crate) const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
-pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
+pub const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
+pub const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 
-pub(crate) const EXPORTS: &str = "apiexports.apis.kcp.io";
-pub(crate) const SCHEMAS: &str = "apiresourceschemas.apis.kcp.io";
-pub(crate) const CONVERSIONS: &str = "apiconversions.apis.kcp.io";
-pub(crate) const AGENTS: &str = "clusteragents.mounts.hanse.dev";
-pub(crate) const MOUNTS: &str = "clustermounts.mounts.hanse.dev";
-pub(crate) const SERVICE_ACCOUNTS: &str = "serviceaccounts";
+pub const EXPORTS: &str = "apiexports.apis.kcp.io";
+pub const SCHEMAS: &str = "apiresourceschemas.apis.kcp.io";
+pub const CONVERSIONS: &str = "apiconversions.apis.kcp.io";
+pub const AGENTS: &str = "clusteragents.mounts.hanse.dev";
+pub const MOUNTS: &str = "clustermounts.mounts.hanse.dev";
+pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
 
 /// What decides about access to a logical cluster.
-pub(crate) const DECIDING: [&str; 7] =
+pub const DECIDING: [&str; 7] =
     [EXPORTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, AUTHENTICATIONS, WORKSPACE_TYPES];
 /// What only logical clusters with an export publish.
 pub(crate) const OF_PROVIDERS: [&str; 7] = [
@@ -46,23 +46,23 @@ pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
 });
 
 /// Annotation of a LogicalCluster: alternatives, divided by `;`, of groups, divided by `,`.
-pub(crate) const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
+pub const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
 
 /// How the annotations of an export begin that its bindings repeat.
-pub(crate) const EXTRA: &str = "extra.apis.kcp.io/";
+pub const EXTRA: &str = "extra.apis.kcp.io/";
 
 /// The resource, if this version knows it as published.
-pub(crate) fn published(resource: &str) -> Option<&'static str> {
+pub fn published(resource: &str) -> Option<&'static str> {
     PUBLISHED.iter().copied().find(|known| *known == resource)
 }
 
 /// All objects of a resource, in one logical cluster or in the group.
-pub(crate) fn scope(resource: &str, cluster: Option<&ClusterId>) -> Scope {
+pub fn scope(resource: &str, cluster: Option<&ClusterId>) -> Scope {
     Scope { resource: resource.to_owned(), cluster: cluster.cloned(), namespace: None }
 }
 
 /// What other regions get of an object; `None` where they need nothing of it.
-pub(crate) fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
+pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
     let (resource, provides) = (key.resource(), state.count(&scope(EXPORTS, Some(&key.cluster()))) > 0);
     if OF_PROVIDERS.contains(&resource) && !provides || resource == SERVICE_ACCOUNTS && object.deleting() {
         return None;

@@ -12,12 +12,12 @@ use hanse_base::id::{GroupId, Revision};
 use hanse_store::state::State;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::publication::copy;
-use crate::publication::message::{PublicationError, Question, ask};
+use crate::copy;
+use crate::message::{PublicationError, Question, ask};
 use hanse_api_http::federation::Federation;
 
 /// A change usually arrives within this time. After it the copy counts as behind.
-pub(crate) const GRACE: Duration = Duration::from_secs(1);
+pub const GRACE: Duration = Duration::from_secs(1);
 /// Between two requests.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long the group holds a request while nothing changes, and how long its response may take beyond that.
@@ -56,7 +56,7 @@ impl Lags {
     }
 
     /// Whether the copy lacks a change beyond its grace, or the group does not say how far it is.
-    pub(crate) fn is_behind(&self, state: &State, group: &GroupId) -> bool {
+    pub fn is_behind(&self, state: &State, group: &GroupId) -> bool {
         let is_overdue = |first: &Pending| first.overdue <= Instant::now();
         self.all()
             .get(group)

@@ -12,11 +12,11 @@ use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use serde_json::json;
 
-use crate::publication::copy;
-use crate::publication::excerpt::PUBLISHED;
-use crate::publication::intake::Intake;
-pub use crate::publication::message::PublicationError;
-use crate::publication::message::{Page, Question, ask};
+use crate::copy;
+use crate::excerpt::PUBLISHED;
+use crate::intake::Intake;
+pub use crate::message::PublicationError;
+use crate::message::{Page, Question, ask};
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::WorkspaceLimits;
 

@@ -12,7 +12,7 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
 use serde::Deserialize;
 
-use crate::publication::excerpt::{self, CONVERSIONS, DECIDING, SCHEMAS};
+use crate::excerpt::{self, CONVERSIONS, DECIDING, SCHEMAS};
 use hanse_api_kinds::binding::hashed;
 
 const CURSORS: &str = "published/cursors";
@@ -64,7 +64,7 @@ pub fn first_left_out(state: &State, group: &GroupId) -> Option<ClusterId> {
 }
 
 /// Whether the copy of a logical cluster lacks nothing that decides about access. Any such object can be a revocation.
-pub(crate) fn is_whole(state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
+pub fn is_whole(state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
     let marks = scope(group, LEFT_OUT, Some(cluster));
     let is_of_schema = |key: &Key| [SCHEMAS, CONVERSIONS].iter().any(|resource| key.name().starts_with(resource));
     left_out(state, group) == 0
@@ -95,49 +95,49 @@ pub(crate) fn place(group: &GroupId) -> ClusterId {
 }
 
 /// The copies of a resource, of one logical cluster or of all.
-pub(crate) fn scope(group: &GroupId, resource: &str, cluster: Option<&ClusterId>) -> Scope {
+pub fn scope(group: &GroupId, resource: &str, cluster: Option<&ClusterId>) -> Scope {
     Scope { resource: stored_as(resource), cluster: Some(place(group)), namespace: cluster.map(ToString::to_string) }
 }
 
 /// Where the copy of one object stands.
-pub(crate) fn key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &str) -> Option<Key> {
+pub fn key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &str) -> Option<Key> {
     Key::new(&stored_as(resource), &place(group), cluster.as_str(), name).ok()
 }
 
 /// When anything in the copy that decides about access last changed.
-pub(crate) fn last_change(state: &State, group: &GroupId) -> Revision {
+pub fn last_change(state: &State, group: &GroupId) -> Revision {
     let place = place(group);
     DECIDING.iter().map(|resource| state.last_change(&place, &stored_as(resource))).max().unwrap_or_default()
 }
 
-pub(crate) fn stored_as(resource: &str) -> String {
+pub fn stored_as(resource: &str) -> String {
     format!("{COPY_PREFIX}{resource}")
 }
 
 /// Where this group holds what one logical cluster publishes: its own objects, or their copies.
 #[derive(Debug, Clone)]
-pub(crate) struct Origin {
-    pub(crate) cluster: ClusterId,
+pub struct Origin {
+    pub cluster: ClusterId,
     /// Its home, where that is another group.
-    pub(crate) elsewhere: Option<GroupId>,
+    pub elsewhere: Option<GroupId>,
 }
 
 impl Origin {
-    pub(crate) fn of(state: &State, cluster: &ClusterId) -> Self {
+    pub fn of(state: &State, cluster: &ClusterId) -> Self {
         Self {
             cluster: cluster.clone(),
             elsewhere: state.home_of(cluster).filter(|group| *group != state.group()).cloned(),
         }
     }
 
-    pub(crate) fn scope(&self, resource: &str) -> Scope {
+    pub fn scope(&self, resource: &str) -> Scope {
         match &self.elsewhere {
             Some(group) => scope(group, resource, Some(&self.cluster)),
             None => excerpt::scope(resource, Some(&self.cluster)),
         }
     }
 
-    pub(crate) fn key(&self, resource: &str, name: &str) -> Option<Key> {
+    pub fn key(&self, resource: &str, name: &str) -> Option<Key> {
         match &self.elsewhere {
             Some(group) => key(group, resource, &self.cluster, name),
             None => Key::new(resource, &self.cluster, "", name).ok(),
@@ -146,7 +146,7 @@ impl Origin {
 }
 
 /// The resource and the logical cluster of an object, or of the original of a copy.
-pub(crate) fn original(key: &Key) -> (&str, &str) {
+pub fn original(key: &Key) -> (&str, &str) {
     key.resource()
         .strip_prefix(COPY_PREFIX)
         .map_or_else(|| (key.resource(), key.cluster_str()), |resource| (resource, key.namespace()))

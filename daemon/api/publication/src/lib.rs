@@ -6,13 +6,13 @@
 //!
 //! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], `intake`, [`follower`], [`lag`].
 
-pub(crate) mod excerpt;
-pub(crate) mod message;
-pub(crate) mod parameters;
-pub(crate) mod source;
+pub mod excerpt;
+pub mod message;
+pub mod parameters;
+pub mod source;
 
 pub mod copy;
 pub mod follower;
 mod intake;
 pub mod lag;
-pub(crate) mod region_keys;
+pub mod region_keys;

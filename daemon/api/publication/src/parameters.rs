@@ -17,17 +17,17 @@ use hanse_store::state::State;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::publication::excerpt::{EXPORTS, scope};
+use crate::excerpt::{EXPORTS, scope};
 use hanse_api_kinds::definitions::{DEFINITIONS, Definitions, Found};
 use hanse_api_kinds::stored_object::parsed;
 
 /// The field of a binding's copy that holds its [`Parameters`].
-pub(crate) const FIELD: &str = "parameters";
+pub const FIELD: &str = "parameters";
 
 /// What a `paramRef` selects, in all namespaces that it can mean.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Parameters {
+pub enum Parameters {
     /// Each object is a JSON text, so that a deep one does not make the page too deep to be read.
     Selected { namespaced: bool, objects: Vec<String> },
     /// Why they are not published.
