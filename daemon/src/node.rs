@@ -200,7 +200,7 @@ impl Node {
         let settings = Settings {
             root_ca: self.root_ca.clone(),
             service_accounts: true,
-            default_roles: Some(hanse_api::access::defaults::objects),
+            default_roles: Some(hanse_api_authz::defaults::objects),
             signer: signer::of(self.api.authenticator()),
             tally: Arc::clone(&self.tally),
         };

@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-pub mod access;
-
 pub mod mount;
 
 pub mod context;

@@ -21,7 +21,6 @@ use hanse_schema::kind::Verb as KindVerb;
 use hanse_schema::kind::{Kind, Part, by_plural};
 use hanse_store::state::{ROOT, State};
 
-use crate::access::rule::Action;
 use crate::admission::Admission;
 use crate::context::Context;
 use crate::context::refusal_warnings::RefusalWarnings;
@@ -35,6 +34,7 @@ use crate::verbs;
 use crate::verbs::call::Call;
 use crate::workspace;
 use hanse_api_authn::user::User;
+use hanse_api_authz::rule::Action;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::Proof;

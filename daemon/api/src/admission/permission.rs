@@ -6,13 +6,13 @@ use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use serde_json::Value;
 
-use crate::access::decision::{DENIED, Rights};
-use crate::access::rule::{Action, RBAC, TENANCY};
-use crate::access::{defaults, escalation};
 use crate::admission::attributes::Operation;
 use crate::admission::write_rules::is_signing_request;
 use crate::context::Context;
 use crate::export::maximum;
+use hanse_api_authz::decision::{DENIED, Rights};
+use hanse_api_authz::rule::{Action, RBAC, TENANCY};
+use hanse_api_authz::{defaults, escalation};
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::Failure;
 

@@ -8,14 +8,14 @@ use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
 use tokio::sync::watch;
 
-use crate::access::policies::Policies;
-use crate::access::workspace_issuers::WorkspaceIssuers;
 use crate::context::metrics::Metrics;
 use crate::mount::seats::Seats;
 use crate::mount::tunnels::Tunnels;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::user::User;
+use hanse_api_authz::policies::Policies;
+use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_egress::Egress;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};

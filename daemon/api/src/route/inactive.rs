@@ -14,8 +14,8 @@ use hanse_store::hub::Subscription;
 use hanse_store::state::{ROOT, State};
 use hanse_store::workspace::{PHASE_LABEL, WORKSPACES, is_inactive};
 
-use crate::access::rule::{Action, RBAC};
 use crate::route::inquiry::Inquiry;
+use hanse_api_authz::rule::{Action, RBAC};
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, MARKED_INACTIVE};

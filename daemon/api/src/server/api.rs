@@ -15,8 +15,6 @@ use hanse_store::txn::NewWorkspace;
 use http::header::CONNECTION;
 use tokio::sync::watch;
 
-use crate::access::policies::Policies;
-use crate::access::workspace_issuers::WorkspaceIssuers;
 use crate::admission::Admission;
 use crate::audit::Audit;
 use crate::audit::record::{Arrival, Record, Source};
@@ -41,6 +39,8 @@ use crate::workspace::arrival;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
 use hanse_api_authn::user::User;
+use hanse_api_authz::policies::Policies;
+use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_egress::Egress;
 use hanse_api_http::answer;
 use hanse_api_http::body::{Answer, Body};

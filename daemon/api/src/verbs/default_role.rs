@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use crate::access::defaults;
-use crate::access::role::{Binding, RoleKind};
-use crate::access::rule::RBAC;
 use crate::verbs::call::Call;
+use hanse_api_authz::defaults;
+use hanse_api_authz::role::{Binding, RoleKind};
+use hanse_api_authz::rule::RBAC;
 use hanse_api_http::status::Failure;
 
 /// What stands in for an object that is not stored; else 404.

@@ -15,12 +15,12 @@ use hanse_store::workspace::{PARENT_DELETED, PHASE_LABEL, is_implied};
 use serde_json::{Map, Value, json};
 
 use super::types::Inherited;
-use crate::access::identity::global_name;
-use crate::access::rule::RBAC;
 use crate::admission::reserved_keys::is_reserved;
 use crate::mount::object as mount;
 use crate::verbs::namespace_defaults::{Beginning, Plain, quoted};
 use hanse_api_authn::user::User;
+use hanse_api_authz::identity::global_name;
+use hanse_api_authz::rule::RBAC;
 use hanse_api_http::lifecycle::STAGES;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};

@@ -10,14 +10,14 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
-use crate::access::decision::Rights;
-use crate::access::policies::Freshness;
-use crate::access::policy::Policy;
-use crate::access::rule::{Action, TENANCY};
 use crate::export::defaults::DefaultExport;
 use crate::export::offer::provider;
 use crate::export::system;
 use crate::verbs::call::Call;
+use hanse_api_authz::decision::Rights;
+use hanse_api_authz::policies::Freshness;
+use hanse_api_authz::policy::Policy;
+use hanse_api_authz::rule::{Action, TENANCY};
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::lifecycle::{INITIALIZING, Stage};
 use hanse_api_http::status::Failure;

@@ -13,26 +13,26 @@ pub(crate) const WARRANT: &str = "authorization.kcp.io/warrant";
 /// Key of `extra`: the scopes of all warrants. Who may impersonate in one logical cluster must not write warrants for others.
 const WARRANT_SCOPES: &str = "authentication.hanse.dev/warrant-scopes";
 /// Key of `extra`: the logical cluster that has authenticated the user.
-pub(crate) const ORIGIN: &str = "authentication.kcp.io/cluster-name";
+pub const ORIGIN: &str = "authentication.kcp.io/cluster-name";
 /// How the user names of service accounts begin.
-pub(crate) const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
+pub const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 /// Warrants of one user that are read, nested ones included. Further ones grant nothing.
 const WARRANTS_MAX: usize = 64;
 
 /// The names and groups that bindings of one logical cluster can know a user by.
 #[derive(Debug, Default)]
-pub(crate) struct Identity<'a> {
-    pub(crate) names: Vec<Cow<'a, str>>,
-    pub(crate) groups: Vec<Cow<'a, str>>,
+pub struct Identity<'a> {
+    pub names: Vec<Cow<'a, str>>,
+    pub groups: Vec<Cow<'a, str>>,
     /// Whether the user is a service account.
-    pub(crate) is_account: bool,
+    pub is_account: bool,
     /// Whether the user counts under his own name here.
-    pub(crate) is_in_scope: bool,
+    pub is_in_scope: bool,
 }
 
 impl<'a> Identity<'a> {
     /// The user, with all that his warrants add.
-    pub(crate) fn of(user: &'a User, cluster: &str) -> Self {
+    pub fn of(user: &'a User, cluster: &str) -> Self {
         let mut identity = Self::alone(user, cluster);
         if !admits(user.extra(WARRANT_SCOPES), cluster) {
             return identity;
@@ -82,13 +82,13 @@ impl<'a> Identity<'a> {
 }
 
 /// The name by which other logical clusters know a user of this one.
-pub(crate) fn global_name(user: &User, cluster: &str) -> String {
+pub fn global_name(user: &User, cluster: &str) -> String {
     let Some(account) = user.name.strip_prefix(ACCOUNT_PREFIX) else { return user.name.clone() };
     format!("system:kcp:serviceaccount:{}:{account}", user.extra(ORIGIN).first().map_or(cluster, String::as_str))
 }
 
 /// Makes the user, and his warrants, count in one logical cluster only.
-pub(crate) fn confine(user: &mut User, cluster: &str) {
+pub fn confine(user: &mut User, cluster: &str) {
     let of_warrants = user.extra.contains_key(WARRANT).then_some(WARRANT_SCOPES);
     for key in [SCOPES].into_iter().chain(of_warrants) {
         user.extra.entry(key.to_owned()).or_default().push(format!("cluster:{cluster}"));
@@ -96,7 +96,7 @@ pub(crate) fn confine(user: &mut User, cluster: &str) {
 }
 
 /// The initializer or terminator that a virtual workspace has made the user. No client may bring such a group along.
-pub(crate) fn lifecycle_of(user: &User) -> Option<(&'static Stage, &str)> {
+pub fn lifecycle_of(user: &User) -> Option<(&'static Stage, &str)> {
     user.groups.iter().find_map(|group| {
         let (actor, name) = group.strip_prefix("system:kcp:")?.split_once(':')?;
         Some((STAGES.iter().find(|stage| stage.actor == actor)?, name))

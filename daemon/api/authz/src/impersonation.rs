@@ -2,10 +2,10 @@
 
 use http::HeaderMap;
 
-use crate::access::decision::Rights;
-use crate::access::defaults::GLOBAL_GROUPS;
-use crate::access::identity::{ACCOUNT_PREFIX, confine};
-use crate::access::rule::Action;
+use crate::decision::Rights;
+use crate::defaults::GLOBAL_GROUPS;
+use crate::identity::{ACCOUNT_PREFIX, confine};
+use crate::rule::Action;
 use hanse_api_authn::user::{AUTHENTICATED, MASTERS, User};
 use hanse_api_http::headers::IMPERSONATE;
 use hanse_api_http::query::{Plus, percent_decode};
@@ -17,7 +17,7 @@ const UNAUTHENTICATED: &str = "system:unauthenticated";
 ///
 /// # Errors
 /// 400: they name no user, or are no text.
-pub(crate) fn wanted(headers: &HeaderMap) -> Result<Option<User>, Failure> {
+pub fn wanted(headers: &HeaderMap) -> Result<Option<User>, Failure> {
     let mut wanted = None;
     for (name, value) in headers {
         let Some(part) = name.as_str().strip_prefix(IMPERSONATE) else { continue };
@@ -47,7 +47,7 @@ pub(crate) fn wanted(headers: &HeaderMap) -> Result<Option<User>, Failure> {
 ///
 /// # Errors
 /// 403: the sender may not impersonate one of his parts.
-pub(crate) fn assume(sender: &Rights<'_>, wanted: &User) -> Result<User, Failure> {
+pub fn assume(sender: &Rights<'_>, wanted: &User) -> Result<User, Failure> {
     let account = wanted.name.strip_prefix(ACCOUNT_PREFIX).and_then(|rest| rest.split_once(':'));
     let part = |group, resource, name| Action::new("impersonate", group, resource, name);
     let mut parts = vec![match account {

@@ -8,7 +8,7 @@ use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use serde_json::Value;
 
-use crate::access::rule::Rule;
+use crate::rule::Rule;
 
 /// The default roles that others add rules to. Each includes those before it.
 pub(crate) const AGGREGATED: [&str; 3] = ["view", "edit", "admin"];
@@ -31,20 +31,20 @@ impl Role {
 
 /// A RoleBinding, or a ClusterRoleBinding.
 #[derive(Debug, Default)]
-pub(crate) struct Binding {
-    pub(crate) name: String,
+pub struct Binding {
+    pub name: String,
     /// Empty for a ClusterRoleBinding.
-    pub(crate) namespace: String,
-    pub(crate) role: String,
-    pub(crate) role_kind: RoleKind,
+    pub namespace: String,
+    pub role: String,
+    pub role_kind: RoleKind,
     /// Service accounts are among them, by their user names.
-    pub(crate) users: Vec<Arc<str>>,
-    pub(crate) groups: Vec<Arc<str>>,
+    pub users: Vec<Arc<str>>,
+    pub groups: Vec<Arc<str>>,
 }
 
 /// Where a binding's role is looked for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum RoleKind {
+pub enum RoleKind {
     /// In the binding's namespace.
     Role,
     /// Among the stored ClusterRoles, then among the default ones.
@@ -85,7 +85,7 @@ impl Binding {
     }
 
     /// Kind and name of each subject.
-    pub(crate) fn subjects(&self) -> impl Iterator<Item = (&'static str, &str)> {
+    pub fn subjects(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.users.iter().map(|name| ("User", &**name)).chain(self.groups.iter().map(|name| ("Group", &**name)))
     }
 }

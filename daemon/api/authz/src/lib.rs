@@ -8,18 +8,18 @@
 //! Reading order: `rule`, `role`, [`defaults`], `identity`, `policy`, `decision`, `escalation`, `impersonation`,
 //! `policies`.
 
-pub(crate) mod rule;
+pub mod rule;
 
-pub(crate) mod role;
+pub mod role;
 
 pub mod defaults;
-pub(crate) mod identity;
+pub mod identity;
 
-pub(crate) mod policy;
+pub mod policy;
 
-pub(crate) mod decision;
-pub(crate) mod escalation;
-pub(crate) mod impersonation;
+pub mod decision;
+pub mod escalation;
+pub mod impersonation;
 
-pub(crate) mod policies;
-pub(crate) mod workspace_issuers;
+pub mod policies;
+pub mod workspace_issuers;

@@ -6,38 +6,38 @@ use hanse_base::mutant::Mutant;
 use hanse_schema::cause::quote;
 use hanse_schema::metadata;
 
-use crate::access::defaults::{CLUSTER_ADMINS, GLOBAL_GROUPS};
-use crate::access::identity::{Identity, lifecycle_of};
-use crate::access::policy::Policy;
-use crate::access::role::Binding;
-use crate::access::rule::{Action, RBAC, Rule, TENANCY};
+use crate::defaults::{CLUSTER_ADMINS, GLOBAL_GROUPS};
+use crate::identity::{Identity, lifecycle_of};
+use crate::policy::Policy;
+use crate::role::Binding;
+use crate::rule::{Action, RBAC, Rule, TENANCY};
 use hanse_api_authn::user::{KCP_ADMIN, User};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{MARKED_INACTIVE, awaits};
 use hanse_api_publication::excerpt::REQUIRED_GROUPS;
 
 /// kcp's reason for every refusal: a better one would tell strangers about the workspace.
-pub(crate) const DENIED: &str = "access denied";
+pub const DENIED: &str = "access denied";
 /// The reason for a workspace that the user may not enter, and for one that does not exist.
-pub(crate) const NO_ENTRY: &str = "access denied: workspace access not permitted (it takes the verb \"access\" on the path \"/\" there, \
+pub const NO_ENTRY: &str = "access denied: workspace access not permitted (it takes the verb \"access\" on the path \"/\" there, \
                                    and the groups that the workspace requires)";
 /// Subjects that a refusal names as able to grant what is missing.
 const GRANTORS_MAX: usize = 5;
 
 /// What one user may do in one logical cluster.
-pub(crate) struct Rights<'a> {
-    pub(crate) policy: &'a Policy,
+pub struct Rights<'a> {
+    pub policy: &'a Policy,
     pub(crate) user: &'a User,
     who: Identity<'a>,
 }
 
 impl<'a> Rights<'a> {
-    pub(crate) fn of(user: &'a User, policy: &'a Policy) -> Self {
+    pub fn of(user: &'a User, policy: &'a Policy) -> Self {
         Self { policy, user, who: Identity::of(user, policy.cluster.as_str()) }
     }
 
     /// All layers.
-    pub(crate) fn allow(&self, action: &Action<'_>) -> bool {
+    pub fn allow(&self, action: &Action<'_>) -> bool {
         self.may_enter() && self.grant(action)
     }
 
@@ -45,7 +45,7 @@ impl<'a> Rights<'a> {
     ///
     /// # Errors
     /// 403, with what is missing.
-    pub(crate) fn expect(&self, action: &Action<'_>) -> Result<(), Failure> {
+    pub fn expect(&self, action: &Action<'_>) -> Result<(), Failure> {
         if !self.may_enter() {
             return Err(action.refused(&self.user.name, NO_ENTRY));
         }
@@ -64,7 +64,7 @@ impl<'a> Rights<'a> {
     ///
     /// # Errors
     /// 403: it is inactive.
-    pub(crate) fn expect_active(&self, action: &Action<'_>) -> Result<(), Failure> {
+    pub fn expect_active(&self, action: &Action<'_>) -> Result<(), Failure> {
         match self.policy.description()["status"]["phase"] == "Inactive" && !Mutant::InactiveProvides.lives() {
             true => Err(action.refused(&self.user.name, &format!("{MARKED_INACTIVE}: {}", self.policy.cluster))),
             false => Ok(()),
@@ -72,7 +72,7 @@ impl<'a> Rights<'a> {
     }
 
     /// The layers before the roles: required groups, and access to the content.
-    pub(crate) fn may_enter(&self) -> bool {
+    pub fn may_enter(&self) -> bool {
         if self.user.is_administrator() || self.is_controller() {
             return true;
         }
@@ -99,7 +99,7 @@ impl<'a> Rights<'a> {
     }
 
     /// The roles alone, which kcp calls a deep review: one may `use` a type of a workspace that one may not enter.
-    pub(crate) fn grant(&self, action: &Action<'_>) -> bool {
+    pub fn grant(&self, action: &Action<'_>) -> bool {
         self.user.is_administrator()
             || self.is_below_maximum(action) && (self.granted_by(action).is_some() || self.is_controller())
     }
@@ -112,17 +112,17 @@ impl<'a> Rights<'a> {
     }
 
     /// The first of the user's bindings that grants the action.
-    pub(crate) fn granted_by<'b>(&'b self, action: &Action<'b>) -> Option<&'b Binding> {
+    pub fn granted_by<'b>(&'b self, action: &Action<'b>) -> Option<&'b Binding> {
         self.policy.bindings_of(&self.who, action.namespace).find(|binding| grants(self.policy, binding, action))
     }
 
     /// Whether a ClusterRoleBinding gives the user the role of this name.
-    pub(crate) fn has_role(&self, role: &str) -> bool {
+    pub fn has_role(&self, role: &str) -> bool {
         self.policy.bindings_of(&self.who, "").any(|binding| binding.role == role)
     }
 
     /// All rules that the user holds in a namespace, those of each role once.
-    pub(crate) fn rules<'b>(&'b self, namespace: &'b str) -> impl Iterator<Item = &'b Rule> {
+    pub fn rules<'b>(&'b self, namespace: &'b str) -> impl Iterator<Item = &'b Rule> {
         let mut seen = BTreeSet::new();
         let bindings = self.policy.bindings_of(&self.who, namespace);
         let once = bindings.filter(move |binding| seen.insert((binding.role_kind as u8, &binding.role)));
@@ -156,6 +156,6 @@ impl<'a> Rights<'a> {
 }
 
 /// Whether the role of a binding has a rule for the action.
-pub(crate) fn grants(policy: &Policy, binding: &Binding, action: &Action<'_>) -> bool {
+pub fn grants(policy: &Policy, binding: &Binding, action: &Action<'_>) -> bool {
     policy.rules(binding).is_some_and(|mut rules| rules.any(|rule| rule.grants(action)))
 }

@@ -14,8 +14,8 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::access::decision::Rights;
-use crate::access::policy::{Entry, Policy, ROLE_BINDINGS, ROLES};
+use crate::decision::Rights;
+use crate::policy::{Entry, Policy, ROLE_BINDINGS, ROLES};
 use hanse_api_authn::user::User;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::federation::Federation;
@@ -33,7 +33,7 @@ const HOME_PATIENCE: Duration = Duration::from_millis(1_500);
 
 /// How new a policy must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Freshness {
+pub enum Freshness {
     /// As this replica holds it: a moment behind, like the caches of kube-apiserver.
     Local,
     /// With everything that its home has acknowledged, if that can be reached.
@@ -41,11 +41,11 @@ pub(crate) enum Freshness {
 }
 
 /// The policies of all logical clusters. One for each daemon.
-pub(crate) struct Policies {
+pub struct Policies {
     federation: Arc<dyn Federation>,
     clock: Arc<dyn Clock>,
     copy_age_max: Duration,
-    pub(crate) lags: Arc<Lags>,
+    pub lags: Arc<Lags>,
     held: Cache<ClusterId, Arc<Held>>,
     /// What homes have answered, with their revision of it.
     fetched: Cache<ClusterId, (Revision, Arc<Policy>)>,
@@ -63,7 +63,7 @@ struct Held {
 }
 
 impl Policies {
-    pub(crate) fn new(federation: Arc<dyn Federation>, clock: Arc<dyn Clock>, copy_age_max: Duration) -> Self {
+    pub fn new(federation: Arc<dyn Federation>, clock: Arc<dyn Clock>, copy_age_max: Duration) -> Self {
         Self {
             federation,
             clock,
@@ -79,7 +79,7 @@ impl Policies {
     ///
     /// # Errors
     /// What `decide` says; as [`Policies::of`].
-    pub(crate) async fn decide<T>(
+    pub async fn decide<T>(
         &self,
         cluster: &ClusterId,
         user: &User,
@@ -96,7 +96,7 @@ impl Policies {
     }
 
     /// As [`Policies::decide`], but a copy that is not behind may allow: requests for an export do not wait for the provider's region.
-    pub(crate) async fn decide_nearby<T>(
+    pub async fn decide_nearby<T>(
         &self,
         cluster: &ClusterId,
         user: &User,
@@ -112,12 +112,7 @@ impl Policies {
     ///
     /// # Errors
     /// 503: its home is out of reach, and the copy is too old or incomplete. Administrators need no grants: for them any copy serves.
-    pub(crate) async fn of(
-        &self,
-        cluster: &ClusterId,
-        user: &User,
-        freshness: Freshness,
-    ) -> Result<Arc<Policy>, Failure> {
+    pub async fn of(&self, cluster: &ClusterId, user: &User, freshness: Freshness) -> Result<Arc<Policy>, Failure> {
         let home = self.federation.local();
         let view = home.view();
         let Some(group) = view.home_of(cluster).filter(|group| *group != home.group()) else {
@@ -148,12 +143,12 @@ impl Policies {
     }
 
     /// Whether a daemon of the group can be reached.
-    pub(crate) fn reaches(&self, group: &GroupId) -> bool {
+    pub fn reaches(&self, group: &GroupId) -> bool {
         self.federation.regions().iter().any(|region| region.group == *group && region.reachable)
     }
 
     /// Whether the copy of a group is behind, while that group can be reached.
-    pub(crate) fn must_ask_home(&self, state: &State, group: &GroupId) -> bool {
+    pub fn must_ask_home(&self, state: &State, group: &GroupId) -> bool {
         !Mutant::StaleCopyDecides.lives() && self.lags.is_behind(state, group) && self.reaches(group)
     }
 
@@ -161,7 +156,7 @@ impl Policies {
     ///
     /// # Errors
     /// 503: it is too old, or incomplete.
-    pub(crate) fn expect_usable(&self, state: &State, group: &GroupId, cluster: &ClusterId) -> Result<(), Failure> {
+    pub fn expect_usable(&self, state: &State, group: &GroupId, cluster: &ClusterId) -> Result<(), Failure> {
         self.expect_young(state, group)?;
         if copy::is_whole(state, group, cluster) {
             return Ok(());
@@ -175,7 +170,7 @@ impl Policies {
     ///
     /// # Errors
     /// 503 with its age.
-    pub(crate) fn expect_young(&self, state: &State, group: &GroupId) -> Result<(), Failure> {
+    pub fn expect_young(&self, state: &State, group: &GroupId) -> Result<(), Failure> {
         let copy = match copy::age(state, group, self.clock.wall_ms()) {
             Some(age) if age <= self.copy_age_max => return Ok(()),
             Some(age) => format!(
@@ -189,7 +184,7 @@ impl Policies {
     }
 
     /// The policy by a state of this group: by the logical cluster's own objects, or by their copies, however old.
-    pub(crate) fn held(&self, state: &State, cluster: &ClusterId) -> Arc<Policy> {
+    pub fn held(&self, state: &State, cluster: &ClusterId) -> Arc<Policy> {
         let (before, now) = (self.held.get(cluster), state.revision().0);
         if let Some(held) = before.as_ref().filter(|held| held.checked.load(Ordering::Relaxed) == now) {
             return Arc::clone(&held.policy);

@@ -7,10 +7,10 @@ use hanse_schema::metadata;
 use hanse_schema::value::items;
 use serde_json::Value;
 
-use crate::access::decision::Rights;
-use crate::access::defaults::everything;
-use crate::access::role::{Binding, RoleKind};
-use crate::access::rule::{Action, RBAC, Rule};
+use crate::decision::Rights;
+use crate::defaults::everything;
+use crate::role::{Binding, RoleKind};
+use crate::rule::{Action, RBAC, Rule};
 use hanse_api_http::status::{Failure, Subject};
 
 /// Comparisons of names for one write: a rule stands for the product of its lists. Above it: 403.
@@ -22,7 +22,7 @@ const MISSING_MAX: usize = 256;
 ///
 /// # Errors
 /// 403 with the permissions that the user lacks; 404 for a binding to a role that does not exist.
-pub(crate) fn check(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+pub fn check(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
     let forbidden = |why| Failure::forbidden(Subject::new(RBAC, write.resource, metadata::name(object)), why);
     let granting = ["/rules", "/aggregationRule", "/subjects", "/roleRef", "/metadata/labels"];
     if !old.is_null() && granting.iter().all(|field| object.pointer(field) == old.pointer(field)) {

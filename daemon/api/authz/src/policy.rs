@@ -7,10 +7,10 @@ use hanse_base::id::ClusterId;
 use hanse_store::state::ROOT;
 use serde_json::Value;
 
-use crate::access::defaults;
-use crate::access::identity::Identity;
-use crate::access::role::{AGGREGATED, Binding, Role, RoleKind};
-use crate::access::rule::Rule;
+use crate::defaults;
+use crate::identity::Identity;
+use crate::role::{AGGREGATED, Binding, Role, RoleKind};
+use crate::rule::Rule;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::workspace_type::{BUILT_IN, WORKSPACE_TYPES};
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
@@ -45,8 +45,8 @@ type ByName<T> = HashMap<Arc<str>, T>;
 
 /// The policy of a logical cluster. That of another region's holds what is published: nothing of namespaces.
 #[derive(Debug)]
-pub(crate) struct Policy {
-    pub(crate) cluster: ClusterId,
+pub struct Policy {
+    pub cluster: ClusterId,
     /// By namespace and name.
     roles: ByName<ByName<Arc<Role>>>,
     /// The ClusterRoles that add to default roles.
@@ -99,25 +99,25 @@ impl Policy {
     }
 
     /// A published object that is neither role nor binding.
-    pub(crate) fn object(&self, resource: &str, name: &str) -> Option<&Arc<Value>> {
+    pub fn object(&self, resource: &str, name: &str) -> Option<&Arc<Value>> {
         self.others.get(resource)?.get(name)
     }
 
     /// A WorkspaceType of this logical cluster.
-    pub(crate) fn workspace_type(&self, name: &str) -> Option<&Arc<Value>> {
+    pub fn workspace_type(&self, name: &str) -> Option<&Arc<Value>> {
         let built_in =
             || BUILT_IN.iter().find(|object| self.cluster.as_str() == ROOT && object["metadata"]["name"] == name);
         self.object(WORKSPACE_TYPES, name).or_else(built_in)
     }
 
     /// The LogicalCluster; null for one that is ready and requires no groups.
-    pub(crate) fn description(&self) -> &Value {
+    pub fn description(&self) -> &Value {
         self.object(LOGICAL_CLUSTERS, hanse_schema::metadata::LOGICAL_CLUSTER_NAME)
             .map_or(&Value::Null, |object| object)
     }
 
     /// All bindings, the default ones last.
-    pub(crate) fn bindings(&self) -> impl Iterator<Item = &Binding> {
+    pub fn bindings(&self) -> impl Iterator<Item = &Binding> {
         self.bindings.iter().map(|binding| &**binding).chain(&*defaults::EVERYWHERE)
     }
 
@@ -139,7 +139,7 @@ impl Policy {
     }
 
     /// The rules of a binding's role; `None` where that role does not exist.
-    pub(crate) fn rules<'a>(&'a self, binding: &Binding) -> Option<impl Iterator<Item = &'a Rule> + use<'a>> {
+    pub fn rules<'a>(&'a self, binding: &Binding) -> Option<impl Iterator<Item = &'a Rule> + use<'a>> {
         let stored = |namespace: &str| Some(&*self.roles.get(namespace)?.get(&*binding.role)?.rules);
         let stored = match binding.role_kind {
             RoleKind::Role => Some(

@@ -8,41 +8,41 @@ use hanse_api_http::request::{Request, RequestKind, Verb};
 use hanse_api_http::status::{Failure, Subject};
 
 /// The API group of roles and bindings.
-pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";
+pub const RBAC: &str = "rbac.authorization.k8s.io";
 /// The API group of workspaces and their types.
-pub(crate) const TENANCY: &str = "tenancy.kcp.io";
+pub const TENANCY: &str = "tenancy.kcp.io";
 
 /// A verb on a resource or on a path. An empty namespace or name stands for all.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Action<'a> {
-    pub(crate) verb: &'a str,
-    pub(crate) group: &'a str,
-    pub(crate) resource: &'a str,
-    pub(crate) subresource: &'a str,
-    pub(crate) namespace: &'a str,
-    pub(crate) name: &'a str,
+pub struct Action<'a> {
+    pub verb: &'a str,
+    pub group: &'a str,
+    pub resource: &'a str,
+    pub subresource: &'a str,
+    pub namespace: &'a str,
+    pub name: &'a str,
     /// Set where the action is on a path, and on no resource.
-    pub(crate) path: Option<&'a str>,
+    pub path: Option<&'a str>,
 }
 
 impl<'a> Action<'a> {
     /// On a resource, at the cluster scope.
-    pub(crate) fn new(verb: &'a str, group: &'a str, resource: &'a str, name: &'a str) -> Self {
+    pub fn new(verb: &'a str, group: &'a str, resource: &'a str, name: &'a str) -> Self {
         Self { verb, group, resource, name, ..Self::default() }
     }
 
     /// Binding an APIExport.
-    pub(crate) fn bind(export: &'a str) -> Self {
+    pub fn bind(export: &'a str) -> Self {
         Self::new("bind", "apis.kcp.io", "apiexports", export)
     }
 
     /// On a path that is no resource.
-    pub(crate) fn on_path(verb: &'a str, path: &'a str) -> Self {
+    pub fn on_path(verb: &'a str, path: &'a str) -> Self {
         Self { verb, path: Some(path), ..Self::default() }
     }
 
     /// What a request does, as k8s.io/apiserver's `RequestInfo` has it.
-    pub(crate) fn of(request: &'a Request) -> Self {
+    pub fn of(request: &'a Request) -> Self {
         let RequestKind::Resource(path) = &request.kind else { return Self::on_path("get", &request.rest) };
         let named = path.name.as_deref();
         let lists = matches!(path.verb, Verb::List | Verb::Watch);
@@ -57,7 +57,7 @@ impl<'a> Action<'a> {
     }
 
     /// The 403 for a user who may not do it, in upstream's words.
-    pub(crate) fn refused(&self, user: &str, reason: &str) -> Failure {
+    pub fn refused(&self, user: &str, reason: &str) -> Failure {
         let (user, verb) = (quote(user), self.verb);
         if let Some(path) = self.path {
             return Failure::ForbiddenPath(format!("User {user} cannot {verb} path {}: {reason}", quote(path)));
@@ -84,17 +84,17 @@ const FIELDS: [&str; 5] = ["verbs", "apiGroups", "resources", "resourceNames", "
 
 /// A `PolicyRule`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Rule {
-    pub(crate) verbs: Vec<String>,
-    pub(crate) groups: Vec<String>,
-    pub(crate) resources: Vec<String>,
-    pub(crate) names: Vec<String>,
-    pub(crate) paths: Vec<String>,
+pub struct Rule {
+    pub verbs: Vec<String>,
+    pub groups: Vec<String>,
+    pub resources: Vec<String>,
+    pub names: Vec<String>,
+    pub paths: Vec<String>,
 }
 
 impl Rule {
     /// The rules of a JSON list. What has another shape grants nothing.
-    pub(crate) fn list(rules: &Value) -> Vec<Self> {
+    pub fn list(rules: &Value) -> Vec<Self> {
         let rule = |rule: &Value| {
             let [verbs, groups, resources, names, paths] = FIELDS.map(|field| texts(&rule[field]));
             Self { verbs, groups, resources, names, paths }
@@ -110,7 +110,7 @@ impl Rule {
     }
 
     /// Whether it grants the action. The namespace is the binding's matter.
-    pub(crate) fn grants(&self, action: &Action<'_>) -> bool {
+    pub fn grants(&self, action: &Action<'_>) -> bool {
         let has = |list: &[String], wanted: &str| list.iter().any(|own| own == "*" || own == wanted);
         if let Some(path) = action.path {
             let is_prefix = |own: &str| own.ends_with('*') && path.starts_with(own.trim_end_matches('*'));

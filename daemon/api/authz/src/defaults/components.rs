@@ -1,7 +1,7 @@
 //! The default roles of a cluster's components. Hanse runs none of them, so no default binding names these roles. Manifests do.
 
 use super::{AUTHORIZATION, CERTIFICATES, READ, WRITE, named, on};
-use crate::access::rule::Rule;
+use crate::rule::Rule;
 
 const LEASES: &str = "coordination.k8s.io";
 const RESOURCE: &str = "resource.k8s.io";

@@ -12,8 +12,8 @@ use std::sync::LazyLock;
 use hanse_store::state::ROOT;
 use serde_json::{Value, json};
 
-use crate::access::role::{AGGREGATED, Binding};
-use crate::access::rule::{RBAC, Rule, TENANCY};
+use crate::role::{AGGREGATED, Binding};
+use crate::rule::{RBAC, Rule, TENANCY};
 use hanse_api_authn::user::{AUTHENTICATED, KCP_ADMIN, MASTERS};
 
 /// kcp's group that enters every logical cluster.
@@ -21,7 +21,7 @@ pub(crate) const CLUSTER_ADMINS: &str = "system:kcp:logical-cluster-admin";
 const EXTERNAL_ADMINS: &str = "system:kcp:external-logical-cluster-admin";
 const BOOTSTRAPPERS: &str = "system:kcp:tenancy:workspace-bootstrapper";
 /// Groups with rights in all logical clusters. They need no required groups, and only their members may impersonate them.
-pub(crate) const GLOBAL_GROUPS: [&str; 5] = [MASTERS, KCP_ADMIN, CLUSTER_ADMINS, EXTERNAL_ADMINS, BOOTSTRAPPERS];
+pub const GLOBAL_GROUPS: [&str; 5] = [MASTERS, KCP_ADMIN, CLUSTER_ADMINS, EXTERNAL_ADMINS, BOOTSTRAPPERS];
 
 const READ: &str = "get list watch";
 const WRITE: &str = "create update patch delete deletecollection";
@@ -29,7 +29,7 @@ const AUTHORIZATION: &str = "authorization.k8s.io";
 const CERTIFICATES: &str = "certificates.k8s.io";
 
 /// The rules of a default ClusterRole.
-pub(crate) fn role(name: &str) -> Option<&'static [Rule]> {
+pub fn role(name: &str) -> Option<&'static [Rule]> {
     ROLES.get(name).map(Vec::as_slice)
 }
 
@@ -37,7 +37,7 @@ static ROLES: LazyLock<HashMap<&str, Vec<Rule>>> =
     LazyLock::new(|| [of_kubernetes(), components::roles(), of_kcp()].concat().into_iter().collect());
 
 /// A default ClusterRole as an object with these rules. Its labels and its aggregation rule are upstream's.
-pub(crate) fn object<'a>(name: &str, rules: impl IntoIterator<Item = &'a Rule>) -> Value {
+pub fn object<'a>(name: &str, rules: impl IntoIterator<Item = &'a Rule>) -> Value {
     let label = |role: &str| format!("{RBAC}/aggregate-to-{role}");
     let mut role = json!({
         "kind": "ClusterRole", "apiVersion": format!("{RBAC}/v1"),
@@ -70,7 +70,7 @@ pub(crate) fn namespaced_role(namespace: &str, name: &str) -> Option<&'static [R
 }
 
 /// Whether a stored object of RBAC with this name takes the place of a default one.
-pub(crate) fn is_replaced_by(cluster: &str, resource: &str, namespace: &str, name: &str) -> bool {
+pub fn is_replaced_by(cluster: &str, resource: &str, namespace: &str, name: &str) -> bool {
     match resource {
         "clusterroles" => role(name).is_some(),
         "roles" => namespaced_role(namespace, name).is_some(),

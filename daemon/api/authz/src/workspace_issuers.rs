@@ -8,8 +8,8 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::access::identity::{ORIGIN, confine};
-use crate::access::policies::{Freshness, Policies};
+use crate::identity::{ORIGIN, confine};
+use crate::policies::{Freshness, Policies};
 use hanse_api_authn::oidc::JwtAuthenticator;
 use hanse_api_authn::user::{AUTHENTICATED, User};
 use hanse_api_egress::{Caller, Egress};
@@ -23,20 +23,20 @@ const CONFIGURATIONS_CACHED: usize = 1_024;
 type Compiled = (Arc<Value>, Option<Arc<JwtAuthenticator>>);
 
 /// The issuers of all workspaces. One for each daemon.
-pub(crate) struct WorkspaceIssuers {
+pub struct WorkspaceIssuers {
     egress: Arc<dyn Egress>,
     compiled: Cache<(ClusterId, String), Compiled>,
 }
 
 impl WorkspaceIssuers {
     /// Calls issuers within the limits of tenants.
-    pub(crate) fn new(egress: Arc<dyn Egress>) -> Self {
+    pub fn new(egress: Arc<dyn Egress>) -> Self {
         Self { egress, compiled: Cache::new(CONFIGURATIONS_CACHED) }
     }
 
     /// The user of a token in a workspace. Nobody has authenticated the request yet: it asks another region only for a type
     /// with issuers, where the copy does not decide.
-    pub(crate) async fn user(
+    pub async fn user(
         &self,
         (policies, state): (&Policies, Arc<State>),
         cluster: &ClusterId,
@@ -77,7 +77,7 @@ impl WorkspaceIssuers {
     ///
     /// # Errors
     /// The field that is wrong.
-    pub(crate) fn compile(&self, cluster: &ClusterId, object: &Value) -> Result<JwtAuthenticator, String> {
+    pub fn compile(&self, cluster: &ClusterId, object: &Value) -> Result<JwtAuthenticator, String> {
         let entries = serde_json::from_value(object["spec"]["jwt"].clone()).map_err(|error| format!("jwt: {error}"))?;
         JwtAuthenticator::new(entries, "", &Caller { egress: Arc::clone(&self.egress), cluster: cluster.clone() })
     }
