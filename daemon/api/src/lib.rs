@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-pub mod mount;
-
 pub mod context;
 
 pub mod export;

@@ -322,7 +322,7 @@ fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
     vec![
         ("The API", hanse_api::context::metrics::METRICS.to_vec()),
         ("Fairness", hanse_api::server::fairness::METRICS.to_vec()),
-        ("Mounted clusters", hanse_api::mount::METRICS.to_vec()),
+        ("Mounted clusters", hanse_api_mount::METRICS.to_vec()),
         ("Webhooks", hanse_api_egress::metrics::METRICS.to_vec()),
         ("The audit log", hanse_api::audit::queue::METRICS.to_vec()),
         ("The group", hanse_raft::measure::METRICS.to_vec()),

@@ -9,8 +9,6 @@ use hanse_base::random::Random;
 use tokio::sync::watch;
 
 use crate::context::metrics::Metrics;
-use crate::mount::seats::Seats;
-use crate::mount::tunnels::Tunnels;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::user::User;
@@ -21,6 +19,8 @@ use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::definitions::Definitions;
+use hanse_api_mount::seats::Seats;
+use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::region_keys::RegionKeys;
 
 /// One for each daemon.

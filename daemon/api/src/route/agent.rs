@@ -12,7 +12,6 @@ use http::header::UPGRADE;
 use serde_json::json;
 
 use crate::context::services::Services;
-use crate::mount::object::Agent;
 use crate::route::inquiry::Inquiry;
 use crate::route::mounted::not_here;
 use hanse_api_authn::certificate::scoped::certified_key;
@@ -26,6 +25,7 @@ use hanse_api_http::federation::{Carried, Proof, Purpose};
 use hanse_api_http::request::{AgentVerb, Request, RequestKind};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::shard;
+use hanse_api_mount::object::Agent;
 
 /// The ClusterAgent that the request names, if the proof is its key, or its invitation for a registration. Roles do not count.
 ///

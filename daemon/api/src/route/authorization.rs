@@ -6,7 +6,6 @@ use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::cause::quote;
 
 use crate::context::services::Services;
-use crate::mount::object as mount;
 use crate::route::inquiry::Inquiry;
 use crate::route::lifecycle::Controller;
 use crate::route::provider::{Opened, Provider};
@@ -22,6 +21,7 @@ use hanse_api_http::federation::{Proof, Purpose};
 use hanse_api_http::request::{AgentVerb, ClusterText, Request, RequestKind, Target, Verb};
 use hanse_api_http::status::{Failure, Subject};
 use hanse_api_kinds::shard::is_shards;
+use hanse_api_mount::object as mount;
 
 /// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
 /// clusters without it, and a rename between decision and answer leads nowhere else.

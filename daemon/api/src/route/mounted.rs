@@ -13,10 +13,6 @@ use http_body_util::{BodyExt, Full};
 use serde_json::json;
 
 use crate::context::services::Services;
-use crate::mount::object::Mount;
-use crate::mount::presence::Presence;
-use crate::mount::tunnel::SendError;
-use crate::mount::watch::whole_events;
 use crate::route::inactive::{self, MOUNT_PAGE};
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::{SCOPES, User};
@@ -29,6 +25,10 @@ use hanse_api_http::federation::envelope::{all_headers, carried_answer};
 use hanse_api_http::federation::{Carried, CarryError, Purpose};
 use hanse_api_http::request::{Request, Target};
 use hanse_api_http::status::Failure;
+use hanse_api_mount::object::Mount;
+use hanse_api_mount::presence::Presence;
+use hanse_api_mount::tunnel::SendError;
+use hanse_api_mount::watch::whole_events;
 
 /// How long an answer may go on when the daemon stops.
 const STOP_PATIENCE: Duration = Duration::from_secs(2);

@@ -11,7 +11,6 @@ use hanse_tunnel::message::{CLUSTERS_MAX, Registered, Registration};
 use serde_json::{Value, json};
 
 use crate::context::services::Services;
-use crate::mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
 use crate::route::agent;
 use crate::route::inquiry::Inquiry;
 use crate::workspace::new_id;
@@ -22,6 +21,7 @@ use hanse_api_http::federation::{Proof, Purpose};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::draft;
+use hanse_api_mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
 use hanse_api_publication::excerpt::{AGENTS, MOUNTS};
 
 /// An agent that is off for longer needs a new invitation.

@@ -21,9 +21,6 @@ use crate::audit::record::{Arrival, Record, Source};
 use crate::context::metrics::{Counted, Metrics, Origin};
 use crate::context::services::{Services, Slot};
 use crate::export::reconciler::Reconciler;
-use crate::mount;
-use crate::mount::seats::Seats;
-use crate::mount::tunnels::Tunnels;
 use crate::route;
 use crate::route::authorization::Permit;
 use crate::route::inquiry::Inquiry;
@@ -53,6 +50,8 @@ use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::definitions::Definitions;
+use hanse_api_mount::seats::Seats;
+use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::lag::Lags;
 use hanse_api_publication::region_keys::RegionKeys;
 
@@ -369,7 +368,7 @@ impl Api {
 
     fn parse(&self, method: &http::Method, path: &str, query: &str) -> Result<Request, Failure> {
         let mounted = Request::mounted(path, query, |text| {
-            mount::object::is_mounted(&self.services.federation.local().view(), text)
+            hanse_api_mount::object::is_mounted(&self.services.federation.local().view(), text)
         });
         mounted.map_or_else(|| Request::parse(method, path, query), Ok)
     }
@@ -514,9 +513,9 @@ impl Api {
 
     /// What the group's leader runs for mounted clusters.
     #[must_use]
-    pub fn mount_reconciler(&self) -> mount::reconciler::Reconciler {
+    pub fn mount_reconciler(&self) -> hanse_api_mount::reconciler::Reconciler {
         let Services { tunnels, federation, clock, .. } = &*self.services;
-        mount::reconciler::Reconciler {
+        hanse_api_mount::reconciler::Reconciler {
             tunnels: Arc::clone(tunnels),
             federation: Arc::clone(federation),
             clock: Arc::clone(clock),
@@ -550,7 +549,7 @@ impl Api {
             audit.write_metrics(&mut out);
         }
         self.fairness.write_metrics(&mut out);
-        mount::write_metrics(&mut out, &self.services.tunnels, &self.services.seats);
+        hanse_api_mount::write_metrics(&mut out, &self.services.tunnels, &self.services.seats);
         if let Some(surroundings) = self.surroundings.get() {
             surroundings(&mut out);
         }

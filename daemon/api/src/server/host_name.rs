@@ -6,7 +6,7 @@ use http::Uri;
 use http::header::HOST;
 use http::request::Parts;
 
-use crate::mount::object::reference;
+use hanse_api_mount::object::reference;
 
 /// The request's target with the logical cluster that its host names. A path that names a place itself stays as it is.
 pub(super) fn addressed(request: &Parts, domain: &str) -> Option<Uri> {

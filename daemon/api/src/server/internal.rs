@@ -4,9 +4,9 @@ use hanse_base::id::GroupId;
 
 use crate::context::services::Services;
 use crate::export::breakage;
-use crate::mount::presence;
 use crate::workspace::merge;
 use hanse_api_http::federation::{Carried, CarriedAnswer};
+use hanse_api_mount::presence;
 use hanse_api_publication::{message, source};
 
 /// The response to such a request of a daemon of `from`. `None` for a client's request.

@@ -16,7 +16,6 @@ use serde_json::{Map, Value, json};
 
 use super::types::Inherited;
 use crate::admission::reserved_keys::is_reserved;
-use crate::mount::object as mount;
 use crate::verbs::namespace_defaults::{Beginning, Plain, quoted};
 use hanse_api_authn::user::User;
 use hanse_api_authz::identity::global_name;
@@ -26,6 +25,7 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};
 use hanse_api_kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
+use hanse_api_mount::object as mount;
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 
 /// Finalizer of every Workspace: it goes when its logical cluster is empty.

@@ -18,7 +18,6 @@ use super::{Sender, merge, placement, types};
 use crate::admission::write_rules;
 use crate::context::services::Services;
 use crate::export::defaults;
-use crate::mount::object::referred;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::create::generated_name;
@@ -37,6 +36,7 @@ use hanse_api_http::status::{Failure, Subject};
 use hanse_api_kinds::logical_cluster::pending;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::parsed;
+use hanse_api_mount::object::referred;
 
 /// Generated ids: 16 characters of base 36, as kcp's.
 const ID_ALPHABET: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";

@@ -16,13 +16,13 @@ type Scope = (Option<ClusterId>, Option<String>);
 
 /// One for each daemon.
 #[derive(Clone, Default)]
-pub(crate) struct Seats(Arc<Mutex<HashMap<Scope, usize>>>);
+pub struct Seats(Arc<Mutex<HashMap<Scope, usize>>>);
 
 /// Given back when it is dropped.
-pub(crate) struct Seat(Seats, [Scope; 3]);
+pub struct Seat(Seats, [Scope; 3]);
 
 impl Seats {
-    pub(crate) fn take(&self, cluster: &ClusterId, user: &str) -> Result<Seat, Failure> {
+    pub fn take(&self, cluster: &ClusterId, user: &str) -> Result<Seat, Failure> {
         let scopes = [(Some(cluster.clone()), Some(user.to_owned())), (Some(cluster.clone()), None), (None, None)];
         let mut counts = self.counts();
         if let Some((_, (max, of))) = scopes.iter().zip(LIMITS).find(|(scope, (max, _))| counts.get(scope) >= Some(max))

@@ -20,7 +20,7 @@ enum Framing {
 }
 
 /// The answer 200 to a watch.
-pub(crate) fn whole_events(answer: Answer) -> Answer {
+pub fn whole_events(answer: Answer) -> Answer {
     let headers = answer.headers();
     let framing = match headers.get(CONTENT_TYPE).filter(|_| !headers.contains_key(CONTENT_ENCODING)) {
         Some(media) if media.as_bytes().starts_with(b"application/json") => Framing::Lines,

@@ -8,13 +8,13 @@
 //!
 //! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `seats`, `watch`, [`reconciler`]. Requests come in by `route`.
 
-pub(crate) mod object;
-pub(crate) mod presence;
+pub mod object;
+pub mod presence;
 pub mod reconciler;
-pub(crate) mod seats;
-pub(crate) mod tunnel;
-pub(crate) mod tunnels;
-pub(crate) mod watch;
+pub mod seats;
+pub mod tunnel;
+pub mod tunnels;
+pub mod watch;
 
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;
@@ -25,7 +25,7 @@ const REQUESTS: Metric =
 /// For the reference page.
 pub const METRICS: [&Metric; 2] = [&TUNNELS, &REQUESTS];
 
-pub(crate) fn write_metrics(out: &mut Exposition, tunnels: &tunnels::Tunnels, seats: &seats::Seats) {
+pub fn write_metrics(out: &mut Exposition, tunnels: &tunnels::Tunnels, seats: &seats::Seats) {
     out.sample(&TUNNELS, &[], tunnels.count() as u64);
     out.sample(&REQUESTS, &[], seats.taken() as u64);
 }

@@ -23,7 +23,7 @@ const RECHECK: Duration = Duration::from_secs(1);
 const AGENTS_CACHED: usize = 8_192;
 
 /// One for each daemon.
-pub(crate) struct Tunnels {
+pub struct Tunnels {
     home: Arc<dyn Home>,
     clock: Arc<dyn Clock>,
     /// The oldest first.
@@ -31,11 +31,11 @@ pub(crate) struct Tunnels {
     /// When the last control connection ended, by the wall clock.
     pub(super) lost_ms: Cache<AgentId, u64>,
     /// The other daemon that last served a request.
-    pub(crate) holders: Cache<AgentId, DaemonId>,
+    pub holders: Cache<AgentId, DaemonId>,
 }
 
 impl Tunnels {
-    pub(crate) fn new(home: Arc<dyn Home>, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(home: Arc<dyn Home>, clock: Arc<dyn Clock>) -> Self {
         Self {
             home,
             clock,
@@ -51,17 +51,17 @@ impl Tunnels {
     }
 
     /// The newest of those that reach the cluster best.
-    pub(crate) fn best(&self, agent: &AgentId, cluster: &str) -> Option<Arc<Tunnel>> {
+    pub fn best(&self, agent: &AgentId, cluster: &str) -> Option<Arc<Tunnel>> {
         self.up(agent).into_iter().max_by_key(|tunnel| Some(tunnel.report()?.get(cluster)?.problem.is_none()))
     }
 
     /// The tunnel that a data connection belongs to.
-    pub(crate) fn of_instance(&self, agent: &AgentId, instance: &str) -> Option<Arc<Tunnel>> {
+    pub fn of_instance(&self, agent: &AgentId, instance: &str) -> Option<Arc<Tunnel>> {
         self.up(agent).into_iter().find(|tunnel| tunnel.instance == instance)
     }
 
     /// Serves a control connection, and then waits for the next one of its process.
-    pub(crate) async fn control(
+    pub async fn control(
         &self,
         (agent, instance): (AgentId, String),
         connection: Box<dyn Duplex>,

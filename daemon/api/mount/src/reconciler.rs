@@ -31,9 +31,9 @@ const CONDITION: &str = "WorkspaceMountReady";
 
 /// The writer of the status of mounts.
 pub struct Reconciler {
-    pub(crate) tunnels: Arc<Tunnels>,
-    pub(crate) federation: Arc<dyn Federation>,
-    pub(crate) clock: Arc<dyn Clock>,
+    pub tunnels: Arc<Tunnels>,
+    pub federation: Arc<dyn Federation>,
+    pub clock: Arc<dyn Clock>,
 }
 
 impl Reconciler {

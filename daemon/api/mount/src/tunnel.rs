@@ -43,13 +43,13 @@ pub(super) enum Link {
 }
 
 /// Why a request has no answer.
-pub(crate) enum SendError {
+pub enum SendError {
     NotSent,
     /// The cluster may have got it.
     Unanswered,
 }
 
-pub(crate) struct Tunnel {
+pub struct Tunnel {
     pub(super) instance: String,
     pub(super) link: watch::Sender<Link>,
     /// Counts its control connections. Only the newest one speaks for it.
@@ -84,7 +84,7 @@ impl Tunnel {
     }
 
     /// What serves a new data connection.
-    pub(crate) fn data(self: Arc<Self>) -> Body {
+    pub fn data(self: Arc<Self>) -> Body {
         let gone = self.gone();
         let serve = |connection| async move {
             let Ok((sender, driver)) = http1::handshake(TokioIo::new(connection)).await else { return };
@@ -99,7 +99,7 @@ impl Tunnel {
     }
 
     /// Completes when the control connection is lost.
-    pub(crate) fn lost(&self) -> impl Future<Output = ()> + use<> {
+    pub fn lost(&self) -> impl Future<Output = ()> + use<> {
         self.until(|link| !matches!(link, Link::Up(_)))
     }
 
@@ -113,7 +113,7 @@ impl Tunnel {
     }
 
     /// Has the agent answer. `given_up` ends the wait for the answer's head.
-    pub(crate) async fn send(
+    pub async fn send(
         self: &Arc<Self>,
         request: http::Request<Full<Bytes>>,
         given_up: impl Future<Output = ()>,

@@ -16,18 +16,18 @@ use hanse_api_http::request::ClusterText;
 use hanse_api_publication::copy::Origin;
 use hanse_api_publication::excerpt::{AGENTS, MOUNTS};
 
-pub(crate) const API_VERSION: &str = "mounts.hanse.dev/v1alpha1";
+pub const API_VERSION: &str = "mounts.hanse.dev/v1alpha1";
 /// Annotation of a new mounted Workspace: the user who administers it in place of its creator.
-pub(crate) const OWNER_ANNOTATION: &str = "mounts.hanse.dev/owner";
+pub const OWNER_ANNOTATION: &str = "mounts.hanse.dev/owner";
 
 /// The name of the ClusterMount that a Workspace refers to.
-pub(crate) fn referred(workspace: &Value) -> Option<&str> {
+pub fn referred(workspace: &Value) -> Option<&str> {
     let reference = &workspace["spec"]["mount"]["ref"];
     (reference["apiVersion"] == API_VERSION && reference["kind"] == "ClusterMount").then(|| text(&reference["name"]))
 }
 
 /// Parent and name of the ClusterMount of a workspace. Every request asks this, so an ordinary row is not parsed.
-pub(crate) fn reference(state: &State, cluster: &ClusterId) -> Option<(ClusterId, String)> {
+pub fn reference(state: &State, cluster: &ClusterId) -> Option<(ClusterId, String)> {
     static FINDER: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(API_VERSION));
     let node = state.tree().get(cluster)?;
     FINDER.find(&node.row.content)?;
@@ -35,15 +35,15 @@ pub(crate) fn reference(state: &State, cluster: &ClusterId) -> Option<(ClusterId
 }
 
 /// Whether the text is the path of a mounted cluster.
-pub(crate) fn is_mounted(state: &State, text: &ClusterText) -> bool {
+pub fn is_mounted(state: &State, text: &ClusterText) -> bool {
     text.as_str().contains(':') && look(state, text).is_some_and(|located| reference(state, &located.cluster).is_some())
 }
 
 /// A ClusterMount, with the agent that serves it.
-pub(crate) struct Mount {
-    pub(crate) name: String,
-    pub(crate) agent: Agent,
-    pub(crate) last_contact_ms: Option<u64>,
+pub struct Mount {
+    pub name: String,
+    pub agent: Agent,
+    pub last_contact_ms: Option<u64>,
 }
 
 impl Mount {
@@ -51,7 +51,7 @@ impl Mount {
     ///
     /// # Errors
     /// What is missing.
-    pub(crate) fn of(state: &State, cluster: &ClusterId) -> Result<Self, String> {
+    pub fn of(state: &State, cluster: &ClusterId) -> Result<Self, String> {
         let (parent, name) = reference(state, cluster).ok_or("its workspace does not exist")?;
         let object = get(state, MOUNTS, &parent, &name).filter(|mount| mount["spec"]["cluster"] == cluster.as_str());
         let object = object.ok_or_else(|| {
@@ -66,21 +66,21 @@ impl Mount {
 
 /// An agent that has joined. One that joins again under the name has another key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct AgentId {
-    pub(crate) cluster: ClusterId,
-    pub(crate) name: String,
-    pub(crate) key_hash: String,
+pub struct AgentId {
+    pub cluster: ClusterId,
+    pub name: String,
+    pub key_hash: String,
 }
 
 /// A ClusterAgent.
-pub(crate) struct Agent {
-    pub(crate) id: AgentId,
-    pub(crate) regions: Vec<RegionName>,
-    pub(crate) object: Value,
+pub struct Agent {
+    pub id: AgentId,
+    pub regions: Vec<RegionName>,
+    pub object: Value,
 }
 
 impl Agent {
-    pub(crate) fn get(state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
+    pub fn get(state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
         let object = get(state, AGENTS, cluster, name)?;
         let key_hash = text(&object["status"]["keyHash"]).to_owned();
         let regions =
@@ -89,18 +89,18 @@ impl Agent {
     }
 
     /// Whether this is the secret of its invitation, and has not expired.
-    pub(crate) fn is_invited_by(&self, secret: &str, now_ms: u64) -> bool {
+    pub fn is_invited_by(&self, secret: &str, now_ms: u64) -> bool {
         let spec = &self.object["spec"];
         spec["tokenHash"] == format!("{:x}", Sha256::digest(secret)) && unix_ms(&spec["tokenExpires"]) > Some(now_ms)
     }
 
     /// This group's region, if the agent may connect to it.
-    pub(crate) fn local_region(&self, state: &State) -> Option<&RegionName> {
+    pub fn local_region(&self, state: &State) -> Option<&RegionName> {
         self.regions.iter().find(|region| region.as_str() == state.group().as_str())
     }
 
     /// Why its clusters do not answer, while no daemon holds its tunnel.
-    pub(crate) fn absence(&self, last_contact_ms: Option<u64>) -> String {
+    pub fn absence(&self, last_contact_ms: Option<u64>) -> String {
         let since = last_contact_ms
             .map_or_else(|| "has not connected yet".to_owned(), |ms| format!("was last heard at {}", time(ms)));
         let regions = self.regions.iter().map(RegionName::as_str).collect::<Vec<_>>().join(" or ");
@@ -112,7 +112,7 @@ impl Agent {
 }
 
 /// A ClusterMount or a ClusterAgent.
-pub(crate) fn get(state: &State, resource: &str, cluster: &ClusterId, name: &str) -> Option<Value> {
+pub fn get(state: &State, resource: &str, cluster: &ClusterId, name: &str) -> Option<Value> {
     serde_json::from_slice(&state.get(&Origin::of(state, cluster).key(resource, name)?)?.bytes()).ok()
 }
 

@@ -12,21 +12,21 @@ use hanse_api_http::body::Body;
 use hanse_api_http::federation::{Carried, CarriedAnswer, Federation};
 
 /// The target of the carried request that asks. No client can send it.
-pub(crate) const TARGET: &str = "/presence/v1";
+pub const TARGET: &str = "/presence/v1";
 const PATIENCE: Duration = Duration::from_secs(1);
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Presence {
+pub struct Presence {
     /// Set while the agent is connected.
     pub(super) report: Option<Report>,
     /// When a connection of it last ended.
-    pub(crate) lost_ms: Option<u64>,
+    pub lost_ms: Option<u64>,
 }
 
 impl Presence {
     /// Asks other daemons only where this one holds no tunnel.
-    pub(crate) async fn of(tunnels: &Tunnels, federation: &dyn Federation, agent: &Agent) -> Self {
+    pub async fn of(tunnels: &Tunnels, federation: &dyn Federation, agent: &Agent) -> Self {
         let own = Self::here(tunnels, &agent.id);
         if own.report.is_some() {
             return own;
@@ -51,7 +51,7 @@ impl Presence {
 }
 
 /// Answers another daemon.
-pub(crate) fn answer(tunnels: &Tunnels, question: &[u8]) -> CarriedAnswer {
+pub fn answer(tunnels: &Tunnels, question: &[u8]) -> CarriedAnswer {
     let answer =
         serde_json::from_slice(question).and_then(|agent| serde_json::to_vec(&Presence::here(tunnels, &agent)));
     let (status, body) = answer.map_or((400, Body::empty()), |bytes| (200, Body::whole(bytes.into())));
