@@ -45,7 +45,7 @@ use crate::admission::policy::Policies;
 use crate::admission::reinvocation::{Reinvocation, Round};
 use crate::admission::warnings::Warnings;
 use crate::admission::webhook::Webhooks;
-use crate::context::Context;
+use hanse_api_context::Context;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::stored_object;
 use hanse_api_publication::copy::Origin;

@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-pub mod context;
-
 pub mod export;
 
 mod admission;

@@ -320,7 +320,7 @@ const METRICS: [&Metric; 35] = [
 #[cfg(test)]
 fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
     vec![
-        ("The API", hanse_api::context::metrics::METRICS.to_vec()),
+        ("The API", hanse_api_context::metrics::METRICS.to_vec()),
         ("Fairness", hanse_api::server::fairness::METRICS.to_vec()),
         ("Mounted clusters", hanse_api_mount::METRICS.to_vec()),
         ("Webhooks", hanse_api_egress::metrics::METRICS.to_vec()),

@@ -11,7 +11,7 @@ use hanse_store::state::State;
 use serde_json::{Map, Value, json};
 
 use crate::admission::write_rules;
-use crate::context::Context;
+use hanse_api_context::Context;
 use hanse_api_http::status::{Failure, Subject};
 use hanse_api_publication::copy::Origin;
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use hanse_base::id::ClusterId;
 use hanse_cel::library::authorizer::{Authorizer, Decision, Question, Target};
 
-use crate::context::Context;
-use crate::context::services::Services;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::Action;
+use hanse_api_context::Context;
+use hanse_api_context::services::Services;
 
 struct Asked {
     services: Arc<Services>,

@@ -9,9 +9,9 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::ROOT;
 use serde_json::Value;
 
-use crate::context::Context;
 use hanse_api_authz::identity::lifecycle_of;
 use hanse_api_authz::rule::TENANCY;
+use hanse_api_context::Context;
 use hanse_api_http::lifecycle::STAGES;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX, pending, wants_inactive};

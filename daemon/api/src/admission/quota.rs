@@ -15,7 +15,7 @@ use hanse_store::txn::Precondition;
 use serde_json::Value;
 
 use crate::admission::attributes::{Action, Operation};
-use crate::context::Context;
+use hanse_api_context::Context;
 use hanse_api_http::status::qualified;
 
 const QUOTAS: &str = "resourcequotas";

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::admission::attributes::{Attributes, Operation};
 use crate::admission::review::Shown;
-use crate::context::Context;
+use hanse_api_context::Context;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::scale;
 

@@ -1,8 +1,8 @@
 //! What admission has to say beside yes and no.
 
-use crate::context::Context;
-use crate::context::annotations::Annotations;
-use crate::context::refusal_warnings::RefusalWarnings;
+use hanse_api_context::Context;
+use hanse_api_context::annotations::Annotations;
+use hanse_api_context::refusal_warnings::RefusalWarnings;
 
 /// Warnings for the sender, and annotations for the audit log.
 #[derive(Debug)]

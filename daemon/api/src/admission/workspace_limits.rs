@@ -8,7 +8,7 @@ use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::admission::attributes::Operation;
-use crate::context::Context;
+use hanse_api_context::Context;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX};
 use hanse_api_publication::excerpt::scope;

@@ -9,8 +9,8 @@ use serde_json::{Map, Value};
 
 use crate::admission::kcp_rules;
 use crate::admission::reserved_keys::{IDLE_ANNOTATIONS, is_reserved};
-use crate::context::Context;
 use hanse_api_authn::user::User;
+use hanse_api_context::Context;
 use hanse_api_http::status::{Cause, Failure, Subject};
 use hanse_api_kinds::definitions::{DEFINITIONS, definition_of, is_definition};
 

@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 
 use super::policy::{Attributes, Detail, Level, Stage, namespace_of};
 use super::{Audit, Overflow, body};
-use crate::context::annotations::Annotations;
-use crate::context::services::Services;
 use crate::route::authorization::{Permit, Place};
 use hanse_api_authn::user::User;
+use hanse_api_context::annotations::Annotations;
+use hanse_api_context::services::Services;
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::headers::AUDIT_ID;
 use hanse_api_http::request::{Request, RequestKind, ResourcePath, Target, Verb};

@@ -8,7 +8,7 @@ use hanse_schema::value::text;
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
-use crate::context::services::Services;
+use hanse_api_context::services::Services;
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::{Carried, CarriedAnswer};
 use hanse_api_kinds::stored_object::parsed;

@@ -13,7 +13,7 @@ use hanse_store::state::State;
 use hanse_store::txn::{Operation, Precondition, Txn};
 use serde_json::{Value, json};
 
-use crate::context::services::Services;
+use hanse_api_context::services::Services;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::PATH_ANNOTATION;
 use hanse_api_kinds::stored_object::{self, annotate_cluster, parsed, set_annotation};

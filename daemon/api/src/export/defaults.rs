@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::changes::{Changes, listed};
 use super::offer::{Offer, provider};
 use super::{binding, claims, definition, system};
-use crate::context::Context;
+use hanse_api_context::Context;
 use hanse_api_http::lifecycle::INITIALIZING;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};

@@ -4,11 +4,11 @@ use hanse_schema::export::BOUND_DEFINITIONS;
 use hanse_store::key::Key;
 
 use super::offer::Offer;
-use crate::context::services::Services;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::identity::Identity;
 use hanse_api_authz::rule::Action;
+use hanse_api_context::services::Services;
 use hanse_api_http::status::Failure;
 
 const PREFIX: &str = "apis.kcp.io:binding:";

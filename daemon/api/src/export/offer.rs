@@ -11,7 +11,7 @@ use hanse_store::state::State;
 use serde_json::Value;
 
 use super::system;
-use crate::context::services::Services;
+use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::look;
 use hanse_api_http::request::ClusterText;
 use hanse_api_kinds::binding::definition_key;

@@ -24,7 +24,7 @@ use super::changes::Changes;
 use super::endpoints::{PARTITION_SETS, PARTITIONS, SLICES};
 use super::offer::Offer;
 use super::{binding, claims, defaults, definition, endpoints, identity, unbinding};
-use crate::context::services::Services;
+use hanse_api_context::services::Services;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::binding::{EXPORT_LABEL, definitions_scope, hashed};
 use hanse_api_kinds::definitions::DEFINITIONS;

@@ -6,9 +6,9 @@ use hanse_store::workspace::WORKSPACES;
 use serde_json::Value;
 
 use super::offer::Offer;
-use crate::context::Context;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::Action;
+use hanse_api_context::Context;
 use hanse_api_http::status::{Failure, qualified};
 use hanse_api_kinds::binding::{Binding, Claim, claimed_storage};
 

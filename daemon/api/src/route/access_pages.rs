@@ -7,12 +7,12 @@ use hanse_schema::value::items;
 use hanse_store::state::State;
 use serde_json::json;
 
-use crate::context::services::Services;
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{Rights, grants};
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::rule::{Action, RBAC};
+use hanse_api_context::services::Services;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::locate::root;

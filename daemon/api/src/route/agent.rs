@@ -11,12 +11,12 @@ use http::StatusCode;
 use http::header::UPGRADE;
 use serde_json::json;
 
-use crate::context::services::Services;
 use crate::route::inquiry::Inquiry;
 use crate::route::mounted::not_here;
 use hanse_api_authn::certificate::scoped::certified_key;
 use hanse_api_authn::user::User;
 use hanse_api_authz::identity::{confine, global_name};
+use hanse_api_context::services::Services;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::federation::envelope::{all_headers, carried_answer, target};

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::cause::quote;
 
-use crate::context::services::Services;
 use crate::route::inquiry::Inquiry;
 use crate::route::lifecycle::Controller;
 use crate::route::provider::{Opened, Provider};
@@ -16,6 +15,7 @@ use hanse_api_authz::decision::{DENIED, NO_ENTRY, Rights};
 use hanse_api_authz::identity::lifecycle_of;
 use hanse_api_authz::impersonation;
 use hanse_api_authz::rule::Action;
+use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::{Located, locate, look, root};
 use hanse_api_http::federation::{Proof, Purpose};
 use hanse_api_http::request::{AgentVerb, ClusterText, Request, RequestKind, Target, Verb};

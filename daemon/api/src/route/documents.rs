@@ -7,12 +7,12 @@ use std::sync::Arc;
 use http::header::{ACCEPT, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderName};
 
-use crate::context::refusal_warnings::RefusalWarnings;
-use crate::context::services::Services;
 use crate::route::authorization::{Permit, Place};
 use crate::route::forwarding::forward;
 use crate::route::inquiry::Inquiry;
 use crate::route::provider::Opened;
+use hanse_api_context::refusal_warnings::RefusalWarnings;
+use hanse_api_context::services::Services;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::Purpose;

@@ -7,9 +7,9 @@ use futures_util::stream::StreamExt;
 use hanse_base::id::ClusterId;
 use http_body_util::BodyStream;
 
-use crate::context::metrics::CarriedOut;
-use crate::context::services::{Services, Slot};
 use crate::route::inquiry::Inquiry;
+use hanse_api_context::metrics::CarriedOut;
+use hanse_api_context::services::{Services, Slot};
 use hanse_api_http::body::{Answer, Body, BodyError};
 use hanse_api_http::federation::envelope::{carried_answer, carried_headers, target};
 use hanse_api_http::federation::locate::Located;

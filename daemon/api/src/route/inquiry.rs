@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use http::header::HeaderMap;
 
-use crate::context::annotations::Annotations;
-use crate::context::refusal_warnings::RefusalWarnings;
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
+use hanse_api_context::annotations::Annotations;
+use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_http::federation::{Proof, Purpose};
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;

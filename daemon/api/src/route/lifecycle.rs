@@ -9,7 +9,6 @@ use hanse_schema::value::text;
 use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
 
-use crate::context::services::Services;
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{DENIED, Rights};
@@ -18,6 +17,7 @@ use hanse_api_authz::identity::{ACCOUNT_PREFIX, confine, global_name};
 use hanse_api_authz::impersonation;
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::rule::{Action, Rule, TENANCY};
+use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::locate;
 use hanse_api_http::lifecycle::{Lifecycle, Stage};
 use hanse_api_http::request::{ClusterText, RequestKind};

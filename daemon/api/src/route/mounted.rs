@@ -12,13 +12,13 @@ use http::{HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt, Full};
 use serde_json::json;
 
-use crate::context::services::Services;
 use crate::route::inactive::{self, MOUNT_PAGE};
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::{SCOPES, User};
 use hanse_api_authz::decision::{NO_ENTRY, Rights};
 use hanse_api_authz::identity::{ACCOUNT_PREFIX, ORIGIN, global_name};
 use hanse_api_authz::rule::Action;
+use hanse_api_context::services::Services;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::{Answer, Body, BodyError};
 use hanse_api_http::federation::envelope::{all_headers, carried_answer};

@@ -13,7 +13,6 @@ use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
 
-use crate::context::services::Services;
 use crate::export::offer::Offer;
 use crate::export::{claims, definition, maximum};
 use crate::route::inactive;
@@ -22,6 +21,7 @@ use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::impersonation;
 use hanse_api_authz::rule::Action;
+use hanse_api_context::services::Services;
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use hanse_api_http::status::{Failure, Subject, qualified};
 use hanse_api_kinds::binding::{

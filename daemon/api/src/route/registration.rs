@@ -10,11 +10,11 @@ use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use hanse_tunnel::message::{CLUSTERS_MAX, Registered, Registration};
 use serde_json::{Value, json};
 
-use crate::context::services::Services;
 use crate::route::agent;
 use crate::route::inquiry::Inquiry;
 use crate::workspace::new_id;
 use hanse_api_authn::certificate::scoped;
+use hanse_api_context::services::Services;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::{Proof, Purpose};

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::context::services::Services;
 use crate::route::authorization::is_for_home;
 use crate::route::{agent, inactive};
 use hanse_api_authn::token::account::confirm;
 use hanse_api_authn::token::{Bearer, Refused};
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
+use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::{Located, locate, look};
 use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
 use hanse_api_http::request::{ClusterText, Request, RequestKind, Target};

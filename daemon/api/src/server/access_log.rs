@@ -12,9 +12,9 @@ use std::time::Duration;
 use http::{HeaderValue, Method};
 
 use crate::audit::record::Record;
-use crate::context::metrics::{Counted, Origin};
-use crate::context::refusal_warnings::RefusalWarnings;
 use hanse_api_authn::user::User;
+use hanse_api_context::metrics::{Counted, Origin};
+use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_http::body::Answer;
 use hanse_api_http::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
 use hanse_api_http::status::Failure;
@@ -148,7 +148,7 @@ mod tests {
     use http::{HeaderValue, Method};
 
     use super::{Answered, LineLimit, RequestInfo, Weight, is_valid};
-    use crate::context::metrics::Origin;
+    use hanse_api_context::metrics::Origin;
     use hanse_api_http::limits::LINES_PER_SECOND_MAX;
 
     #[test]

@@ -6,10 +6,10 @@ use hanse_store::state::ROOT;
 use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 
-use crate::context::services::Services;
 use crate::route::authorization::Place;
 use crate::server::health::{self, Asked, Check};
 use hanse_api_authn::token;
+use hanse_api_context::services::Services;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::request::{Probe, Request, RequestKind};

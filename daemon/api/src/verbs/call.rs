@@ -3,7 +3,7 @@
 use std::ops::Deref;
 
 use crate::admission::Admission;
-use crate::context::Context;
+use hanse_api_context::Context;
 
 /// What is known of the request, and who admits what it writes.
 pub(crate) struct Call<'a> {

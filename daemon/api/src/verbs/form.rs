@@ -8,7 +8,7 @@ use hanse_schema::protobuf::{encode_type, speaks};
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 
-use crate::context::Context;
+use hanse_api_context::Context;
 use hanse_api_http::answer::{user_agent, whole};
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::indent::indented;

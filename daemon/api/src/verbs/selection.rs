@@ -12,7 +12,7 @@ use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
 
-use crate::context::Context;
+use hanse_api_context::Context;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::binding::{Claim, Reach};
 use hanse_api_kinds::stored_object::parsed;

@@ -31,14 +31,14 @@ use hanse_store::state::State;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use tokio::time::{Instant, Sleep};
 
-use crate::context::metrics::WatchEnd;
-use crate::context::services::{Services, Slot};
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::get;
 use crate::verbs::selection::{Selection, is_across_consumers};
 use consumers::Consumers;
 use definition::{Change, Definition};
+use hanse_api_context::metrics::WatchEnd;
+use hanse_api_context::services::{Services, Slot};
 use hanse_api_http::answer::STATUS_KIND;
 use hanse_api_http::body::{Answer, Body, BodyError};
 use hanse_api_http::derived::Derived;

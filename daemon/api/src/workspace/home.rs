@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 
 use super::create::{make, projected};
 use super::{Sender, content, merge, placement, types};
-use crate::context::Context;
 use crate::verbs::call::Call;
 use crate::verbs::create::generated_name;
 use crate::verbs::form::Form;
@@ -20,6 +19,7 @@ use hanse_api_authn::user::User;
 use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::identity::Identity;
 use hanse_api_authz::rule::{Action, TENANCY};
+use hanse_api_context::Context;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::envelope::carried_answer;
 use hanse_api_http::federation::locate::{home_name, root, unburied};

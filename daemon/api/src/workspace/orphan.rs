@@ -6,10 +6,10 @@ use hanse_base::mutant::Mutant;
 use hanse_schema::metadata::LOGICAL_CLUSTER_NAME;
 use hanse_store::state::State;
 
-use crate::context::services::Services;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::{Action, TENANCY};
+use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::Located;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::status::{Failure, Subject};

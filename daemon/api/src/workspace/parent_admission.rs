@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use super::Sender;
 use crate::admission::{Admission, Operation};
-use crate::context::Context;
 use crate::verbs::call::Call;
+use hanse_api_context::Context;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::envelope::impersonation;

@@ -10,10 +10,10 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use super::{Sender, merge};
-use crate::context::Context;
 use crate::verbs;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
+use hanse_api_context::Context;
 use hanse_api_http::answer::whole;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::envelope::{carried_answer, carried_headers};

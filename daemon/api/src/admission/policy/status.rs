@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use crate::admission::environment::{Given, Typed, environment};
 use crate::admission::policy::params::ParamKind;
 use crate::admission::policy::{compile_variables, types};
-use crate::context::Context;
+use hanse_api_context::Context;
 
 /// Sets the status of a ValidatingAdmissionPolicy whose wanted state has changed. Other objects stay as they are.
 pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {

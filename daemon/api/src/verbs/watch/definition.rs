@@ -7,8 +7,8 @@ use hanse_store::history::Compacted;
 use hanse_store::hub::{Batch, Subscription};
 use hanse_store::key::Key;
 
-use crate::context::Context;
-use crate::context::services::Services;
+use hanse_api_context::Context;
+use hanse_api_context::services::Services;
 use hanse_api_kinds::view::View;
 use hanse_api_publication::excerpt::scope;
 

@@ -10,10 +10,10 @@ const WARNINGS_MAX: usize = 256;
 
 /// Shared between the steps of a request, which add, and the server, which words the refusal.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct RefusalWarnings(Arc<Mutex<Vec<String>>>);
+pub struct RefusalWarnings(Arc<Mutex<Vec<String>>>);
 
 impl RefusalWarnings {
-    pub(crate) fn add(&self, texts: &[String]) {
+    pub fn add(&self, texts: &[String]) {
         for text in texts {
             let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             if all.len() < WARNINGS_MAX && !all.contains(text) {
@@ -22,7 +22,7 @@ impl RefusalWarnings {
         }
     }
 
-    pub(crate) fn attached_to(&self, mut refusal: Answer) -> Answer {
+    pub fn attached_to(&self, mut refusal: Answer) -> Answer {
         answer::warn(&mut refusal, &self.0.lock().unwrap_or_else(PoisonError::into_inner));
         refusal
     }

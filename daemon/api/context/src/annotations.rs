@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Shared between admission, which adds, and the audit record, which reads.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Annotations(Arc<Mutex<BTreeMap<String, String>>>);
+pub struct Annotations(Arc<Mutex<BTreeMap<String, String>>>);
 
 impl Annotations {
     /// As upstream, the first value of a key stays. Tenants choose the keys, so the server's own prefixes are dropped.
-    pub(crate) fn add(&self, key: String, value: String) {
+    pub fn add(&self, key: String, value: String) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_foreign = key.split_once('/').is_some_and(|(prefix, _)| !OWN_PREFIXES.contains(&prefix));
         if is_foreign && all.len() < ANNOTATIONS_MAX && key.len() + value.len() <= ANNOTATION_BYTES_MAX {
@@ -17,7 +17,7 @@ impl Annotations {
         }
     }
 
-    pub(crate) fn take(&self) -> BTreeMap<String, String> {
+    pub fn take(&self) -> BTreeMap<String, String> {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

@@ -39,17 +39,17 @@ const CODES: [u16; 26] = [
 
 /// What a request is counted as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Counted {
+pub struct Counted {
     verb: usize,
     class: usize,
 }
 
 impl Counted {
     /// A request that is not understood.
-    pub(crate) const NONE: Self = Self { verb: 8, class: 0 };
+    pub const NONE: Self = Self { verb: 8, class: 0 };
 
     /// A request that is.
-    pub(crate) fn of(request: &Request) -> Self {
+    pub fn of(request: &Request) -> Self {
         match &request.kind {
             RequestKind::Resource(path) => Self { verb: verb_of(path.verb), class: class_of(path) },
             RequestKind::Discovery(_) | RequestKind::OpenApi(_) => Self { verb: 0, class: 8 },
@@ -59,12 +59,12 @@ impl Counted {
     }
 
     /// The verb's word.
-    pub(crate) fn verb(self) -> &'static str {
+    pub fn verb(self) -> &'static str {
         VERBS[self.verb]
     }
 
     /// Whether it is a stream, whose length says nothing of how slow it was.
-    pub(crate) fn is_watch(self) -> bool {
+    pub fn is_watch(self) -> bool {
         self.verb == 2
     }
 }
@@ -96,7 +96,7 @@ fn class_of(path: &ResourcePath) -> usize {
 
 /// Who asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub enum Origin {
     /// A client of this daemon.
     Client,
     /// Another daemon, which carried a client's request to this home.
@@ -105,7 +105,7 @@ pub(crate) enum Origin {
 
 /// What became of a request that was to be carried to its home.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CarriedOut {
+pub enum CarriedOut {
     /// The home has answered.
     Answered,
     /// The home was out of reach.
@@ -116,7 +116,7 @@ pub(crate) enum CarriedOut {
 
 /// Why a watch ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WatchEnd {
+pub enum WatchEnd {
     /// The client went away.
     Client,
     /// Its time was over.
@@ -137,27 +137,27 @@ const ORIGINS: [&str; 2] = ["client", "daemon"];
 
 /// All that the API counts.
 #[derive(Debug)]
-pub(crate) struct Metrics {
+pub struct Metrics {
     /// One for each origin, verb, class and code.
     requests: Counters,
     /// One for each verb and class.
     durations: Box<[Histogram]>,
     carried_out: Counters,
     watch_ends: Counters,
-    pub(crate) watch_events: Counter,
-    pub(crate) watch_bytes: Counter,
-    pub(crate) request_bytes: Counter,
+    pub watch_events: Counter,
+    pub watch_bytes: Counter,
+    pub request_bytes: Counter,
     answer_bytes: Histogram,
-    pub(crate) connections_accepted: Counter,
-    pub(crate) handshakes_failed: Counter,
-    pub(crate) panics: Counter,
+    pub connections_accepted: Counter,
+    pub handshakes_failed: Counter,
+    pub panics: Counter,
     /// Lines that were not written because there were too many.
-    pub(crate) lines_held_back: Counter,
+    pub lines_held_back: Counter,
     connections: AtomicUsize,
 }
 
 impl Metrics {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self {
             requests: Counters::new(ORIGINS.len() * VERBS.len() * CLASSES.len() * CODES.len()),
             durations: (0..VERBS.len() * CLASSES.len()).map(|_| Histogram::of_durations()).collect(),
@@ -176,7 +176,7 @@ impl Metrics {
     }
 
     /// Counts a request that was answered.
-    pub(crate) fn answered(&self, origin: Origin, counted: Counted, code: u16, took: Duration) {
+    pub fn answered(&self, origin: Origin, counted: Counted, code: u16, took: Duration) {
         let code = CODES.iter().position(|known| *known == code).unwrap_or(CODES.len() - 1);
         let place = counted.verb * CLASSES.len() + counted.class;
         let origin = usize::from(origin == Origin::Daemon);
@@ -185,26 +185,26 @@ impl Metrics {
     }
 
     /// Counts an answer whose size is known when it begins.
-    pub(crate) fn sized(&self, bytes: Option<u64>) {
+    pub fn sized(&self, bytes: Option<u64>) {
         if let Some(bytes) = bytes {
             self.answer_bytes.observe(bytes);
         }
     }
 
-    pub(crate) fn carried_out(&self, outcome: CarriedOut) {
+    pub fn carried_out(&self, outcome: CarriedOut) {
         self.carried_out.at(outcome as usize).count();
     }
 
-    pub(crate) fn watch_ended(&self, end: WatchEnd) {
+    pub fn watch_ended(&self, end: WatchEnd) {
         self.watch_ends.at(end as usize).count();
     }
 
-    pub(crate) fn connections_are(&self, count: usize) {
+    pub fn connections_are(&self, count: usize) {
         self.connections.store(count, Ordering::Relaxed);
     }
 
     /// Writes all of it, with how many requests and watches are at work.
-    pub(crate) fn write(&self, out: &mut Exposition, requests: usize, watches: usize) {
+    pub fn write(&self, out: &mut Exposition, requests: usize, watches: usize) {
         self.write_requests(out);
         let gauge = |count: usize| count as u64;
         out.sample(&IN_FLIGHT, &[], gauge(requests));

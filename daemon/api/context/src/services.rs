@@ -8,7 +8,7 @@ use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
 use tokio::sync::watch;
 
-use crate::context::metrics::Metrics;
+use crate::metrics::Metrics;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::user::User;
@@ -24,41 +24,41 @@ use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::region_keys::RegionKeys;
 
 /// One for each daemon.
-pub(crate) struct Services {
+pub struct Services {
     /// Scheme, host and port that clients of this region use, without a slash at the end.
-    pub(crate) url: String,
+    pub url: String,
     /// The certificates with which clients verify this API, PEM; empty when they are not known.
-    pub(crate) root_ca: String,
-    pub(crate) commit: (&'static str, &'static str),
-    pub(crate) egress: Arc<dyn Egress>,
-    pub(crate) authenticator: Authenticator,
-    pub(crate) region_keys: Arc<RegionKeys>,
-    pub(crate) federation: Arc<dyn Federation>,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) random: Arc<dyn Random>,
-    pub(crate) definitions: Definitions,
-    pub(crate) policies: Policies,
-    pub(crate) workspace_issuers: WorkspaceIssuers,
-    pub(crate) workspaces: hanse_api_http::limits::WorkspaceLimits,
-    pub(crate) tunnels: Arc<Tunnels>,
+    pub root_ca: String,
+    pub commit: (&'static str, &'static str),
+    pub egress: Arc<dyn Egress>,
+    pub authenticator: Authenticator,
+    pub region_keys: Arc<RegionKeys>,
+    pub federation: Arc<dyn Federation>,
+    pub clock: Arc<dyn Clock>,
+    pub random: Arc<dyn Random>,
+    pub definitions: Definitions,
+    pub policies: Policies,
+    pub workspace_issuers: WorkspaceIssuers,
+    pub workspaces: hanse_api_http::limits::WorkspaceLimits,
+    pub tunnels: Arc<Tunnels>,
     /// Of requests for mounted clusters.
-    pub(crate) seats: Seats,
-    pub(crate) metrics: Metrics,
+    pub seats: Seats,
+    pub metrics: Metrics,
     /// Turns true once, when the server stops or has nothing to serve any more: watches end, new requests are refused.
-    pub(crate) closing: watch::Sender<bool>,
-    pub(crate) requests: AtomicUsize,
-    pub(crate) watches: AtomicUsize,
+    pub closing: watch::Sender<bool>,
+    pub requests: AtomicUsize,
+    pub watches: AtomicUsize,
 }
 
 impl Services {
     /// The user of a token, by the issuers that the type of a workspace names.
-    pub(crate) async fn workspace_user(&self, cluster: &ClusterId, token: &str) -> Option<User> {
+    pub async fn workspace_user(&self, cluster: &ClusterId, token: &str) -> Option<User> {
         let place = (&self.policies, self.federation.local().view());
         self.workspace_issuers.user(place, cluster, token, self.clock.wall_ms()).await
     }
 
     /// What signs tokens of service accounts, where the daemon has a key for it.
-    pub(crate) fn issuer(&self) -> Option<&Arc<Issuer>> {
+    pub fn issuer(&self) -> Option<&Arc<Issuer>> {
         self.authenticator.issuer()
     }
 
@@ -66,7 +66,7 @@ impl Services {
     ///
     /// # Errors
     /// 501: the daemon has no key.
-    pub(crate) fn expect_issuer(&self) -> Result<&Arc<Issuer>, Failure> {
+    pub fn expect_issuer(&self) -> Result<&Arc<Issuer>, Failure> {
         self.issuer().ok_or_else(|| {
             Failure::NotImplemented(
                 "this server signs no tokens of service accounts: service_account_key is not set in [api] of its configuration"
@@ -77,17 +77,17 @@ impl Services {
 }
 
 /// A place among the requests, or the watches, that are at work. Given back when it is dropped.
-pub(crate) struct Slot {
+pub struct Slot {
     services: Arc<Services>,
     watch: bool,
 }
 
 impl Slot {
-    pub(crate) fn request(services: &Arc<Services>, reserve: usize) -> Result<Self, Failure> {
+    pub fn request(services: &Arc<Services>, reserve: usize) -> Result<Self, Failure> {
         Self::take(services, false, REQUESTS_IN_FLIGHT_MAX + reserve)
     }
 
-    pub(crate) fn watch(services: &Arc<Services>) -> Result<Self, Failure> {
+    pub fn watch(services: &Arc<Services>) -> Result<Self, Failure> {
         Self::take(services, true, WATCHES_MAX)
     }
 

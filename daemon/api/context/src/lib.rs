@@ -1,9 +1,9 @@
 //! One request for a resource of a logical cluster that is at home here: what every verb needs to know of it.
 
-pub(crate) mod annotations;
+pub mod annotations;
 pub mod metrics;
-pub(crate) mod refusal_warnings;
-pub(crate) mod services;
+pub mod refusal_warnings;
+pub mod services;
 
 use std::sync::Arc;
 
@@ -15,9 +15,9 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use http::HeaderMap;
 
-use crate::context::annotations::Annotations;
-use crate::context::refusal_warnings::RefusalWarnings;
-use crate::context::services::Services;
+use crate::annotations::Annotations;
+use crate::refusal_warnings::RefusalWarnings;
+use crate::services::Services;
 use hanse_api_authn::user::User;
 use hanse_api_http::federation::Purpose;
 use hanse_api_http::query::Query;
@@ -28,40 +28,40 @@ use hanse_api_kinds::conversion::Converter;
 use hanse_api_kinds::view::View;
 
 /// A request, understood and permitted, at the right place.
-pub(crate) struct Context<'a> {
-    pub(crate) services: &'a Arc<Services>,
-    pub(crate) home: &'a Arc<dyn Home>,
+pub struct Context<'a> {
+    pub services: &'a Arc<Services>,
+    pub home: &'a Arc<dyn Home>,
     /// The logical cluster; `None` for a wildcard request.
-    pub(crate) cluster: Option<&'a ClusterId>,
-    pub(crate) kind: &'a Arc<Kind>,
-    pub(crate) part: Part,
+    pub cluster: Option<&'a ClusterId>,
+    pub kind: &'a Arc<Kind>,
+    pub part: Part,
     /// How its objects are read and written in the version of the request.
-    pub(crate) view: View,
-    pub(crate) path: &'a ResourcePath,
-    pub(crate) query: &'a Query,
-    pub(crate) headers: &'a HeaderMap,
-    pub(crate) user: &'a User,
-    pub(crate) purpose: &'a Purpose,
+    pub view: View,
+    pub path: &'a ResourcePath,
+    pub query: &'a Query,
+    pub headers: &'a HeaderMap,
+    pub user: &'a User,
+    pub purpose: &'a Purpose,
     /// `None` where the request is not audited.
-    pub(crate) annotations: Option<&'a Annotations>,
-    pub(crate) warnings: &'a RefusalWarnings,
+    pub annotations: Option<&'a Annotations>,
+    pub warnings: &'a RefusalWarnings,
     /// For a provider's request: what he may do here, in place of the workspace's roles.
-    pub(crate) claim: Option<&'a Claim>,
+    pub claim: Option<&'a Claim>,
 }
 
 impl Context<'_> {
     /// The same request at another path of another logical cluster.
-    pub(crate) fn at<'b>(&'b self, cluster: &'b ClusterId, path: &'b ResourcePath) -> Context<'b> {
+    pub fn at<'b>(&'b self, cluster: &'b ClusterId, path: &'b ResourcePath) -> Context<'b> {
         Context { cluster: Some(cluster), path, view: self.view.clone(), ..*self }
     }
 
     /// Where the kind's objects are stored.
-    pub(crate) fn storage(&self) -> String {
+    pub fn storage(&self) -> String {
         self.kind.storage_name()
     }
 
     /// Hides from a provider what his claim does not open.
-    pub(crate) fn expect_visible(&self, key: &Key, object: &Object) -> Result<(), Failure> {
+    pub fn expect_visible(&self, key: &Key, object: &Object) -> Result<(), Failure> {
         match self.claim {
             Some(claim) if !claim.opens(key, object) => Err(Failure::NotFound(self.subject(key.name()))),
             _ => Ok(()),
@@ -69,7 +69,7 @@ impl Context<'_> {
     }
 
     /// The key of an object of the request's kind, logical cluster and namespace.
-    pub(crate) fn key(&self, name: &str) -> Result<Key, Failure> {
+    pub fn key(&self, name: &str) -> Result<Key, Failure> {
         let missing = || Failure::NotFound(self.subject(name));
         let cluster = self.cluster.ok_or_else(missing)?;
         let namespace = self.path.namespace.as_deref().unwrap_or_default();
@@ -77,37 +77,37 @@ impl Context<'_> {
     }
 
     /// The name in the path; verbs on one object have one.
-    pub(crate) fn name(&self) -> Result<&str, Failure> {
+    pub fn name(&self) -> Result<&str, Failure> {
         self.path.name.as_deref().ok_or(Failure::MethodNotServed)
     }
 
     /// The range that a list or watch covers.
-    pub(crate) fn scope(&self) -> Scope {
+    pub fn scope(&self) -> Scope {
         Scope { resource: self.storage(), cluster: self.cluster.cloned(), namespace: self.path.namespace.clone() }
     }
 
     /// What a `Status` about an object of the request says that it is about.
-    pub(crate) fn subject(&self, name: &str) -> Subject {
+    pub fn subject(&self, name: &str) -> Subject {
         Subject::new(&self.kind.group, &self.kind.plural, name)
     }
 
     /// A header's bytes.
-    pub(crate) fn header(&self, name: http::header::HeaderName) -> Option<&[u8]> {
+    pub fn header(&self, name: http::header::HeaderName) -> Option<&[u8]> {
         self.headers.get(name).map(http::HeaderValue::as_bytes)
     }
 
     /// Converts custom resources between their versions.
-    pub(crate) fn converter(&self) -> Converter {
+    pub fn converter(&self) -> Converter {
         Converter::new(&self.services.egress, &self.services.random, self.cluster)
     }
 
     /// The wall clock.
-    pub(crate) fn now_ms(&self) -> u64 {
+    pub fn now_ms(&self) -> u64 {
         self.services.clock.wall_ms()
     }
 
     /// The wall clock as a `metav1.Time`.
-    pub(crate) fn now_text(&self) -> String {
+    pub fn now_text(&self) -> String {
         Moment::from_unix_ms(self.now_ms()).format(Precision::Seconds)
     }
 }
