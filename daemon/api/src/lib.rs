@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-pub mod export;
-
 mod admission;
 
 mod verbs;

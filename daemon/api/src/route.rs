@@ -22,7 +22,6 @@ use hanse_schema::kind::{Kind, Part, by_plural};
 use hanse_store::state::{ROOT, State};
 
 use crate::admission::Admission;
-use crate::export::maximum;
 use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
 use crate::route::provider::Opened;
@@ -35,6 +34,7 @@ use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
+use hanse_api_export::maximum;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::Proof;

@@ -8,11 +8,11 @@ use serde_json::Value;
 
 use crate::admission::attributes::Operation;
 use crate::admission::write_rules::is_signing_request;
-use crate::export::maximum;
 use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::rule::{Action, RBAC, TENANCY};
 use hanse_api_authz::{defaults, escalation};
 use hanse_api_context::Context;
+use hanse_api_export::maximum;
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::Failure;
 

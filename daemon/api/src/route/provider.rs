@@ -13,8 +13,6 @@ use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
 
-use crate::export::offer::Offer;
-use crate::export::{claims, definition, maximum};
 use crate::route::inactive;
 use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::User;
@@ -22,6 +20,8 @@ use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::impersonation;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
+use hanse_api_export::offer::Offer;
+use hanse_api_export::{claims, definition, maximum};
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use hanse_api_http::status::{Failure, Subject, qualified};
 use hanse_api_kinds::binding::{

@@ -2,9 +2,9 @@
 
 use hanse_base::id::GroupId;
 
-use crate::export::breakage;
 use crate::workspace::merge;
 use hanse_api_context::services::Services;
+use hanse_api_export::breakage;
 use hanse_api_http::federation::{Carried, CarriedAnswer};
 use hanse_api_mount::presence;
 use hanse_api_publication::{message, source};

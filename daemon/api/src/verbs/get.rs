@@ -6,10 +6,10 @@ use hanse_base::id::Revision;
 use hanse_store::state::State;
 use http::StatusCode;
 
-use crate::export::system;
 use crate::verbs::call::Call;
 use crate::verbs::default_role;
 use crate::verbs::form::Form;
+use hanse_api_export::system;
 use hanse_api_http::body::Answer;
 use hanse_api_http::limits::REVISION_PATIENCE;
 use hanse_api_http::query::WantedRevision;

@@ -11,7 +11,6 @@ use hanse_schema::value::text;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use crate::export::{self, maximum};
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
@@ -21,6 +20,7 @@ use hanse_api_authz::decision::Rights;
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::policy::Policy;
 use hanse_api_authz::rule::{Action, Rule};
+use hanse_api_export::maximum;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::headers::DEEP_REVIEW;
@@ -40,7 +40,8 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
         "SelfSubjectAccessReview" => match call.claim {
             Some(claim) => {
                 let allowed =
-                    export::review::allows(call, &claim.export, &review["spec"]["resourceAttributes"]).await?;
+                    hanse_api_export::review::allows(call, &claim.export, &review["spec"]["resourceAttributes"])
+                        .await?;
                 json!({"allowed": allowed})
             }
             None => access(call, call.user, &review["spec"]).await?,

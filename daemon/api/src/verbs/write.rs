@@ -19,7 +19,6 @@ use serde_json::Value;
 
 use crate::admission::Operation;
 use crate::admission::write_rules::{self, AFTER_ADMISSION};
-use crate::export;
 use crate::verbs::account_secret;
 use crate::verbs::body::agree_on_namespace;
 use crate::verbs::call::Call;
@@ -158,7 +157,7 @@ impl<'a> Write<'a> {
         }
         write_rules::may_change(call, object, old)?;
         if old.is_none() {
-            export::write::may_create(call, object)?;
+            hanse_api_export::write::may_create(call, object)?;
         }
         let causes = match old {
             Some(old) => validate::update(call.kind, call.part, object, old),
@@ -183,7 +182,7 @@ impl<'a> Write<'a> {
         let mut settled = call.services.definitions.settle(services, place, &mut operation.object).await?;
         settled.conditions.extend(quotas);
         call.admission.settle(call, &mut operation.object);
-        export::write::settle(call, (&mut operation.object, &operation.old), &mut settled, warnings).await?;
+        hanse_api_export::write::settle(call, (&mut operation.object, &operation.old), &mut settled, warnings).await?;
         warnings.extend(validate::warnings(call.kind, &operation.object, old_of(&operation.old)));
         call.view.complete(&mut operation.object);
         Ok(settled)

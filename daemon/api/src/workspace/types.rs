@@ -10,14 +10,14 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
-use crate::export::defaults::DefaultExport;
-use crate::export::offer::provider;
-use crate::export::system;
 use crate::verbs::call::Call;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::policy::Policy;
 use hanse_api_authz::rule::{Action, TENANCY};
+use hanse_api_export::defaults::DefaultExport;
+use hanse_api_export::offer::provider;
+use hanse_api_export::system;
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::lifecycle::{INITIALIZING, Stage};
 use hanse_api_http::status::Failure;

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use hanse_api::export::reconciler::Reconciler;
 use hanse_api::server::api::{Api, ApiConfig};
 use hanse_api::workspace::content::root_objects;
 use hanse_api_authn::authenticate::Authenticator;
@@ -15,6 +14,7 @@ use hanse_api_authn::token::Issuer;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_egress::address::AddressRules;
+use hanse_api_export::reconciler::Reconciler;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
 use hanse_api_http::limits::WorkspaceLimits;

@@ -10,22 +10,22 @@
 //! Reading order: `changes`, `offer`, `definition` with `breakage`, `claims`, `binding`, `identity`, `endpoints`, `write`, [`reconciler`].
 
 mod changes;
-pub(crate) mod system;
+pub mod system;
 
-pub(crate) mod offer;
+pub mod offer;
 
-pub(crate) mod breakage;
-pub(crate) mod definition;
+pub mod breakage;
+pub mod definition;
 
-pub(crate) mod claims;
+pub mod claims;
 
 mod binding;
-pub(crate) mod defaults;
+pub mod defaults;
 mod endpoints;
 mod identity;
-pub(crate) mod maximum;
-pub(crate) mod review;
+pub mod maximum;
+pub mod review;
 mod unbinding;
 
 pub mod reconciler;
-pub(crate) mod write;
+pub mod write;

@@ -24,7 +24,7 @@ use hanse_api_publication::excerpt::scope;
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
 
 /// The label selector that a provider's request for many claimed objects gets.
-pub(crate) fn requirement(export: &str, verb: &str) -> String {
+pub fn requirement(export: &str, verb: &str) -> String {
     match verb {
         "list" | "watch" => format!("{CLAIMED}{} in (list-watch,{verb})", hashed(export)),
         _ => format!("{CLAIMED}{}", hashed(export)),

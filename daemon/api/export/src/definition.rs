@@ -39,7 +39,7 @@ const FENCE_PATIENCE: Duration = Duration::from_secs(5);
 const COPY_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Lets a request see an export that was made a moment ago, here or in a region that can be reached.
-pub(crate) async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, name: &str) -> Result<(), Failure> {
+pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, name: &str) -> Result<(), Failure> {
     let home = services.federation.local();
     let newest = services.policies.of(cluster, user, Freshness::Newest).await?;
     let Some(newest) = newest.object(EXPORTS, name) else { return Ok(()) };

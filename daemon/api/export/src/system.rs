@@ -21,7 +21,7 @@ use hanse_api_kinds::workspace_type::SYSTEM_EXPORTS;
 use hanse_api_publication::excerpt::EXPORTS;
 
 /// The state as a read of this kind sees it.
-pub(crate) fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc<State> {
+pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc<State> {
     let Some(cluster) = cluster.filter(|_| kind.group == GROUP) else { return state };
     let Some(description) = logical_cluster::key(cluster).and_then(|key| parsed(&state.get(&key)?.bytes()).ok()) else {
         return state;
@@ -48,7 +48,7 @@ pub(crate) fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind)
     Arc::new(state.with_implied(implied))
 }
 
-pub(crate) fn is_export(cluster: &ClusterId, name: &str) -> bool {
+pub fn is_export(cluster: &ClusterId, name: &str) -> bool {
     cluster.as_str() == ROOT && SYSTEM_EXPORTS.contains(&name)
 }
 

@@ -15,7 +15,7 @@ const PREFIX: &str = "apis.kcp.io:binding:";
 
 /// Checks an action in a logical cluster on the resource of a definition. Namespaces of consumers mean nothing to the provider, so only his
 /// ClusterRoleBindings count.
-pub(crate) async fn check(
+pub async fn check(
     services: &Services,
     definition: &Key,
     (user, cluster): (&User, &str),

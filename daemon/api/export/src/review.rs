@@ -16,7 +16,7 @@ use hanse_api_kinds::binding::{Binding, Claim, claimed_storage};
 ///
 /// # Errors
 /// The export is gone, or its roles cannot be known.
-pub(crate) async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Result<bool, Failure> {
+pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Result<bool, Failure> {
     let (services, state) = (context.services, context.home.read().await?);
     let (offer, cluster) = Offer::named(services, &state, export).zip(context.cluster).ok_or(Failure::NoSuchPath)?;
     let (verb, resource) = (text(&asked["verb"]), resource_of(asked));

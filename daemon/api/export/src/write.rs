@@ -32,7 +32,7 @@ const BINDINGS_MAX: u64 = 1_000;
 ///
 /// # Errors
 /// 403 without `bind` or outside a claim; 422 for a schema that breaks objects; 503 where the request must begin again.
-pub(crate) async fn settle(
+pub async fn settle(
     context: &Context<'_>,
     (object, old): (&mut Value, &Value),
     settled: &mut Settled,
@@ -108,7 +108,7 @@ fn still_bound(
 ///
 /// # Errors
 /// 403.
-pub(crate) fn may_create(context: &Context<'_>, object: &Value) -> Result<(), Failure> {
+pub fn may_create(context: &Context<'_>, object: &Value) -> Result<(), Failure> {
     let Some((cluster, storage)) = context.cluster.zip(context.kind.bound_as()) else { return Ok(()) };
     let bindings = context.services.definitions.bindings(&context.home.view(), cluster);
     let binding = bindings.iter().find(|binding| binding.resources.iter().any(|own| own == storage));

@@ -15,7 +15,7 @@ use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::scope;
 
 /// Where daemons ask each other. The listener does not serve it.
-pub(crate) const TARGET: &str = "/exports/v1/broken";
+pub const TARGET: &str = "/exports/v1/broken";
 /// Objects that one region names.
 const NAMED_MAX: usize = 10;
 const ANSWER_BYTES_MAX: usize = 1 << 20;
@@ -77,7 +77,7 @@ pub(super) async fn everywhere(
 }
 
 /// Answers the provider's home only: the reasons tell what objects hold.
-pub(crate) async fn answer(services: &Services, from: &GroupId, question: &[u8]) -> CarriedAnswer {
+pub async fn answer(services: &Services, from: &GroupId, question: &[u8]) -> CarriedAnswer {
     let question = parsed(question).unwrap_or_default();
     let provider = provider_of(text(&question["spec"]["boundAs"])).and_then(|cluster| ClusterId::new(cluster).ok());
     let (status, broken) = match services.federation.local().read().await {

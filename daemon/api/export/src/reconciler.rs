@@ -64,7 +64,7 @@ pub struct Reconciler {
 }
 
 impl Reconciler {
-    pub(crate) fn new(services: Arc<Services>) -> Self {
+    pub fn new(services: Arc<Services>) -> Self {
         let (seen, regions, providers, held_back, exports, unoffered, due, last, waiting) = Default::default();
         Self { services, seen, regions, providers, held_back, exports, unoffered, due, last, waiting }
     }

@@ -20,17 +20,17 @@ use hanse_api_kinds::reference::as_pinned;
 use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
 
 /// The initializer of a workspace whose default bindings are not all bound.
-pub(crate) const INITIALIZER: &str = "system:apibindings";
+pub const INITIALIZER: &str = "system:apibindings";
 
 /// An item of `defaultAPIBindings`, resolved.
 #[derive(Debug, Clone)]
-pub(crate) struct DefaultExport {
-    pub(crate) cluster: ClusterId,
-    pub(crate) name: String,
+pub struct DefaultExport {
+    pub cluster: ClusterId,
+    pub name: String,
 }
 
 /// The bindings that a new logical cluster begins with, and whether all are bound.
-pub(crate) async fn first(
+pub async fn first(
     context: &Context<'_>,
     id: &ClusterId,
     exports: &[DefaultExport],

@@ -18,20 +18,20 @@ use hanse_api_kinds::binding::definition_key;
 use hanse_api_publication::copy::Origin;
 use hanse_api_publication::excerpt::EXPORTS;
 
-pub(crate) struct Offer {
-    pub(crate) origin: Origin,
+pub struct Offer {
+    pub origin: Origin,
     pub(crate) name: String,
     pub(crate) object: Arc<Value>,
 }
 
 /// One resource of an export.
-pub(crate) struct Resource<'a> {
-    pub(crate) group: &'a str,
-    pub(crate) plural: &'a str,
+pub struct Resource<'a> {
+    pub group: &'a str,
+    pub plural: &'a str,
     /// Name of the APIResourceSchema.
     pub(crate) schema: &'a str,
     /// Of its bound definition, whose namespace is the storage name.
-    pub(crate) key: Key,
+    pub key: Key,
 }
 
 impl Offer {
@@ -40,7 +40,7 @@ impl Offer {
         Self { origin: Origin::of(state, cluster), name: metadata::name(&export).to_owned(), object: Arc::new(export) }
     }
 
-    pub(crate) fn find(services: &Services, state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
+    pub fn find(services: &Services, state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
         let stored = services.policies.held(state, cluster).object(EXPORTS, name).cloned();
         let object = stored.or_else(|| system::is_export(cluster, name).then(|| Arc::new(system::export(name))))?;
         Some(Self { origin: Origin::of(state, cluster), name: name.to_owned(), object })
@@ -58,20 +58,20 @@ impl Offer {
     }
 
     /// `<logical cluster>:<name>`.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         format!("{}:{}", self.origin.cluster, self.name)
     }
 
-    pub(crate) fn identity(&self) -> &str {
+    pub fn identity(&self) -> &str {
         text(&self.object["status"]["identityHash"])
     }
 
-    pub(crate) fn claims(&self) -> &[Value] {
+    pub fn claims(&self) -> &[Value] {
         items(&self.object["spec"]["permissionClaims"])
     }
 
     /// None without an identity. A colon in what a region publishes could forge another provider's storage name.
-    pub(crate) fn resources(&self) -> impl Iterator<Item = Resource<'_>> {
+    pub fn resources(&self) -> impl Iterator<Item = Resource<'_>> {
         items(&self.object["spec"]["resources"]).iter().filter_map(|resource| {
             let [group, plural, schema] = ["group", "name", "schema"].map(|field| text(&resource[field]));
             if self.identity().is_empty() || [group, plural, self.identity()].iter().any(|part| part.contains(':')) {
@@ -84,7 +84,7 @@ impl Offer {
 }
 
 /// The logical cluster that the `path` of a reference leads to.
-pub(crate) fn provider(state: &State, from: &ClusterId, reference: &Value) -> Option<ClusterId> {
+pub fn provider(state: &State, from: &ClusterId, reference: &Value) -> Option<ClusterId> {
     match text(&reference["path"]) {
         "" => Some(from.clone()),
         path => look(state, &ClusterText::new(path).ok()?).map(|located| located.cluster),
