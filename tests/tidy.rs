@@ -230,7 +230,7 @@ fn every_key_of_kcps_domains_that_the_daemon_uses_is_listed() -> Result<()> {
         "authorization.kcp.io/warrant",
     ];
     let (lists, mut found) =
-        (fs::read_to_string(project().join("daemon/api/src/admission/reserved_keys.rs"))?, Vec::new());
+        (fs::read_to_string(project().join("daemon/api/admission/src/reserved_keys.rs"))?, Vec::new());
     sources(&project().join("daemon"), &mut found)?;
     for path in found
         .iter()

@@ -4,8 +4,8 @@
 use hanse_base::id::ClusterId;
 use hanse_store::key::{Key, Scope};
 
-use crate::admission::review::{ReviewVersion, Verdict};
 use crate::verbs::{delete_options, list};
+use hanse_api_admission::review::{ReviewVersion, Verdict};
 use hanse_api_authn::token::Issuer;
 use hanse_api_http::query::Query;
 use hanse_api_http::yaml;

@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-mod admission;
-
 mod verbs;
 
 pub mod workspace;

@@ -21,7 +21,6 @@ use hanse_schema::kind::Verb as KindVerb;
 use hanse_schema::kind::{Kind, Part, by_plural};
 use hanse_store::state::{ROOT, State};
 
-use crate::admission::Admission;
 use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
 use crate::route::provider::Opened;
@@ -29,6 +28,7 @@ use crate::route::registration::Write;
 use crate::verbs;
 use crate::verbs::call::Call;
 use crate::workspace;
+use hanse_api_admission::Admission;
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;

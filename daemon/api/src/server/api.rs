@@ -15,7 +15,6 @@ use hanse_store::txn::NewWorkspace;
 use http::header::CONNECTION;
 use tokio::sync::watch;
 
-use crate::admission::Admission;
 use crate::audit::Audit;
 use crate::audit::record::{Arrival, Record, Source};
 use crate::route;
@@ -30,6 +29,7 @@ use crate::server::internal;
 use crate::server::pages;
 use crate::server::websocket::Handshake;
 use crate::workspace::arrival;
+use hanse_api_admission::Admission;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
 use hanse_api_authn::user::User;

@@ -5,8 +5,8 @@ use hanse_schema::kind::Kind;
 use hanse_schema::{convert, metadata, protobuf};
 use serde_json::Value;
 
-use crate::admission::write_rules;
 use crate::verbs::call::Call;
+use hanse_api_admission::write_rules;
 use hanse_api_http::negotiate::{self, BodyType};
 use hanse_api_http::status::Failure;
 use hanse_api_http::yaml;

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use crate::admission::Admission;
+use hanse_api_admission::Admission;
 use hanse_api_context::Context;
 
 /// What is known of the request, and who admits what it writes.

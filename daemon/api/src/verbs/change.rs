@@ -19,10 +19,10 @@ use hanse_store::txn::{Operation, Outcome, Precondition, Refusal, Txn};
 use http::StatusCode;
 use serde_json::Value;
 
-use crate::admission::write_rules;
 use crate::verbs::call::Call;
 use crate::verbs::create::store_new;
 use crate::verbs::write::{Changed, Wanted, Write};
+use hanse_api_admission::write_rules;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::Failure;

@@ -7,12 +7,12 @@ use hanse_store::object::Draft;
 use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
 use http::StatusCode;
 
-use crate::admission::write_rules;
 use crate::verbs::body::decoded;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::namespace_defaults::Beginning;
 use crate::verbs::write::{Changed, Wanted, Write};
+use hanse_api_admission::write_rules;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::limits::ATTEMPTS_MAX;

@@ -13,12 +13,12 @@ use hanse_store::txn::{Operation, Outcome, Precondition, Refusal, Txn};
 use http::StatusCode;
 use serde_json::Value;
 
-use crate::admission::write_rules;
 use crate::verbs::call::Call;
 use crate::verbs::change::is_newest;
 use crate::verbs::delete_options::{DeleteOptions, Propagation};
 use crate::verbs::form::Form;
 use crate::verbs::write::check_deletion;
+use hanse_api_admission::write_rules;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::status::Failure;

@@ -16,11 +16,11 @@ use hanse_store::state::State;
 use http::StatusCode;
 use serde_json::Value;
 
-use crate::admission::Operation;
 use crate::verbs::body::{agree_on_namespace, sent};
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::write::check_unstored;
+use hanse_api_admission::Operation;
 use hanse_api_authn::token::{Grant, Issuer, Reference};
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;

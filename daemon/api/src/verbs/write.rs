@@ -6,7 +6,7 @@
 //! ```
 //! Verbs differ in how they compute the wanted object; kinds differ in where it is committed: in a transaction of the group
 //! ([`create`](crate::verbs::create), [`change`](crate::verbs::change)), or in a row of the tree (`workspace`). Whoever adds a
-//! check to all writes adds it here, or to [`Admission`](crate::admission::Admission).
+//! check to all writes adds it here, or to [`Admission`](hanse_api_admission::Admission).
 
 use bytes::Bytes;
 use hanse_schema::apply::keep_times;
@@ -17,13 +17,13 @@ use hanse_schema::{default, json, metadata, validate};
 use hanse_store::object::Draft;
 use serde_json::Value;
 
-use crate::admission::Operation;
-use crate::admission::write_rules::{self, AFTER_ADMISSION};
 use crate::verbs::account_secret;
 use crate::verbs::body::agree_on_namespace;
 use crate::verbs::call::Call;
 use crate::verbs::delete_options::DeleteOptions;
 use crate::verbs::managed_fields::Manager;
+use hanse_api_admission::Operation;
+use hanse_api_admission::write_rules::{self, AFTER_ADMISSION};
 use hanse_api_authn::user::User;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;

@@ -13,10 +13,10 @@ use serde_json::{Map, Value, json};
 
 use super::row_write::RowWrite;
 use super::{Sender, content};
-use crate::admission::Admission;
-use crate::admission::reserved_keys::is_system_key;
 use crate::verbs::call::Call;
 use crate::verbs::write::Wanted;
+use hanse_api_admission::Admission;
+use hanse_api_admission::reserved_keys::is_system_key;
 use hanse_api_authn::user::User;
 use hanse_api_context::Context;
 use hanse_api_context::refusal_warnings::RefusalWarnings;

@@ -15,8 +15,8 @@ use hanse_store::workspace::{PARENT_DELETED, PHASE_LABEL, is_implied};
 use serde_json::{Map, Value, json};
 
 use super::types::Inherited;
-use crate::admission::reserved_keys::is_reserved;
 use crate::verbs::namespace_defaults::{Beginning, Plain, quoted};
+use hanse_api_admission::reserved_keys::is_reserved;
 use hanse_api_authn::user::User;
 use hanse_api_authz::identity::global_name;
 use hanse_api_authz::rule::RBAC;
@@ -180,7 +180,7 @@ pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result
     }
     for name in NAMESPACES {
         let namespace = Plain {
-            resource: crate::admission::write_rules::NAMESPACES,
+            resource: hanse_api_admission::write_rules::NAMESPACES,
             kind: "Namespace",
             api_version: "v1",
             name,

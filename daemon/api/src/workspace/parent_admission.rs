@@ -14,8 +14,8 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use super::Sender;
-use crate::admission::{Admission, Operation};
 use crate::verbs::call::Call;
+use hanse_api_admission::{Admission, Operation};
 use hanse_api_context::Context;
 use hanse_api_http::answer::json_page;
 use hanse_api_http::body::Answer;

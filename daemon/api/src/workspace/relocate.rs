@@ -14,10 +14,10 @@ use super::change::{Outbound, Submitted, elsewhere, expect_row, rehearse, submit
 use super::create::reserve;
 use super::row_write::RowWrite;
 use super::{Sender, arrival, content, orphan, row, types};
-use crate::admission::write_rules;
 use crate::verbs::call::Call;
 use crate::verbs::form::Form;
 use crate::verbs::write::Wanted;
+use hanse_api_admission::write_rules;
 use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::rule::{Action, TENANCY};
 use hanse_api_http::answer;

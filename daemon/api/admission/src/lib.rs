@@ -20,15 +20,15 @@ mod kcp_rules;
 mod matching;
 mod permission;
 mod policy;
-pub(crate) mod quota;
+mod quota;
 mod reinvocation;
-pub(crate) mod reserved_keys;
-pub(crate) mod review;
+pub mod reserved_keys;
+pub mod review;
 mod version;
 mod warnings;
 mod webhook;
 mod workspace_limits;
-pub(crate) mod write_rules;
+pub mod write_rules;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::apply::decode_entries;
@@ -39,31 +39,31 @@ use hanse_store::state::State;
 use hanse_store::txn::Precondition;
 use serde_json::Value;
 
-pub(crate) use crate::admission::attributes::Operation;
-use crate::admission::attributes::{Action, Attributes};
-use crate::admission::policy::Policies;
-use crate::admission::reinvocation::{Reinvocation, Round};
-use crate::admission::warnings::Warnings;
-use crate::admission::webhook::Webhooks;
+pub use crate::attributes::Operation;
+use crate::attributes::{Action, Attributes};
+use crate::policy::Policies;
+use crate::reinvocation::{Reinvocation, Round};
+use crate::warnings::Warnings;
+use crate::webhook::Webhooks;
 use hanse_api_context::Context;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::stored_object;
 use hanse_api_publication::copy::Origin;
 
 /// The chain. One for each daemon.
-pub(crate) struct Admission {
+pub struct Admission {
     policies: Policies,
     webhooks: Webhooks,
 }
 
 impl Admission {
     /// A chain that knows nothing yet.
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self { policies: Policies::new(), webhooks: Webhooks::new() }
     }
 
     /// Whether the logical cluster has anybody to ask about a request. Costs next to nothing.
-    pub(crate) fn concerns(&self, context: &Context<'_>) -> bool {
+    pub fn concerns(&self, context: &Context<'_>) -> bool {
         !origins(context, &context.home.view(), &[MUTATING, VALIDATING].concat()).is_empty()
     }
 
@@ -71,7 +71,7 @@ impl Admission {
     ///
     /// # Errors
     /// 403 with the limit.
-    pub(crate) fn expect_room(context: &Context<'_>, operation: &Operation) -> Result<(), Failure> {
+    pub fn expect_room(context: &Context<'_>, operation: &Operation) -> Result<(), Failure> {
         context
             .cluster
             .map_or(Ok(()), |cluster| workspace_limits::check(context, cluster, operation, &context.home.view()))
@@ -84,7 +84,7 @@ impl Admission {
     ///
     /// # Errors
     /// The operation is refused, or could not be judged.
-    pub(crate) async fn mutate(
+    pub async fn mutate(
         &self,
         context: &Context<'_>,
         operation: &mut Operation,
@@ -129,7 +129,7 @@ impl Admission {
     }
 
     /// What stands in the status of a policy, or of one of kcp's kinds, when it is written; without effect on other kinds.
-    pub(crate) fn settle(&self, context: &Context<'_>, object: &mut Value) {
+    pub fn settle(&self, context: &Context<'_>, object: &mut Value) {
         policy::status::settle(context, object);
         kcp_rules::settle(context, object);
     }
@@ -139,7 +139,7 @@ impl Admission {
     ///
     /// # Errors
     /// As [`Admission::mutate`].
-    pub(crate) async fn validate(
+    pub async fn validate(
         &self,
         context: &Context<'_>,
         operation: &Operation,

@@ -7,16 +7,14 @@ use hanse_schema::kind::Kind;
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
-use crate::admission::activation::{Activation, Props, resource_target};
-use crate::admission::attributes::{Attributes, Operation};
-use crate::admission::authorizer;
-use crate::admission::expression::{Expression, OutOfBudget, POLICY_COST_MAX};
-use crate::admission::policy::{
-    BOOL, Binding, Policies, Policy, VALIDATING, VALIDATING_BINDINGS, binds, namespace_of, params,
-};
-use crate::admission::review::Shown;
-use crate::admission::version;
-use crate::admission::warnings::Warnings;
+use crate::activation::{Activation, Props, resource_target};
+use crate::attributes::{Attributes, Operation};
+use crate::authorizer;
+use crate::expression::{Expression, OutOfBudget, POLICY_COST_MAX};
+use crate::policy::{BOOL, Binding, Policies, Policy, VALIDATING, VALIDATING_BINDINGS, binds, namespace_of, params};
+use crate::review::Shown;
+use crate::version;
+use crate::warnings::Warnings;
 use hanse_api_http::status::{Denial, Failure, Subject};
 
 /// One thing that must be true.

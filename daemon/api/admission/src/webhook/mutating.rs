@@ -6,12 +6,12 @@ use hanse_schema::cause::quote;
 use hanse_schema::kind::Kind;
 use hanse_schema::patch::json_patch;
 
-use crate::admission::attributes::{Attributes, Operation};
-use crate::admission::reinvocation::Round;
-use crate::admission::review::Shown;
-use crate::admission::version;
-use crate::admission::warnings::Warnings;
-use crate::admission::webhook::{CallError, Webhook, Webhooks, note};
+use crate::attributes::{Attributes, Operation};
+use crate::reinvocation::Round;
+use crate::review::Shown;
+use crate::version;
+use crate::warnings::Warnings;
+use crate::webhook::{CallError, Webhook, Webhooks, note};
 use hanse_api_http::status::Failure;
 
 /// A webhook that is to be asked, and what it is shown.

@@ -12,7 +12,7 @@ use hanse_cel::program::{CompileError, Program};
 use hanse_cel::ty::Type;
 use hanse_cel::value::Value;
 
-use crate::admission::activation::Activation;
+use crate::activation::Activation;
 
 /// What one evaluation may cost; upstream's `PerCallLimit`.
 pub(crate) const CALL_COST_MAX: u64 = 1_000_000;

@@ -17,15 +17,15 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::admission::attributes::{Attributes, Operation};
-use crate::admission::compiled::Compiled;
-use crate::admission::condition::Conditions;
-use crate::admission::environment::{Given, Typed, environment};
-use crate::admission::expression::{Expression, Variable};
-use crate::admission::matching::Criteria;
-use crate::admission::policy::mutating::Mutation;
-use crate::admission::policy::params::{ParamKind, ParamRef};
-use crate::admission::policy::validating::{Annotation, Validation};
+use crate::attributes::{Attributes, Operation};
+use crate::compiled::Compiled;
+use crate::condition::Conditions;
+use crate::environment::{Given, Typed, environment};
+use crate::expression::{Expression, Variable};
+use crate::matching::Criteria;
+use crate::policy::mutating::Mutation;
+use crate::policy::params::{ParamKind, ParamRef};
+use crate::policy::validating::{Annotation, Validation};
 use hanse_api_publication::copy::Origin;
 
 /// Where ValidatingAdmissionPolicies are stored.

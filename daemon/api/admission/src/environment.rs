@@ -6,7 +6,7 @@ use hanse_cel::environment::Environment;
 use hanse_cel::ty::{FieldType, ObjectType, Type};
 use hanse_cel::value::shape::Shape;
 
-use crate::admission::expression::Variable;
+use crate::expression::Variable;
 
 /// Which of the variables there are that not every expression has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::{Map, Value, json};
 
-use crate::admission::write_rules;
+use crate::write_rules;
 use hanse_api_context::Context;
 use hanse_api_http::status::{Failure, Subject};
 use hanse_api_publication::copy::Origin;
@@ -44,30 +44,30 @@ impl Action {
 
 /// What is about to happen. Objects are in the form in which the verbs have them.
 #[derive(Clone, Debug)]
-pub(crate) struct Operation {
+pub struct Operation {
     pub(crate) action: Action,
     /// The object as it is to be; null for a deletion.
-    pub(crate) object: Value,
+    pub object: Value,
     /// The object as it is; null for a creation.
-    pub(crate) old: Value,
+    pub old: Value,
     /// The options of a deletion; null for other operations, whose options are read from the query.
-    pub(crate) options: Value,
-    pub(crate) dry_run: bool,
+    pub options: Value,
+    pub dry_run: bool,
 }
 
 impl Operation {
     /// A new object.
-    pub(crate) fn create(object: Value, dry_run: bool) -> Self {
+    pub fn create(object: Value, dry_run: bool) -> Self {
         Self { action: Action::Create, object, old: Value::Null, options: Value::Null, dry_run }
     }
 
     /// A changed object.
-    pub(crate) fn update(object: Value, old: Value, dry_run: bool) -> Self {
+    pub fn update(object: Value, old: Value, dry_run: bool) -> Self {
         Self { action: Action::Update, object, old, options: Value::Null, dry_run }
     }
 
     /// An object that is to go.
-    pub(crate) fn delete(old: Value, options: Value, dry_run: bool) -> Self {
+    pub fn delete(old: Value, options: Value, dry_run: bool) -> Self {
         Self { action: Action::Delete, object: Value::Null, old, options, dry_run }
     }
 }

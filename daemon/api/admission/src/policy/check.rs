@@ -6,10 +6,10 @@ use hanse_schema::cause::Cause;
 use hanse_schema::kind::{Kind, Part};
 use serde_json::Value;
 
-use crate::admission::condition::Conditions;
-use crate::admission::expression::Expression;
-use crate::admission::policy::mutating::Form;
-use crate::admission::policy::{Policy, VARIABLES_MAX};
+use crate::condition::Conditions;
+use crate::expression::Expression;
+use crate::policy::mutating::Form;
+use crate::policy::{Policy, VARIABLES_MAX};
 
 /// The causes for which a new or changed object is refused. `old` is the stored one, null for a new object: what stood in it
 /// already is not refused again.

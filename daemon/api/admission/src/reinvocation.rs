@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::admission::warnings::Warnings;
+use crate::warnings::Warnings;
 
 /// What one of the two has to remember between the rounds.
 #[derive(Debug, Default)]

@@ -11,7 +11,7 @@ use hanse_store::state::State;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::admission::attributes::Attributes;
+use crate::attributes::Attributes;
 use hanse_api_kinds::definitions::Found;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::view::View;

@@ -9,8 +9,8 @@ use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
 use serde_json::{Map, Value};
 
-use crate::admission::attributes::{Action, Attributes, Operation};
-use crate::admission::write_rules::NAMESPACES;
+use crate::attributes::{Action, Attributes, Operation};
+use crate::write_rules::NAMESPACES;
 use hanse_api_http::status::{Failure, Subject};
 
 /// What is to be matched.

@@ -6,8 +6,8 @@ use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use serde_json::Value;
 
-use crate::admission::attributes::Operation;
-use crate::admission::write_rules::is_signing_request;
+use crate::attributes::Operation;
+use crate::write_rules::is_signing_request;
 use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::rule::{Action, RBAC, TENANCY};
 use hanse_api_authz::{defaults, escalation};

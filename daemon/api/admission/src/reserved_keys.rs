@@ -9,7 +9,7 @@ use hanse_api_authn::user::User;
 use hanse_api_kinds::logical_cluster::BYTES_MAX;
 
 /// Whether the user must leave a label or an annotation as it is. `system:masters` is not asked.
-pub(crate) fn is_reserved(user: &User, key: &str) -> bool {
+pub fn is_reserved(user: &User, key: &str) -> bool {
     if key == BYTES_MAX || is_among(key, &OF_ADMINISTRATORS) {
         return !user.is_administrator();
     }
@@ -17,7 +17,7 @@ pub(crate) fn is_reserved(user: &User, key: &str) -> bool {
 }
 
 /// Whether the key is in one of kcp's domains, and means something to a server.
-pub(crate) fn is_system_key(key: &str) -> bool {
+pub fn is_system_key(key: &str) -> bool {
     [&OF_HANSE[..], &OF_KCP, &OF_ADMINISTRATORS, &OPEN, &IDLE_ANNOTATIONS].iter().any(|keys| is_among(key, keys))
         || key.split_once('/').is_some_and(|(domain, _)| domain == PRESERVED)
 }

@@ -16,15 +16,15 @@ use hanse_schema::patch::json_patch;
 use hanse_store::state::State;
 use serde_json::{Map as JsonMap, Value};
 
-use crate::admission::activation::{Activation, Props, resource_target};
-use crate::admission::attributes::{Attributes, Operation};
-use crate::admission::authorizer;
-use crate::admission::expression::{Expression, POLICY_COST_MAX};
-use crate::admission::policy::params;
-use crate::admission::policy::validating::details;
-use crate::admission::policy::{Binding, MUTATING, MUTATING_BINDINGS, Policies, Policy, binds, namespace_of};
-use crate::admission::reinvocation::Round;
-use crate::admission::version;
+use crate::activation::{Activation, Props, resource_target};
+use crate::attributes::{Attributes, Operation};
+use crate::authorizer;
+use crate::expression::{Expression, POLICY_COST_MAX};
+use crate::policy::params;
+use crate::policy::validating::details;
+use crate::policy::{Binding, MUTATING, MUTATING_BINDINGS, Policies, Policy, binds, namespace_of};
+use crate::reinvocation::Round;
+use crate::version;
 use hanse_api_http::status::{Denial, Failure};
 
 /// One change that a policy makes.

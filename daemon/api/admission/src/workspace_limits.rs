@@ -7,7 +7,7 @@ use hanse_schema::metadata;
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::admission::attributes::Operation;
+use crate::attributes::Operation;
 use hanse_api_context::Context;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX};

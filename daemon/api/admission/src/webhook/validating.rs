@@ -3,11 +3,11 @@
 use futures_util::future::join_all;
 use hanse_store::state::State;
 
-use crate::admission::attributes::{Attributes, Operation};
-use crate::admission::review::{Shown, Verdict};
-use crate::admission::version;
-use crate::admission::warnings::Warnings;
-use crate::admission::webhook::{CallError, Webhook, Webhooks, note};
+use crate::attributes::{Attributes, Operation};
+use crate::review::{Shown, Verdict};
+use crate::version;
+use crate::warnings::Warnings;
+use crate::webhook::{CallError, Webhook, Webhooks, note};
 use hanse_api_http::status::Failure;
 
 impl Webhooks {

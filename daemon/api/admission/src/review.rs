@@ -8,12 +8,12 @@ use hanse_schema::kind::Kind;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::admission::attributes::Attributes;
+use crate::attributes::Attributes;
 use hanse_api_http::status::{Denial, Failure};
 
 /// The version of reviews that a webhook is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReviewVersion {
+pub enum ReviewVersion {
     V1,
     V1Beta1,
 }
@@ -83,10 +83,10 @@ pub(crate) fn question(
 
 /// What a webhook has answered.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Verdict {
+pub struct Verdict {
     pub(crate) allowed: bool,
     /// A JSON patch.
-    pub(crate) patch: Option<Value>,
+    pub patch: Option<Value>,
     /// `metav1.Status`, when it says why.
     pub(crate) status: Option<Value>,
     pub(crate) warnings: Vec<String>,
@@ -95,7 +95,7 @@ pub(crate) struct Verdict {
 
 /// Why an answer cannot be used; the text follows "failed calling webhook".
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum AnswerError {
+pub enum AnswerError {
     /// It is no review.
     #[error("failed to call webhook: {0}")]
     Unreadable(String),
@@ -112,7 +112,7 @@ impl Verdict {
     ///
     /// # Errors
     /// See [`AnswerError`].
-    pub(crate) fn read(version: ReviewVersion, uid: &str, mutating: bool, body: &[u8]) -> Result<Self, AnswerError> {
+    pub fn read(version: ReviewVersion, uid: &str, mutating: bool, body: &[u8]) -> Result<Self, AnswerError> {
         let review: Value = hanse_schema::json::parse(body).map_err(|error| {
             AnswerError::Unreadable(format!("couldn't get version/kind; json parse error: {error}"))
         })?;
@@ -150,7 +150,7 @@ impl Verdict {
     }
 
     /// The refusal that a webhook's status makes, with upstream's corrections: it is always a failure.
-    pub(crate) fn refusal(self, webhook: &str) -> Failure {
+    pub fn refusal(self, webhook: &str) -> Failure {
         let status = self.status.unwrap_or_default();
         let text = |field: &str| status.get(field).and_then(Value::as_str).unwrap_or_default();
         let code = status.get("code").and_then(Value::as_u64).and_then(|code| u16::try_from(code).ok());

@@ -9,8 +9,8 @@ use hanse_schema::kinds::TOKEN_REQUEST;
 use hanse_schema::{default, structural};
 use serde_json::Value;
 
-use crate::admission::attributes::{Attributes, Operation};
-use crate::admission::review::Shown;
+use crate::attributes::{Attributes, Operation};
+use crate::review::Shown;
 use hanse_api_context::Context;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::scale;

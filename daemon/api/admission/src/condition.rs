@@ -5,9 +5,9 @@ use hanse_cel::value::Value as Cel;
 use hanse_schema::cause::Cause;
 use serde_json::Value;
 
-use crate::admission::activation::Activation;
-use crate::admission::environment::{Given, Typed, environment};
-use crate::admission::expression::{CONDITIONS_COST_MAX, Expression};
+use crate::activation::Activation;
+use crate::environment::{Given, Typed, environment};
+use crate::expression::{CONDITIONS_COST_MAX, Expression};
 
 /// The conditions of one webhook or policy.
 #[derive(Debug)]

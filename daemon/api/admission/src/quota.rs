@@ -14,7 +14,7 @@ use hanse_store::state::State;
 use hanse_store::txn::Precondition;
 use serde_json::Value;
 
-use crate::admission::attributes::{Action, Operation};
+use crate::attributes::{Action, Operation};
 use hanse_api_context::Context;
 use hanse_api_http::status::qualified;
 

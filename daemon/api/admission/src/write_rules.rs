@@ -7,22 +7,22 @@ use hanse_store::key::Key;
 use hanse_store::txn::{Exceeded, Precondition, Refusal};
 use serde_json::{Map, Value};
 
-use crate::admission::kcp_rules;
-use crate::admission::reserved_keys::{IDLE_ANNOTATIONS, is_reserved};
+use crate::kcp_rules;
+use crate::reserved_keys::{IDLE_ANNOTATIONS, is_reserved};
 use hanse_api_authn::user::User;
 use hanse_api_context::Context;
 use hanse_api_http::status::{Cause, Failure, Subject};
 use hanse_api_kinds::definitions::{DEFINITIONS, definition_of, is_definition};
 
 /// Where namespaces are stored.
-pub(crate) const NAMESPACES: &str = "namespaces";
+pub const NAMESPACES: &str = "namespaces";
 /// Namespaces that are never deleted (upstream's admission plugin NamespaceLifecycle).
 const IMMORTAL_NAMESPACES: [&str; 3] = ["default", "kube-system", "kube-public"];
 /// How groups end whose kinds kcp brings along (kcp's admission plugin ReservedCRDGroups).
 const RESERVED_GROUPS: &str = "apis.kcp.io";
 
 /// What must hold for a new object, in the order in which upstream complains.
-pub(crate) fn create_preconditions(context: &Context<'_>, key: &Key) -> Result<Vec<Precondition>, Failure> {
+pub fn create_preconditions(context: &Context<'_>, key: &Key) -> Result<Vec<Precondition>, Failure> {
     let mut preconditions = vec![Precondition::ClusterLive(key.cluster())];
     if let Some(namespace) = namespace_key(context, key)? {
         preconditions.push(Precondition::Live(namespace));
@@ -45,7 +45,7 @@ fn namespace_key(context: &Context<'_>, key: &Key) -> Result<Option<Key>, Failur
 }
 
 /// A refused transaction in upstream's words. What may be tried again is decided before, by the verb.
-pub(crate) fn refused(context: &Context<'_>, key: &Key, refusal: Refusal) -> Failure {
+pub fn refused(context: &Context<'_>, key: &Key, refusal: Refusal) -> Failure {
     let subject = || context.subject(key.name());
     match refusal {
         // The instances of a definition go with it.
@@ -79,7 +79,7 @@ pub(crate) fn refused(context: &Context<'_>, key: &Key, refusal: Refusal) -> Fai
 
 /// Takes away owner references that are there twice, as upstream: a controller that adds its own with each write changes
 /// nothing. Returns what the client is warned of then; `when` is nothing, or [`AFTER_ADMISSION`].
-pub(crate) fn single_owners(object: &mut Value, when: &str) -> Option<String> {
+pub fn single_owners(object: &mut Value, when: &str) -> Option<String> {
     let uids = metadata::single_owners(object);
     if uids.is_empty() {
         return None;
@@ -92,7 +92,7 @@ pub(crate) fn single_owners(object: &mut Value, when: &str) -> Option<String> {
 }
 
 /// When owner references are found twice that were not so in the body: in what a patch or a webhook has made.
-pub(crate) const AFTER_ADMISSION: &str = " after mutating admission happens";
+pub const AFTER_ADMISSION: &str = " after mutating admission happens";
 
 /// What a namespace on its way out says to a new object.
 pub(crate) fn terminating(subject: Subject, namespace: &str) -> Failure {
@@ -109,7 +109,7 @@ pub(crate) fn terminating(subject: Subject, namespace: &str) -> Failure {
 
 /// `exceeded quota: q, requested: count/configmaps=1, used: count/configmaps=5, limited: count/configmaps=5`, as the quota
 /// admission plugin words it. A transaction adds one object.
-pub(crate) fn over_quota(quota: &str, exceeded: &[Exceeded]) -> String {
+pub fn over_quota(quota: &str, exceeded: &[Exceeded]) -> String {
     let listed = |number: fn(&Exceeded) -> u64| {
         let items = exceeded.iter().map(|one| format!("{}={}", one.item, number(one)));
         items.collect::<Vec<_>>().join(",")
@@ -119,7 +119,7 @@ pub(crate) fn over_quota(quota: &str, exceeded: &[Exceeded]) -> String {
 }
 
 /// The well-known message about optimistic concurrency.
-pub(crate) fn modified(subject: Subject) -> Failure {
+pub fn modified(subject: Subject) -> Failure {
     Failure::Conflict(
         subject,
         "the object has been modified; please apply your changes to the latest version and try again".to_owned(),
@@ -128,14 +128,14 @@ pub(crate) fn modified(subject: Subject) -> Failure {
 
 /// An update without a version, where the kind asks for one. Upstream shows the version as the number that it is in the
 /// registry, and the resource's name in place of the kind's.
-pub(crate) fn without_version(context: &Context<'_>, name: &str) -> Failure {
+pub fn without_version(context: &Context<'_>, name: &str) -> Failure {
     let why = "must be specified for an update";
     let cause = hanse_schema::cause::Cause::invalid_value("metadata.resourceVersion", Some(&Value::from(0)), why);
     Failure::invalid(&context.kind.group, &context.kind.plural, name, vec![cause])
 }
 
 /// Whether an object of the kind may be deleted by this name.
-pub(crate) fn may_delete(context: &Context<'_>, name: &str) -> Result<(), Failure> {
+pub fn may_delete(context: &Context<'_>, name: &str) -> Result<(), Failure> {
     if is_namespace(context.kind) && IMMORTAL_NAMESPACES.contains(&name) {
         return Err(Failure::forbidden(context.subject(name), "this namespace may not be deleted"));
     }
@@ -149,7 +149,7 @@ pub(crate) fn may_delete(context: &Context<'_>, name: &str) -> Result<(), Failur
 }
 
 /// Whether users may create objects of the kind.
-pub(crate) fn may_create(context: &Context<'_>) -> Result<(), Failure> {
+pub fn may_create(context: &Context<'_>) -> Result<(), Failure> {
     if is_logical_cluster(context.kind) {
         return Err(Failure::forbidden(context.subject(""), "LogicalCluster cannot be created"));
     }
@@ -158,7 +158,7 @@ pub(crate) fn may_create(context: &Context<'_>) -> Result<(), Failure> {
 
 /// Whether the user may make this change: what kcp reserves stays as it was, nobody defines kinds in the groups of kcp's own, and those
 /// kinds have rules of their own.
-pub(crate) fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), Failure> {
+pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), Failure> {
     let subject = || context.subject(metadata::name(object));
     kcp_rules::check(context, object, old.unwrap_or(&Value::Null))?;
     let group = object.pointer("/spec/group").and_then(Value::as_str).unwrap_or_default();
@@ -202,17 +202,17 @@ fn changed<'a>(
 }
 
 /// Whether the kind is v1 Namespace.
-pub(crate) fn is_namespace(kind: &Kind) -> bool {
+pub fn is_namespace(kind: &Kind) -> bool {
     kind.storage.0.is_empty() && kind.storage.1 == NAMESPACES
 }
 
 /// Whether the kind is CertificateSigningRequest.
-pub(crate) fn is_signing_request(kind: &Kind) -> bool {
+pub fn is_signing_request(kind: &Kind) -> bool {
     kind.group == "certificates.k8s.io" && kind.plural == "certificatesigningrequests"
 }
 
 /// Whether the kind is LogicalCluster.
-pub(crate) fn is_logical_cluster(kind: &Kind) -> bool {
+pub fn is_logical_cluster(kind: &Kind) -> bool {
     kind.storage.0 == "core.kcp.io" && kind.storage.1 == "logicalclusters"
 }
 

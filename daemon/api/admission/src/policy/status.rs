@@ -12,9 +12,9 @@ use hanse_schema::metadata;
 use hanse_store::state::State;
 use serde_json::{Map, Value, json};
 
-use crate::admission::environment::{Given, Typed, environment};
-use crate::admission::policy::params::ParamKind;
-use crate::admission::policy::{compile_variables, types};
+use crate::environment::{Given, Typed, environment};
+use crate::policy::params::ParamKind;
+use crate::policy::{compile_variables, types};
 use hanse_api_context::Context;
 
 /// Sets the status of a ValidatingAdmissionPolicy whose wanted state has changed. Other objects stay as they are.

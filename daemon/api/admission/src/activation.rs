@@ -10,9 +10,9 @@ use hanse_cel::library::authorizer::{Authorizer, ResourceTarget, request_resourc
 use hanse_cel::value::Value;
 use serde_json::Value as Json;
 
-use crate::admission::attributes::Attributes;
-use crate::admission::environment::NAMESPACE_SHAPE;
-use crate::admission::expression::{CALL_COST_MAX, POLICY_COST_MAX, Variable};
+use crate::attributes::Attributes;
+use crate::environment::NAMESPACE_SHAPE;
+use crate::expression::{CALL_COST_MAX, POLICY_COST_MAX, Variable};
 
 /// The values for one evaluation of one policy. Variables of the policy are evaluated when they are first asked for.
 pub(crate) struct Activation<'a> {
