@@ -4,12 +4,12 @@
 use hanse_base::id::ClusterId;
 use hanse_store::key::{Key, Scope};
 
-use crate::verbs::{delete_options, list};
 use hanse_api_admission::review::{ReviewVersion, Verdict};
 use hanse_api_authn::token::Issuer;
 use hanse_api_http::query::Query;
 use hanse_api_http::yaml;
 use hanse_api_kinds::conversion;
+use hanse_api_verbs::{delete_options, list};
 
 /// A body in YAML: what is read is written and read as the same.
 pub fn yaml(body: &[u8]) -> bool {

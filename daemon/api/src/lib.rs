@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-mod verbs;
-
 pub mod workspace;
 
 mod route;

@@ -25,8 +25,6 @@ use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
 use crate::route::provider::Opened;
 use crate::route::registration::Write;
-use crate::verbs;
-use crate::verbs::call::Call;
 use crate::workspace;
 use hanse_api_admission::Admission;
 use hanse_api_authn::user::User;
@@ -47,6 +45,7 @@ use hanse_api_kinds::conversion::Converter;
 use hanse_api_kinds::definitions::Found;
 use hanse_api_kinds::view::View;
 use hanse_api_kinds::{flow_control, shard};
+use hanse_api_verbs::call::Call;
 
 /// Answers a request that is permitted.
 ///
@@ -276,7 +275,7 @@ async fn answer_here(
         .then(|| inactive::subscribe(&**home, cluster));
     let deprecation = kind.deprecation.as_ref().map(ToString::to_string);
     warnings.add(deprecation.as_slice());
-    let mut answer = verbs::answer(&call, body).await?;
+    let mut answer = hanse_api_verbs::answer(&call, body).await?;
     if let Some(changes) = changes {
         answer = answer.map(|body| body.until(inactive::went_offline(changes, cluster.is_some())));
     }

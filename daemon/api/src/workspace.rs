@@ -30,13 +30,13 @@ use hanse_schema::kind::Kind;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 
-use crate::verbs::call::Call;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::envelope::{carried_headers, target};
 use hanse_api_http::federation::{Carried, Proof, Purpose};
 use hanse_api_http::request::{Request, ResourcePath, Verb};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
+use hanse_api_verbs::call::Call;
 
 pub(crate) use create::new_id;
 pub(crate) use merge::parent_known;

@@ -13,8 +13,6 @@ use serde_json::{Map, Value, json};
 
 use super::row_write::RowWrite;
 use super::{Sender, content};
-use crate::verbs::call::Call;
-use crate::verbs::write::Wanted;
 use hanse_api_admission::Admission;
 use hanse_api_admission::reserved_keys::is_system_key;
 use hanse_api_authn::user::User;
@@ -29,6 +27,8 @@ use hanse_api_kinds::conversion::Converter;
 use hanse_api_kinds::definitions::Found;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::view::View;
+use hanse_api_verbs::call::Call;
+use hanse_api_verbs::write::Wanted;
 
 /// The maps of the metadata that admission may change on arrival. Type, place and identity stay.
 const MAPS: [&str; 2] = ["labels", "annotations"];

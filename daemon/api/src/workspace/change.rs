@@ -17,17 +17,6 @@ use super::create::{self, projected, refused};
 use super::parent_admission::ParentAdmission;
 use super::row_write::{RowWrite, may_set_system_fields};
 use super::{RowView, Sender, merge, orphan, row};
-use crate::verbs::body::agree_on_name;
-use crate::verbs::body::decoded;
-use crate::verbs::call::Call;
-use crate::verbs::delete::mark;
-use crate::verbs::delete_options::DeleteOptions;
-use crate::verbs::form::Form;
-use crate::verbs::list;
-use crate::verbs::patch::Patch;
-use crate::verbs::selection::Selection;
-use crate::verbs::server_side_apply::Applied;
-use crate::verbs::write::Wanted;
 use hanse_api_admission::Operation;
 use hanse_api_admission::write_rules;
 use hanse_api_http::answer;
@@ -44,6 +33,17 @@ use hanse_api_http::yaml::{Read, to_json};
 use hanse_api_kinds::logical_cluster;
 use hanse_api_kinds::stored_object;
 use hanse_api_kinds::stored_object::parsed;
+use hanse_api_verbs::body::agree_on_name;
+use hanse_api_verbs::body::decoded;
+use hanse_api_verbs::call::Call;
+use hanse_api_verbs::delete::mark;
+use hanse_api_verbs::delete_options::DeleteOptions;
+use hanse_api_verbs::form::Form;
+use hanse_api_verbs::list;
+use hanse_api_verbs::patch::Patch;
+use hanse_api_verbs::selection::Selection;
+use hanse_api_verbs::server_side_apply::Applied;
+use hanse_api_verbs::write::Wanted;
 
 /// Updates or patches a Workspace.
 pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {

@@ -15,7 +15,6 @@ use hanse_store::workspace::{PARENT_DELETED, PHASE_LABEL, is_implied};
 use serde_json::{Map, Value, json};
 
 use super::types::Inherited;
-use crate::verbs::namespace_defaults::{Beginning, Plain, quoted};
 use hanse_api_admission::reserved_keys::is_reserved;
 use hanse_api_authn::user::User;
 use hanse_api_authz::identity::global_name;
@@ -27,6 +26,7 @@ use hanse_api_kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
 use hanse_api_mount::object as mount;
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
+use hanse_api_verbs::namespace_defaults::{Beginning, Plain, quoted};
 
 /// Finalizer of every Workspace: it goes when its logical cluster is empty.
 pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";

@@ -15,12 +15,6 @@ use super::parent_admission::is_strict;
 use super::row_write::{RowWrite, may_set_system_fields};
 use super::types::Inherited;
 use super::{Sender, merge, placement, types};
-use crate::verbs::body::decoded;
-use crate::verbs::call::Call;
-use crate::verbs::create::generated_name;
-use crate::verbs::form::Form;
-use crate::verbs::server_side_apply::Applied;
-use crate::verbs::write::Wanted;
 use hanse_api_admission::write_rules;
 use hanse_api_context::services::Services;
 use hanse_api_export::defaults;
@@ -37,6 +31,12 @@ use hanse_api_kinds::logical_cluster::pending;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_mount::object::referred;
+use hanse_api_verbs::body::decoded;
+use hanse_api_verbs::call::Call;
+use hanse_api_verbs::create::generated_name;
+use hanse_api_verbs::form::Form;
+use hanse_api_verbs::server_side_apply::Applied;
+use hanse_api_verbs::write::Wanted;
 
 /// Generated ids: 16 characters of base 36, as kcp's.
 const ID_ALPHABET: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";

@@ -12,9 +12,6 @@ use serde_json::{Value, json};
 
 use super::create::{make, projected};
 use super::{Sender, content, merge, placement, types};
-use crate::verbs::call::Call;
-use crate::verbs::create::generated_name;
-use crate::verbs::form::Form;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::identity::Identity;
@@ -27,6 +24,9 @@ use hanse_api_http::request::Verb;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::{self, parsed};
+use hanse_api_verbs::call::Call;
+use hanse_api_verbs::create::generated_name;
+use hanse_api_verbs::form::Form;
 
 /// Id and name of the workspace that the homes stand below.
 const HOMES: &str = "homes";

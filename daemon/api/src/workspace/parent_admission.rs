@@ -14,7 +14,6 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use super::Sender;
-use crate::verbs::call::Call;
 use hanse_api_admission::{Admission, Operation};
 use hanse_api_context::Context;
 use hanse_api_http::answer::json_page;
@@ -24,6 +23,7 @@ use hanse_api_http::federation::{Carried, Proof, Purpose};
 use hanse_api_http::request::{ResourcePath, Verb};
 use hanse_api_http::status::{Denial, Failure};
 use hanse_api_kinds::stored_object::parsed;
+use hanse_api_verbs::call::Call;
 
 /// Annotation of a parent: with `strict`, no child is made while its name cannot be reserved.
 const NAMING_ANNOTATION: &str = "hanse.dev/naming";

@@ -14,9 +14,6 @@ use super::change::{Outbound, Submitted, elsewhere, expect_row, rehearse, submit
 use super::create::reserve;
 use super::row_write::RowWrite;
 use super::{Sender, arrival, content, orphan, row, types};
-use crate::verbs::call::Call;
-use crate::verbs::form::Form;
-use crate::verbs::write::Wanted;
 use hanse_api_admission::write_rules;
 use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::rule::{Action, TENANCY};
@@ -30,6 +27,9 @@ use hanse_api_http::request::ClusterText;
 use hanse_api_http::status::{Failure, Subject};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
+use hanse_api_verbs::call::Call;
+use hanse_api_verbs::form::Form;
+use hanse_api_verbs::write::Wanted;
 
 /// Where the workspace is to stand.
 #[derive(Debug, Deserialize)]

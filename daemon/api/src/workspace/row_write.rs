@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use super::parent_admission::ParentAdmission;
 use super::{Sender, content};
-use crate::verbs::call::Call;
-use crate::verbs::write::{Wanted, Write};
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
+use hanse_api_verbs::call::Call;
+use hanse_api_verbs::write::{Wanted, Write};
 
 /// A write of a Workspace that has passed mutating admission.
 pub(super) struct RowWrite<'a> {

@@ -10,9 +10,6 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use super::{Sender, merge};
-use crate::verbs;
-use crate::verbs::call::Call;
-use crate::verbs::form::Form;
 use hanse_api_context::Context;
 use hanse_api_http::answer::whole;
 use hanse_api_http::body::Answer;
@@ -23,6 +20,8 @@ use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::shard::{self, CORDON};
 use hanse_api_kinds::stored_object::parsed;
+use hanse_api_verbs::call::Call;
+use hanse_api_verbs::form::Form;
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 
@@ -32,7 +31,7 @@ pub(crate) async fn write(call: &Call<'_>, sender: &Sender<'_>, body: &mut Reque
     let old = shard::get(&*call.home.read().await?, name).filter(|_| call.cluster == Some(&shard::cluster()));
     let old = old.ok_or_else(|| Failure::NotFound(call.subject(name)))?;
     if name == call.home.group().as_str() || call.query.get("dryRun").is_some() {
-        return verbs::answer(call, body).await;
+        return hanse_api_verbs::answer(call, body).await;
     }
     let form = Form::of(call)?;
     let owner = GroupId::new(metadata::label(&old, "region").unwrap_or(name))
@@ -91,7 +90,7 @@ async fn again(
 ) -> Result<Answer, Failure> {
     let (cluster, query) = (shard::cluster(), &Query::parse(query)?);
     let context = Context { query, headers, ..call.at(&cluster, path) };
-    Box::pin(verbs::answer(&Call { context, admission: call.admission }, body)).await
+    Box::pin(hanse_api_verbs::answer(&Call { context, admission: call.admission }, body)).await
 }
 
 /// A merge patch of the settings in which two Shards differ.

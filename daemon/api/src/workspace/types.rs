@@ -10,7 +10,6 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
-use crate::verbs::call::Call;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::policy::Policy;
@@ -24,6 +23,7 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::reference::as_pinned;
 use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
 use hanse_api_publication::excerpt::REQUIRED_GROUPS;
+use hanse_api_verbs::call::Call;
 
 /// A WorkspaceType, and where it is.
 #[derive(Debug, Clone)]

@@ -11,10 +11,10 @@ use hanse_schema::value::text;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use crate::verbs::body::decoded;
-use crate::verbs::call::Call;
-use crate::verbs::form::Form;
-use crate::verbs::token_review;
+use crate::body::decoded;
+use crate::call::Call;
+use crate::form::Form;
+use crate::token_review;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::policies::Freshness;

@@ -6,9 +6,9 @@ use hanse_base::id::Revision;
 use hanse_store::state::State;
 use http::StatusCode;
 
-use crate::verbs::call::Call;
-use crate::verbs::default_role;
-use crate::verbs::form::Form;
+use crate::call::Call;
+use crate::default_role;
+use crate::form::Form;
 use hanse_api_export::system;
 use hanse_api_http::body::Answer;
 use hanse_api_http::limits::REVISION_PATIENCE;

@@ -7,11 +7,11 @@ use hanse_store::object::Draft;
 use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
 use http::StatusCode;
 
-use crate::verbs::body::decoded;
-use crate::verbs::call::Call;
-use crate::verbs::form::Form;
-use crate::verbs::namespace_defaults::Beginning;
-use crate::verbs::write::{Changed, Wanted, Write};
+use crate::body::decoded;
+use crate::call::Call;
+use crate::form::Form;
+use crate::namespace_defaults::Beginning;
+use crate::write::{Changed, Wanted, Write};
 use hanse_api_admission::write_rules;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
@@ -127,7 +127,7 @@ const NAME_SUFFIX_LENGTH: usize = 5;
 const GENERATED_NAME_BYTES_MAX: usize = 63;
 
 /// The prefix and five random characters.
-pub(crate) fn generated_name(call: &Call<'_>, prefix: &str) -> String {
+pub fn generated_name(call: &Call<'_>, prefix: &str) -> String {
     let mut end = prefix.len().min(GENERATED_NAME_BYTES_MAX - NAME_SUFFIX_LENGTH);
     while !prefix.is_char_boundary(end) {
         end -= 1;

@@ -13,11 +13,11 @@ use hanse_store::txn::{Operation, Outcome, Precondition, Refusal, Txn};
 use http::StatusCode;
 use serde_json::Value;
 
-use crate::verbs::call::Call;
-use crate::verbs::change::is_newest;
-use crate::verbs::delete_options::{DeleteOptions, Propagation};
-use crate::verbs::form::Form;
-use crate::verbs::write::check_deletion;
+use crate::call::Call;
+use crate::change::is_newest;
+use crate::delete_options::{DeleteOptions, Propagation};
+use crate::form::Form;
+use crate::write::check_deletion;
 use hanse_api_admission::write_rules;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
@@ -202,7 +202,7 @@ fn set_collection(object: &mut Value, propagation: Option<Propagation>) -> bool 
 }
 
 /// Marks an object as being deleted.
-pub(crate) fn mark(call: &Call<'_>, object: &mut Value) {
+pub fn mark(call: &Call<'_>, object: &mut Value) {
     match metadata::of_mut(object) {
         // Upstream marks these two kinds by the time alone.
         Some(fields) if write_rules::is_namespace(call.kind) || is_definition(call.kind) => {

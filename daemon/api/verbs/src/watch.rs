@@ -31,10 +31,10 @@ use hanse_store::state::State;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use tokio::time::{Instant, Sleep};
 
-use crate::verbs::call::Call;
-use crate::verbs::form::Form;
-use crate::verbs::get;
-use crate::verbs::selection::{Selection, is_across_consumers};
+use crate::call::Call;
+use crate::form::Form;
+use crate::get;
+use crate::selection::{Selection, is_across_consumers};
 use consumers::Consumers;
 use definition::{Change, Definition};
 use hanse_api_context::metrics::WatchEnd;

@@ -3,40 +3,40 @@
 //! Reading order: [`call`], [`get`], [`list`], [`watch`], [`create`], `change` (read, compute, propose, again when somebody came between) with
 //! its users [`update`] and [`patch`], then [`delete`] and [`delete_collection`].
 
-pub(crate) mod body;
-pub(crate) mod call;
-pub(crate) mod form;
-pub(crate) mod selection;
+pub mod body;
+pub mod call;
+pub mod form;
+pub mod selection;
 
 mod default_role;
-pub(crate) mod get;
-pub(crate) mod list;
-pub(crate) mod watch;
+mod get;
+pub mod list;
+mod watch;
 
-pub(crate) mod account_secret;
-pub(crate) mod managed_fields;
-pub(crate) mod namespace_defaults;
+mod account_secret;
+mod managed_fields;
+pub mod namespace_defaults;
 
-pub(crate) mod write;
+pub mod write;
 
-pub(crate) mod create;
+pub mod create;
 
-pub(crate) mod change;
-pub(crate) mod patch;
-pub(crate) mod review;
-pub(crate) mod scale;
-pub(crate) mod server_side_apply;
-pub(crate) mod token;
-pub(crate) mod token_review;
-pub(crate) mod update;
+mod change;
+pub mod patch;
+mod review;
+mod scale;
+pub mod server_side_apply;
+mod token;
+mod token_review;
+mod update;
 
-pub(crate) mod delete;
-pub(crate) mod delete_collection;
-pub(crate) mod delete_options;
+pub mod delete;
+mod delete_collection;
+pub mod delete_options;
 
 use hanse_schema::kind::Part;
 
-use crate::verbs::call::Call;
+use crate::call::Call;
 use hanse_api_http::body::Answer;
 use hanse_api_http::request::Verb;
 use hanse_api_http::request_body::RequestBody;
@@ -46,7 +46,7 @@ use hanse_api_http::status::Failure;
 ///
 /// # Errors
 /// What the verb says.
-pub(crate) async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
+pub async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
     if call.part == Part::Scale {
         return Box::pin(scale::answer(call, body)).await;
     }

@@ -4,12 +4,12 @@ use bytes::Bytes;
 use hanse_schema::kind::Part;
 use serde_json::Value;
 
-use crate::verbs::body::agree_on_name;
-use crate::verbs::body::decoded;
-use crate::verbs::call::Call;
-use crate::verbs::change::{change_or_create, expect_uid};
-use crate::verbs::form::Form;
-use crate::verbs::write::Wanted;
+use crate::body::agree_on_name;
+use crate::body::decoded;
+use crate::call::Call;
+use crate::change::{change_or_create, expect_uid};
+use crate::form::Form;
+use crate::write::Wanted;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::query::WriteOptions;

@@ -19,9 +19,9 @@ use hanse_store::txn::{Operation, Outcome, Precondition, Refusal, Txn};
 use http::StatusCode;
 use serde_json::Value;
 
-use crate::verbs::call::Call;
-use crate::verbs::create::store_new;
-use crate::verbs::write::{Changed, Wanted, Write};
+use crate::call::Call;
+use crate::create::store_new;
+use crate::write::{Changed, Wanted, Write};
 use hanse_api_admission::write_rules;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::Verb;

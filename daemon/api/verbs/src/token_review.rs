@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::verbs::call::Call;
+use crate::call::Call;
 use hanse_api_authn::authenticate::Holder;
 use hanse_api_authn::token::Refused;
 use hanse_api_authn::token::account::confirm;

@@ -6,13 +6,13 @@ use hanse_schema::decode::redecode;
 use hanse_schema::metadata;
 use serde_json::Value;
 
-use crate::verbs::body::agree_on_name;
-use crate::verbs::body::agree_on_namespace;
-use crate::verbs::call::Call;
-use crate::verbs::change::change_or_create;
-use crate::verbs::form::Form;
-use crate::verbs::managed_fields::Manager;
-use crate::verbs::write::Wanted;
+use crate::body::agree_on_name;
+use crate::body::agree_on_namespace;
+use crate::call::Call;
+use crate::change::change_or_create;
+use crate::form::Form;
+use crate::managed_fields::Manager;
+use crate::write::Wanted;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::query::WriteOptions;
@@ -87,7 +87,7 @@ fn keep_nulls(applied: &Value, merged: &Value, decoded: &mut Value) {
 }
 
 /// An applied body, to be laid on what is stored.
-pub(crate) struct Applied {
+pub struct Applied {
     applied: Value,
     /// What was wrong with the body and is not refused.
     warnings: Vec<String>,
@@ -98,14 +98,14 @@ impl Applied {
     ///
     /// # Errors
     /// It is no object, or not the one of the path.
-    pub(crate) fn read(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, Failure> {
+    pub fn read(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, Failure> {
         let (applied, duplicates) = read(call, body)?;
         let warnings = yaml::applied_duplicates(duplicates, options.field_validation)?;
         Ok(Self { applied, warnings })
     }
 
     /// The `resourceVersion` that the client asks for; empty when it asks for none.
-    pub(crate) fn resource_version(&self) -> &str {
+    pub fn resource_version(&self) -> &str {
         metadata::resource_version(&self.applied)
     }
 
@@ -113,12 +113,7 @@ impl Applied {
     ///
     /// # Errors
     /// Somebody else owns a field; the result is not an object of the kind.
-    pub(crate) fn onto(
-        &self,
-        call: &Call<'_>,
-        live: Option<&Value>,
-        options: &WriteOptions,
-    ) -> Result<Wanted, Failure> {
+    pub fn onto(&self, call: &Call<'_>, live: Option<&Value>, options: &WriteOptions) -> Result<Wanted, Failure> {
         let manager = Manager::new(call, options);
         // Events are applied in the form in which they are stored.
         let applied = applied_to_stored(call.kind, self.applied.clone());
@@ -150,7 +145,7 @@ impl Applied {
     ///
     /// # Errors
     /// As above, and where the body means an object that is gone.
-    pub(crate) fn anew(&self, call: &Call<'_>, options: &WriteOptions) -> Result<Wanted, Failure> {
+    pub fn anew(&self, call: &Call<'_>, options: &WriteOptions) -> Result<Wanted, Failure> {
         let wanted = self.onto(call, None, options)?;
         match metadata::uid(&wanted.object) {
             "" => Ok(wanted),

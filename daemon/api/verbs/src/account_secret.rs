@@ -6,7 +6,7 @@ use hanse_schema::metadata;
 use hanse_store::key::Key;
 use serde_json::Value;
 
-use crate::verbs::call::Call;
+use crate::call::Call;
 use hanse_api_authn::token::{Grant, Reference};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::stored_object;

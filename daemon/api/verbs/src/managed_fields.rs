@@ -10,7 +10,7 @@ use hanse_schema::types::autoscaling::SCALE;
 use http::header::USER_AGENT;
 use serde_json::Value;
 
-use crate::verbs::call::Call;
+use crate::call::Call;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::conversion_memo::ConversionMemo;

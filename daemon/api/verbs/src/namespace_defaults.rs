@@ -12,31 +12,31 @@ use hanse_api_kinds::stored_object;
 const ROOT_CA: &str = "kube-root-ca.crt";
 
 /// What the first objects of namespaces are made from.
-pub(crate) struct Beginning<'a> {
+pub struct Beginning<'a> {
     /// Where the namespaces are.
-    pub(crate) cluster: &'a ClusterId,
+    pub cluster: &'a ClusterId,
     /// PEM; empty when it is not known, and then not published.
-    pub(crate) root_ca: &'a str,
+    pub root_ca: &'a str,
     /// The time, as objects show it.
-    pub(crate) now: &'a str,
+    pub now: &'a str,
 }
 
 /// An object that the server makes in every workspace. It is written as text: a workspace has seven, and values of them would be a
 /// tenth of what its creation costs.
 #[derive(Default)]
-pub(crate) struct Plain<'a> {
+pub struct Plain<'a> {
     /// Storage name of its resource.
-    pub(crate) resource: &'a str,
-    pub(crate) kind: &'a str,
-    pub(crate) api_version: &'a str,
+    pub resource: &'a str,
+    pub kind: &'a str,
+    pub api_version: &'a str,
     /// Empty for none.
-    pub(crate) namespace: &'a str,
-    pub(crate) name: &'a str,
-    pub(crate) label: Option<(&'a str, &'a str)>,
+    pub namespace: &'a str,
+    pub name: &'a str,
+    pub label: Option<(&'a str, &'a str)>,
     /// Beside that of its logical cluster.
-    pub(crate) annotation: Option<(&'a str, &'a str)>,
+    pub annotation: Option<(&'a str, &'a str)>,
     /// The fields behind its metadata, as JSON; empty for none.
-    pub(crate) fields: &'a str,
+    pub fields: &'a str,
 }
 
 impl Beginning<'_> {
@@ -44,7 +44,7 @@ impl Beginning<'_> {
     ///
     /// # Errors
     /// Only when an object breaks a limit.
-    pub(crate) fn objects(&self, namespace: &str, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
+    pub fn objects(&self, namespace: &str, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
         let core = || Plain { api_version: "v1", namespace, ..Plain::default() };
         let account = Plain { resource: "serviceaccounts", kind: "ServiceAccount", name: "default", ..core() };
         let mut objects = vec![self.object(&account, random)?];
@@ -66,7 +66,7 @@ impl Beginning<'_> {
     ///
     /// # Errors
     /// Only when the object breaks a limit.
-    pub(crate) fn object(&self, plain: &Plain<'_>, random: &dyn Random) -> Result<(Key, Draft), Failure> {
+    pub fn object(&self, plain: &Plain<'_>, random: &dyn Random) -> Result<(Key, Draft), Failure> {
         let Plain { resource, kind, api_version, namespace, name, label, annotation, fields } = *plain;
         let key = Key::new(resource, self.cluster, namespace, name);
         let key = key.map_err(|error| Failure::Internal(error.to_string()))?;
@@ -100,7 +100,7 @@ impl Beginning<'_> {
 }
 
 /// A text as JSON.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     serde_json::to_string(text).expect("writing text to memory cannot fail")
 }
 

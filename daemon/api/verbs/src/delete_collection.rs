@@ -7,12 +7,12 @@ use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::txn::{Outcome, Precondition, Refusal, Txn};
 
-use crate::verbs::call::Call;
-use crate::verbs::delete::{delete_one, plan};
-use crate::verbs::delete_options::DeleteOptions;
-use crate::verbs::form::Form;
-use crate::verbs::list;
-use crate::verbs::selection::Selection;
+use crate::call::Call;
+use crate::delete::{delete_one, plan};
+use crate::delete_options::DeleteOptions;
+use crate::form::Form;
+use crate::list;
+use crate::selection::Selection;
 use hanse_api_admission::write_rules;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;

@@ -5,7 +5,7 @@ use hanse_schema::kind::Kind;
 use hanse_schema::{convert, metadata, protobuf};
 use serde_json::Value;
 
-use crate::verbs::call::Call;
+use crate::call::Call;
 use hanse_api_admission::write_rules;
 use hanse_api_http::negotiate::{self, BodyType};
 use hanse_api_http::status::Failure;
@@ -13,11 +13,7 @@ use hanse_api_http::yaml;
 
 /// The body as an object in the stored form, in canonical form and in the namespace of the path, with its warnings. What
 /// clients send there without meaning it is taken away: the version 0, and owners that are named twice.
-pub(crate) fn decoded(
-    call: &Call<'_>,
-    body: &[u8],
-    validation: FieldValidation,
-) -> Result<(Value, Vec<String>), Failure> {
+pub fn decoded(call: &Call<'_>, body: &[u8], validation: FieldValidation) -> Result<(Value, Vec<String>), Failure> {
     let (object, mut warnings) = sent(call, call.kind, body, validation)?;
     call.warnings.add(&warnings);
     let mut object = convert::to_stored(call.kind, object);
@@ -65,7 +61,7 @@ pub(crate) fn agree_on_namespace(call: &Call<'_>, object: &mut Value) -> Result<
 }
 
 /// The body must name the object that the path names.
-pub(crate) fn agree_on_name(object: &Value, name: &str) -> Result<(), Failure> {
+pub fn agree_on_name(object: &Value, name: &str) -> Result<(), Failure> {
     match metadata::name(object) {
         own if own == name => Ok(()),
         "" => Err(Failure::BadRequest(format!(

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::verbs::call::Call;
+use crate::call::Call;
 use hanse_api_authz::defaults;
 use hanse_api_authz::role::{Binding, RoleKind};
 use hanse_api_authz::rule::RBAC;

@@ -8,7 +8,7 @@ use hanse_schema::protobuf;
 use hanse_schema::types::meta::DELETE_OPTIONS;
 use serde_json::{Value, json};
 
-use crate::verbs::call::Call;
+use crate::call::Call;
 use hanse_api_http::negotiate::{self, BodyType};
 use hanse_api_http::query::{Query, dry_run_causes};
 use hanse_api_http::status::{Failure, Subject};
@@ -16,12 +16,12 @@ use hanse_api_http::yaml;
 
 /// `DeleteOptions`, from the body and from the query.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct DeleteOptions {
-    pub(crate) dry_run: bool,
+pub struct DeleteOptions {
+    pub dry_run: bool,
     /// The uid that the object must have.
     pub(crate) uid: Option<String>,
     /// The revision that the object must have.
-    pub(crate) resource_version: Option<String>,
+    pub resource_version: Option<String>,
     /// What becomes of the dependents, where the client says it.
     pub(crate) propagation: Option<Propagation>,
     /// How long the object may take to end, where the client says it; never negative. Nothing here takes any time; who
@@ -56,7 +56,7 @@ impl DeleteOptions {
     ///
     /// # Errors
     /// As [`DeleteOptions::parse`].
-    pub(crate) fn of(call: &Call<'_>, body: &[u8]) -> Result<Self, Failure> {
+    pub fn of(call: &Call<'_>, body: &[u8]) -> Result<Self, Failure> {
         Self::parse(call.query, call.header(http::header::CONTENT_TYPE), body)
     }
 
@@ -65,7 +65,7 @@ impl DeleteOptions {
     ///
     /// # Errors
     /// 415 for a body of another type, 400 for what cannot be read, 422 for what is not allowed.
-    pub(crate) fn parse(query: &Query, content_type: Option<&[u8]>, body: &[u8]) -> Result<Self, Failure> {
+    pub fn parse(query: &Query, content_type: Option<&[u8]>, body: &[u8]) -> Result<Self, Failure> {
         let options = if body.is_empty() {
             of_query(query)?
         } else {
@@ -108,7 +108,7 @@ impl DeleteOptions {
 
     /// The options as the home of a Workspace gets them: the revision means something in this region only, and the row's
     /// version stands for it. The uid goes along, for the name may be another workspace's there by now.
-    pub(crate) fn for_owner(&self) -> Bytes {
+    pub fn for_owner(&self) -> Bytes {
         let mut options = json!({});
         if let Some(uid) = &self.uid {
             options["preconditions"] = json!({ "uid": uid });
@@ -120,7 +120,7 @@ impl DeleteOptions {
     }
 
     /// The options as they are shown to those who admit the deletion.
-    pub(crate) fn to_json(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         let mut options = json!({});
         if let Some(seconds) = self.grace_seconds {
             options["gracePeriodSeconds"] = seconds.into();
@@ -144,7 +144,7 @@ impl DeleteOptions {
     }
 
     /// Whether an object is the one that is meant.
-    pub(crate) fn expect(&self, call: &Call<'_>, name: &str, object: &Value) -> Result<(), Failure> {
+    pub fn expect(&self, call: &Call<'_>, name: &str, object: &Value) -> Result<(), Failure> {
         let table = [
             ("UID", &self.uid, metadata::uid(object), "deleted and then recreated"),
             ("ResourceVersion", &self.resource_version, metadata::resource_version(object), "modified"),

@@ -16,10 +16,10 @@ use hanse_store::state::State;
 use http::StatusCode;
 use serde_json::Value;
 
-use crate::verbs::body::{agree_on_namespace, sent};
-use crate::verbs::call::Call;
-use crate::verbs::form::Form;
-use crate::verbs::write::check_unstored;
+use crate::body::{agree_on_namespace, sent};
+use crate::call::Call;
+use crate::form::Form;
+use crate::write::check_unstored;
 use hanse_api_admission::Operation;
 use hanse_api_authn::token::{Grant, Issuer, Reference};
 use hanse_api_http::answer;

@@ -6,9 +6,9 @@ use hanse_api_admission::Admission;
 use hanse_api_context::Context;
 
 /// What is known of the request, and who admits what it writes.
-pub(crate) struct Call<'a> {
-    pub(crate) context: Context<'a>,
-    pub(crate) admission: &'a Admission,
+pub struct Call<'a> {
+    pub context: Context<'a>,
+    pub admission: &'a Admission,
 }
 
 impl<'a> Deref for Call<'a> {

@@ -5,7 +5,7 @@
 //! definitions, policies, exports and bindings ──► encoding
 //! ```
 //! Verbs differ in how they compute the wanted object; kinds differ in where it is committed: in a transaction of the group
-//! ([`create`](crate::verbs::create), [`change`](crate::verbs::change)), or in a row of the tree (`workspace`). Whoever adds a
+//! ([`create`](crate::create), [`change`](crate::change)), or in a row of the tree (`workspace`). Whoever adds a
 //! check to all writes adds it here, or to [`Admission`](hanse_api_admission::Admission).
 
 use bytes::Bytes;
@@ -17,11 +17,11 @@ use hanse_schema::{default, json, metadata, validate};
 use hanse_store::object::Draft;
 use serde_json::Value;
 
-use crate::verbs::account_secret;
-use crate::verbs::body::agree_on_namespace;
-use crate::verbs::call::Call;
-use crate::verbs::delete_options::DeleteOptions;
-use crate::verbs::managed_fields::Manager;
+use crate::account_secret;
+use crate::body::agree_on_namespace;
+use crate::call::Call;
+use crate::delete_options::DeleteOptions;
+use crate::managed_fields::Manager;
 use hanse_api_admission::Operation;
 use hanse_api_admission::write_rules::{self, AFTER_ADMISSION};
 use hanse_api_authn::user::User;
@@ -31,13 +31,13 @@ use hanse_api_kinds::definitions::Settled;
 use hanse_api_kinds::stored_object;
 
 /// What a verb wants the object to be.
-pub(crate) struct Wanted {
+pub struct Wanted {
     /// The object in canonical form, in the version of the request.
-    pub(crate) object: Value,
+    pub object: Value,
     /// Whether its `managedFields` are right already, as after an apply.
-    pub(crate) managed: bool,
+    pub managed: bool,
     /// Texts for `Warning` headers.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The object after the write.
@@ -48,7 +48,7 @@ pub(crate) struct Changed {
 }
 
 /// A write that those who change objects have seen.
-pub(crate) struct Write<'a> {
+pub struct Write<'a> {
     call: &'a Call<'a>,
     operation: Operation,
     managed: bool,
@@ -62,7 +62,7 @@ impl<'a> Write<'a> {
     ///
     /// # Errors
     /// A policy or a webhook refuses the write, or cannot be asked.
-    pub(crate) async fn begin(
+    pub async fn begin(
         (call, options): (&'a Call<'a>, &WriteOptions),
         old: Option<Value>,
         wanted: Wanted,
@@ -89,39 +89,39 @@ impl<'a> Write<'a> {
     }
 
     /// Readies the object again that a policy or a webhook has changed, or may have.
-    pub(crate) fn changed(&mut self, told: Vec<String>) {
+    pub fn changed(&mut self, told: Vec<String>) {
         self.warnings.extend(told);
         ready(self.call, &mut self.operation.object, old_of(&self.operation.old));
         annotate(self.call, &mut self.operation.object);
     }
 
     /// What those are asked about who have a say.
-    pub(crate) fn operation(&mut self) -> &mut Operation {
+    pub fn operation(&mut self) -> &mut Operation {
         &mut self.operation
     }
 
     /// Adds texts for `Warning` headers.
-    pub(crate) fn warn(&mut self, told: Vec<String>) {
+    pub fn warn(&mut self, told: Vec<String>) {
         self.warnings.extend(told);
     }
 
     /// The object as it is to be.
-    pub(crate) fn object(&self) -> &Value {
+    pub fn object(&self) -> &Value {
         &self.operation.object
     }
 
     /// The object as it is; null on creation.
-    pub(crate) fn old(&self) -> &Value {
+    pub fn old(&self) -> &Value {
         &self.operation.old
     }
 
     /// As [`Write::object`], for what a kind adds.
-    pub(crate) fn object_mut(&mut self) -> &mut Value {
+    pub fn object_mut(&mut self) -> &mut Value {
         &mut self.operation.object
     }
 
     /// Readies a new object for another attempt, which may be under another name: other fields may rest on it.
-    pub(crate) fn renew(&mut self, name: Option<&str>) {
+    pub fn renew(&mut self, name: Option<&str>) {
         let object = &mut self.operation.object;
         if let (Some(name), Some(metadata)) = (name, metadata::of_mut(object)) {
             metadata::set_field(metadata, "name", Value::from(name));
@@ -143,7 +143,7 @@ impl<'a> Write<'a> {
     ///
     /// # Errors
     /// It breaks one.
-    pub(crate) fn validate(&mut self) -> Result<(), Failure> {
+    pub fn validate(&mut self) -> Result<(), Failure> {
         let Self { call, operation, .. } = self;
         if let Some(old) = old_of(&operation.old) {
             keep_times(old, &mut operation.object);
@@ -173,7 +173,7 @@ impl<'a> Write<'a> {
     ///
     /// # Errors
     /// The write is refused.
-    pub(crate) async fn approve(&mut self) -> Result<Settled, Failure> {
+    pub async fn approve(&mut self) -> Result<Settled, Failure> {
         let Self { call, operation, warnings, .. } = self;
         let (told, quotas) = call.admission.validate(call, operation).await?;
         warnings.extend(told);
@@ -223,7 +223,7 @@ impl<'a> Write<'a> {
     }
 
     /// Texts for `Warning` headers, once each.
-    pub(crate) fn into_warnings(self) -> Vec<String> {
+    pub fn into_warnings(self) -> Vec<String> {
         let mut once = Vec::with_capacity(self.warnings.len());
         for text in self.warnings {
             if !once.contains(&text) {

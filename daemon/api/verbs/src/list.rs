@@ -10,10 +10,10 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use http::StatusCode;
 
-use crate::verbs::call::Call;
-use crate::verbs::form::Form;
-use crate::verbs::get;
-use crate::verbs::selection::{Objects, Selection};
+use crate::call::Call;
+use crate::form::Form;
+use crate::get;
+use crate::selection::{Objects, Selection};
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::query::{ListOptions, RevisionMatch, WantedRevision};
 use hanse_api_http::status::Failure;
@@ -21,9 +21,9 @@ use hanse_api_kinds::table::ListHead;
 use hanse_api_kinds::view::View;
 
 /// One page of a list.
-pub(crate) struct Page<T = (Key, Arc<Object>)> {
+pub struct Page<T = (Key, Arc<Object>)> {
     pub(crate) head: ListHead,
-    pub(crate) objects: Vec<T>,
+    pub objects: Vec<T>,
 }
 
 /// The list's bytes: the stored objects with commas between, never parsed for JSON clients.
@@ -37,7 +37,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Answer, Failure> {
 }
 
 /// The answer with these objects.
-pub(crate) async fn answer(call: &Call<'_>, form: &Form, page: &Page) -> Result<Answer, Failure> {
+pub async fn answer(call: &Call<'_>, form: &Form, page: &Page) -> Result<Answer, Failure> {
     shown(call, form, &page.head, page.objects.iter().map(|(_, object)| Arc::clone(object)).collect()).await
 }
 
@@ -46,7 +46,7 @@ async fn shown(call: &Call<'_>, form: &Form, head: &ListHead, objects: Vec<Arc<O
 }
 
 /// Finds the objects of a page, with their keys.
-pub(crate) async fn page(call: &Call<'_>, options: &ListOptions, selection: &Selection) -> Result<Page, Failure> {
+pub async fn page(call: &Call<'_>, options: &ListOptions, selection: &Selection) -> Result<Page, Failure> {
     page_of(call, options, selection, |key, object| (key.clone(), Arc::clone(object))).await
 }
 
@@ -197,17 +197,17 @@ impl<T> Asked<'_, T> {
 
 /// Where a page ended. Opaque to clients: base64 of `revision:remaining:key`, each maybe empty but for the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Token {
+pub struct Token {
     /// The state that all pages show; `None` after it is gone.
-    pub(crate) revision: Option<Revision>,
+    pub revision: Option<Revision>,
     /// How many objects came after it.
-    pub(crate) remaining: Option<u64>,
+    pub remaining: Option<u64>,
     /// The last object of the page.
-    pub(crate) last: Key,
+    pub last: Key,
 }
 
 impl Token {
-    pub(crate) fn encode(&self) -> String {
+    pub fn encode(&self) -> String {
         let number = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
         let head = format!("{}:{}:", number(self.revision.map(|revision| revision.0)), number(self.remaining));
         URL_SAFE_NO_PAD.encode([head.as_bytes(), self.last.as_bytes()].concat())
@@ -217,7 +217,7 @@ impl Token {
     ///
     /// # Errors
     /// 400.
-    pub(crate) fn decode(text: &str, scope: &Scope) -> Result<Self, Failure> {
+    pub fn decode(text: &str, scope: &Scope) -> Result<Self, Failure> {
         let invalid = || {
             Failure::BadRequest("continue key is not valid: it must be one that a list of this kind gave".to_owned())
         };

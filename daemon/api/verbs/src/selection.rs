@@ -23,7 +23,7 @@ pub(crate) type Objects = Vec<(Key, Arc<Object>)>;
 
 /// Both selectors of a request.
 #[derive(Debug)]
-pub(crate) struct Selection {
+pub struct Selection {
     labels: label::Selector,
     fields: field::Selector,
     /// What the field selector needs of an object.
@@ -53,7 +53,7 @@ impl Selection {
     ///
     /// # Errors
     /// 400 with what is wrong.
-    pub(crate) fn parse(kind: &Kind, label_selector: &str, field_selector: &str) -> Result<Self, Failure> {
+    pub fn parse(kind: &Kind, label_selector: &str, field_selector: &str) -> Result<Self, Failure> {
         let labels = label::Selector::parse(label_selector).map_err(Failure::BadRequest)?;
         let fields = field::Selector::parse(kind, field_selector).map_err(Failure::BadRequest)?;
         let of_key = |term: &str| {

@@ -18,7 +18,7 @@ use hanse_api_http::yaml;
 use hanse_api_kinds::table::{Include, Shaper};
 
 /// How the objects of a call are to be answered.
-pub(crate) struct Form {
+pub struct Form {
     pub(crate) accepted: Accepted,
     pub(crate) shaper: Shaper,
     pretty: bool,
@@ -29,7 +29,7 @@ impl Form {
     ///
     /// # Errors
     /// 406, or 400 for an unknown `includeObject`.
-    pub(crate) fn of(call: &Context<'_>) -> Result<Self, Failure> {
+    pub fn of(call: &Context<'_>) -> Result<Self, Failure> {
         Self::accepted(call, negotiate::answer(call.header(ACCEPT), spoken(call))?)
     }
 
@@ -52,7 +52,7 @@ impl Form {
     }
 
     /// An object as it is stored, in the form asked for.
-    pub(crate) fn object(&self, status: StatusCode, stored: &Bytes) -> Result<Answer, Failure> {
+    pub fn object(&self, status: StatusCode, stored: &Bytes) -> Result<Answer, Failure> {
         self.shaped(status, Body::whole(self.shaper.object(stored)?))
     }
 

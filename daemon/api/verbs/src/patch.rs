@@ -9,13 +9,13 @@ use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
 
-use crate::verbs::body::agree_on_name;
-use crate::verbs::body::agree_on_namespace;
-use crate::verbs::call::Call;
-use crate::verbs::change::change_or_create;
-use crate::verbs::default_role;
-use crate::verbs::form::Form;
-use crate::verbs::write::Wanted;
+use crate::body::agree_on_name;
+use crate::body::agree_on_namespace;
+use crate::call::Call;
+use crate::change::change_or_create;
+use crate::default_role;
+use crate::form::Form;
+use crate::write::Wanted;
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 use hanse_api_http::negotiate;
@@ -25,7 +25,7 @@ use hanse_api_http::status::Failure;
 /// Changes the object as the body says.
 pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
     if negotiate::is_apply(call.header(CONTENT_TYPE)) {
-        return crate::verbs::server_side_apply::apply(call, body).await;
+        return crate::server_side_apply::apply(call, body).await;
     }
     let form = Form::of(call)?;
     Patch::type_of(call)?;
@@ -46,7 +46,7 @@ pub(crate) fn misfit(patched: &Value, error: &DecodeError) -> Failure {
 }
 
 /// A patch that is read, to be laid on what is stored.
-pub(crate) struct Patch {
+pub struct Patch {
     parsed: Parsed,
     validation: FieldValidation,
 }
@@ -57,7 +57,7 @@ impl Patch {
     ///
     /// # Errors
     /// 415 for a type that the kind does not take.
-    pub(crate) fn type_of(call: &Call<'_>) -> Result<PatchType, Failure> {
+    pub fn type_of(call: &Call<'_>) -> Result<PatchType, Failure> {
         let types = PatchType::of(call.kind);
         let allowed: Vec<negotiate::PatchType> = types
             .iter()
@@ -77,13 +77,13 @@ impl Patch {
     ///
     /// # Errors
     /// 415 for a type that the kind does not take, 400 for a body that is no patch.
-    pub(crate) fn parse(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, Failure> {
+    pub fn parse(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, Failure> {
         let validation = options.field_validation;
         Ok(Self { parsed: parse_body(Self::type_of(call)?, body, validation)?, validation })
     }
 
     /// The `resourceVersion` that a merge patch asks for; empty when it asks for none.
-    pub(crate) fn resource_version(&self) -> &str {
+    pub fn resource_version(&self) -> &str {
         self.parsed.patch.pointer("/metadata/resourceVersion").and_then(Value::as_str).unwrap_or_default()
     }
 
@@ -91,7 +91,7 @@ impl Patch {
     ///
     /// # Errors
     /// The patch does not fit, or its result is not an object of the kind.
-    pub(crate) fn compute(&self, call: &Call<'_>, old: &Value) -> Result<Wanted, Failure> {
+    pub fn compute(&self, call: &Call<'_>, old: &Value) -> Result<Wanted, Failure> {
         let seen = from_stored(call.kind, old.clone());
         let patched = apply(call.kind, &seen, &self.parsed)?;
         // Upstream finds no name in a result that does not say what it is, as after a replacement of the path "".
