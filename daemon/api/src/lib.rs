@@ -31,8 +31,6 @@
 //! limits       numbers
 //! ```
 
-pub mod workspace;
-
 mod route;
 
 pub mod audit;

@@ -25,7 +25,6 @@ use crate::route::authorization::{Permit, Place};
 use crate::route::inquiry::Inquiry;
 use crate::route::provider::Opened;
 use crate::route::registration::Write;
-use crate::workspace;
 use hanse_api_admission::Admission;
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
@@ -221,7 +220,7 @@ async fn answer_bound(
 
 /// The part of the kind that the path names.
 fn part(kind: &Kind, path: &ResourcePath) -> Result<Part, Failure> {
-    if workspace::is_move(kind, path) || workspace::is_question(path) {
+    if hanse_api_workspace::is_move(kind, path) || hanse_api_workspace::is_question(path) {
         return Ok(Part::Object);
     }
     let part = part_of(kind, path)?;
@@ -261,15 +260,15 @@ async fn answer_here(
         claim,
     };
     let call = Call { context, admission };
-    let sender = workspace::Sender { proof, request, carried: *carried };
-    if workspace::is_workspace(kind) && !path.verb.reads() {
-        return Box::pin(workspace::write(&call, sender, body)).await;
+    let sender = hanse_api_workspace::Sender { proof, request, carried: *carried };
+    if hanse_api_workspace::is_workspace(kind) && !path.verb.reads() {
+        return Box::pin(hanse_api_workspace::write(&call, sender, body)).await;
     }
-    if workspace::home::is_asked_for(&call) {
-        return Box::pin(workspace::home::get(&call, &sender)).await;
+    if hanse_api_workspace::home::is_asked_for(&call) {
+        return Box::pin(hanse_api_workspace::home::get(&call, &sender)).await;
     }
     if shard::is_shards(path) && !path.verb.reads() {
-        return Box::pin(workspace::shard_write::write(&call, &sender, body)).await;
+        return Box::pin(hanse_api_workspace::shard_write::write(&call, &sender, body)).await;
     }
     let changes = (path.verb == Verb::Watch && (kind.group != "core.kcp.io" || claim.is_some()))
         .then(|| inactive::subscribe(&**home, cluster));

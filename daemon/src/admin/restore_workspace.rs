@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api::server::api::Api;
-use hanse_api::workspace::restore::{Plan, Rank, Target, derived_id};
 use hanse_api_http::federation::{Federation, Reserved};
+use hanse_api_workspace::restore::{Plan, Rank, Target, derived_id};
 use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::{Reader, verify};
 use hanse_base::clock::Clock;

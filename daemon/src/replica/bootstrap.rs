@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_api::workspace::content::root_objects;
-use hanse_api::workspace::system_objects::SystemObjects;
 use hanse_api_authn::token::Issuer;
+use hanse_api_workspace::content::root_objects;
+use hanse_api_workspace::system_objects::SystemObjects;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, RegionName};
 use hanse_base::random::Random;

@@ -9,7 +9,6 @@ use crate::route::inquiry::Inquiry;
 use crate::route::lifecycle::Controller;
 use crate::route::provider::{Opened, Provider};
 use crate::route::{agent, mounted};
-use crate::workspace::{self, orphan};
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{DENIED, NO_ENTRY, Rights};
 use hanse_api_authz::identity::lifecycle_of;
@@ -22,6 +21,7 @@ use hanse_api_http::request::{AgentVerb, ClusterText, Request, RequestKind, Targ
 use hanse_api_http::status::{Failure, Subject};
 use hanse_api_kinds::shard::is_shards;
 use hanse_api_mount::object as mount;
+use hanse_api_workspace::orphan;
 
 /// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
 /// clusters without it, and a rename between decision and answer leads nowhere else.
@@ -88,8 +88,8 @@ async fn decide(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit
         return Err(inquiry.refused("only virtual workspaces give the groups of initializers and terminators"));
     }
     // The owner of the row has authorized the write. It asks the parent's admission, which stores nothing.
-    let is_question =
-        inquiry.carried && matches!(&inquiry.request.kind, RequestKind::Resource(path) if workspace::is_question(path));
+    let is_question = inquiry.carried
+        && matches!(&inquiry.request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_question(path));
     if inquiry.proof == Proof::Anonymous {
         if !is_question {
             return Err(inquiry.refused(DENIED));
@@ -189,7 +189,7 @@ pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, us
     if is_foreign && matches!(request.kind, RequestKind::Agent(_, AgentVerb::Control | AgentVerb::Data)) {
         return Err(Failure::Unauthorized);
     }
-    let is_question = matches!(&request.kind, RequestKind::Resource(path) if workspace::is_question(path));
+    let is_question = matches!(&request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_question(path));
     if is_question || !is_foreign || services.authenticator.believes(from) {
         return Ok(());
     }
@@ -201,7 +201,7 @@ pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, us
 /// Whether only the home can answer. Every region holds all Workspaces and Shards.
 pub(super) fn is_for_home(request: &Request) -> bool {
     match &request.kind {
-        RequestKind::Resource(path) => !workspace::is_projected(path) && !is_shards(path),
+        RequestKind::Resource(path) => !hanse_api_workspace::is_projected(path) && !is_shards(path),
         RequestKind::Discovery(_) | RequestKind::OpenApi(_) | RequestKind::WhoCan => true,
         _ => false,
     }
@@ -284,7 +284,7 @@ async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) ->
     // A child can be placed here before this region has heard of its parent.
     if matches!(inquiry.purpose, Purpose::CreateWorkspace { .. })
         && let Some(id) = text.id()
-        && workspace::parent_known(home, &id).await
+        && hanse_api_workspace::parent_known(home, &id).await
         && let Some(located) = locate(&**home, text).await?
     {
         return Ok(located);

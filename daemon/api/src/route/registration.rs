@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 
 use crate::route::agent;
 use crate::route::inquiry::Inquiry;
-use crate::workspace::new_id;
 use hanse_api_authn::certificate::scoped;
 use hanse_api_context::services::Services;
 use hanse_api_http::answer::json_page;
@@ -23,6 +22,7 @@ use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::draft;
 use hanse_api_mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
 use hanse_api_publication::excerpt::{AGENTS, MOUNTS};
+use hanse_api_workspace::new_id;
 
 /// An agent that is off for longer needs a new invitation.
 const CERTIFICATE_SECONDS: u64 = 30 * 24 * 3_600;

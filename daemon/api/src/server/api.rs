@@ -28,7 +28,6 @@ use crate::server::host_name;
 use crate::server::internal;
 use crate::server::pages;
 use crate::server::websocket::Handshake;
-use crate::workspace::arrival;
 use hanse_api_admission::Admission;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
@@ -54,6 +53,7 @@ use hanse_api_mount::seats::Seats;
 use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::lag::Lags;
 use hanse_api_publication::region_keys::RegionKeys;
+use hanse_api_workspace::arrival;
 
 /// Marks a request whose connection has one of the places for health probes and administrators.
 #[derive(Clone, Copy)]

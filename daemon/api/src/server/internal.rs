@@ -2,12 +2,12 @@
 
 use hanse_base::id::GroupId;
 
-use crate::workspace::merge;
 use hanse_api_context::services::Services;
 use hanse_api_export::breakage;
 use hanse_api_http::federation::{Carried, CarriedAnswer};
 use hanse_api_mount::presence;
 use hanse_api_publication::{message, source};
+use hanse_api_workspace::merge;
 
 /// The response to such a request of a daemon of `from`. `None` for a client's request.
 pub(super) async fn answer(services: &Services, from: &GroupId, carried: &Carried) -> Option<CarriedAnswer> {

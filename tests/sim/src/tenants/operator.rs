@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hanse_api::workspace::restore::{Plan, Target, derived_id};
+use hanse_api_workspace::restore::{Plan, Target, derived_id};
 use hanse_base::id::{ClusterId, Epoch, GroupId};
 use hanse_store::backup::{ClusterReader, Saved};
 use hanse_store::format;

@@ -10,7 +10,7 @@ use hanse_api_authn::user::{KCP_ADMIN, MASTERS};
 use hanse_api_kinds::flow_control::{GROUP, LEVELS, SCHEMAS, cluster};
 
 impl Shares {
-    /// The objects, for [`SystemObjects`](crate::workspace::system_objects::SystemObjects) to store.
+    /// The objects, for [`SystemObjects`](hanse_api_workspace::system_objects::SystemObjects) to store.
     #[must_use]
     pub fn objects(&self) -> Vec<(Key, Value)> {
         let levels = [

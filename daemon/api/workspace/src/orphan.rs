@@ -20,7 +20,7 @@ const CHILDREN_ASKED_MAX: usize = 64;
 const NAMED_MAX: usize = 3;
 
 /// A deleted logical cluster with orphans. Every region serves its Workspaces, and the discovery that clients need for them.
-pub(crate) fn deleted_parent(state: &State, id: ClusterId, request: &Request) -> Option<Located> {
+pub fn deleted_parent(state: &State, id: ClusterId, request: &Request) -> Option<Located> {
     let is_served =
         is_document(request) || matches!(&request.kind, RequestKind::Resource(path) if super::is_projected(path));
     let has_orphans = state.tree().children(&id).next().is_some_and(|(_, child)| state.tree().is_orphan(child));
@@ -29,7 +29,7 @@ pub(crate) fn deleted_parent(state: &State, id: ClusterId, request: &Request) ->
 }
 
 /// Whether the request is one that the owner of an orphan may send to its former parent.
-pub(crate) async fn is_by_owner(services: &Services, parent: &ClusterId, request: &Request, user: &User) -> bool {
+pub async fn is_by_owner(services: &Services, parent: &ClusterId, request: &Request, user: &User) -> bool {
     if is_document(request) {
         let state = services.federation.local().view();
         for (name, _) in state.tree().children(parent).take(CHILDREN_ASKED_MAX) {

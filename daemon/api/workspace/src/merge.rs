@@ -17,7 +17,7 @@ use hanse_api_http::status::Failure;
 use hanse_api_publication::excerpt::scope;
 
 /// Where daemons ask how far a group's own documents are. The listener does not serve it.
-pub(crate) const TARGET: &str = "/tree/v1/cursor";
+pub const TARGET: &str = "/tree/v1/cursor";
 const CURSOR_BYTES_MAX: usize = 1 << 20;
 
 /// The first state of this replica in which the row has the version, or a later one. `None`: not in time.
@@ -26,7 +26,7 @@ pub(crate) async fn merged(home: &Arc<dyn Home>, id: &ClusterId, version: u64) -
 }
 
 /// Whether this replica has heard of the logical cluster, which was made elsewhere a moment ago.
-pub(crate) async fn parent_known(home: &Arc<dyn Home>, id: &ClusterId) -> bool {
+pub async fn parent_known(home: &Arc<dyn Home>, id: &ClusterId) -> bool {
     until(home, scope(WORKSPACES, None), |state| state.home_of(id).is_some()).await.is_some()
 }
 
@@ -50,7 +50,7 @@ async fn cursor_of(federation: &dyn Federation, group: &GroupId) -> Option<Vec<(
 }
 
 /// The response at [`TARGET`].
-pub(crate) async fn answer(home: &dyn Home) -> CarriedAnswer {
+pub async fn answer(home: &dyn Home) -> CarriedAnswer {
     let (status, body) = match home.read().await.map_err(Failure::from) {
         Ok(state) => {
             let positions: Vec<_> = state.cursor(state.group()).positions().collect();

@@ -13,17 +13,17 @@ pub mod content;
 pub mod restore;
 pub mod system_objects;
 
-pub(crate) mod arrival;
+pub mod arrival;
 mod change;
 mod create;
-pub(crate) mod home;
-pub(crate) mod merge;
-pub(crate) mod orphan;
+pub mod home;
+pub mod merge;
+pub mod orphan;
 mod parent_admission;
 mod placement;
 mod relocate;
 mod row_write;
-pub(crate) mod shard_write;
+pub mod shard_write;
 mod types;
 
 use hanse_schema::kind::Kind;
@@ -38,15 +38,15 @@ use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
 use hanse_api_verbs::call::Call;
 
-pub(crate) use create::new_id;
-pub(crate) use merge::parent_known;
-pub(crate) use parent_admission::is_question;
+pub use create::new_id;
+pub use merge::parent_known;
+pub use parent_admission::is_question;
 
 /// Who sends the request, as a carried one repeats it.
-pub(crate) struct Sender<'a> {
-    pub(crate) proof: &'a Proof,
-    pub(crate) request: &'a Request,
-    pub(crate) carried: bool,
+pub struct Sender<'a> {
+    pub proof: &'a Proof,
+    pub request: &'a Request,
+    pub carried: bool,
 }
 
 impl Sender<'_> {
@@ -71,17 +71,17 @@ impl Sender<'_> {
 }
 
 /// Whether the kind is tenancy.kcp.io Workspace.
-pub(crate) fn is_workspace(kind: &Kind) -> bool {
+pub fn is_workspace(kind: &Kind) -> bool {
     kind.storage.0 == "tenancy.kcp.io" && kind.storage.1 == "workspaces"
 }
 
 /// Whether the path is one of Workspaces.
-pub(crate) fn is_projected(path: &ResourcePath) -> bool {
+pub fn is_projected(path: &ResourcePath) -> bool {
     path.resource == "workspaces" && path.group == "tenancy.kcp.io" && path.version == "v1alpha1"
 }
 
 /// Whether the request is `POST .../workspaces/<name>/move`.
-pub(crate) fn is_move(kind: &Kind, path: &ResourcePath) -> bool {
+pub fn is_move(kind: &Kind, path: &ResourcePath) -> bool {
     is_workspace(kind)
         && path.verb == Verb::Create
         && path.name.is_some()
@@ -89,7 +89,7 @@ pub(crate) fn is_move(kind: &Kind, path: &ResourcePath) -> bool {
 }
 
 /// Writes a Workspace.
-pub(crate) async fn write(call: &Call<'_>, sender: Sender<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
+pub async fn write(call: &Call<'_>, sender: Sender<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
     let body = body.read().await?;
     match call.path.verb {
         Verb::Create if is_question(call.path) => parent_admission::answer(call, &sender, &body).await,

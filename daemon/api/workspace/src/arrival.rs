@@ -74,7 +74,7 @@ fn entries<'a>(object: &'a Value, map: &str) -> impl Iterator<Item = (String, Va
 }
 
 /// As [`admit`], for a workspace that an operator restores at the admin socket. Returns the content of its row.
-pub(crate) async fn admit_restored(
+pub async fn admit_restored(
     services: &Arc<Services>,
     admission: &Admission,
     new: &NewWorkspace,

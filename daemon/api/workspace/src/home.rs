@@ -32,7 +32,7 @@ use hanse_api_verbs::form::Form;
 const HOMES: &str = "homes";
 
 /// Whether the request asks for the sender's home.
-pub(crate) fn is_asked_for(call: &Call<'_>) -> bool {
+pub fn is_asked_for(call: &Call<'_>) -> bool {
     call.path.name.as_deref() == Some("~")
         && call.path.verb == Verb::Get
         && super::is_workspace(call.kind)
@@ -40,7 +40,7 @@ pub(crate) fn is_asked_for(call: &Call<'_>) -> bool {
 }
 
 /// The sender's home, as a Workspace.
-pub(crate) async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Answer, Failure> {
+pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Answer, Failure> {
     let (form, create) = (Form::of(call)?, Action::new("create", TENANCY, "workspaces", "~"));
     // Every tenant can make such users, of any name.
     let who = Identity::of(call.user, ROOT);

@@ -107,7 +107,7 @@ async fn place(call: &Call<'_>, sender: &Sender<'_>, new: New<'_>) -> Result<Ans
 }
 
 /// The id of a new logical cluster.
-pub(crate) fn new_id(services: &Services) -> Result<ClusterId, Failure> {
+pub fn new_id(services: &Services) -> Result<ClusterId, Failure> {
     let id = services.random.text(ID_ALPHABET, ID_LENGTH);
     ClusterId::new(&id).map_err(|error| Failure::Internal(error.to_string()))
 }

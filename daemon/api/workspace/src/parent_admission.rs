@@ -181,7 +181,7 @@ fn refusal(code: u16, status: &Value) -> Failure {
 }
 
 /// Whether the request is a question that another region asks.
-pub(crate) fn is_question(path: &ResourcePath) -> bool {
+pub fn is_question(path: &ResourcePath) -> bool {
     super::is_projected(path) && path.verb == Verb::Create && path.subresource.as_deref() == Some(SEGMENT)
 }
 

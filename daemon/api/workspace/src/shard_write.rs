@@ -26,7 +26,7 @@ use hanse_api_verbs::form::Form;
 const MERGE_PATCH: &str = "application/merge-patch+json";
 
 /// Writes a Shard, and answers when this region shows the change.
-pub(crate) async fn write(call: &Call<'_>, sender: &Sender<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
+pub async fn write(call: &Call<'_>, sender: &Sender<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
     let name = call.name()?;
     let old = shard::get(&*call.home.read().await?, name).filter(|_| call.cluster == Some(&shard::cluster()));
     let old = old.ok_or_else(|| Failure::NotFound(call.subject(name)))?;
