@@ -18,9 +18,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hanse_api::server::fairness::Shares;
 use hanse_api_egress::address::{AddressRules, Network};
 use hanse_api_http::limits::WorkspaceLimits;
+use hanse_api_server::fairness::Shares;
 use hanse_base::id::{DaemonId, GroupId, RegionName, is_segment};
 use serde::Deserialize;
 use toml::Spanned;

@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hanse_api::server::api::Api;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_http::limits::WorkspaceLimits;
+use hanse_api_server::api::Api;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_raft::group::{Environment, Group};
 use hanse_store::home::Home;

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use hanse_api::server::api::{Api, ApiConfig};
-use hanse_api::server::health::Check;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_http::federation::Federation;
+use hanse_api_server::api::{Api, ApiConfig};
+use hanse_api_server::health::Check;
 use hanse_base::clock::Clock;
 use hanse_base::random::Random;
 use hanse_controllers::settings::Settings;

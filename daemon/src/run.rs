@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_api::audit::Audit;
-use hanse_api::server::api::Api;
 use hanse_api_http::limits::{ConnectionLimits, SHUTDOWN_PATIENCE};
+use hanse_api_server::api::Api;
+use hanse_api_server::audit::Audit;
 use hanse_base::clock::{Clock, SystemClock};
 use hanse_base::id::GroupId;
 use hanse_base::pulse::Pulse;

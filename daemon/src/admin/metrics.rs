@@ -6,9 +6,9 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
-use hanse_api::server::api::Api;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_publication::copy;
+use hanse_api_server::api::Api;
 use hanse_controllers::tally::Tally;
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;
@@ -321,10 +321,10 @@ const METRICS: [&Metric; 35] = [
 fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
     vec![
         ("The API", hanse_api_context::metrics::METRICS.to_vec()),
-        ("Fairness", hanse_api::server::fairness::METRICS.to_vec()),
+        ("Fairness", hanse_api_server::fairness::METRICS.to_vec()),
         ("Mounted clusters", hanse_api_mount::METRICS.to_vec()),
         ("Webhooks", hanse_api_egress::metrics::METRICS.to_vec()),
-        ("The audit log", hanse_api::audit::queue::METRICS.to_vec()),
+        ("The audit log", hanse_api_server::audit::queue::METRICS.to_vec()),
         ("The group", hanse_raft::measure::METRICS.to_vec()),
         ("State, links, tree, controllers, process", METRICS.to_vec()),
     ]

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_api::server::api::Api;
 use hanse_api_http::federation::{Federation, Reserved};
+use hanse_api_server::api::Api;
 use hanse_api_workspace::restore::{Plan, Rank, Target, derived_id};
 use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::{Reader, verify};
@@ -338,12 +338,12 @@ mod tests {
     use std::time::Duration;
 
     use bytes::Bytes;
-    use hanse_api::server::api::{Api, ApiConfig};
     use hanse_api_authn::authenticate::Authenticator;
     use hanse_api_authn::token_file::TokenTable;
     use hanse_api_egress::HttpsEgress;
     use hanse_api_egress::address::AddressRules;
     use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
+    use hanse_api_server::api::{Api, ApiConfig};
     use hanse_backup::head::{Head, Subject};
     use hanse_backup::writer::Writer;
     use hanse_base::clock::{Clock, SystemClock};

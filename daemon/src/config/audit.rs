@@ -3,7 +3,7 @@
 use std::num::{NonZeroU8, NonZeroU32};
 use std::path::{Path, PathBuf};
 
-use hanse_api::audit::Overflow;
+use hanse_api_server::audit::Overflow;
 use serde::Deserialize;
 use toml::Spanned;
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use hanse_api::server::api::Api;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::config_file::{FileError, kubeconfig};
 use hanse_api_authn::oidc::AuthenticationConfiguration;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_authn::token_webhook::TokenWebhook;
 use hanse_api_egress::Caller;
+use hanse_api_server::api::Api;
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use tokio::time::timeout;

@@ -113,7 +113,7 @@ pub(crate) fn authenticator(config: &Config, clients: Arc<dyn ClientCertVerifier
 /// See [`KeyError`].
 pub(crate) fn client_verifier(config: &Config) -> Result<Arc<dyn ClientCertVerifier>, KeyError> {
     let path = &config.api.client_ca;
-    hanse_api::server::listener::client_verifier(certificates(path)?)
+    hanse_api_server::listener::client_verifier(certificates(path)?)
         .map_err(|error| KeyError::Content { path: path.clone(), why: error.to_string() })
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn client_verifier(config: &Config) -> Result<Arc<dyn ClientCertVerif
 /// See [`KeyError`].
 pub(crate) fn api_tls(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<Arc<ServerConfig>, KeyError> {
     let chain = certificates(&config.api.certificate)?;
-    hanse_api::server::listener::tls_config(chain, key(&config.api.key)?, Some(clients))
+    hanse_api_server::listener::tls_config(chain, key(&config.api.key)?, Some(clients))
         .map_err(|error| KeyError::Content { path: config.api.certificate.clone(), why: error.to_string() })
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_api::server::api::Api;
+use hanse_api_server::api::Api;
 use hanse_base::id::DaemonId;
 use hanse_raft::error::MembershipError;
 use hanse_raft::group::Group;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hanse_api::server::api::Api;
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::{Carried, CarriedAnswer};
 use hanse_api_http::limits::{CARRIED_HEAD_BYTES_MAX, REQUEST_BYTES_MAX};
+use hanse_api_server::api::Api;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId};
 use hanse_base::net::BoxFuture;

@@ -2,7 +2,7 @@
 
 use std::{fmt, io};
 
-use hanse_api::server::access_log::request_span;
+use hanse_api_server::access_log::request_span;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer;

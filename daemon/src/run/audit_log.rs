@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_api::audit::Audit;
-use hanse_api::audit::policy::Policy;
-use hanse_api::audit::queue::{Sink, SinkError};
-use hanse_api::audit::webhook::Webhook;
 use hanse_api_authn::config_file::kubeconfig;
+use hanse_api_server::audit::Audit;
+use hanse_api_server::audit::policy::Policy;
+use hanse_api_server::audit::queue::{Sink, SinkError};
+use hanse_api_server::audit::webhook::Webhook;
 use hanse_base::net::BoxFuture;
 
 use crate::config::audit::{self, AuditFile};

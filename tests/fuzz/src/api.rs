@@ -3,7 +3,6 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use hanse_api::fuzzing;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_egress::address::Network;
@@ -17,6 +16,7 @@ use http::Method;
 use rcgen::KeyPair;
 use serde_json::json;
 
+use crate::api_decoders;
 use crate::input;
 use crate::names;
 use crate::target::Target;
@@ -25,17 +25,17 @@ pub(crate) const TARGETS: &[Target] = &[
     Target { name: "request", run: request, seeds: requests },
     Target { name: "workspace-path", run: workspace_path, seeds: || vec![b"root:org:team".to_vec(), b"w1".to_vec()] },
     Target { name: "headers", run: headers, seeds: header_lines },
-    Target { name: "yaml", run: fuzzing::yaml, seeds: yamls },
+    Target { name: "yaml", run: api_decoders::yaml, seeds: yamls },
     Target { name: "delete-options", run: delete_options, seeds: deletions },
     Target {
         name: "page-token",
-        run: |bytes| fuzzing::page_token(&String::from_utf8_lossy(bytes)),
+        run: |bytes| api_decoders::page_token(&String::from_utf8_lossy(bytes)),
         seeds: page_tokens,
     },
-    Target { name: "bearer-token", run: |bytes| fuzzing::bearer_token(&ISSUER, bytes), seeds: bearer_tokens },
+    Target { name: "bearer-token", run: |bytes| api_decoders::bearer_token(&ISSUER, bytes), seeds: bearer_tokens },
     Target { name: "token-file", run: token_file, seeds: token_files },
     Target { name: "carried-request", run: carried, seeds: heads },
-    Target { name: "webhook-answer", run: fuzzing::webhook_answer, seeds: webhook_answers },
+    Target { name: "webhook-answer", run: api_decoders::webhook_answer, seeds: webhook_answers },
 ];
 
 /// Method, path and query, with zero bytes between them.
@@ -134,7 +134,7 @@ fn yamls() -> Vec<Vec<u8>> {
 /// A query, a media type and a body, with zero bytes between them.
 fn delete_options(bytes: &[u8]) -> bool {
     let [query, media_type, body] = input::parts(bytes);
-    fuzzing::delete_options(&String::from_utf8_lossy(query), media_type, body)
+    api_decoders::delete_options(&String::from_utf8_lossy(query), media_type, body)
 }
 
 fn deletions() -> Vec<Vec<u8>> {
@@ -147,7 +147,7 @@ fn deletions() -> Vec<Vec<u8>> {
 }
 
 fn page_tokens() -> Vec<Vec<u8>> {
-    fuzzing::page_tokens().into_iter().map(String::into_bytes).collect()
+    api_decoders::page_tokens().into_iter().map(String::into_bytes).collect()
 }
 
 static ISSUER: LazyLock<Issuer> = LazyLock::new(|| {

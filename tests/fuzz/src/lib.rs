@@ -23,6 +23,7 @@ mod input;
 mod names;
 
 mod api;
+mod api_decoders;
 mod custom;
 mod daemon;
 mod raft;

@@ -7,9 +7,9 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hanse_api::server::api::Api;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_http::request_body::RequestBody;
+use hanse_api_server::api::Api;
 use hanse_base::id::{ClusterId, DaemonId, RegionName};
 use hanse_base::net::{BoxFuture, Net, NetError};
 use hanse_raft::config::GroupConfig;

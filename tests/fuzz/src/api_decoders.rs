@@ -1,5 +1,4 @@
 //! This room's private decoders, for `tests/fuzz` alone. Each function says whether it understood the bytes.
-#![allow(clippy::missing_panics_doc, reason = "to panic where a promise is broken is what these are for")]
 
 use hanse_base::id::ClusterId;
 use hanse_store::key::{Key, Scope};
@@ -12,7 +11,7 @@ use hanse_api_kinds::conversion;
 use hanse_api_verbs::{delete_options, list};
 
 /// A body in YAML: what is read is written and read as the same.
-pub fn yaml(body: &[u8]) -> bool {
+pub(crate) fn yaml(body: &[u8]) -> bool {
     let Ok(read) = yaml::to_json(body) else { return false };
     let written = yaml::from_json(read.value.to_string().as_bytes()).expect("what was read is JSON");
     let again = yaml::to_json(&written).expect("what was written is read");
@@ -22,7 +21,7 @@ pub fn yaml(body: &[u8]) -> bool {
 }
 
 /// A bearer token, and one whose payload is signed by the issuer itself.
-pub fn bearer_token(issuer: &Issuer, bytes: &[u8]) -> bool {
+pub(crate) fn bearer_token(issuer: &Issuer, bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let wanted = [issuer.audience().to_owned()];
     assert!(issuer.verify(&text, &wanted, NOW_MS, &|_| None).is_err(), "the issuer has not signed it");
@@ -37,7 +36,7 @@ pub fn bearer_token(issuer: &Issuer, bytes: &[u8]) -> bool {
 }
 
 /// Where a page of a list ended: what is read is written and read as the same, and lies in the list's scope.
-pub fn page_token(text: &str) -> bool {
+pub(crate) fn page_token(text: &str) -> bool {
     let scope =
         Scope { resource: "configmaps".into(), cluster: ClusterId::new("root").ok(), namespace: Some("n".into()) };
     let Ok(token) = list::Token::decode(text, &scope) else { return false };
@@ -48,7 +47,7 @@ pub fn page_token(text: &str) -> bool {
 
 /// Where a page ended.
 #[must_use]
-pub fn page_tokens() -> Vec<String> {
+pub(crate) fn page_tokens() -> Vec<String> {
     let root = ClusterId::new("root").expect("it is an id");
     let last = Key::new("configmaps", &root, "n", "a:b").expect("it is a key");
     let token = |revision, remaining| list::Token { revision, remaining, last: last.clone() }.encode();
@@ -56,7 +55,7 @@ pub fn page_tokens() -> Vec<String> {
 }
 
 /// What a webhook answers: to a question of admission, and to one of conversion.
-pub fn webhook_answer(body: &[u8]) -> bool {
+pub(crate) fn webhook_answer(body: &[u8]) -> bool {
     let mut understood = conversion::read(body, "u", 1).is_ok();
     for version in [ReviewVersion::V1, ReviewVersion::V1Beta1] {
         for mutating in [true, false] {
@@ -72,7 +71,7 @@ pub fn webhook_answer(body: &[u8]) -> bool {
 }
 
 /// The options of a deletion: a query, or a body of this media type.
-pub fn delete_options(query: &str, content_type: &[u8], body: &[u8]) -> bool {
+pub(crate) fn delete_options(query: &str, content_type: &[u8], body: &[u8]) -> bool {
     Query::parse(query)
         .is_ok_and(|query| delete_options::DeleteOptions::parse(&query, Some(content_type), body).is_ok())
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use hanse_api::server::api::{Api, ApiConfig};
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::token_file::TokenTable;
@@ -18,6 +17,7 @@ use hanse_api_http::body::Answer;
 use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_http::request_body::RequestBody;
+use hanse_api_server::api::{Api, ApiConfig};
 use hanse_api_workspace::content::root_objects;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_api::server::fairness::Shares;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_publication::follower::Follower;
+use hanse_api_server::fairness::Shares;
 use hanse_api_workspace::system_objects::SystemObjects;
 use hanse_base::random::SystemRandom;
 use hanse_store::home::Home;

@@ -26,29 +26,29 @@ impl Check {
 
     /// The check that holds whenever the process answers.
     #[must_use]
-    pub fn ping() -> Self {
+    pub(crate) fn ping() -> Self {
         Self::new("ping", || Ok(()))
     }
 
     /// Its name, the last segment of its path.
     #[must_use]
-    pub fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         self.name
     }
 }
 
 /// What the query of a probe says.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct Asked {
+pub(crate) struct Asked {
     /// `?verbose`, with or without a value.
-    pub verbose: bool,
+    pub(crate) verbose: bool,
     /// The values of all `?exclude=`.
-    pub exclude: Vec<String>,
+    pub(crate) exclude: Vec<String>,
 }
 
 /// Answers `/<probe>`: 200 `ok` (or the list, when asked for), or 500 with the list.
 #[must_use]
-pub fn all(probe: Probe, checks: &[Check], asked: &Asked) -> Answer {
+pub(crate) fn all(probe: Probe, checks: &[Check], asked: &Asked) -> Answer {
     let mut lines = String::new();
     let mut failed = false;
     for check in checks {
@@ -83,7 +83,7 @@ pub fn all(probe: Probe, checks: &[Check], asked: &Asked) -> Answer {
 
 /// Answers `/<probe>/<name>`: 200 `ok`, or 500 with the reason. `None` when there is no check of that name.
 #[must_use]
-pub fn single(checks: &[Check], name: &str) -> Option<Answer> {
+pub(crate) fn single(checks: &[Check], name: &str) -> Option<Answer> {
     let check = checks.iter().find(|check| check.name == name)?;
     Some(match (check.run)() {
         Ok(()) => text(StatusCode::OK, "ok".to_owned()),

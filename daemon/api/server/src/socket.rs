@@ -16,8 +16,8 @@ use bytes::{Buf, BytesMut};
 use futures_util::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::server::tcp::Mute;
-use crate::server::window_updates::WindowUpdates;
+use crate::tcp::Mute;
+use crate::window_updates::WindowUpdates;
 
 /// A stream whose writes are gathered. Clones are the same stream: the HTTP library holds one, [`Gathering`] the other.
 pub(crate) struct Socket<S>(Arc<Mutex<Inner<S>>>);

@@ -15,19 +15,19 @@ use hanse_store::txn::NewWorkspace;
 use http::header::CONNECTION;
 use tokio::sync::watch;
 
+use crate::access_log::{self, Answered, LineLimit, RequestInfo};
 use crate::audit::Audit;
 use crate::audit::record::{Arrival, Record, Source};
+use crate::fairness::{Class, Fairness, Shares};
+use crate::health::Check;
+use crate::host_name;
+use crate::internal;
+use crate::pages;
 use crate::route;
 use crate::route::authorization::Permit;
 use crate::route::inquiry::Inquiry;
 use crate::route::token_user;
-use crate::server::access_log::{self, Answered, LineLimit, RequestInfo};
-use crate::server::fairness::{Class, Fairness, Shares};
-use crate::server::health::Check;
-use crate::server::host_name;
-use crate::server::internal;
-use crate::server::pages;
-use crate::server::websocket::Handshake;
+use crate::websocket::Handshake;
 use hanse_api_admission::Admission;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
@@ -103,7 +103,7 @@ pub struct Api {
 }
 
 /// Writes what the daemon around the server counts. Called for each reading of `/metrics`: it must not wait.
-pub type Surroundings = Box<dyn Fn(&mut Exposition) + Send + Sync>;
+pub(crate) type Surroundings = Box<dyn Fn(&mut Exposition) + Send + Sync>;
 
 impl Api {
     /// A server; it answers as soon as it is asked.

@@ -15,3 +15,6 @@ mod socket;
 mod tcp;
 mod websocket;
 mod window_updates;
+
+pub mod audit;
+mod route;

@@ -6,8 +6,8 @@ use hanse_store::state::ROOT;
 use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 
+use crate::health::{self, Asked, Check};
 use crate::route::authorization::Place;
-use crate::server::health::{self, Asked, Check};
 use hanse_api_authn::token;
 use hanse_api_context::services::Services;
 use hanse_api_http::answer::json_page;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use futures_util::FutureExt;
-use hanse_api::audit::policy::Policy;
-use hanse_api::audit::webhook::Webhook;
-use hanse_api::audit::{Audit, Overflow};
 use hanse_api_egress::endpoint::Endpoint;
+use hanse_api_server::audit::policy::Policy;
+use hanse_api_server::audit::webhook::Webhook;
+use hanse_api_server::audit::{Audit, Overflow};
 use serde_json::{Value, json};
 
 use crate::fixture::{MAPS, Region, map, region};

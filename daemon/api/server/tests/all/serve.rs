@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use hanse_api::server::listener::{client_verifier, tls_config};
 use hanse_api_http::limits::ConnectionLimits;
+use hanse_api_server::listener::{client_verifier, tls_config};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::{ClientConfig, HandshakeKind, RootCertStore, SupportedProtocolVersion};

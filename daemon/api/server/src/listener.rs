@@ -21,10 +21,10 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::server::activity::Activity;
-use crate::server::api::{Api, Reserved};
-use crate::server::socket::Socket;
-use crate::server::tcp::Tcp;
+use crate::activity::Activity;
+use crate::api::{Api, Reserved};
+use crate::socket::Socket;
+use crate::tcp::Tcp;
 use hanse_api_authn::certificate::KeyPossession;
 use hanse_api_http::limits::{
     ACCEPT_PAUSE, CLOSING_PATIENCE, ConnectionLimits, HANDSHAKE_PATIENCE, HEADER_BYTES_MAX, HEADER_PATIENCE,
