@@ -22,7 +22,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("openraft-rt", &[]),
     ("hanse-raft", &["hanse-base", "hanse-metrics", "openraft-rt"]),
     ("hanse-sync", &["hanse-base"]),
-    ("hanse-controllers", &["hanse-base", "hanse-store", "hanse-schema"]),
+    ("hanse-runner", &["hanse-base", "hanse-metrics", "hanse-store"]),
+    ("hanse-controllers", &["hanse-runner", "hanse-base", "hanse-store", "hanse-schema"]),
     (
         "hansed",
         &[
@@ -33,6 +34,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hanse-schema",
             API,
             "hanse-controllers",
+            "hanse-runner",
             "hanse-raft",
             "hanse-sync",
             "hanse-tree",
@@ -81,8 +83,16 @@ const API_LAYERS: &[&str] = &[
     "hanse-api-http",
     "hanse-api-egress",
 ];
-const API_GROUND: &[&str] =
-    &["hanse-base", "hanse-metrics", "hanse-store", "hanse-schema", "hanse-cel", "hanse-trust", "hanse-tunnel"];
+const API_GROUND: &[&str] = &[
+    "hanse-base",
+    "hanse-metrics",
+    "hanse-store",
+    "hanse-schema",
+    "hanse-runner",
+    "hanse-cel",
+    "hanse-trust",
+    "hanse-tunnel",
+];
 /// The floors of a large room, from the top: folders, and files that stand beside them. Each uses only those below it.
 const FLOORS: &[(&str, &[&str])] = &[
     (

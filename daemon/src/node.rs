@@ -12,10 +12,13 @@ use hanse_api_server::api::{Api, ApiConfig};
 use hanse_api_server::health::Check;
 use hanse_base::clock::Clock;
 use hanse_base::random::Random;
+use hanse_controllers::run::Controllers;
 use hanse_controllers::settings::Settings;
 use hanse_controllers::tally::Tally;
 use hanse_raft::group::Group;
 use hanse_raft::status::DiskCondition;
+use hanse_runner::metrics::RunnerMetrics;
+use hanse_runner::runner::Runner;
 use hanse_store::home::Home;
 use hanse_sync::mesh::Incoming;
 use hanse_sync::transport::Transport;
@@ -44,7 +47,7 @@ use crate::peers::tree_exchange::{Contacts, Follower, Source};
 use crate::process::disk_space::Space;
 use crate::process::tasks::SpawnBoxed;
 use crate::replica::bootstrap::Bootstrap;
-use crate::replica::leadership::{Leadership, watch_leadership, while_leading};
+use crate::replica::leadership::watch_leadership;
 
 /// What a node is built on.
 pub(crate) struct Ground {
@@ -91,6 +94,7 @@ pub(crate) struct Node {
     admitted: Admitted,
     root_ca: Option<Arc<str>>,
     tally: Arc<Tally>,
+    runner_metrics: Arc<RunnerMetrics>,
 }
 
 /// The tasks of a running node.
@@ -130,6 +134,7 @@ impl Node {
         let egress = Arc::new(HttpsEgress::new(config.egress.clone()));
         let sources = Sources::new(&views, Arc::clone(&egress), clock.wall_ms());
         let tally = Arc::clone(&sources.tally);
+        let runner_metrics = Arc::clone(&sources.runner);
         let overview = Arc::new(Overview::new(Arc::clone(&config), views, Arc::clone(&clock), Arc::clone(&random)));
         let federation: Arc<dyn Federation> = Arc::new(FederationImpl::new(
             config.region.clone(),
@@ -166,6 +171,7 @@ impl Node {
             admitted,
             root_ca,
             tally,
+            runner_metrics,
         }
     }
 
@@ -188,27 +194,7 @@ impl Node {
         };
         peers.spawn_boxed(Arc::new(server).run(incoming, stops.peers.clone()));
         peers.spawn_boxed(watch_leadership(self.group.clone(), config.daemon, leads, stops.peers.clone()));
-        let bootstrap = Bootstrap {
-            issuer: self.api.authenticator().issuer().cloned(),
-            config: Arc::clone(&config),
-            home: Arc::clone(&home),
-            root_ca: self.root_ca.as_deref().unwrap_or_default().to_owned(),
-            clock: Arc::clone(&self.clock),
-            random: Arc::clone(&self.random),
-        };
-        work.spawn_boxed(bootstrap.run(led.clone(), stops.work.clone()));
-        let settings = Settings {
-            root_ca: self.root_ca.clone(),
-            service_accounts: true,
-            default_roles: Some(hanse_api_authz::defaults::objects),
-            signer: signer::of(self.api.authenticator()),
-            tally: Arc::clone(&self.tally),
-        };
-        let leadership = Arc::new(Leadership(led.clone()));
-        let mut stop = stops.work.clone();
-        let shutdown = async move { drop(stop.wait_for(|stop| *stop).await) };
-        let clock = Arc::clone(&self.clock);
-        work.spawn_boxed(hanse_controllers::run::run(Arc::clone(&home), clock, leadership, settings, shutdown));
+        self.start_reconcilers(&mut work, &led, &stops.work);
         let reconciler = Reconciler { config: Arc::clone(&config), group: self.group.clone(), home: Arc::clone(&home) };
         work.spawn_boxed(reconciler.run(led.clone(), stops.work.clone()));
         let raiser = FormatRaiser {
@@ -218,18 +204,6 @@ impl Node {
             clock: Arc::clone(&self.clock),
         };
         work.spawn_boxed(raiser.run(led.clone(), stops.work.clone()));
-        let publications = Publications {
-            federation: Arc::clone(&self.federation),
-            directories: self.forwarding.directories().clone(),
-            clock: Arc::clone(&self.clock),
-            limits: config.workspaces,
-        };
-        work.spawn_boxed(publications.clone().watch(Arc::clone(self.api.lags()), stops.work.clone()));
-        work.spawn_boxed(while_leading(led.clone(), stops.work.clone(), move || publications.clone().follow()));
-        let api = Arc::clone(&self.api);
-        work.spawn_boxed(while_leading(led.clone(), stops.work.clone(), move || api.export_reconciler().run()));
-        let api = Arc::clone(&self.api);
-        work.spawn_boxed(while_leading(led.clone(), stops.work.clone(), move || api.mount_reconciler().run()));
         let follower = Follower {
             home,
             forwarding: self.forwarding.clone(),
@@ -241,6 +215,53 @@ impl Node {
         };
         work.spawn_boxed(follower.run(led, stops.work.clone()));
         Tasks { work, peers }
+    }
+
+    /// Starts the leader's work on objects. Each reconciler has a task of its own, so a long step delays no other.
+    fn start_reconcilers(
+        &self,
+        work: &mut JoinSet<()>,
+        leadership: &watch::Receiver<bool>,
+        stop: &watch::Receiver<bool>,
+    ) {
+        let runner = Runner {
+            hub: Arc::clone(self.home.hub()),
+            leadership: leadership.clone(),
+            stop: stop.clone(),
+            metrics: Arc::clone(&self.runner_metrics),
+        };
+        let bootstrap = Arc::new(Bootstrap {
+            issuer: self.api.authenticator().issuer().cloned(),
+            config: Arc::clone(&self.config),
+            home: Arc::clone(&self.home),
+            root_ca: self.root_ca.as_deref().unwrap_or_default().to_owned(),
+            clock: Arc::clone(&self.clock),
+            random: Arc::clone(&self.random),
+        });
+        work.spawn_boxed(runner.clone().run(move || bootstrap.reconciler()));
+        let settings = Settings {
+            root_ca: self.root_ca.clone(),
+            service_accounts: true,
+            default_roles: Some(hanse_api_authz::defaults::objects),
+            signer: signer::of(self.api.authenticator()),
+            tally: Arc::clone(&self.tally),
+        };
+        let (home, clock) = (Arc::clone(&self.home), Arc::clone(&self.clock));
+        work.spawn_boxed(
+            runner.clone().run(move || Controllers::new(Arc::clone(&home), Arc::clone(&clock), settings.clone())),
+        );
+        let api = Arc::clone(&self.api);
+        work.spawn_boxed(runner.clone().run(move || api.export_reconciler()));
+        let api = Arc::clone(&self.api);
+        work.spawn_boxed(runner.clone().run(move || api.mount_reconciler()));
+        let publications = Publications {
+            federation: Arc::clone(&self.federation),
+            directories: self.forwarding.directories().clone(),
+            clock: Arc::clone(&self.clock),
+            limits: self.config.workspaces,
+        };
+        work.spawn_boxed(publications.clone().watch(Arc::clone(self.api.lags()), stop.clone()));
+        work.spawn_boxed(publications.follow(runner));
     }
 }
 

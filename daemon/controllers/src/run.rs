@@ -1,150 +1,95 @@
-//! The one task of a group: waits until this daemon leads, then submits what the desk decides, until it leads no more.
+//! Connects the work queue to the runner: submits the transactions that the queue plans, and reports their outcomes.
 
-use std::future::{Future, poll_fn};
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
-use futures_util::future::{join_all, select};
+use futures_util::future::join_all;
 use hanse_base::clock::Clock;
 use hanse_base::net::BoxFuture;
+use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
+use hanse_runner::wake::{Changes, Wake};
 use hanse_store::home::{Home, HomeError};
 
-use crate::desk::{Answer, Desk};
+use crate::desk::{Answer, Desk, Work};
 use crate::settings::Settings;
 use crate::tally::Tally;
 use crate::task::Now;
 
-/// What the controllers ask of the daemon around them.
-pub trait Duty: Send + Sync + 'static {
-    /// Whether this daemon leads the group.
-    fn leads(&self) -> bool;
-    /// Waits until [`Duty::leads`] is another answer than the given one; at once when it is already.
-    fn turned(&self, leads: bool) -> BoxFuture<'_, ()>;
-    /// Waits. In a simulation, in its time.
-    fn sleep(&self, duration: Duration) -> BoxFuture<'_, ()>;
-}
-
-/// Runs the controllers of one group, until `shutdown` is over. Can be dropped at any moment: what is half done is taken
-/// up by the next one who runs them, here or on another daemon.
-pub async fn run(
+/// The built-in controllers of one group, for one term.
+pub struct Controllers {
     home: Arc<dyn Home>,
     clock: Arc<dyn Clock>,
-    duty: Arc<dyn Duty>,
-    settings: Settings,
-    shutdown: impl Future<Output = ()>,
-) {
-    let terms = async {
-        loop {
-            duty.turned(false).await;
-            tracing::info!(group = %home.group(), "controllers begin");
-            select(pin!(lead(&*home, &*clock, &*duty, &settings)), duty.turned(true)).await;
-            settings.tally.wait(0);
-            tracing::info!(group = %home.group(), "controllers end: this daemon does not lead any more");
-        }
-    };
-    select(pin!(terms), pin!(shutdown)).await;
+    desk: Desk,
+    tally: Arc<Tally>,
+    /// False in a new term and after a failure: the local replica may lack transactions that have committed.
+    is_current: bool,
 }
 
-/// One term as leader. Never returns. What the desk remembers belongs to the term: another leader may have acted since.
-async fn lead(home: &dyn Home, clock: &dyn Clock, duty: &dyn Duty, settings: &Settings) {
-    let mut desk = Desk::new(settings.clone());
-    let tally = &*settings.tally;
-    let mut pause = PAUSE_MIN;
-    loop {
-        // The replica of a new leader may be behind what the last one did: the first look is a linearizable one.
-        let failure = match home.read().await {
-            Ok(_) => {
-                let (failure, acted) = act((home, clock, duty), &mut desk, tally).await;
-                if acted {
-                    pause = PAUSE_MIN;
+impl Controllers {
+    /// Creates controllers with an empty work queue.
+    #[must_use]
+    pub fn new(home: Arc<dyn Home>, clock: Arc<dyn Clock>, settings: Settings) -> Self {
+        let tally = Arc::clone(&settings.tally);
+        Self { home, clock, desk: Desk::new(settings), tally, is_current: false }
+    }
+
+    async fn step(&mut self) -> Result<Wake, ReconcileError> {
+        let state = if self.is_current { self.home.view() } else { self.home.read().await? };
+        self.is_current = true;
+        let now = Now { wall_ms: self.clock.wall_ms(), monotonic: self.clock.monotonic() };
+        self.desk.observe(&state, now);
+        let work = self.desk.plan(&state, now);
+        self.tally.wait(self.desk.waiting());
+        if work.is_empty() {
+            let timeout = self.desk.due().map(|due| due.saturating_sub(now.monotonic));
+            return Ok(Wake { timeout, changes: Some(Changes::Any(state.revision())), ..Wake::default() });
+        }
+        self.submit(work, now).await.inspect_err(|_| self.is_current = false)?;
+        Ok(Wake::after(Duration::ZERO))
+    }
+
+    /// Submits all transactions at once, so that they share one write of the log.
+    async fn submit(&mut self, work: Vec<Work>, now: Now) -> Result<(), HomeError> {
+        let (items, txns): (Vec<_>, Vec<_>) = work.into_iter().map(|work| (work.item, work.txn)).unzip();
+        let outcomes = join_all(txns.into_iter().map(|txn| self.home.submit(txn))).await;
+        let mut result = Ok(());
+        for (item, outcome) in items.into_iter().zip(outcomes) {
+            self.tally.answered(outcome.is_ok());
+            let submitted = match outcome {
+                Ok(outcome) => Answer::Outcome(outcome),
+                Err(HomeError::TooLarge { .. }) => Answer::TooLarge,
+                Err(error) => {
+                    result = Err(error);
+                    Answer::None
                 }
-                failure
-            }
-            Err(error) => error,
-        };
-        tracing::warn!(group = %home.group(), error = %failure, "controllers wait for their group");
-        duty.sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+            };
+            self.desk.answered(item, &submitted, now);
+        }
+        result
     }
 }
 
-/// Submits and waits, until the group gives no answer. Whether anything was answered before.
-async fn act(
-    (home, clock, duty): (&dyn Home, &dyn Clock, &dyn Duty),
-    desk: &mut Desk,
-    tally: &Tally,
-) -> (HomeError, bool) {
-    let mut acted = false;
-    loop {
-        let view = home.view();
-        let now = Now { wall_ms: clock.wall_ms(), monotonic: clock.monotonic() };
-        desk.observe(&view, now);
-        let work = desk.plan(&view, now);
-        tally.wait(desk.waiting());
-        if !work.is_empty() {
-            // At once, so that the group makes them durable together.
-            let (items, txns): (Vec<_>, Vec<_>) = work.into_iter().map(|work| (work.item, work.txn)).unzip();
-            let outcomes = join_all(txns.into_iter().map(|txn| home.submit(txn))).await;
-            let mut failure = None;
-            for (item, outcome) in items.into_iter().zip(outcomes) {
-                tally.answered(outcome.is_ok());
-                let answer = match outcome {
-                    Ok(outcome) => {
-                        acted = true;
-                        Answer::Outcome(outcome)
-                    }
-                    Err(HomeError::TooLarge { .. }) => Answer::TooLarge,
-                    Err(error) => {
-                        failure = Some(error);
-                        Answer::None
-                    }
-                };
-                desk.answered(item, &answer, now);
-            }
-            if let Some(failure) = failure {
-                return (failure, acted);
-            }
-            continue;
-        }
-        match desk.due() {
-            Some(due) if due <= now.monotonic => give_way().await,
-            Some(due) => {
-                let changed = home.hub().reached(view.revision().next());
-                select(pin!(changed), duty.sleep(due - now.monotonic)).await;
-            }
-            None => home.hub().reached(view.revision().next()).await,
-        }
+impl Reconciler for Controllers {
+    const NAME: ReconcilerName = ReconcilerName::Controllers;
+
+    fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
+        Box::pin(self.step())
     }
 }
 
-/// Lets others run once.
-async fn give_way() {
-    let mut gave = false;
-    poll_fn(|context| {
-        if std::mem::replace(&mut gave, true) {
-            return Poll::Ready(());
-        }
-        context.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
+impl Drop for Controllers {
+    fn drop(&mut self) {
+        self.tally.wait(0);
+    }
 }
-
-/// After a group that gives no answer: the first wait, and the longest.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
-/// As above.
-const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::time::Duration;
 
     use hanse_base::clock::SystemClock;
     use hanse_base::id::{ClusterId, GroupId, RegionName};
-    use hanse_base::net::BoxFuture;
+    use hanse_runner::runner::Runner;
     use hanse_store::home::Home;
     use hanse_store::key::Key;
     use hanse_store::memory::MemoryHome;
@@ -152,31 +97,9 @@ mod tests {
     use serde_json::json;
     use tokio::sync::watch;
 
-    use super::{Duty, run};
+    use super::Controllers;
     use crate::object::{begin_deletion, draft};
     use crate::settings::Settings;
-
-    /// Leads when it is told to. Time stands still.
-    struct Told(watch::Receiver<bool>);
-
-    impl Duty for Told {
-        fn leads(&self) -> bool {
-            *self.0.borrow()
-        }
-
-        fn turned(&self, leads: bool) -> BoxFuture<'_, ()> {
-            let mut told = self.0.clone();
-            Box::pin(async move {
-                if told.wait_for(|now| *now != leads).await.is_err() {
-                    std::future::pending::<()>().await;
-                }
-            })
-        }
-
-        fn sleep(&self, _: Duration) -> BoxFuture<'_, ()> {
-            Box::pin(std::future::pending())
-        }
-    }
 
     fn namespace(name: &str, deleting: bool) -> Operation {
         let mut value =
@@ -205,23 +128,18 @@ mod tests {
         let home = MemoryHome::new(group.clone());
         let region = Region { name: RegionName::new("eu").unwrap(), url: "https://x".into(), founder: group };
         applied(&home, vec![Operation::Describe(region), Operation::FoundRoot(Vec::new())]).await;
-        let (tell, told) = watch::channel(false);
-        let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-        let running = run(
-            Arc::clone(&home) as Arc<dyn Home>,
-            Arc::new(SystemClock::default()),
-            Arc::new(Told(told)),
-            Settings::default(),
-            async {
-                stopped.await.ok();
-            },
-        );
+        let (leads, leadership) = watch::channel(false);
+        let (stop, stopped) = watch::channel(false);
+        let runner = Runner { hub: Arc::clone(home.hub()), leadership, stop: stopped, metrics: Arc::default() };
+        let running = runner.run(|| {
+            Controllers::new(Arc::<MemoryHome>::clone(&home), Arc::new(SystemClock::default()), Settings::default())
+        });
         let story = async {
             let count = || home.view().ending_namespaces().count();
             applied(&home, vec![namespace("a", true)]).await;
             others_run().await;
             assert_eq!(count(), 1, "a follower leaves it to the leader");
-            tell.send(true).unwrap();
+            leads.send(true).unwrap();
             while count() > 0 {
                 tokio::task::yield_now().await;
             }
@@ -231,12 +149,12 @@ mod tests {
             while count() > 0 {
                 tokio::task::yield_now().await;
             }
-            tell.send(false).unwrap();
+            leads.send(false).unwrap();
             others_run().await;
             applied(&home, vec![namespace("c", true)]).await;
             others_run().await;
             assert_eq!(count(), 1, "whoever leads no more leaves it");
-            stop.send(()).unwrap();
+            stop.send(true).unwrap();
         };
         tokio::join!(running, story);
     }

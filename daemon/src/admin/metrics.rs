@@ -13,6 +13,7 @@ use hanse_controllers::tally::Tally;
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;
 use hanse_raft::group::Group;
+use hanse_runner::metrics::RunnerMetrics;
 use hanse_store::home::Home;
 use hanse_sync::mesh::LinkState;
 
@@ -35,6 +36,7 @@ pub(crate) struct Sources {
     pub(crate) contacts: Contacts,
     pub(crate) egress: Arc<HttpsEgress>,
     pub(crate) tally: Arc<Tally>,
+    pub(crate) runner: Arc<RunnerMetrics>,
     pub(crate) space: Space,
     agreement: Arc<Agreement>,
     renewal: RenewalState,
@@ -55,6 +57,7 @@ impl Sources {
             contacts: views.contacts.clone(),
             egress,
             tally: Arc::default(),
+            runner: Arc::default(),
             space: views.space.clone(),
             agreement: Arc::clone(&views.agreement),
             renewal: views.renewal.clone(),
@@ -83,6 +86,7 @@ impl Sources {
         out.sample(&CONTROLLERS_WAITING, &[], self.tally.waiting());
         out.sample(&CONTROLLERS_ANSWERED, &["done"], self.tally.done());
         out.sample(&CONTROLLERS_ANSWERED, &["failed"], self.tally.failed());
+        self.runner.write(out);
         self.egress.write_metrics(out);
         self.write_process(out);
     }
@@ -326,6 +330,7 @@ fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
         ("Webhooks", hanse_api_egress::metrics::METRICS.to_vec()),
         ("The audit log", hanse_api_server::audit::queue::METRICS.to_vec()),
         ("The group", hanse_raft::measure::METRICS.to_vec()),
+        ("Background work", hanse_runner::metrics::METRICS.to_vec()),
         ("State, links, tree, controllers, process", METRICS.to_vec()),
     ]
 }

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_publication::copy;
-use hanse_api_publication::follower::Follower;
+use hanse_api_publication::follower::{CopyRemoval, Follower};
 use hanse_api_publication::lag::Lags;
 use hanse_base::clock::Clock;
 use hanse_base::id::GroupId;
+use hanse_runner::runner::Runner;
 use tokio::sync::watch;
 
 use crate::config::region_of;
@@ -46,8 +47,12 @@ impl Publications {
         self.federation.regions().into_iter().filter(|region| !region.local).map(|region| region.group).collect()
     }
 
-    /// Keeps the copies, until it is dropped. The leader runs it.
-    pub(crate) async fn follow(self) {
+    /// Mirrors each other region while this daemon leads, and deletes the copies of removed regions.
+    pub(crate) async fn follow(self, runner: Runner) {
+        runner.while_leading(|| self.follow_for_term(&runner)).await;
+    }
+
+    async fn follow_for_term(&self, runner: &Runner) {
         let follower = |group| Follower::new(Arc::clone(&self.federation), Arc::clone(&self.clock), group, self.limits);
         let mut changes = self.directories.changes();
         loop {
@@ -59,13 +64,10 @@ impl Publications {
                 .filter(|group| state.membership().removed_regions().contains(&region_of(group)))
                 .collect();
             drop(state);
-            for group in gone {
-                if let Err(error) = follower(group).forget().await {
-                    tracing::debug!(%error, "the copy of a removed region stays until the next term");
-                }
-            }
+            let removals = join_all(gone.into_iter().map(|group| runner.drive(CopyRemoval(follower(group)))));
+            let mirrors = join_all(others.into_iter().map(|group| runner.drive(follower(group))));
             let following = async {
-                join_all(others.into_iter().map(|group| follower(group).run())).await;
+                join(removals, mirrors).await;
                 std::future::pending::<()>().await;
             };
             tokio::select! {

@@ -4,23 +4,22 @@
 //! term it keeps the system's own objects.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use hanse_api_authn::token::Issuer;
 use hanse_api_workspace::content::root_objects;
 use hanse_api_workspace::system_objects::SystemObjects;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, RegionName};
+use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
-use hanse_store::home::{Home, HomeError};
+use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
+use hanse_runner::wake::Wake;
+use hanse_store::home::Home;
 use hanse_store::roster::{self, MemberRole, MembershipChange};
 use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{Operation, Outcome, Region, Txn};
-use tokio::sync::watch;
-use tokio::time::sleep;
 
 use crate::config::{Config, Member, group_of};
-use crate::replica::leadership::while_leading;
 
 /// Tells the group what it is.
 pub(crate) struct Bootstrap {
@@ -38,51 +37,54 @@ pub(crate) struct Bootstrap {
     pub(crate) random: Arc<dyn Random>,
 }
 
-impl Bootstrap {
-    /// Looks after the group while this daemon leads, until `stop` changes.
-    pub(crate) async fn run(self, leads: watch::Receiver<bool>, stop: watch::Receiver<bool>) {
-        let term = || async {
-            self.establish().await;
-            SystemObjects::new(
-                Arc::clone(&self.home),
-                Arc::clone(&self.clock),
-                Arc::clone(&self.random),
-                self.config.fairness.objects(),
-                self.issuer.as_ref(),
-            )
-            .run()
-            .await;
-        };
-        while_leading(leads, stop, term).await;
-    }
+/// Bootstraps the group if necessary, and then keeps its system objects for the rest of the term.
+pub(crate) struct BootstrapReconciler {
+    bootstrap: Arc<Bootstrap>,
+    is_established: bool,
+    objects: SystemObjects,
+}
 
-    async fn establish(&self) {
-        loop {
-            match self.attempt().await {
-                Ok(true) => return,
-                Ok(false) => {}
-                Err(error) => tracing::debug!(%error, "the group cannot be told what it is yet"),
+impl Reconciler for BootstrapReconciler {
+    const NAME: ReconcilerName = ReconcilerName::SystemObjects;
+
+    fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
+        Box::pin(async {
+            if !self.is_established {
+                self.bootstrap.establish().await?;
+                self.is_established = true;
             }
-            sleep(PAUSE).await;
-        }
+            self.objects.reconcile().await
+        })
+    }
+}
+
+impl Bootstrap {
+    /// Creates the reconciler for one term.
+    pub(crate) fn reconciler(self: &Arc<Self>) -> BootstrapReconciler {
+        let objects = SystemObjects::new(
+            Arc::clone(&self.home),
+            Arc::clone(&self.clock),
+            Arc::clone(&self.random),
+            self.config.fairness.objects(),
+            self.issuer.as_ref(),
+        );
+        BootstrapReconciler { bootstrap: Arc::clone(self), is_established: false, objects }
     }
 
-    /// Whether everything is as the configuration says.
-    async fn attempt(&self) -> Result<bool, HomeError> {
-        let view = self.home.read().await?;
-        let operations = self.missing(&view);
+    /// Commits the parts of the configuration that the state lacks.
+    async fn establish(&self) -> Result<(), ReconcileError> {
+        let operations = self.missing(&*self.home.read().await?);
         if operations.is_empty() {
-            return Ok(true);
+            return Ok(());
         }
         let txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations };
         match self.home.submit(txn).await? {
             Outcome::Done { .. } => {
                 tracing::info!(region = %self.config.region, "the group was told what it is");
-                Ok(true)
+                Ok(())
             }
             Outcome::Refused(refusal) => {
-                tracing::error!(%refusal, "the group refuses to be told what it is");
-                Ok(false)
+                Err(ReconcileError::Failed(format!("the group refuses its configuration: {refusal}")))
             }
         }
     }
@@ -130,6 +132,3 @@ pub(crate) fn founders<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<ros
     };
     members.map(founder).collect()
 }
-
-/// Between two attempts.
-const PAUSE: Duration = Duration::from_millis(200);

@@ -8,8 +8,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join_all, select_all};
+use futures_util::future::join_all;
 use hanse_base::id::{ClusterId, Revision};
+use hanse_base::net::BoxFuture;
+use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
+use hanse_runner::wake::{self, Wake};
 use hanse_schema::export::{BINDINGS, BOUND_DEFINITIONS, provider_of};
 use hanse_schema::metadata;
 use hanse_store::history::{Event, EventKind};
@@ -36,14 +39,14 @@ use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
 /// At least between two steps, so that a burst of events takes few. After a longer step the pause is as long, so that requests keep a core.
 const PAUSE: Duration = Duration::from_millis(20);
-/// After a failure, and at least between two looks at a schema that is held back.
+/// The longest pause, and the least time between two checks of a schema that is held back.
 const RETRY: Duration = Duration::from_secs(1);
 /// Logical clusters of one step. Their transactions share entries of the log.
 const CLUSTERS_AT_ONCE: usize = 128;
 const KINDS: [&str; 4] = [BINDINGS, EXPORTS, SLICES, PARTITION_SETS];
 
 /// The reconciler of one term.
-pub struct Reconciler {
+pub struct ExportReconciler {
     services: Arc<Services>,
     /// Events up to here are noted; `None` before the first look.
     seen: Option<Revision>,
@@ -63,27 +66,19 @@ pub struct Reconciler {
     waiting: BTreeSet<ClusterId>,
 }
 
-impl Reconciler {
+impl ExportReconciler {
     pub fn new(services: Arc<Services>) -> Self {
-        let (seen, regions, providers, held_back, exports, unoffered, due, last, waiting) = Default::default();
-        Self { services, seen, regions, providers, held_back, exports, unoffered, due, last, waiting }
-    }
-
-    /// Runs until it is dropped. It has no timer while nothing changes.
-    pub async fn run(mut self) {
-        loop {
-            let begun = Instant::now();
-            let (stepped, took) = (self.step().await, begun.elapsed());
-            match stepped {
-                Ok(true) => self.rest().await,
-                Ok(false) => {}
-                Err(failure) => {
-                    tracing::debug!(why = failure.message(), "exports and bindings are not up to date");
-                    self.seen = None;
-                    tokio::time::sleep(RETRY).await;
-                }
-            }
-            tokio::time::sleep(took.clamp(PAUSE, RETRY)).await;
+        Self {
+            services,
+            seen: None,
+            regions: Vec::new(),
+            providers: BTreeSet::new(),
+            held_back: BTreeMap::new(),
+            exports: BTreeSet::new(),
+            unoffered: (BTreeSet::new(), false),
+            due: BTreeMap::new(),
+            last: None,
+            waiting: BTreeSet::new(),
         }
     }
 
@@ -137,21 +132,16 @@ impl Reconciler {
         Ok(self.due.is_empty() && self.providers.is_empty())
     }
 
-    /// Waits for an event. A group without exports and bindings wakes for these kinds only.
-    async fn rest(&mut self) {
-        let (home, seen) = (self.services.federation.local(), self.seen.unwrap_or_default());
-        let scopes = [&KINDS[..], &[&copy::stored_as(EXPORTS)]]
-            .concat()
-            .into_iter()
-            .map(|resource| scope(resource, None))
-            .collect::<Vec<_>>();
-        if scopes.iter().all(|scope| home.view().count(scope) == 0) {
-            let mut subscriptions: Vec<_> = scopes.into_iter().map(|scope| home.hub().subscribe(scope, seen)).collect();
-            drop(select_all(subscriptions.iter_mut().map(|subscription| Box::pin(subscription.next()))).await);
-        } else if let Some(at) = self.held_back.values().min() {
-            tokio::time::timeout_at(*at, home.hub().reached(seen.next())).await.unwrap_or_default();
+    /// A group without exports and bindings wakes for these kinds only. Otherwise any object may need a claim label.
+    fn changes(&self) -> wake::Changes {
+        let state = self.services.federation.local().view();
+        let seen = self.seen.unwrap_or_default();
+        let copies = copy::stored_as(EXPORTS);
+        let scopes: Vec<_> = KINDS.into_iter().chain([&*copies]).map(|resource| scope(resource, None)).collect();
+        if scopes.iter().all(|scope| state.count(scope) == 0) {
+            wake::Changes::In(scopes, seen)
         } else {
-            home.hub().reached(seen.next()).await;
+            wake::Changes::Any(seen)
         }
     }
 
@@ -286,6 +276,27 @@ impl Reconciler {
             self.waiting.insert(cluster.clone());
         }
         Some(changes.txn).filter(|txn| !txn.operations.is_empty())
+    }
+}
+
+impl Reconciler for ExportReconciler {
+    const NAME: ReconcilerName = ReconcilerName::Exports;
+
+    fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
+        Box::pin(async {
+            let start = Instant::now();
+            let is_done = self.step().await.map_err(|failure| {
+                // The failed step may have taken work from the sets, so the next one scans everything.
+                self.seen = None;
+                ReconcileError::Failed(failure.message())
+            })?;
+            let pause = start.elapsed().clamp(PAUSE, RETRY);
+            if !is_done {
+                return Ok(Wake::after(pause));
+            }
+            let timeout = self.held_back.values().min().map(|at| at.saturating_duration_since(Instant::now()));
+            Ok(Wake { pause, timeout, changes: Some(self.changes()), signal: None })
+        })
     }
 }
 

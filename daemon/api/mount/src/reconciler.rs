@@ -8,6 +8,9 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use hanse_base::clock::Clock;
 use hanse_base::id::ClusterId;
+use hanse_base::net::BoxFuture;
+use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
+use hanse_runner::wake::{Changes, Wake};
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::state::State;
@@ -23,66 +26,108 @@ use hanse_api_http::federation::Federation;
 use hanse_api_kinds::stored_object::{draft, parsed, set_label};
 use hanse_api_publication::excerpt::{MOUNTS, scope};
 
+/// The least time between two steps, and the polling interval for agents that are not connected to this daemon.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// `lastContact` of a connected agent is written this often.
 const CONTACT_INTERVAL_MS: u64 = 60_000;
 const AT_ONCE_MAX: usize = 64;
 const CONDITION: &str = "WorkspaceMountReady";
 
-/// The writer of the status of mounts.
-pub struct Reconciler {
-    pub tunnels: Arc<Tunnels>,
-    pub federation: Arc<dyn Federation>,
-    pub clock: Arc<dyn Clock>,
+/// Writes the status of mounts.
+///
+/// Commits and the tunnels of this daemon wake it. Other daemons do not announce their tunnels, so it polls them while
+/// an agent is not connected here.
+pub struct MountReconciler {
+    tunnels: Arc<Tunnels>,
+    federation: Arc<dyn Federation>,
+    clock: Arc<dyn Clock>,
+    /// The mounts that were not ready in the last step.
+    failing: BTreeSet<Key>,
 }
 
-impl Reconciler {
-    /// Runs until it is dropped. A group without mounts has no timer.
-    pub async fn run(self) {
-        let (home, mut failing) = (self.federation.local(), BTreeSet::new());
-        loop {
-            let (state, all) = (home.view(), scope(MOUNTS, None));
-            let (is_empty, seen) = (state.list(&all, None).next().is_none(), state.revision());
-            let txns = self.round(&state, &mut failing).await;
-            drop(state);
-            // What is refused is decided again in the next round.
-            stream::iter(txns).for_each_concurrent(AT_ONCE_MAX, |txn| async { drop(home.submit(txn).await) }).await;
-            if is_empty {
-                drop(home.hub().subscribe(all, seen).next().await);
-            }
-            tokio::time::sleep(INTERVAL).await;
-        }
+/// The result of comparing every mount with its agent.
+#[derive(Default)]
+struct Plan {
+    txns: Vec<Txn>,
+    /// The next step must follow without an event.
+    polls: bool,
+}
+
+impl MountReconciler {
+    /// Creates the reconciler for one term.
+    #[must_use]
+    pub fn new(tunnels: Arc<Tunnels>, federation: Arc<dyn Federation>, clock: Arc<dyn Clock>) -> Self {
+        Self { tunnels, federation, clock, failing: BTreeSet::new() }
     }
 
-    /// A mount must fail in two rounds before it says so: an agent that connects again at once changes nothing.
-    async fn round(&self, state: &State, failing: &mut BTreeSet<Key>) -> Vec<Txn> {
+    async fn step(&mut self) -> Result<Wake, ReconcileError> {
+        let home = Arc::clone(self.federation.local());
+        let state = home.view();
+        let seen = state.revision();
+        let mounts = scope(MOUNTS, None);
+        if state.count(&mounts) == 0 {
+            self.failing.clear();
+            return Ok(Wake { pause: INTERVAL, changes: Some(Changes::In(vec![mounts], seen)), ..Wake::default() });
+        }
+        let tunnel_changed = self.tunnels.changed();
+        let Plan { txns, polls } = self.plan(&state).await;
+        drop(state);
+        // A refusal needs no retry: the commit that broke the precondition wakes the next step.
+        let outcomes: Vec<_> =
+            stream::iter(txns).map(|txn| home.submit(txn)).buffer_unordered(AT_ONCE_MAX).collect().await;
+        outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))?;
+        // Half the interval, so that `lastContact` is never older than one and a half.
+        let timeout = if polls { INTERVAL } else { Duration::from_millis(CONTACT_INTERVAL_MS / 2) };
+        Ok(Wake {
+            pause: INTERVAL,
+            timeout: Some(timeout),
+            changes: Some(Changes::Any(seen)),
+            signal: Some(tunnel_changed),
+        })
+    }
+
+    /// A mount must fail in two steps before its status changes, so an agent that reconnects at once causes no write.
+    async fn plan(&mut self, state: &State) -> Plan {
         let mut by_agent = BTreeMap::<_, Vec<_>>::new();
         for (key, stored) in state.list(&scope(MOUNTS, None), None) {
             let Ok(mount) = parsed(&stored.bytes()) else { continue };
             let agent = (key.cluster(), text(&mount["spec"]["agent"]).to_owned());
             by_agent.entry(agent).or_default().push((key.clone(), stored.revision(), mount));
         }
-        let asked = stream::iter(by_agent).map(|((cluster, name), mounts)| async move {
-            let Some(agent) = Agent::get(state, &cluster, &name) else { return (Presence::default(), mounts) };
-            (Presence::of(&self.tunnels, &*self.federation, &agent).await, mounts)
+        let failed = std::mem::take(&mut self.failing);
+        let (tunnels, federation) = (&*self.tunnels, &*self.federation);
+        let presences = stream::iter(by_agent).map(|((cluster, name), mounts)| async move {
+            let Some(agent) = Agent::get(state, &cluster, &name) else { return (Presence::default(), false, mounts) };
+            let is_remote = tunnels.up(&agent.id).is_empty();
+            (Presence::of(tunnels, federation, &agent).await, is_remote, mounts)
         });
-        let (mut answers, failed, mut txns) =
-            (asked.buffer_unordered(AT_ONCE_MAX), std::mem::take(failing), Vec::new());
-        while let Some((presence, mounts)) = answers.next().await {
+        let mut presences = presences.buffer_unordered(AT_ONCE_MAX);
+        let mut plan = Plan::default();
+        while let Some((presence, is_remote, mounts)) = presences.next().await {
+            plan.polls |= is_remote;
             for (key, revision, mount) in mounts {
                 let Ok(id) = ClusterId::new(text(&mount["spec"]["cluster"])) else { continue };
                 let time_ms = self.clock.wall_ms();
                 let status = status(state, (&key, &id), &mount["status"], &presence, time_ms);
-                if status["phase"] != "Ready" && failing.insert(key.clone()) && !failed.contains(&key) {
+                if status["phase"] != "Ready" && self.failing.insert(key.clone()) && !failed.contains(&key) {
+                    plan.polls = true;
                     continue;
                 }
                 let operations = operations(state, (&key, &id), mount, status, time_ms);
                 if !operations.is_empty() {
-                    txns.push(Txn { time_ms, preconditions: vec![Precondition::At(key, revision)], operations });
+                    plan.txns.push(Txn { time_ms, preconditions: vec![Precondition::At(key, revision)], operations });
                 }
             }
         }
-        txns
+        plan
+    }
+}
+
+impl Reconciler for MountReconciler {
+    const NAME: ReconcilerName = ReconcilerName::Mounts;
+
+    fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
+        Box::pin(self.step())
     }
 }
 

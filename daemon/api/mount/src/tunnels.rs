@@ -4,8 +4,11 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hanse_base::clock::Clock;
 use hanse_base::id::DaemonId;
+use hanse_base::net::BoxFuture;
 use hanse_store::home::Home;
 use tokio::sync::watch;
 
@@ -28,6 +31,8 @@ pub struct Tunnels {
     clock: Arc<dyn Clock>,
     /// The oldest first.
     held: Mutex<HashMap<AgentId, Vec<Arc<Tunnel>>>>,
+    /// Notifies when an agent opens a control connection.
+    attached: watch::Sender<()>,
     /// When the last control connection ended, by the wall clock.
     pub(super) lost_ms: Cache<AgentId, u64>,
     /// The other daemon that last served a request.
@@ -40,6 +45,7 @@ impl Tunnels {
             home,
             clock,
             held: Mutex::default(),
+            attached: watch::Sender::new(()),
             lost_ms: Cache::new(AGENTS_CACHED),
             holders: Cache::new(AGENTS_CACHED),
         }
@@ -48,6 +54,21 @@ impl Tunnels {
     /// The tunnels of an agent that take requests, the oldest first.
     pub(super) fn up(&self, agent: &AgentId) -> Vec<Arc<Tunnel>> {
         self.held().get(agent).into_iter().flatten().filter(|tunnel| tunnel.report().is_some()).cloned().collect()
+    }
+
+    /// Completes when, after this call, an agent connects, disconnects or sends a new report.
+    pub(super) fn changed(&self) -> BoxFuture<'static, ()> {
+        let mut attached = self.attached.subscribe();
+        let links: Vec<_> = self.held().values().flatten().map(|tunnel| tunnel.link.subscribe()).collect();
+        let mut changes: FuturesUnordered<_> =
+            links.into_iter().map(|mut link| async move { link.changed().await }).collect();
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                Some(_) = changes.next() => {}
+                _ = attached.changed() => {}
+            }
+        })
     }
 
     /// The newest of those that reach the cluster best.
@@ -111,6 +132,7 @@ impl Tunnels {
         }
         tunnels.push(Arc::clone(&tunnel));
         tunnel.generation.send_modify(|generation| *generation += 1);
+        self.attached.send_replace(());
         let replaced = tunnel.generation.subscribe();
         (tunnel, replaced)
     }

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use hanse_base::clock::Clock;
 use hanse_base::id::{GroupId, Revision};
+use hanse_base::net::BoxFuture;
+use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
+use hanse_runner::wake::Wake;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::state::State;
@@ -24,8 +27,6 @@ use hanse_api_http::limits::WorkspaceLimits;
 const CONFIRM_EVERY: Duration = Duration::from_secs(300);
 /// Between two questions, so that a burst of changes takes few commits.
 const GATHER: Duration = Duration::from_millis(50);
-const RETRY: Duration = Duration::from_secs(1);
-const RETRY_REFUSED: Duration = Duration::from_secs(10);
 /// How long an answer may take beyond its wait for changes.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
 /// While objects are left out, the follower looks for room this often.
@@ -41,6 +42,8 @@ pub struct Follower {
     bytes_max: u64,
     /// How far the copy is, where that is further than the stored cursor says.
     position: Option<Revision>,
+    /// Whether the last step succeeded.
+    is_following: bool,
 }
 
 impl Follower {
@@ -53,32 +56,35 @@ impl Follower {
         limits: WorkspaceLimits,
     ) -> Self {
         let confirm_every = CONFIRM_EVERY.min(limits.copy_age_max / 4);
-        Self { federation, clock, group, confirm_every, bytes_max: limits.copy_bytes_max, position: None }
+        Self {
+            federation,
+            clock,
+            group,
+            confirm_every,
+            bytes_max: limits.copy_bytes_max,
+            position: None,
+            is_following: false,
+        }
     }
 
-    /// Follows until it is dropped.
-    pub async fn run(mut self) {
-        // After a break the copy is confirmed at once.
-        let mut wait = Duration::ZERO;
-        loop {
-            let mut result = self.step(wait).await;
-            // Meanwhile the other region may have been put back, and have given the cursor's revision to another change.
-            if wait.is_zero() && result.is_ok() {
-                result = self.compare().await;
-            }
-            let pause;
-            (wait, pause) = match result {
-                Ok(()) => (self.confirm_every, GATHER),
-                Err(PublicationError::Refused(why)) => {
-                    tracing::warn!(group = %self.group, why, "the publications of a region are not copied");
-                    (Duration::ZERO, RETRY_REFUSED)
-                }
-                Err(error) => {
-                    tracing::debug!(group = %self.group, %error, "the publications of a region cannot be read");
-                    (Duration::ZERO, RETRY)
-                }
-            };
-            tokio::time::sleep(pause).await;
+    /// After a start or a failure, confirms the copy at once and compares it with a full list: the other region may have been
+    /// restored meanwhile, and may have given the cursor's revision to another change.
+    async fn follow(&mut self) -> Result<(), PublicationError> {
+        if std::mem::take(&mut self.is_following) {
+            self.step(self.confirm_every).await?;
+        } else {
+            self.step(Duration::ZERO).await?;
+            self.compare().await?;
+        }
+        self.is_following = true;
+        Ok(())
+    }
+
+    fn failure(&self, error: &PublicationError) -> ReconcileError {
+        let message = format!("the publications of {} are not copied: {error}", self.group);
+        match error {
+            PublicationError::Refused(_) => ReconcileError::Failed(message),
+            PublicationError::Expired | PublicationError::Unavailable(_) => ReconcileError::Unreachable(message),
         }
     }
 
@@ -198,5 +204,32 @@ impl Follower {
             Ok(Outcome::Refused(refusal)) => Err(PublicationError::Unavailable(refusal.to_string())),
             Err(error) => Err(PublicationError::Unavailable(error.to_string())),
         }
+    }
+}
+
+impl Reconciler for Follower {
+    const NAME: ReconcilerName = ReconcilerName::Publications;
+
+    fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
+        Box::pin(async {
+            self.follow().await.map_err(|error| self.failure(&error))?;
+            Ok(Wake::after(GATHER))
+        })
+    }
+}
+
+/// Deletes the copy of a group that has left the federation, and then does nothing.
+pub struct CopyRemoval(pub Follower);
+
+impl Reconciler for CopyRemoval {
+    const NAME: ReconcilerName = ReconcilerName::Publications;
+
+    fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
+        Box::pin(async {
+            self.0.forget().await.map_err(|error| {
+                ReconcileError::Failed(format!("the copy of the removed region {} stays: {error}", self.0.group))
+            })?;
+            Ok(Wake::default())
+        })
     }
 }

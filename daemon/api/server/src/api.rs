@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt;
+use hanse_api_mount::reconciler::MountReconciler;
 use hanse_base::clock::Clock;
 use hanse_base::id::GroupId;
 use hanse_base::pulse::Pulse;
@@ -37,7 +38,7 @@ use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_context::metrics::{Counted, Metrics, Origin};
 use hanse_api_context::services::{Services, Slot};
 use hanse_api_egress::Egress;
-use hanse_api_export::reconciler::Reconciler;
+use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::answer;
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::federation::envelope::{all_headers, received_headers};
@@ -501,8 +502,8 @@ impl Api {
 
     /// What the group's leader runs for exports and bindings.
     #[must_use]
-    pub fn export_reconciler(&self) -> Reconciler {
-        Reconciler::new(Arc::clone(&self.services))
+    pub fn export_reconciler(&self) -> ExportReconciler {
+        ExportReconciler::new(Arc::clone(&self.services))
     }
 
     /// How far the copies of other groups' publications are behind. Every daemon runs [`Lags::watch`] for each of those groups.
@@ -513,13 +514,9 @@ impl Api {
 
     /// What the group's leader runs for mounted clusters.
     #[must_use]
-    pub fn mount_reconciler(&self) -> hanse_api_mount::reconciler::Reconciler {
+    pub fn mount_reconciler(&self) -> MountReconciler {
         let Services { tunnels, federation, clock, .. } = &*self.services;
-        hanse_api_mount::reconciler::Reconciler {
-            tunnels: Arc::clone(tunnels),
-            federation: Arc::clone(federation),
-            clock: Arc::clone(clock),
-        }
+        MountReconciler::new(Arc::clone(tunnels), Arc::clone(federation), Arc::clone(clock))
     }
 
     /// Adds what the daemon around the server counts to `/metrics`. Only the first call counts.

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{OptionFuture, select_all};
 use hanse_base::clock::Clock;
 use hanse_base::id::{GroupId, Revision};
+use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
+use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
+use hanse_runner::wake::{Changes, Wake};
 use hanse_schema::decode::{FieldValidation, redecode};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
@@ -71,24 +73,6 @@ impl SystemObjects {
             keys: issuer.map(|issuer| issuer.published()),
             settled: Default::default(),
             unpinned: BTreeSet::new(),
-        }
-    }
-
-    /// Runs until it is dropped. It has no timer while nothing changes.
-    pub async fn run(mut self) {
-        loop {
-            let (hub, seen) = (self.home.hub(), self.home.view().revision());
-            let resources = [LOGICAL_CLUSTERS, WORKSPACES, WORKSPACE_TYPES, SHARDS, &copy::stored_as(SHARDS)];
-            let mut subscriptions = resources.map(|resource| hub.subscribe(scope(resource, None), seen));
-            let is_done = self.step().await == Ok(true);
-            tokio::time::sleep(PAUSE).await;
-            if is_done {
-                let rotated = OptionFuture::from(self.keys.as_mut().map(watch::Receiver::changed));
-                tokio::select! {
-                    _ = select_all(subscriptions.iter_mut().map(|subscription| Box::pin(subscription.next()))) => {}
-                    Some(Ok(())) = rotated => {}
-                }
-            }
         }
     }
 
@@ -167,6 +151,31 @@ impl SystemObjects {
         annotate_cluster(&mut object, &key.cluster());
         stored_object::draft(&redecode(kind, &object, FieldValidation::Ignore).ok()?.value).ok()
     }
+}
+
+impl Reconciler for SystemObjects {
+    const NAME: ReconcilerName = ReconcilerName::SystemObjects;
+
+    fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
+        Box::pin(async {
+            let seen = self.home.view().revision();
+            if !self.step().await? {
+                return Ok(Wake::after(PAUSE));
+            }
+            let resources = [LOGICAL_CLUSTERS, WORKSPACES, WORKSPACE_TYPES, SHARDS, &copy::stored_as(SHARDS)];
+            let changes = Changes::In(resources.map(|resource| scope(resource, None)).into(), seen);
+            Ok(Wake { pause: PAUSE, timeout: None, changes: Some(changes), signal: self.keys.clone().map(rotation) })
+        })
+    }
+}
+
+/// Completes when the keys of service accounts change.
+fn rotation(mut keys: watch::Receiver<String>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        if keys.changed().await.is_err() {
+            std::future::pending().await
+        }
+    })
 }
 
 /// The own Shard, a copy of each other region's, and the founding region's once more as `root`.

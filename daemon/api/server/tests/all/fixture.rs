@@ -12,7 +12,7 @@ use hanse_api_authn::token::Issuer;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_egress::address::AddressRules;
-use hanse_api_export::reconciler::Reconciler;
+use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::body::Answer;
 use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
 use hanse_api_http::limits::WorkspaceLimits;
@@ -129,7 +129,7 @@ pub(crate) struct Region {
     pub(crate) api: Arc<Api>,
     pub(crate) home: Arc<MemoryHome>,
     pub(crate) gate: Arc<Gate>,
-    pub(crate) reconciler: tokio::sync::Mutex<Reconciler>,
+    pub(crate) reconciler: tokio::sync::Mutex<ExportReconciler>,
     pub(crate) link: Arc<Link>,
     pub(crate) clock: Arc<TestClock>,
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hanse_api_http::federation::{Carried, Proof, Purpose};
 use hanse_base::id::ClusterId;
+use hanse_runner::reconciler::Reconciler;
 use hanse_store::history::HistoryLimits;
 use hanse_store::home::Home;
 use hanse_store::key::{Key, Scope};
@@ -129,6 +130,6 @@ async fn a_follower_that_begins_compares_its_copy_though_the_cursor_fits() {
     apply(&us.home, vec![Operation::Put(lost.clone(), object.draft())]);
     publish(&all).await;
     assert!(us.home.view().get(&lost).is_some());
-    assert!(tokio::time::timeout(Duration::from_secs(1), follower(us, eu).run()).await.is_err());
+    follower(us, eu).reconcile().await.unwrap();
     assert!(us.home.view().get(&lost).is_none());
 }
