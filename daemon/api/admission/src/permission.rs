@@ -1,5 +1,6 @@
 //! Permissions that a write needs beyond its verb, because of what it writes.
 
+use hanse_api_kinds::type_spec::TypeSpec;
 use hanse_schema::cause::quote;
 use hanse_schema::kind::Part;
 use hanse_schema::metadata;
@@ -93,9 +94,9 @@ fn for_signer(rights: &Rights<'_>, context: &Context<'_>, object: &Value, old: &
 
 /// Who adds a default binding to a type must be able to bind its export himself.
 async fn for_exports(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
-    let [new, old] = [object, old].map(|object| items(&object["spec"]["defaultAPIBindings"]));
+    let [new, old] = [object, old].map(|object| TypeSpec::of(object).default_bindings);
     for added in new.iter().filter(|reference| !old.contains(reference)) {
-        let (path, export) = (text(&added["path"]), text(&added["export"]));
+        let (path, export) = (&*added.path, &*added.name);
         let refused = || {
             let why =
                 format!("unable to create or update WorkspaceType: no permission to bind to export {path}:{export}");

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use hanse_api_kinds::permission_claim::PermissionClaim;
 use hanse_schema::export::{resource_of, set_asked_places, shown_name};
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_schema::value::{items, text};
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 use super::changes::{Changes, Problem, listed};
 use super::offer::Offer;
 use hanse_api_http::status::qualified;
-use hanse_api_kinds::binding::{Binding, CLAIMED, Claim, claimed_storage, definition_by_identity, hashed};
+use hanse_api_kinds::binding::{Binding, CLAIMED, Claim, definition_by_identity, hashed};
 use hanse_api_kinds::stored_object::{parsed, set_label};
 use hanse_api_publication::excerpt::scope;
 
@@ -32,52 +33,55 @@ pub fn requirement(export: &str, verb: &str) -> String {
 }
 
 /// What is wrong with the claims of an export.
-pub(super) fn problem(state: &State, claims: &[Value], mut further: Vec<String>) -> Option<Problem> {
-    further.extend(claims.iter().filter_map(|claim| {
-        let why = match claimed_storage(claim) {
-            None if claim["export"].is_object() => "the export that it names is not there",
+pub(super) fn problem<'a>(
+    state: &State,
+    claims: impl Iterator<Item = PermissionClaim<'a>>,
+    mut further: Vec<String>,
+) -> Option<Problem> {
+    further.extend(claims.filter_map(|claim| {
+        let why = match claim.storage() {
+            None if claim.export.is_object() => "the export that it names is not there",
             None => "it is no built-in resource that can be claimed; give identityHash or export",
             Some(start) if start.ends_with(':') && definition_by_identity(state, &start).is_none() => {
                 "no export with this identity offers it"
             }
             Some(_) => return None,
         };
-        Some(format!("the claim on {} matches nothing: {why}", name(claim)))
+        Some(format!("the claim on {} matches nothing: {why}", claim.name()))
     }));
     (!further.is_empty()).then(|| ("InvalidPermissionClaims", further.join("; ")))
 }
 
 /// Writes the claims that both sides agree on into a binding's status, with the verbs that both name. A rejection goes before an acceptance.
 pub(super) fn settle(changes: &mut Changes<'_>, binding: &mut Value, offer: Option<&Offer>) {
-    let (asked, decisions) = (offer.map_or(&[][..], Offer::claims), items(&binding["spec"]["permissionClaims"]));
-    let applied = asked.iter().filter_map(|claim| {
-        let decision = decisions.iter().filter(|decision| is_about(decision, claim)).min_by_key(|decision| decision["state"] == "Accepted")?;
-        let [wanted, granted] = [claim, decision].map(|side| items(&side["verbs"]));
-        let verbs: Vec<&Value> = match wanted.contains(&json!("*")) {
-            true => granted.iter().collect(),
-            false => wanted.iter().filter(|verb| granted.iter().any(|own| own == *verb || own == "*")).collect(),
-        };
-        (decision["state"] == "Accepted" && !verbs.is_empty()).then(|| {
-            json!({"group": claim["group"], "resource": claim["resource"], "verbs": verbs, "identityHash": claim["identityHash"], "selector": decision["selector"]})
-        })
-    });
-    let applied = listed(applied.collect());
+    let asked: Vec<_> = offer.into_iter().flat_map(Offer::claims).collect();
+    let decisions: Vec<_> = PermissionClaim::all(binding).collect();
+    let applied = listed(asked.iter().filter_map(|claim| applied(claim, &decisions)).collect());
     let unasked = decisions
         .iter()
-        .filter(|decision| decision["state"] == "Accepted" && !asked.iter().any(|claim| is_about(decision, claim)));
-    let unasked = unasked
-        .map(|decision| format!("the accepted claim on {} matches nothing that the export asks for", name(decision)))
+        .filter(|decision| decision.is_accepted && !asked.iter().any(|claim| decision.decides(claim)))
+        .map(|decision| format!("the accepted claim on {} matches nothing that the export asks for", decision.name()))
         .collect();
-    changes.set_condition(binding, "PermissionClaimsValid", problem(changes.state, asked, unasked).as_ref());
+    changes.set_condition(
+        binding,
+        "PermissionClaimsValid",
+        problem(changes.state, asked.iter().copied(), unasked).as_ref(),
+    );
     binding["status"]["appliedPermissionClaims"] = applied;
-    binding["status"]["exportPermissionClaims"] = listed(asked.to_vec());
+    binding["status"]["exportPermissionClaims"] = listed(asked.iter().map(|claim| claim.json().clone()).collect());
     set_asked_places(binding, offer.map_or(&Value::Null, |offer| &*offer.object));
 }
 
-/// A decision without a hash is about the export's claim on that resource, whatever its hash.
-pub(super) fn is_about(decision: &Value, claim: &Value) -> bool {
-    resource_of(decision) == resource_of(claim)
-        && ["", text(&claim["identityHash"])].contains(&text(&decision["identityHash"]))
+/// Returns the item of `status.appliedPermissionClaims` for an export's claim, if the binding accepts any of its verbs.
+fn applied(claim: &PermissionClaim<'_>, decisions: &[PermissionClaim<'_>]) -> Option<Value> {
+    let decision =
+        decisions.iter().filter(|decision| decision.decides(claim)).min_by_key(|decision| decision.is_accepted)?;
+    let verbs: Vec<&str> = if claim.verbs().any(|verb| verb == "*") {
+        decision.verbs().collect()
+    } else {
+        claim.verbs().filter(|verb| decision.verbs().any(|granted| granted == *verb || granted == "*")).collect()
+    };
+    (decision.is_accepted && !verbs.is_empty()).then(|| claim.item(&verbs, decision.selector))
 }
 
 /// Gives an object the labels of the claims that open it, and no others.
@@ -174,9 +178,4 @@ fn wanted<'a, 'l>(
         (false, false) => "by-name",
     };
     opening.map(|claim| (&*claim.label, value(claim.allows("list"), claim.allows("watch")))).collect()
-}
-
-fn name(claim: &Value) -> String {
-    let (group, plural) = resource_of(claim);
-    qualified(group, plural)
 }

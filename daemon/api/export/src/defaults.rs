@@ -1,5 +1,8 @@
 //! The bindings that a workspace gets from its type (kcp contract §5).
 
+use hanse_api_kinds::path_reference::PathReference;
+use hanse_api_kinds::permission_claim::PermissionClaim;
+use hanse_api_kinds::type_spec::TypeSpec;
 use hanse_base::id::ClusterId;
 use hanse_schema::export::{BINDINGS, bound_export, condition};
 use hanse_schema::metadata::{self, LOGICAL_CLUSTER_NAME};
@@ -59,21 +62,18 @@ pub(super) fn maintain(changes: &Changes<'_>, bindings: &mut Vec<Value>) {
     while let Some((cluster, name)) = types.get(next).filter(|_| next <= EXTENDED_MAX).cloned() {
         let policy = changes.services.policies.held(changes.state, &cluster);
         let object = policy.workspace_type(&name).map(|object| as_pinned(changes.state, object)).unwrap_or_default();
-        let spec = &object["spec"];
-        is_kept |= next == 0 && spec["defaultAPIBindingLifecycle"] == "Maintain";
-        let resolved = |reference: &Value, field: &str| {
-            Some((provider(changes.state, &cluster, reference)?, text(&reference[field]).to_owned()))
-        };
-        let kept = items(&spec["defaultAPIBindings"])
-            .iter()
-            .filter(|_| is_kept || spec["defaultAPIBindingLifecycle"] == "Maintain");
-        for (cluster, name) in kept
-            .filter_map(|reference| resolved(reference, "export"))
-            .filter(|(cluster, name)| !system::is_export(cluster, name))
-        {
-            add(changes, bindings, &DefaultExport { cluster, name });
+        let spec = TypeSpec::of(&object);
+        is_kept |= next == 0 && spec.maintains_bindings;
+        let resolved =
+            |reference: &PathReference| Some((provider(changes.state, &cluster, reference)?, reference.name.clone()));
+        if is_kept || spec.maintains_bindings {
+            for (cluster, name) in spec.default_bindings.iter().filter_map(resolved) {
+                if !system::is_export(&cluster, &name) {
+                    add(changes, bindings, &DefaultExport { cluster, name });
+                }
+            }
         }
-        for base in items(&spec["extend"]["with"]).iter().filter_map(|reference| resolved(reference, "name")) {
+        for base in spec.bases.iter().filter_map(resolved) {
             if !types.contains(&base) {
                 types.push(base);
             }
@@ -120,12 +120,11 @@ fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster
     };
     let mut decisions = items(&binding["spec"]["permissionClaims"]).to_vec();
     for claim in Offer::find(changes.services, changes.state, cluster, name).iter().flat_map(Offer::claims) {
-        if !decisions.iter().any(|decision| claims::is_about(decision, claim)) {
-            let selector = claim.get("defaultSelector").cloned().unwrap_or_else(|| json!({"matchAll": true}));
-            decisions.push(json!({
-                "group": claim["group"], "resource": claim["resource"], "verbs": claim["verbs"], "identityHash": claim["identityHash"],
-                "selector": selector, "state": "Accepted",
-            }));
+        if !decisions.iter().any(|decision| PermissionClaim::of(decision).decides(&claim)) {
+            let selector = claim.default_selector.cloned().unwrap_or_else(|| json!({"matchAll": true}));
+            let mut decision = claim.item(&claim.verbs().collect::<Vec<_>>(), &selector);
+            decision["state"] = "Accepted".into();
+            decisions.push(decision);
         }
     }
     binding["spec"]["permissionClaims"] = listed(decisions);

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::breakage;
 use super::changes::{Changes, Problem};
+use super::offer::names_schema;
 use super::offer::{Offer, Resource};
 use hanse_api_authn::user::User;
 use hanse_api_authz::policies::Freshness;
@@ -157,12 +158,11 @@ pub(super) fn is_behind(state: &State, offer: &Offer, resource: &Resource<'_>) -
 pub(super) fn problem(state: &State, offer: &Offer, old: &Value) -> Option<Problem> {
     offer.resources().find_map(|resource| {
         let schema = resource.schema;
-        let is_named = || items(&old["spec"]["resources"]).iter().any(|before| before["schema"] == schema);
         if offer.origin.key(SCHEMAS, schema).is_none_or(|key| state.get(&key).is_none()) {
             Some(("APIResourceSchemaNotFound", format!("the APIResourceSchema {schema} is missing")))
         } else if by_storage(resource.group, resource.plural).is_some() {
             Some(("APIResourceSchemaInvalid", format!("{schema} defines a built-in resource")))
-        } else if is_behind(state, offer, &resource) && is_named() {
+        } else if is_behind(state, offer, &resource) && names_schema(old, schema) {
             Some(("SchemaHeldBack", format!("{schema} or its APIConversion would break stored objects of this region")))
         } else {
             None

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hanse_api_kinds::path_reference::PathReference;
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
 use hanse_schema::value::{items, text};
@@ -46,7 +47,12 @@ pub(super) fn default_slice(changes: &mut Changes<'_>, export: &Value) -> Result
 pub(super) fn settle_slice(changes: &mut Changes<'_>, slice: &mut Value) {
     reference::pin(changes.state, slice);
     let pinned = reference::as_pinned(changes.state, slice);
-    let offer = Offer::referred(changes.services, changes.state, changes.cluster, &pinned["spec"]["export"]);
+    let offer = Offer::referred(
+        changes.services,
+        changes.state,
+        changes.cluster,
+        &PathReference::of(&pinned["spec"]["export"]),
+    );
     write_slice(changes, slice, offer.as_ref().map(|offer| (offer.origin.cluster.as_str(), &*offer.name)));
 }
 

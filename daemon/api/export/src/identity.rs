@@ -2,6 +2,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use hanse_api_kinds::path_reference::PathReference;
+use hanse_api_kinds::permission_claim::PermissionClaim;
 use hanse_schema::export::resource_of;
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
@@ -11,7 +13,7 @@ use super::changes::Changes;
 use super::offer::Offer;
 use super::{claims, definition, endpoints};
 use hanse_api_http::status::Failure;
-use hanse_api_kinds::binding::identity_hash;
+use hanse_api_kinds::permission_claim::identity_hash;
 
 /// The namespace of the Secrets that the server makes.
 const NAMESPACE: &str = "kcp-system";
@@ -42,17 +44,17 @@ pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value)
     };
     changes.set_condition(export, "IdentityValid", why.map(|why| ("IdentityVerificationFailed", why)).as_ref());
     for claim in export["spec"].get_mut("permissionClaims").and_then(Value::as_array_mut).into_iter().flatten() {
-        if is_repointed(claim, old) {
+        if is_repointed(&PermissionClaim::of(claim), old) {
             claim["identityHash"] = Value::Null;
         }
         let named = claim.get("export").filter(|_| text(&claim["identityHash"]).is_empty());
-        if let Some(offer) =
-            named.and_then(|named| Offer::referred(changes.services, changes.state, changes.cluster, named))
-        {
+        if let Some(offer) = named.and_then(|named| {
+            Offer::referred(changes.services, changes.state, changes.cluster, &PathReference::of(named))
+        }) {
             claim["identityHash"] = offer.identity().into();
         }
     }
-    let problem = claims::problem(changes.state, items(&export["spec"]["permissionClaims"]), Vec::new());
+    let problem = claims::problem(changes.state, PermissionClaim::all(export), Vec::new());
     changes.set_condition(export, "PermissionClaimsValid", problem.as_ref());
     let problem = definition::problem(changes.state, &Offer::of(changes.state, changes.cluster, export.clone()), old);
     changes.set_condition(export, "SchemasValid", problem.as_ref());
@@ -61,14 +63,13 @@ pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value)
 }
 
 /// Whether a claim names another export than before, and still has the hash of the former one.
-fn is_repointed(claim: &Value, old: &Value) -> bool {
-    let mut before = items(&old["spec"]["permissionClaims"]).iter();
-    claim["export"].is_object()
-        && before.any(|before| {
-            resource_of(before) == resource_of(claim)
-                && before["export"].is_object()
-                && before["export"] != claim["export"]
-                && before["identityHash"] == claim["identityHash"]
+fn is_repointed(claim: &PermissionClaim<'_>, old: &Value) -> bool {
+    claim.export.is_object()
+        && PermissionClaim::all(old).any(|before| {
+            before.resource == claim.resource
+                && before.export.is_object()
+                && before.export != claim.export
+                && before.identity == claim.identity
         })
 }
 

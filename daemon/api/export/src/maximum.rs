@@ -25,7 +25,7 @@ pub async fn check(
         return Ok(());
     }
     let offer = Offer::named(services, &services.federation.local().view(), definition.name());
-    let Some(offer) = offer.filter(|offer| offer.object["spec"]["maximalPermissionPolicy"]["local"].is_object()) else {
+    let Some(offer) = offer.filter(Offer::has_maximal_policy) else {
         return Ok(());
     };
     let who = Identity::of(user, cluster);

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hanse_api_kinds::path_reference::PathReference;
+use hanse_api_kinds::permission_claim::PermissionClaim;
 use hanse_base::id::ClusterId;
 use hanse_schema::export::storage_name;
 use hanse_schema::metadata;
@@ -53,8 +55,13 @@ impl Offer {
     }
 
     /// By `{path, name}` in an object of a logical cluster.
-    pub(crate) fn referred(services: &Services, state: &State, from: &ClusterId, reference: &Value) -> Option<Self> {
-        Self::find(services, state, &provider(state, from, reference)?, text(&reference["name"]))
+    pub(crate) fn referred(
+        services: &Services,
+        state: &State,
+        from: &ClusterId,
+        reference: &PathReference,
+    ) -> Option<Self> {
+        Self::find(services, state, &provider(state, from, reference)?, &reference.name)
     }
 
     /// `<logical cluster>:<name>`.
@@ -66,8 +73,13 @@ impl Offer {
         text(&self.object["status"]["identityHash"])
     }
 
-    pub fn claims(&self) -> &[Value] {
-        items(&self.object["spec"]["permissionClaims"])
+    pub fn claims(&self) -> impl Iterator<Item = PermissionClaim<'_>> + Clone {
+        PermissionClaim::all(&self.object)
+    }
+
+    /// Whether the provider's roles bound the permissions of consumers.
+    pub(crate) fn has_maximal_policy(&self) -> bool {
+        self.object["spec"]["maximalPermissionPolicy"]["local"].is_object()
     }
 
     /// None without an identity. A colon in what a region publishes could forge another provider's storage name.
@@ -84,9 +96,14 @@ impl Offer {
 }
 
 /// The logical cluster that the `path` of a reference leads to.
-pub fn provider(state: &State, from: &ClusterId, reference: &Value) -> Option<ClusterId> {
-    match text(&reference["path"]) {
+pub fn provider(state: &State, from: &ClusterId, reference: &PathReference) -> Option<ClusterId> {
+    match &*reference.path {
         "" => Some(from.clone()),
         path => look(state, &ClusterText::new(path).ok()?).map(|located| located.cluster),
     }
+}
+
+/// Whether an APIExport lists a resource with this APIResourceSchema.
+pub(crate) fn names_schema(export: &Value, schema: &str) -> bool {
+    items(&export["spec"]["resources"]).iter().any(|resource| resource["schema"] == schema)
 }

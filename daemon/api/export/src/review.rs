@@ -10,7 +10,7 @@ use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
 use hanse_api_http::status::{Failure, qualified};
-use hanse_api_kinds::binding::{Binding, Claim, claimed_storage};
+use hanse_api_kinds::binding::{Binding, Claim};
 
 /// Whether the export opens the `resourceAttributes` of a review to the user. A claim counts whatever its selector.
 ///
@@ -21,7 +21,7 @@ pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Resul
     let (offer, cluster) = Offer::named(services, &state, export).zip(context.cluster).ok_or(Failure::NoSuchPath)?;
     let (verb, resource) = (text(&asked["verb"]), resource_of(asked));
     let name = qualified(resource.0, resource.1);
-    let claimed = offer.claims().iter().find(|claim| resource_of(claim) == resource).and_then(claimed_storage);
+    let claimed = offer.claims().find(|claim| claim.resource == resource).and_then(|claim| claim.storage());
     let is_accepted = |claim: &Claim| {
         claimed.as_ref() == Some(&claim.storage)
             && claim.allows(verb)

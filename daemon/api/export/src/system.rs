@@ -14,8 +14,9 @@ use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use hanse_api_kinds::binding::{EXPORT_LABEL, hashed, identity_hash};
+use hanse_api_kinds::binding::{EXPORT_LABEL, hashed};
 use hanse_api_kinds::logical_cluster;
+use hanse_api_kinds::permission_claim::identity_hash;
 use hanse_api_kinds::stored_object::{CLUSTER_ANNOTATION, parsed, uuid_of};
 use hanse_api_kinds::workspace_type::SYSTEM_EXPORTS;
 use hanse_api_publication::excerpt::EXPORTS;

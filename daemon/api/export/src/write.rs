@@ -1,5 +1,6 @@
 //! What exports add to the write path: the status of their own kinds, the labels of claims, and that a bound kind is still bound.
 
+use hanse_api_kinds::path_reference::PathReference;
 use hanse_base::id::ClusterId;
 use hanse_schema::cause::Cause;
 use hanse_schema::export::{BINDINGS, GROUP, bound_export};
@@ -12,6 +13,7 @@ use serde_json::Value;
 
 use super::changes::{Changes, canonical};
 use super::endpoints::{PARTITION_SETS, SLICES};
+use super::offer::names_schema;
 use super::offer::{Offer, provider};
 use super::{binding, breakage, claims, definition, endpoints, identity};
 use hanse_api_authz::decision::Rights;
@@ -190,7 +192,9 @@ async fn may_bind(
     object: &Value,
     reference: &Value,
 ) -> Result<ClusterId, Failure> {
-    let (path, name) = (reference["path"].as_str().unwrap_or(cluster.as_str()), text(&reference["name"]));
+    let reference = &PathReference::of(reference);
+    let name = &*reference.name;
+    let path = if reference.path.is_empty() { cluster.as_str() } else { &reference.path };
     let refused = || {
         forbidden(
             context,
@@ -204,7 +208,7 @@ async fn may_bind(
     context.services.policies.decide(&provider, context.user, may).await?;
     definition::catch_up(context.services, context.user, &provider, name).await?;
     // As in kcp, a slice waits only for an export of its own workspace that it names without a path.
-    if context.storage() == SLICES && !text(&reference["path"]).is_empty() {
+    if context.storage() == SLICES && !reference.path.is_empty() {
         Offer::find(context.services, &*context.home.read().await?, &provider, name).ok_or_else(refused)?;
     }
     Ok(provider)
@@ -219,7 +223,7 @@ async fn refuse_breakage(
     let offer = Offer::of(state, changes.cluster, export.clone());
     let mut causes = Vec::new();
     for (index, resource) in offer.resources().enumerate() {
-        let is_same = items(&old["spec"]["resources"]).iter().any(|before| before["schema"] == resource.schema);
+        let is_same = names_schema(old, resource.schema);
         if is_same || old.is_null() && state.get(&resource.key).is_none() {
             continue;
         }

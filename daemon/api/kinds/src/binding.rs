@@ -15,6 +15,7 @@ use hanse_store::state::State;
 use serde_json::Value;
 use sha2::{Digest, Sha224, Sha256};
 
+use crate::permission_claim::PermissionClaim;
 use crate::workspace_type::SYSTEM_EXPORTS;
 use hanse_api_http::status::qualified;
 
@@ -40,7 +41,7 @@ pub struct Binding {
 pub struct Claim {
     /// As [`Binding::export`].
     pub export: String,
-    /// See [`claimed_storage`].
+    /// See [`PermissionClaim::storage`].
     pub storage: String,
     pub verbs: Vec<String>,
     /// The key of the label.
@@ -74,18 +75,18 @@ impl Reach {
 impl Binding {
     pub fn of(object: &Value) -> Self {
         let export = export::bound_export(object);
-        let claim = |claim: &Value| {
-            let accepted =
-                items(&object["spec"]["permissionClaims"]).iter().filter(|own| resource_of(own) == resource_of(claim));
-            let accepted = accepted.flat_map(|own| export::claimed_places(object, own)).collect();
-            let places: [Vec<Value>; 2] = [accepted, export::asked_places(object, claim)];
+        let claim = |json: &Value| {
+            let claim = PermissionClaim::of(json);
+            let accepted = PermissionClaim::all(object).filter(|own| own.resource == claim.resource);
+            let accepted = accepted.flat_map(|own| export::claimed_places(object, own.json())).collect();
+            let places: [Vec<Value>; 2] = [accepted, export::asked_places(object, json)];
             Some(Claim {
                 export: export.clone(),
-                storage: claimed_storage(claim)?,
-                verbs: texts(&claim["verbs"]),
+                storage: claim.storage()?,
+                verbs: claim.verbs().map(str::to_owned).collect(),
                 label: format!("{CLAIMED}{}", hashed(&export)),
-                selector: Selector::from_object(&claim["selector"], "").ok()?,
-                labels: claim["selector"]["matchLabels"].clone(),
+                selector: Selector::from_object(claim.selector, "").ok()?,
+                labels: claim.selector["matchLabels"].clone(),
                 places: places.into_iter().filter(|places| !places.is_empty()).collect(),
                 reach: None,
             })
@@ -133,29 +134,6 @@ impl Claim {
     }
 }
 
-/// The storage name of a claimed built-in resource, or how that of an exported one begins. `None` for what cannot be claimed.
-pub fn claimed_storage(claim: &Value) -> Option<String> {
-    let resource @ (group, plural) = resource_of(claim);
-    match text(&claim["identityHash"]) {
-        "" => claimable(resource).map(|kind| kind.storage_name()),
-        identity if SYSTEM_EXPORTS.contains(&group) && identity == identity_hash(group.as_bytes()) => {
-            claimable(resource).map(|kind| kind.storage_name())
-        }
-        identity => Some(format!("{}:{identity}:", qualified(group, plural))),
-    }
-}
-
-/// A built-in kind that providers can claim (kcp contract §8).
-pub fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
-    const OF_KCP: [&str; 6] =
-        ["apibindings", "logicalclusters", "partitions", "partitionsets", "workspaces", "workspacetypes"];
-    let is_closed = plural.starts_with("selfsubject")
-        || group.starts_with("flowcontrol.")
-        || group == "mounts.hanse.dev"
-        || group.ends_with(".kcp.io") && !OF_KCP.contains(&plural);
-    by_storage(group, plural).filter(|_| !is_closed)
-}
-
 pub fn definitions_scope() -> Scope {
     Scope { resource: BOUND_DEFINITIONS.to_owned(), cluster: ClusterId::new(BOUND_CLUSTER).ok(), namespace: None }
 }
@@ -176,11 +154,6 @@ pub fn definition_by_identity(state: &State, start: &str) -> Option<Key> {
         )
     };
     keys.max_by_key(weight).map(|(key, _)| key.clone())
-}
-
-/// The `identityHash` of a key. The key of a built-in export is its name.
-pub fn identity_hash(key: &[u8]) -> String {
-    Sha256::digest(key).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// SHA-224 in base 62 (kcp contract §8).

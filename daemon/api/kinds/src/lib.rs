@@ -11,10 +11,13 @@ pub mod conversion_memo;
 pub mod definitions;
 pub mod flow_control;
 pub mod logical_cluster;
+pub mod path_reference;
+pub mod permission_claim;
 pub mod reference;
 pub mod scale;
 pub mod shard;
 pub mod table;
+pub mod type_spec;
 pub mod view;
 pub mod workspace_type;
 

@@ -15,6 +15,7 @@ use hanse_store::workspace::{PARENT_DELETED, PHASE_LABEL, is_implied};
 use serde_json::{Map, Value, json};
 
 use super::types::Inherited;
+use crate::spec::WorkspaceSpec;
 use hanse_api_admission::reserved_keys::is_reserved;
 use hanse_api_authn::user::User;
 use hanse_api_authz::identity::global_name;
@@ -55,12 +56,12 @@ pub(super) fn ready(object: &mut Value, id: &ClusterId, user: &User) {
 /// Gives a new Workspace what admission is to see of its type and its parent.
 pub(super) fn inherit(object: &mut Value, inherited: &Inherited, user: &User) {
     let own = &inherited.own;
-    if text(&object["spec"]["type"]["path"]).is_empty() {
+    if WorkspaceSpec::of(object).of_type.is_none_or(|of_type| of_type.path.is_empty()) {
         object["spec"]["type"] = json!({"name": own.name(), "path": own.path});
     }
-    for (key, value) in own.object["spec"]["additionalWorkspaceLabels"].as_object().into_iter().flatten() {
+    for (key, value) in &own.spec.labels {
         if metadata::label(object, key).is_none() {
-            stored_object::set_label(object, key, text(value));
+            stored_object::set_label(object, key, value);
         }
     }
     let has_own = user.is_master() && metadata::annotation(object, REQUIRED_GROUPS).is_some();
@@ -207,8 +208,7 @@ fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, F
             "apiVersion": "tenancy.kcp.io/v1alpha1", "resource": "workspaces",
             "name": metadata::name(workspace), "cluster": parent.as_str(), "uid": metadata::uid(workspace),
         });
-        let of_type = &workspace["spec"]["type"];
-        annotations[TYPE_ANNOTATION] = format!("{}:{}", text(&of_type["path"]), text(&of_type["name"])).into();
+        annotations[TYPE_ANNOTATION] = WorkspaceSpec::of(workspace).of_type.unwrap_or_default().to_string().into();
         if let Some(groups) = metadata::annotation(workspace, REQUIRED_GROUPS) {
             annotations[REQUIRED_GROUPS] = groups.into();
         }

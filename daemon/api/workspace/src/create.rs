@@ -15,6 +15,7 @@ use super::parent_admission::is_strict;
 use super::row_write::{RowWrite, may_set_system_fields};
 use super::types::Inherited;
 use super::{Sender, merge, placement, types};
+use crate::spec::WorkspaceSpec;
 use hanse_api_admission::write_rules;
 use hanse_api_context::services::Services;
 use hanse_api_export::defaults;
@@ -80,13 +81,14 @@ async fn place(call: &Call<'_>, sender: &Sender<'_>, new: New<'_>) -> Result<Ans
     let New { mut wanted, options, method, body } = new;
     let form = Form::of(call)?;
     // Before the default type is filled in.
-    if ["mount", "type"].iter().all(|field| wanted.object["spec"][field].is_object()) && !call.user.is_master() {
+    let WorkspaceSpec { of_type, has_mount, .. } = WorkspaceSpec::of(&wanted.object);
+    if has_mount && of_type.is_some() && !call.user.is_master() {
         return Err(Failure::forbidden(
             call.subject(metadata::name(&wanted.object)),
             "spec.type cannot be set for mounted workspaces",
         ));
     }
-    if wanted.object["spec"]["mount"].is_object() && referred(&wanted.object).is_none() {
+    if has_mount && referred(&wanted.object).is_none() {
         wanted.warnings.push(
             "spec.mount: only a ClusterMount of `hanse agent` is served; this is an ordinary workspace".to_owned(),
         );
@@ -163,9 +165,9 @@ async fn here(
     let generated = metadata::name(&wanted.object).is_empty() && !prefix.is_empty();
     let mut inherited = Box::pin(types::resolve(call, parent, &wanted.object)).await;
     inherited.iter().for_each(|inherited| content::inherit(&mut wanted.object, inherited, call.user));
-    let resolved = wanted.object["spec"]["type"].clone();
+    let resolved = WorkspaceSpec::of(&wanted.object).of_type;
     let mut row = RowWrite::begin((call, sender, options), None, wanted).await?;
-    if row.write.object()["spec"]["type"] != resolved {
+    if WorkspaceSpec::of(row.write.object()).of_type != resolved {
         inherited = Box::pin(types::resolve(call, parent, row.write.object())).await;
     }
     inherited.iter().for_each(|inherited| content::inherit(row.write.object_mut(), inherited, call.user));

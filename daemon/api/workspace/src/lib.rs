@@ -24,6 +24,7 @@ mod placement;
 mod relocate;
 mod row_write;
 pub mod shard_write;
+mod spec;
 mod types;
 
 use hanse_schema::kind::Kind;

@@ -10,6 +10,8 @@ use hanse_api_http::federation::RegionView;
 use hanse_api_http::status::{Failure, Subject};
 use hanse_api_kinds::shard::{self, Room};
 
+use crate::spec::WorkspaceSpec;
+
 /// Chooses a region for a Workspace by `spec.location.selector` over the regions' labels.
 ///
 /// # Errors
@@ -22,7 +24,8 @@ pub(crate) fn place<'a>(
 ) -> Result<&'a RegionView, Failure> {
     const FIELD: &str = "spec.location.selector";
     let invalid = |causes: Vec<Cause>| Failure::invalid("tenancy.kcp.io", "Workspace", name, causes);
-    let selector = match object.pointer("/spec/location/selector").filter(|selector| !selector.is_null()) {
+    let spec = WorkspaceSpec::of(object);
+    let selector = match spec.selector {
         Some(selector) => Selector::from_object(selector, FIELD).map_err(invalid)?,
         None => Selector::default(),
     };
@@ -54,7 +57,7 @@ pub(crate) fn place<'a>(
     if matching.is_empty() {
         let known: Vec<&str> = regions.iter().map(|view| view.region.as_str()).collect();
         let detail = format!("no region matches; there are: {}", known.join(", "));
-        return Err(invalid(vec![Cause::invalid_value(FIELD, object.pointer("/spec/location/selector"), detail)]));
+        return Err(invalid(vec![Cause::invalid_value(FIELD, spec.selector, detail)]));
     }
     let names: Vec<&str> = matching.iter().map(|view| view.region.as_str()).collect();
     Err(Failure::OutOfReach(format!(

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hanse_api_kinds::path_reference::PathReference;
+use hanse_api_kinds::type_spec::{TypeLimit, TypeSpec};
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
@@ -25,17 +27,20 @@ use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
 use hanse_api_publication::excerpt::REQUIRED_GROUPS;
 use hanse_api_verbs::call::Call;
 
+use crate::spec::WorkspaceSpec;
+
 /// A WorkspaceType, and where it is.
 #[derive(Debug, Clone)]
 pub(super) struct Type {
     pub(super) cluster: ClusterId,
     pub(super) path: String,
-    pub(super) object: Arc<Value>,
+    name: String,
+    pub(super) spec: Arc<TypeSpec>,
 }
 
 impl Type {
     pub(super) fn name(&self) -> &str {
-        metadata::name(&self.object)
+        &self.name
     }
 
     fn qualified(&self) -> String {
@@ -60,7 +65,7 @@ pub(super) struct Inherited {
 impl Inherited {
     /// Its initializers or terminators. The commit that makes a workspace does the work of `root:universal`.
     pub(super) fn controllers(&self, stage: &Stage) -> Vec<String> {
-        let asking = self.all.iter().filter(|one| one.object["spec"][stage.actor] == true);
+        let asking = self.all.iter().filter(|one| one.spec.stages.contains(&stage));
         let names = asking.map(|one| format!("{}:{}", one.cluster, one.name()));
         names.filter(|name| *stage != INITIALIZING || name != "root:universal").collect()
     }
@@ -72,7 +77,9 @@ impl Inherited {
 /// # Errors
 /// 403, which does not tell a type that there is not from one that may not be used; 503.
 pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value) -> Result<Inherited, Failure> {
-    let (name, wanted) = (metadata::name(object), &object["spec"]["type"]);
+    let name = metadata::name(object);
+    let of_type = WorkspaceSpec::of(object).of_type;
+    let wanted = of_type.as_ref();
     match Resolver::new(call, name, call.home.view(), Freshness::Local).checked(parent, wanted).await {
         Err(Failure::Forbidden(..)) => {
             Resolver::new(call, name, call.home.read().await?, Freshness::Newest).checked(parent, wanted).await
@@ -84,7 +91,7 @@ pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value)
 /// A type of `root`, for a workspace that the system makes.
 pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inherited, Failure> {
     let mut resolver = Resolver::new(call, "~", call.home.view(), Freshness::Local);
-    let own = resolver.find(&root(), &json!({"name": name})).await?;
+    let own = resolver.find(&root(), &PathReference { path: String::new(), name: name.to_owned() }).await?;
     Ok(Inherited { all: resolver.extended(&own).await?, own, required_groups: None, exports: Vec::new() })
 }
 
@@ -102,13 +109,13 @@ impl<'a> Resolver<'a> {
         Self { call, name, state, of_root, policies: BTreeMap::new() }
     }
 
-    async fn checked(mut self, parent: &ClusterId, wanted: &Value) -> Result<Inherited, Failure> {
+    async fn checked(mut self, parent: &ClusterId, wanted: Option<&PathReference>) -> Result<Inherited, Failure> {
         let (cluster, name) = type_of(&self.state, parent).unwrap_or_else(|| (root(), "universal".to_owned()));
         let of_parent = self.at(&cluster, &name).await?;
         let of_parent = of_parent.ok_or_else(|| {
             self.forbidden(format!("parent type cannot be resolved: {cluster}:{name} does not exist"))
         })?;
-        let wanted = if wanted.is_null() { &of_parent.object["spec"]["defaultChildWorkspaceType"] } else { wanted };
+        let wanted = wanted.unwrap_or(&of_parent.spec.default_child);
         let own = self.find(parent, wanted).await?;
         self.may_use(&own).await?;
         let (all, parents) = (self.extended(&own).await?, self.extended(&of_parent).await?);
@@ -117,8 +124,8 @@ impl<'a> Resolver<'a> {
             self.may_use(one).await?;
             exports.extend(self.may_bind(one).await?);
         }
-        self.within_limits((&own, &all), ("limitAllowedParents", "parent"), (&of_parent, &parents))?;
-        self.within_limits((&of_parent, &parents), ("limitAllowedChildren", "child"), (&own, &all))?;
+        self.within_limits(&own, all.iter().map(|one| &one.spec.parents), "parent", &of_parent, &parents)?;
+        self.within_limits(&of_parent, parents.iter().map(|one| &one.spec.children), "child", &own, &all)?;
         let required_groups =
             metadata::annotation(self.policy(parent).await?.description(), REQUIRED_GROUPS).map(str::to_owned);
         Ok(Inherited { own, all, required_groups, exports })
@@ -136,17 +143,14 @@ impl<'a> Resolver<'a> {
 
     async fn at(&mut self, cluster: &ClusterId, name: &str) -> Result<Option<Type>, Failure> {
         let policy = self.policy(cluster).await?;
-        let object = policy.workspace_type(name).map(|object| match as_pinned(&self.state, object) {
-            Cow::Borrowed(_) => Arc::clone(object),
-            Cow::Owned(pinned) => Arc::new(pinned),
-        });
+        let spec = policy.workspace_type(name).map(|object| Arc::new(TypeSpec::of(&as_pinned(&self.state, object))));
         let path = || self.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
-        Ok(object.map(|object| Type { cluster: cluster.clone(), path: path(), object }))
+        Ok(spec.map(|spec| Type { cluster: cluster.clone(), path: path(), name: name.to_owned(), spec }))
     }
 
     /// A reference without a path means the nearest type of that name, from a logical cluster upwards.
-    async fn find(&mut self, from: &ClusterId, reference: &Value) -> Result<Type, Failure> {
-        let (path, name) = (text(&reference["path"]), text(&reference["name"]));
+    async fn find(&mut self, from: &ClusterId, reference: &PathReference) -> Result<Type, Failure> {
+        let (path, name) = (&*reference.path, &*reference.name);
         let mut next = if path.is_empty() { Some(from.clone()) } else { self.state.resolve(path) };
         while let Some(cluster) = next {
             if let Some(found) = self.at(&cluster, name).await? {
@@ -169,7 +173,7 @@ impl<'a> Resolver<'a> {
     async fn extended(&mut self, start: &Type) -> Result<Vec<Type>, Failure> {
         let (mut done, mut open): (Vec<Type>, _) = (Vec::new(), vec![(start.clone(), 0)]);
         while let Some((current, index)) = open.pop() {
-            let Some(reference) = current.object["spec"]["extend"]["with"].get(index) else {
+            let Some(reference) = current.spec.bases.get(index) else {
                 done.push(current);
                 continue;
             };
@@ -206,8 +210,8 @@ impl<'a> Resolver<'a> {
     /// The default exports of a type, beside the system's.
     async fn may_bind(&mut self, one: &Type) -> Result<Vec<DefaultExport>, Failure> {
         let mut exports = Vec::new();
-        for reference in items(&one.object["spec"]["defaultAPIBindings"]) {
-            let name = text(&reference["export"]);
+        for reference in &one.spec.default_bindings {
+            let name = &*reference.name;
             self.expect_not_deleted(one, reference)?;
             match provider(&self.state, &one.cluster, reference) {
                 Some(cluster) if self.may(&cluster, &Action::bind(name)).await? => {
@@ -225,8 +229,8 @@ impl<'a> Resolver<'a> {
     }
 
     /// A reference does not pass to the workspace that has the path of a deleted one.
-    fn expect_not_deleted(&self, of: &Type, reference: &Value) -> Result<(), Failure> {
-        let id = ClusterId::new(text(&reference["path"])).ok();
+    fn expect_not_deleted(&self, of: &Type, reference: &PathReference) -> Result<(), Failure> {
+        let id = ClusterId::new(&reference.path).ok();
         let Some(node) = id.and_then(|id| self.state.tree().get(&id)).filter(|node| node.row.deleted) else {
             return Ok(());
         };
@@ -238,26 +242,27 @@ impl<'a> Resolver<'a> {
     }
 
     /// Each limit of one side must name a type that the other side counts as.
-    fn within_limits(
+    fn within_limits<'l>(
         &self,
-        (own, all): (&Type, &[Type]),
-        (field, role): (&str, &str),
-        (other, others): (&Type, &[Type]),
+        own: &Type,
+        limits: impl Iterator<Item = &'l TypeLimit>,
+        role: &str,
+        other: &Type,
+        others: &[Type],
     ) -> Result<(), Failure> {
-        for limit in all.iter().map(|one| &one.object["spec"][field]) {
-            if limit["none"] == true {
+        for limit in limits {
+            if limit.none {
                 return Err(
                     self.forbidden(format!("workspace type {} cannot have any {role} workspace", own.qualified()))
                 );
             }
-            let allowed = items(&limit["types"]);
-            let is_met = |reference: &Value| {
-                let cluster = self.state.resolve(text(&reference["path"]));
-                others.iter().any(|one| cluster.as_ref() == Some(&one.cluster) && reference["name"] == one.name())
+            let allowed = &limit.types;
+            let is_met = |reference: &PathReference| {
+                let cluster = self.state.resolve(&reference.path);
+                others.iter().any(|one| cluster.as_ref() == Some(&one.cluster) && reference.name == one.name)
             };
             if !allowed.is_empty() && !allowed.iter().any(is_met) {
-                let allowed: Vec<_> =
-                    allowed.iter().map(|one| format!("{}:{}", text(&one["path"]), text(&one["name"]))).collect();
+                let allowed: Vec<_> = allowed.iter().map(PathReference::to_string).collect();
                 return Err(self.forbidden(format!(
                     "workspace type {} only allows [{}] {role} workspaces, but {role} type {} only implements [{}]",
                     own.qualified(),

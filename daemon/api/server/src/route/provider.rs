@@ -25,11 +25,11 @@ use hanse_api_export::{claims, definition, maximum};
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use hanse_api_http::status::{Failure, Subject, qualified};
 use hanse_api_kinds::binding::{
-    Binding, Claim, EXPORT_LABEL, Reach, claimable, claimed_storage, definition_by_identity, definition_key,
-    definitions_scope, hashed,
+    Binding, Claim, EXPORT_LABEL, Reach, definition_by_identity, definition_key, definitions_scope, hashed,
 };
 use hanse_api_kinds::catalogue::Catalogue;
 use hanse_api_kinds::definitions::Found;
+use hanse_api_kinds::permission_claim::claimable;
 use hanse_api_publication::excerpt;
 
 /// What a provider's request is answered from.
@@ -174,9 +174,9 @@ impl Scope<'_> {
     /// The export's claim on the resource of a path: its storage, what it opens, and the label selector for many objects.
     fn claim(&self, path: &ResourcePath) -> Option<(String, Claim, Option<String>)> {
         let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
-        let asked = self.offer.claims().iter().find(|claim| resource_of(claim) == resource)?;
-        let (storage, verb) = (claimed_storage(asked)?, path.verb.as_str());
-        let asked = Claim { verbs: texts(&asked["verbs"]), ..Claim::default() };
+        let asked = self.offer.claims().find(|claim| claim.resource == resource)?;
+        let (storage, verb) = (asked.storage()?, path.verb.as_str());
+        let asked = Claim { verbs: asked.verbs().map(str::to_owned).collect(), ..Claim::default() };
         let mut requirement = claims::requirement(&id, verb);
         let claim = match self.consumer {
             Some(_) => self
@@ -244,7 +244,7 @@ impl Scope<'_> {
         let end = storage_name(("", ""), offer.identity(), offer.origin.cluster.as_str());
         let offered = offer.resources().map(|resource| (resource.group, resource.plural));
         let present: BTreeSet<String> = offered
-            .chain(offer.claims().iter().map(resource_of))
+            .chain(offer.claims().map(|claim| claim.resource))
             .map(|(group, plural)| qualified(group, plural))
             .collect();
         let is_former = |key: &&Key| {
@@ -275,9 +275,7 @@ impl Scope<'_> {
             None => self.offer.resources().map(|resource| resource.key).chain(self.former()).collect(),
         };
         let mut kinds: Vec<Arc<Kind>> = KINDS.iter().filter(|kind| kind.plural == "apibindings").cloned().collect();
-        for (resource, storage) in
-            self.offer.claims().iter().filter_map(|claim| Some((resource_of(claim), claimed_storage(claim)?)))
-        {
+        for (resource, storage) in self.offer.claims().filter_map(|claim| Some((claim.resource, claim.storage()?))) {
             match storage.ends_with(':') {
                 _ if self.consumer.is_some() && self.accepted(&storage).next().is_none() => {}
                 _ if storage == BINDINGS => {}
