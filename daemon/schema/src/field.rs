@@ -62,12 +62,6 @@ pub struct Field {
 }
 
 impl Field {
-    /// The type's name as messages of decoders show it, `map[string]string`.
-    #[must_use]
-    pub fn go_name(&self) -> String {
-        self.go_type.map_or_else(|| self.kind.go_name(), str::to_owned)
-    }
-
     /// Marks the field as required in OpenAPI.
     #[must_use]
     pub const fn required(mut self) -> Self {

@@ -171,12 +171,6 @@ impl Kind {
         qualified(&self.plural, &self.group)
     }
 
-    /// `ConfigMap`, or `Lease.coordination.k8s.io`: how messages name the kind.
-    #[must_use]
-    pub fn qualified_kind(&self) -> String {
-        qualified(&self.kind, &self.group)
-    }
-
     /// The kind in whose form objects are stored: itself, but for built-in kinds that share storage.
     #[must_use]
     pub fn stored(&self) -> &Self {

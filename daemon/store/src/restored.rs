@@ -41,13 +41,6 @@ pub struct Restored {
     pub(crate) learned: OrdSet<GroupId>,
 }
 
-impl Restored {
-    /// The groups whose copies of the own documents were looked at, in order.
-    pub fn learned(&self) -> impl Iterator<Item = &GroupId> {
-        self.learned.iter()
-    }
-}
-
 /// A part of what another group's copy of the own documents holds. The first part tells how far the copy is; then come its
 /// rows, document by document; the last part has none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

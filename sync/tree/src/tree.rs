@@ -139,12 +139,6 @@ impl Tree {
         self.nodes.len()
     }
 
-    /// Whether there is no row at all.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.nodes.is_empty()
-    }
-
     /// The live node with this name below a parent.
     #[must_use]
     pub fn child(&self, parent: &ClusterId, name: &str) -> Option<&ClusterId> {

@@ -131,8 +131,6 @@ pub const CATALOGUES_CACHED: usize = 4_096;
 
 /// Pieces of a list are joined to chunks of this size.
 pub const BODY_CHUNK_BYTES: usize = 64 * 1024;
-/// Objects that one page of a list reads at most before it is cut, whatever `limit` says. Without `limit`: all.
-pub(crate) const LIST_LIMIT_MAX: u64 = 1_000_000;
 /// Objects that one transaction of a deletecollection removes.
 pub const DELETE_BATCH_MAX: usize = 256;
 /// How often a generated name, the creation of a definition or the move of a workspace is tried when others come between. After it: 409.

@@ -115,12 +115,6 @@ impl Query {
         })?;
         Ok(Duration::try_from_secs_f64(duration.seconds()).ok().filter(|duration| !duration.is_zero()))
     }
-
-    /// Whether answers are to be indented.
-    #[must_use]
-    pub(crate) fn pretty(&self) -> bool {
-        self.flag("pretty")
-    }
 }
 
 /// A `resourceVersion` that a client asks for.

@@ -29,12 +29,6 @@ impl Check {
     pub(crate) fn ping() -> Self {
         Self::new("ping", || Ok(()))
     }
-
-    /// Its name, the last segment of its path.
-    #[must_use]
-    pub(crate) fn name(&self) -> &'static str {
-        self.name
-    }
 }
 
 /// What the query of a probe says.

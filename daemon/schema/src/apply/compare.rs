@@ -33,12 +33,6 @@ impl Comparison {
             removed: self.removed.recursive_difference(ignored),
         }
     }
-
-    /// Whether nothing differs.
-    #[must_use]
-    pub fn is_same(&self) -> bool {
-        self.added.is_empty() && self.modified.is_empty() && self.removed.is_empty()
-    }
 }
 
 /// Compares two objects. Both have passed [`super::typed::validate`].

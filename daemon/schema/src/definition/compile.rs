@@ -179,12 +179,6 @@ impl Definition {
     pub fn storage(&self) -> Option<&Version> {
         self.versions.iter().find(|version| version.storage)
     }
-
-    /// The version with this name.
-    #[must_use]
-    pub fn version(&self, name: &str) -> Option<&Version> {
-        self.versions.iter().find(|version| version.name == name)
-    }
 }
 
 impl Names {

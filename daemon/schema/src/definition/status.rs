@@ -17,8 +17,6 @@ pub const NAMES_ACCEPTED: &str = "NamesAccepted";
 pub const ESTABLISHED: &str = "Established";
 /// Condition: the definition is being deleted, and its instances with it.
 pub const TERMINATING: &str = "Terminating";
-/// Condition: the schema is not structural. No definition that this server accepts has it.
-pub const NON_STRUCTURAL_SCHEMA: &str = "NonStructuralSchema";
 /// Condition: definitions in Kubernetes' own groups say where they were approved.
 pub const APPROVED: &str = "KubernetesAPIApprovalPolicyConformant";
 

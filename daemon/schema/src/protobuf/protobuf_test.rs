@@ -4,7 +4,7 @@ use crate::field::used_types;
 use crate::kind::{Kind, by_kind};
 use crate::kinds::KINDS;
 use crate::types::autoscaling::SCALE;
-use crate::types::meta::answer::{API_RESOURCE_LIST, PARTIAL_OBJECT_METADATA_LIST};
+use crate::types::meta::answer::PARTIAL_OBJECT_METADATA_LIST;
 use crate::types::meta::{DELETE_OPTIONS, STATUS};
 use proptest::prelude::{any, prop, prop_assert_eq, proptest};
 use serde_json::Value;
@@ -124,7 +124,7 @@ fn every_kind_of_kubernetes_speaks_protobuf_and_is_tried() {
 #[test]
 fn every_field_of_a_message_has_a_number_of_its_own() {
     let objects = KINDS.iter().filter(|kind| speaks(kind)).filter_map(|kind| kind.descriptor());
-    let tables = [&DELETE_OPTIONS, &STATUS, &PARTIAL_OBJECT_METADATA_LIST, &API_RESOURCE_LIST, &SCALE];
+    let tables = [&DELETE_OPTIONS, &STATUS, &PARTIAL_OBJECT_METADATA_LIST, &SCALE];
     for outermost in objects.chain(tables) {
         for descriptor in used_types(outermost) {
             let mut paths: Vec<_> = descriptor.fields.iter().map(|field| field.wire).collect();

@@ -92,16 +92,6 @@ impl JsonPath {
         let Ok(found) = self.find(object) else { return Value::Null };
         found.first().map_or(Value::Null, |value| cell(cell_type, value, now_ms))
     }
-
-    /// The value of a selectable field as text; empty where there is none.
-    #[must_use]
-    pub fn label(&self, object: &Value) -> String {
-        let found = self.find(object).unwrap_or_default();
-        match found.first().map(Cow::as_ref) {
-            None | Some(Value::Null) => String::new(),
-            Some(value) => plain(value),
-        }
-    }
 }
 
 /// The names of the fields in a path that is nothing but fields, `.spec.replicas`.
