@@ -7,11 +7,10 @@ use std::time::{Duration, SystemTime};
 use hanse_tunnel::headers::ROLES;
 use hanse_tunnel::message::{CLUSTERS_MAX, Health, Report, TEXT_CHARS_MAX};
 use http::Request;
+use jiff::Timestamp;
 use kube_client::config::{KubeConfigOptions, Kubeconfig};
 use kube_client::{Client, Config};
 use serde_json::{Value, json};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use tokio::sync::watch;
 
 use crate::error::{AgentError, explained};
@@ -86,7 +85,7 @@ impl Cluster {
             let probed = self.probe(&mut client, name).await;
             failures = if probed.is_ok() { 0 } else { failures + 1 };
             if failures == 1 {
-                since = OffsetDateTime::now_utc().truncate_to_second().format(&Rfc3339).unwrap_or_default();
+                since = format!("{:.0}", Timestamp::now());
             }
             client.take_if(|_| failures % RECONNECT_EVERY == 1);
             let state = probed.map(|(client, version)| {

@@ -8,10 +8,9 @@ use clap::{Args, Subcommand};
 use hanse_agent::identity::Store;
 use hanse_agent::invitation::{Invitation, secret};
 use hanse_agent::run::{Options, run};
+use jiff::Timestamp;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client::ClientError;
@@ -177,8 +176,7 @@ impl Invite {
             secret: secret(),
         };
         agent["spec"]["tokenHash"] = invitation.hash().into();
-        agent["spec"]["tokenExpires"] =
-            (OffsetDateTime::now_utc() + life).truncate_to_second().format(&Rfc3339).ok().into();
+        agent["spec"]["tokenExpires"] = format!("{:.0}", Timestamp::now() + life).into();
         kube.store(&agents, &agent)?;
         Ok(invitation)
     }

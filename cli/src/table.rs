@@ -1,5 +1,7 @@
 //! Tables as kubectl prints them: upper-case headers, columns aligned with three spaces between.
 
+use hanse_schema::time::{Moment, Precision};
+
 use crate::output::{Form, one_line};
 
 const WIDTH: usize = 80;
@@ -71,9 +73,7 @@ pub(crate) fn bytes(amount: u64) -> String {
 /// A moment in milliseconds since 1970, in UTC: `2026-01-02T03:04:05Z`.
 pub(crate) fn moment(ms: u64) -> String {
     let seconds = i64::try_from(ms / 1000).unwrap_or(i64::MAX);
-    let moment = time::OffsetDateTime::from_unix_timestamp(seconds).ok();
-    let text = moment.and_then(|moment| moment.format(&time::format_description::well_known::Rfc3339).ok());
-    text.unwrap_or_else(|| "-".to_owned())
+    Moment::from_unix(seconds, 0).map_or_else(|| "-".to_owned(), |moment| moment.format(Precision::Seconds))
 }
 
 #[cfg(test)]

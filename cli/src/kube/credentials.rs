@@ -9,11 +9,10 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use hanse_agent::transport::KeyPair;
+use jiff::Timestamp;
 use kube_client::config::AuthInfo;
 use serde_json::{Value, json};
 use serde_saphyr::DuplicateKeyPolicy;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 
@@ -34,7 +33,7 @@ const HEADER_FIELDS: [&str; 8] =
 pub(super) struct Credentials {
     pub(super) user: AuthInfo,
     pub(super) identity: Option<KeyPair>,
-    expires: Option<OffsetDateTime>,
+    expires: Option<Timestamp>,
 }
 
 impl Credentials {
@@ -49,7 +48,7 @@ impl Credentials {
                 Ok(_) => return Err(format!("its tokenFile {path} is empty")),
                 Err(error) => return Err(format!("its tokenFile {path}: {error}")),
             }
-            expires = Some(OffsetDateTime::now_utc() + TOKEN_FILE_AGE_MAX);
+            expires = Some(Timestamp::now() + TOKEN_FILE_AGE_MAX);
         }
         if user["exec"].is_object() && identity.is_none() && user["token"].is_null() && user["username"].is_null() {
             let status = block_on(run_plugin(&user["exec"], &context.cluster))?;
@@ -59,7 +58,7 @@ impl Credentials {
                 return Err("its credential plugin gives neither a token nor a certificate".to_owned());
             }
             user["token"] = text("token").into();
-            expires = text("expirationTimestamp").and_then(|moment| OffsetDateTime::parse(moment, &Rfc3339).ok());
+            expires = text("expirationTimestamp").and_then(|moment| moment.parse::<Timestamp>().ok());
         }
         if let Some(token) = user["token"].as_str().map(str::trim) {
             // kube-client panics at a token that is no header value.
@@ -72,7 +71,7 @@ impl Credentials {
     }
 
     pub(super) fn is_current(&self) -> bool {
-        self.expires.is_none_or(|end| OffsetDateTime::now_utc() < end)
+        self.expires.is_none_or(|end| Timestamp::now() < end)
     }
 }
 

@@ -8,11 +8,12 @@
 //!
 //! Reading order: [`ast`], [`ty`], [`environment`], [`program`]: text is parsed (`parse`), its types checked (`check`) against
 //! what is declared (`declare`), its cost estimated (`estimate`), and its evaluation planned (`plan`). Then [`value`],
-//! [`budget`] and [`interpret`], with the functions in [`library`]. [`quantity`] and [`name`] serve objects as well as
-//! expressions.
+//! [`budget`] and [`interpret`], with the functions in [`library`]. [`quantity`], [`name`] and [`calendar`] serve objects
+//! as well as expressions.
 
 pub mod ast;
 pub mod budget;
+pub mod calendar;
 mod check;
 mod declare;
 pub mod environment;

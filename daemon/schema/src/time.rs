@@ -2,6 +2,8 @@
 //!
 //! Parsing follows Go's `time.Parse` for these two layouts, messages included, because clients see them.
 
+use hanse_cel::calendar::{self, Civil};
+
 /// A moment as microseconds since 1970-01-01T00:00:00Z; years 0 to 9999.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
@@ -70,10 +72,7 @@ impl Moment {
     /// Writes the time in UTC. Digits beyond the precision are cut off.
     #[must_use]
     pub fn format(self, precision: Precision) -> String {
-        let seconds = self.micros.div_euclid(MICROS);
-        let (days, of_day) = (seconds.div_euclid(DAY), seconds.rem_euclid(DAY));
-        let (year, month, day) = civil_from_days(days);
-        let (hour, minute, second) = (of_day / 3600, of_day / 60 % 60, of_day % 60);
+        let Civil { year, month, day, hour, minute, second, .. } = Civil::from_unix(self.micros.div_euclid(MICROS));
         match precision {
             Precision::Seconds => format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z"),
             Precision::Micros => format!(
@@ -157,10 +156,8 @@ impl Parser<'_> {
         if self.at < self.text.len() {
             return Err(self.message(&format!(": extra text: {}", crate::cause::quote(self.rest()))));
         }
-        if day < 1 || day > days_in(year, month) {
-            return Err(self.message(": day out of range"));
-        }
-        let seconds = days_from_civil(year, month, day) * DAY + hour * 3600 + minute * 60 + second - offset;
+        let midnight = calendar::midnight(year, month, day).ok_or_else(|| self.message(": day out of range"))?;
+        let seconds = midnight + hour * 3600 + minute * 60 + second - offset;
         Ok(Moment { micros: seconds * MICROS + micros })
     }
 
@@ -267,45 +264,12 @@ impl Parser<'_> {
     }
 }
 
-fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        4 | 6 | 9 | 11 => 30,
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        _ => 31,
-    }
-}
-
-/// Days since 1970-01-01 of a day in the proleptic Gregorian calendar (Hinnant, "chrono-Compatible Low-Level Date Algorithms").
-const fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year.rem_euclid(400);
-    let day_of_year = (153 * (if month > 2 { month - 3 } else { month + 9 }) + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    era * 146_097 + day_of_era - 719_468
-}
-
-/// The inverse of [`days_from_civil`].
-const fn civil_from_days(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let era = days.div_euclid(146_097);
-    let day_of_era = days.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    let year = year_of_era + era * 400 + if month <= 2 { 1 } else { 0 };
-    (year, month, day_of_year - (153 * shifted + 2) / 5 + 1)
-}
-
 const MICROS: i64 = 1_000_000;
-const DAY: i64 = 86_400;
 /// The last millisecond of the year 9999.
 const UNIX_MS_MAX: u64 = 253_402_300_799_999;
 /// The first and the last microsecond that can be written with a year of four digits.
-const FIRST_MICROS: i64 = days_from_civil(0, 1, 1) * DAY * MICROS;
-const LAST_MICROS: i64 = days_from_civil(10_000, 1, 1) * DAY * MICROS - 1;
+const FIRST_MICROS: i64 = -62_167_219_200 * MICROS;
+const LAST_MICROS: i64 = 253_402_300_800 * MICROS - 1;
 const GO_ZERO_MICROS: i64 = -62_135_596_800 * MICROS;
 
 #[cfg(test)]
@@ -351,6 +315,9 @@ mod tests {
             ("2026-07-23T07:07:48+02:00", Seconds, Ok("2026-07-23T05:07:48Z")),
             ("1969-12-31T23:59:59Z", Seconds, Ok("1969-12-31T23:59:59Z")),
             ("2024-02-29T00:00:00Z", Seconds, Ok("2024-02-29T00:00:00Z")),
+            ("0000-01-01T00:00:00Z", Seconds, Ok("0000-01-01T00:00:00Z")),
+            ("9999-12-31T23:59:59Z", Seconds, Ok("9999-12-31T23:59:59Z")),
+            ("9999-12-31T23:59:59-01:00", Seconds, Ok("10000-01-01T00:59:59Z")),
             ("2026-07-23T07:07:48.123456Z", Micros, Ok("2026-07-23T07:07:48.123456Z")),
             ("x", Seconds, Err("parsing time \"x\" as \"2006-01-02T15:04:05Z07:00\": cannot parse \"x\" as \"2006\"")),
             ("2026-13-23T07:07:48Z", Seconds, Err("parsing time \"2026-13-23T07:07:48Z\": month out of range")),

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crate::ast::{Element, Entry, Expr, Literal, Node};
+use crate::calendar;
 use crate::check::{Checked, format};
 use crate::library::pattern;
 use crate::problem::Problem;
@@ -150,7 +151,7 @@ fn is_duration(text: &str) -> bool {
 fn is_timestamp(text: &str) -> bool {
     let number = |from: usize, length: usize| {
         let digits = text.get(from..from + length).filter(|part| part.bytes().all(|b| b.is_ascii_digit()));
-        digits.and_then(|digits| digits.parse::<u32>().ok())
+        digits.and_then(|digits| digits.parse::<i64>().ok())
     };
     let marks = [(4, "-"), (7, "-"), (10, "T"), (13, ":"), (16, ":")];
     if !marks.iter().all(|(at, mark)| text.get(*at..*at + 1) == Some(*mark)) {
@@ -158,15 +159,7 @@ fn is_timestamp(text: &str) -> bool {
     }
     let (Some(year), Some(month), Some(day)) = (number(0, 4), number(5, 2), number(8, 2)) else { return false };
     let (Some(hour), Some(minute), Some(second)) = (number(11, 2), number(14, 2), number(17, 2)) else { return false };
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let days = match month {
-        2 if leap => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => return false,
-    };
-    if year == 0 || day == 0 || day > days || hour > 23 || minute > 59 || second > 59 {
+    if year == 0 || calendar::midnight(year, month, day).is_none() || hour > 23 || minute > 59 || second > 59 {
         return false;
     }
     let mut zone = &text[19..];

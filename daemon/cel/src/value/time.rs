@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::fmt::{self, Display, Formatter};
 
 use crate::budget::EvalError;
+use crate::calendar::{self, Civil};
 
 const NANOSECONDS: i64 = 1_000_000_000;
 /// `0001-01-01T00:00:00Z`
@@ -26,27 +27,6 @@ pub struct Timestamp {
 /// A span of time, within about 292 years.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Duration(i64);
-
-/// A point in time as calendars and clocks of one zone show it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Civil {
-    /// Year.
-    pub year: i64,
-    /// Month, 1 to 12.
-    pub month: i64,
-    /// Day of the month, 1 to 31.
-    pub day: i64,
-    /// Day of the year, from 1.
-    pub day_of_year: i64,
-    /// Day of the week, Sunday is 0.
-    pub weekday: i64,
-    /// 0 to 23.
-    pub hour: i64,
-    /// 0 to 59.
-    pub minute: i64,
-    /// 0 to 59.
-    pub second: i64,
-}
 
 impl Timestamp {
     /// A point in time from the seconds since 1970; none outside of the years 1 to 9999.
@@ -83,8 +63,8 @@ impl Timestamp {
 
     /// Reads a day, `2006-01-02`.
     pub fn parse_date(text: &str) -> Option<Self> {
-        let (days, rest) = parse_day(text)?;
-        rest.is_empty().then_some(Self { seconds: days * DAY, nanoseconds: 0, offset: 0 })
+        let (seconds, rest) = parse_day(text)?;
+        rest.is_empty().then_some(Self { seconds, nanoseconds: 0, offset: 0 })
     }
 
     /// Seconds since 1970 in UTC.
@@ -137,22 +117,9 @@ impl Timestamp {
         i64::try_from(total).map(Duration).map_err(|_too_long| overflow())
     }
 
-    /// What calendars and clocks show `offset` seconds east of UTC.
+    /// The date and time `offset` seconds east of UTC.
     pub fn civil(&self, offset: i32) -> Civil {
-        let local = self.seconds + i64::from(offset);
-        let days = local.div_euclid(DAY);
-        let of_day = local.rem_euclid(DAY);
-        let (year, month, day) = civil_from_days(days);
-        Civil {
-            year,
-            month,
-            day,
-            day_of_year: days - days_from_civil(year, 1, 1) + 1,
-            weekday: (days + 4).rem_euclid(7),
-            hour: of_day / 3600,
-            minute: of_day / 60 % 60,
-            second: of_day % 60,
-        }
+        Civil::from_unix(self.seconds + i64::from(offset))
     }
 }
 
@@ -366,18 +333,17 @@ fn digits(text: &str) -> usize {
     text.bytes().take_while(u8::is_ascii_digit).count()
 }
 
-/// Days since 1970 and the rest of the text.
+/// Seconds since 1970 at the beginning of the day in UTC, and the rest of the text.
 fn parse_day(text: &str) -> Option<(i64, &str)> {
     let (year, rest) = number(text, 4)?;
     let (month, rest) = number(rest.strip_prefix('-')?, 2)?;
     let (day, rest) = number(rest.strip_prefix('-')?, 2)?;
-    let valid = (1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day);
-    valid.then(|| (days_from_civil(year, month, day), rest))
+    Some((calendar::midnight(year, month, day)?, rest))
 }
 
 /// Seconds since 1970 as if in UTC, the part of a second, and the rest of the text.
 fn parse_civil(text: &str) -> Option<(i64, u32, &str)> {
-    let (days, rest) = parse_day(text)?;
+    let (midnight, rest) = parse_day(text)?;
     let clock = rest.strip_prefix('T')?;
     // Go takes hours of one digit, too.
     let (hour, rest) = number(clock, 2).or_else(|| number(clock, 1))?;
@@ -396,7 +362,7 @@ fn parse_civil(text: &str) -> Option<(i64, u32, &str)> {
         nanoseconds = kept.parse::<u32>().ok()? * 10_u32.pow(u32::try_from(9 - kept.len()).ok()?);
         rest = &after[length..];
     }
-    Some((days * DAY + hour * 3600 + minute * 60 + second, nanoseconds, rest))
+    Some((midnight + hour * 3600 + minute * 60 + second, nanoseconds, rest))
 }
 
 /// Seconds east of UTC.
@@ -420,38 +386,6 @@ fn number(text: &str, length: usize) -> Option<(i64, &str)> {
     let digits = text.get(..length)?;
     digits.bytes().all(|digit| digit.is_ascii_digit()).then_some(())?;
     Some((digits.parse().ok()?, &text[length..]))
-}
-
-const fn days_in_month(year: i64, month: i64) -> i64 {
-    match month {
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// Days since 1970 of a day of the proleptic Gregorian calendar. Years begin in March here, so that leap days are last.
-const fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let of_era = year.rem_euclid(400);
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
-}
-
-/// The day of the proleptic Gregorian calendar: year, month, day.
-const fn civil_from_days(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let era = days.div_euclid(146_097);
-    let of_era = days.rem_euclid(146_097);
-    let year = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    let year = year + era * 400;
-    (if month <= 2 { year + 1 } else { year }, month, day)
 }
 
 #[cfg(test)]
@@ -493,13 +427,5 @@ mod tests {
         assert_eq!(Duration::parse_lenient("2 days"), Some(Duration(2 * DAY * NANOSECONDS)));
         assert_eq!(Duration::parse_lenient("1w"), Some(Duration(7 * DAY * NANOSECONDS)));
         assert_eq!(Duration::parse_lenient("soon"), None);
-    }
-
-    #[test]
-    fn days_are_counted_both_ways() {
-        for days in (-800_000..3_000_000).step_by(97) {
-            let (year, month, day) = civil_from_days(days);
-            assert_eq!(days_from_civil(year, month, day), days);
-        }
     }
 }
