@@ -8,8 +8,8 @@
 //!
 //! Reading order: [`ast`], [`ty`], [`environment`], [`program`]: text is parsed (`parse`), its types checked (`check`) against
 //! what is declared (`declare`), its cost estimated (`estimate`), and its evaluation planned (`plan`). Then [`value`],
-//! [`budget`] and [`interpret`], with the functions in [`library`]. [`quantity`], [`name`] and [`calendar`] serve objects
-//! as well as expressions.
+//! [`budget`] and [`interpret`], with the functions in [`library`]. [`quantity`], [`name`], [`calendar`] and [`re2`] serve
+//! objects as well as expressions.
 
 pub mod ast;
 pub mod budget;
@@ -27,6 +27,7 @@ mod plan;
 pub mod problem;
 pub mod program;
 pub mod quantity;
+pub mod re2;
 pub mod ty;
 pub mod value;
 

@@ -1,17 +1,9 @@
-//! Patterns: regular expressions in Go's syntax (RE2), translated for the `regex` crate.
-//!
-//! Both run in time linear in the text. What differs is the meaning of some syntax (`\d` is ASCII in Go, `&&` in a class is
-//! two characters, `\Q...\E`, a brace that is no repetition), so that a pattern is read as Go reads it and written out again.
-//! Refusals have Go's words, which the API server shows.
-
-mod class;
-mod translate;
+//! Patterns of schemas: regular expressions in Go's syntax, which [`hanse_cel::re2`] translates, and their limits.
 
 use std::fmt;
 
+use hanse_cel::re2::{self, SyntaxError};
 use regex::{Regex, RegexBuilder};
-
-use translate::Translator;
 
 /// A compiled pattern.
 #[derive(Clone)]
@@ -27,8 +19,11 @@ impl Pattern {
     /// # Errors
     /// Go's words, ``error parsing regexp: missing closing ): `a(` ``.
     pub fn compile(source: &str) -> Result<Self, String> {
-        let translated = Translator::new(source).run().map_err(|wrong| wrong.to_string())?;
-        let too_large = || Wrong::new("expression too large", source).to_string();
+        let translated = re2::translate(source).map_err(|error| error.to_string())?;
+        if translated.depth > DEPTH_MAX {
+            return Err(SyntaxError::new("expression nests too deeply", source).to_string());
+        }
+        let too_large = || SyntaxError::new("expression too large", source).to_string();
         if translated.weight > WEIGHT_MAX {
             return Err(too_large());
         }
@@ -39,8 +34,8 @@ impl Pattern {
             .build();
         let regex = regex.map_err(|error| match error {
             regex::Error::CompiledTooBig(_) => too_large(),
-            // What Go may read and the crate does not: an unknown name of a character class.
-            _ => Wrong::new("invalid character class range", source).to_string(),
+            // The translator does not check the names of Unicode classes.
+            _ => SyntaxError::new("invalid character class range", source).to_string(),
         })?;
         Ok(Self { source: source.into(), regex, weight: translated.weight })
     }
@@ -70,30 +65,41 @@ impl fmt::Debug for Pattern {
     }
 }
 
-/// Why a pattern is refused.
-#[derive(Debug, PartialEq, Eq)]
-struct Wrong {
-    what: &'static str,
-    part: Box<str>,
-}
-
-impl Wrong {
-    fn new(what: &'static str, part: &str) -> Self {
-        Self { what, part: part.into() }
-    }
-}
-
-impl fmt::Display for Wrong {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "error parsing regexp: {}: `{}`", self.what, self.part)
-    }
-}
-
 /// Patterns heavier than this are refused.
 const WEIGHT_MAX: usize = 100_000;
+/// The largest number of groups that may be open at once.
+const DEPTH_MAX: usize = 199;
 const PROGRAM_BYTES_MAX: usize = 10 << 20;
 const CACHE_BYTES_MAX: usize = 1 << 20;
 const NESTING_MAX: u32 = 250;
 
 #[cfg(test)]
-mod pattern_test;
+mod tests {
+    use super::Pattern;
+    use proptest::prelude::{ProptestConfig, proptest};
+
+    #[test]
+    fn deep_groups_and_unknown_classes_are_refused() {
+        let nested = |depth: usize| format!("{}a{}", "(".repeat(depth), ")".repeat(depth));
+        assert!(Pattern::compile(&nested(200)).unwrap_err().contains("expression nests too deeply"));
+        let unknown = Pattern::compile(r"\p{Foo}").unwrap_err();
+        assert_eq!(unknown, r"error parsing regexp: invalid character class range: `\p{Foo}`");
+    }
+
+    #[test]
+    fn what_would_take_much_memory_is_refused() {
+        for pattern in ["((a{100}){100}){100}", "(x{1000}){1000}", &"\\pL".repeat(1000), &"(".repeat(1000)] {
+            assert!(Pattern::compile(pattern).is_err(), "{}", pattern.len());
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(500))]
+        #[test]
+        fn any_text_is_compiled_or_refused_without_panic(source in r"[\[\]()\\{}^$|?*+:a-dpPxQE0-9,<>&~-]{0,24}|\PC{0,12}", text in "[a-d0-9]{0,8}") {
+            if let Ok(pattern) = Pattern::compile(&source) {
+                let _matched = pattern.matches(&text);
+            }
+        }
+    }
+}

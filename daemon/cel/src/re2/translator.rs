@@ -1,14 +1,6 @@
 //! Reads a pattern as Go does and writes it for the `regex` crate.
 
-use super::Wrong;
-use super::class;
-
-/// A pattern for the `regex` crate.
-#[derive(Debug)]
-pub(super) struct Translated {
-    pub(super) text: String,
-    pub(super) weight: usize,
-}
+use super::{SyntaxError, Translation, class};
 
 /// One pass over a pattern. Groups are a list, not recursion.
 pub(super) struct Translator<'a> {
@@ -16,11 +8,13 @@ pub(super) struct Translator<'a> {
     at: usize,
     out: String,
     groups: Vec<Group>,
-    /// What a repetition would apply to.
+    /// The largest number of groups that were open at once.
+    depth: usize,
+    /// The part that a repetition would apply to.
     last: Last,
 }
 
-/// What is known of an open group, or of the whole pattern.
+/// The totals of an open group, or of the whole pattern.
 #[derive(Clone, Copy, Default)]
 struct Group {
     weight: usize,
@@ -32,14 +26,22 @@ struct Group {
 enum Last {
     /// The beginning of a group or an alternative.
     Nothing,
-    Atom {
-        weight: usize,
-        repeats: usize,
-    },
-    /// A repetition, whose operator begins here.
+    Atom(Operand),
+    /// A repetition, whose operator begins at `start`.
     Repetition {
         start: usize,
+        operand: Operand,
     },
+}
+
+/// A part of the pattern that a repetition can apply to.
+#[derive(Clone, Copy)]
+struct Operand {
+    weight: usize,
+    /// The largest product of nested counts.
+    repeats: usize,
+    /// The same product for the earlier parts of the enclosing group.
+    repeats_before: usize,
 }
 
 impl<'a> Translator<'a> {
@@ -49,11 +51,12 @@ impl<'a> Translator<'a> {
             at: 0,
             out: String::with_capacity(source.len() + 16),
             groups: vec![Group::default()],
+            depth: 0,
             last: Last::Nothing,
         }
     }
 
-    pub(super) fn run(mut self) -> Result<Translated, Wrong> {
+    pub(super) fn run(mut self) -> Result<Translation, SyntaxError> {
         while let Some(c) = self.peek() {
             match c {
                 '(' => self.open()?,
@@ -63,7 +66,10 @@ impl<'a> Translator<'a> {
                     self.out.push('|');
                     self.last = Last::Nothing;
                 }
-                '*' | '+' | '?' => self.repeat(c)?,
+                '*' => self.repeat("*")?,
+                '+' => self.repeat("+")?,
+                // After `a+\Q\E`, the crate would read a question mark as "lazy".
+                '?' => self.repeat("{0,1}")?,
                 '{' => self.brace()?,
                 '[' => {
                     let (text, length, weight) = class::bracket(self.rest())?;
@@ -76,8 +82,8 @@ impl<'a> Translator<'a> {
             }
         }
         match self.groups.as_slice() {
-            [whole] => Ok(Translated { text: self.out, weight: whole.weight }),
-            _ => Err(Wrong::new("missing closing )", self.source)),
+            [whole] => Ok(Translation { text: self.out, weight: whole.weight, depth: self.depth }),
+            _ => Err(SyntaxError::new("missing closing )", self.source)),
         }
     }
 
@@ -98,33 +104,31 @@ impl<'a> Translator<'a> {
     fn atom(&mut self, text: &str, length: usize, weight: usize) {
         self.out.push_str(text);
         self.at += length;
-        self.last = Last::Atom { weight, repeats: 1 };
         self.add(weight, 1);
     }
 
+    /// Adds an atom or a closed group to the enclosing group.
     fn add(&mut self, weight: usize, repeats: usize) {
         if let Some(group) = self.groups.last_mut() {
+            self.last = Last::Atom(Operand { weight, repeats, repeats_before: group.repeats });
             group.weight = group.weight.saturating_add(weight);
             group.repeats = group.repeats.max(repeats);
         }
     }
 
-    fn open(&mut self) -> Result<(), Wrong> {
+    fn open(&mut self) -> Result<(), SyntaxError> {
         let rest = self.rest();
-        if self.groups.len() >= GROUPS_MAX {
-            return Err(Wrong::new("expression nests too deeply", self.source));
-        }
         let Some(behind) = rest.strip_prefix("(?") else {
             self.out.push('(');
             return self.enter(1);
         };
         if behind.starts_with("P<") || behind.starts_with('<') {
-            let Some(end) = rest.find('>') else { return Err(Wrong::new("invalid named capture", rest)) };
+            let Some(end) = rest.find('>') else { return Err(SyntaxError::new("invalid named capture", rest)) };
             let head = rest.get(..=end).unwrap_or(rest);
             let name = head.split_once('<').map_or("", |(_, name)| name.trim_end_matches('>'));
             let good = |c: char| c.is_ascii_alphanumeric() || c == '_';
             if name.is_empty() || !name.chars().all(good) {
-                return Err(Wrong::new("invalid named capture", head));
+                return Err(SyntaxError::new("invalid named capture", head));
             }
             // Nothing is done with captures, so that names that the crate refuses do not matter.
             self.out.push('(');
@@ -134,7 +138,7 @@ impl<'a> Translator<'a> {
     }
 
     /// `(?i)` or `(?i:`
-    fn flags(&mut self, rest: &str) -> Result<(), Wrong> {
+    fn flags(&mut self, rest: &str) -> Result<(), SyntaxError> {
         let (mut negated, mut any) = (false, false);
         for (position, c) in rest.char_indices().skip(2) {
             let head = rest.get(..position + c.len_utf8()).unwrap_or(rest);
@@ -150,42 +154,41 @@ impl<'a> Translator<'a> {
                     self.last = Last::Nothing;
                     return Ok(());
                 }
-                _ => return Err(Wrong::new("invalid or unsupported Perl syntax", head)),
+                _ => return Err(SyntaxError::new("invalid or unsupported Perl syntax", head)),
             }
         }
-        Err(Wrong::new("missing closing )", self.source))
+        Err(SyntaxError::new("invalid or unsupported Perl syntax", rest))
     }
 
-    fn enter(&mut self, length: usize) -> Result<(), Wrong> {
+    fn enter(&mut self, length: usize) -> Result<(), SyntaxError> {
         self.at += length;
+        self.depth = self.depth.max(self.groups.len());
         self.groups.push(Group::default());
         self.last = Last::Nothing;
         Ok(())
     }
 
-    fn close(&mut self) -> Result<(), Wrong> {
+    fn close(&mut self) -> Result<(), SyntaxError> {
         if self.groups.len() == 1 {
-            return Err(Wrong::new("unexpected )", self.source));
+            return Err(SyntaxError::new("unexpected )", self.source));
         }
         let group = self.groups.pop().unwrap_or_default();
         self.out.push(')');
         self.at += 1;
-        let (weight, repeats) = (group.weight + 1, group.repeats.max(1));
-        self.last = Last::Atom { weight, repeats };
-        self.add(weight, repeats);
+        self.add(group.weight.saturating_add(1), group.repeats.max(1));
         Ok(())
     }
 
-    fn repeat(&mut self, operator: char) -> Result<(), Wrong> {
+    fn repeat(&mut self, operator: &str) -> Result<(), SyntaxError> {
         let start = self.at;
         self.at += 1;
         let lazy = self.take_lazy();
-        self.repeatable(start)?;
-        self.out.push(operator);
+        let operand = self.operand(start)?;
+        self.out.push_str(operator);
         if lazy {
             self.out.push('?');
         }
-        self.last = Last::Repetition { start };
+        self.last = Last::Repetition { start, operand };
         Ok(())
     }
 
@@ -195,23 +198,23 @@ impl<'a> Translator<'a> {
         lazy
     }
 
-    /// Whether there is something to repeat; its weight and product of counts.
-    fn repeatable(&self, start: usize) -> Result<(usize, usize), Wrong> {
+    /// The operand of the repetition whose operator begins at `start`.
+    fn operand(&self, start: usize) -> Result<Operand, SyntaxError> {
         match self.last {
-            Last::Atom { weight, repeats } => Ok((weight, repeats)),
+            Last::Atom(operand) => Ok(operand),
             Last::Nothing => {
                 let operator = self.source.get(start..self.at).unwrap_or_default();
-                Err(Wrong::new("missing argument to repetition operator", operator))
+                Err(SyntaxError::new("missing argument to repetition operator", operator))
             }
-            Last::Repetition { start } => {
+            Last::Repetition { start, .. } => {
                 let operators = self.source.get(start..self.at).unwrap_or_default();
-                Err(Wrong::new("invalid nested repetition operator", operators))
+                Err(SyntaxError::new("invalid nested repetition operator", operators))
             }
         }
     }
 
     /// `{2,5}`, or a brace that is only a brace.
-    fn brace(&mut self) -> Result<(), Wrong> {
+    fn brace(&mut self) -> Result<(), SyntaxError> {
         let start = self.at;
         let Some((least, most, length)) = counts(self.rest()) else {
             self.literal('{', 1);
@@ -220,28 +223,34 @@ impl<'a> Translator<'a> {
         let operator = self.source.get(start..start + length).unwrap_or_default();
         let top = most.unwrap_or(least);
         if least > COUNT_MAX || top > COUNT_MAX || top < least {
-            return Err(Wrong::new("invalid repeat count", operator));
+            return Err(SyntaxError::new("invalid repeat count", operator));
         }
         self.at += length;
         let lazy = self.take_lazy();
-        let (weight, repeats) = self.repeatable(start)?;
-        let product = repeats.saturating_mul(top.max(1));
-        if product > COUNT_MAX {
-            return Err(Wrong::new("invalid repeat count", operator));
+        let operand = self.operand(start)?;
+        // Counts inside a part that is repeated zero times do not add to the product.
+        let repeats = if most == Some(0) { 1 } else { operand.repeats.saturating_mul(top.max(1)) };
+        if repeats > COUNT_MAX {
+            return Err(SyntaxError::new("invalid repeat count", self.source.get(start..self.at).unwrap_or_default()));
         }
         self.out.push_str(operator);
         if lazy {
             self.out.push('?');
         }
-        self.add(weight.saturating_mul(top.saturating_sub(1)), product);
-        self.last = Last::Repetition { start };
+        let added = operand.weight.saturating_mul(top.saturating_sub(1));
+        if let Some(group) = self.groups.last_mut() {
+            group.weight = group.weight.saturating_add(added);
+            group.repeats = operand.repeats_before.max(repeats);
+        }
+        let operand = Operand { weight: operand.weight.saturating_add(added), repeats, ..operand };
+        self.last = Last::Repetition { start, operand };
         Ok(())
     }
 
-    fn escape(&mut self) -> Result<(), Wrong> {
+    fn escape(&mut self) -> Result<(), SyntaxError> {
         let rest = self.rest();
         let Some(c) = rest.chars().nth(1) else {
-            return Err(Wrong::new("trailing backslash at end of expression", ""));
+            return Err(SyntaxError::new("trailing backslash at end of expression", ""));
         };
         match c {
             'A' => self.atom("\\A", 2, 1),
@@ -252,6 +261,10 @@ impl<'a> Translator<'a> {
                 let quoted = rest.get(2..).unwrap_or_default();
                 let (text, length) =
                     quoted.split_once("\\E").map_or((quoted, rest.len()), |(text, _)| (text, text.len() + 4));
+                // Even an empty quotation separates two repetition operators.
+                if let Last::Repetition { operand, .. } = self.last {
+                    self.last = Last::Atom(operand);
+                }
                 for c in text.chars() {
                     self.literal(c, 0);
                 }
@@ -259,7 +272,9 @@ impl<'a> Translator<'a> {
             }
             _ => {
                 if let Some((text, length, weight)) = class::escaped(rest)? {
-                    self.atom(&format!("[{text}]"), length, weight);
+                    // The others are classes already, and brackets count towards the crate's limit of nesting.
+                    let text = if matches!(c, 'd' | 's' | 'w') { format!("[{text}]") } else { text };
+                    self.atom(&text, length, weight);
                     return Ok(());
                 }
                 let (c, length) = class::character(rest)?;
@@ -278,11 +293,11 @@ fn counts(rest: &str) -> Option<(usize, Option<usize>, usize)> {
     let number = |digits: &str| {
         let good = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
         let good = good && (digits.len() == 1 || !digits.starts_with('0'));
-        // What is too long for a number is too large in any case.
+        // A count that overflows is above the limit in any case.
         good.then(|| digits.parse::<usize>().unwrap_or(usize::MAX))
     };
     let (least, most) = match text.split_once(',') {
-        None => (number(text)?, None),
+        None => (number(text)?, number(text)),
         Some((least, "")) => (number(least)?, None),
         Some((least, most)) => (number(least)?, Some(number(most)?)),
     };
@@ -291,5 +306,4 @@ fn counts(rest: &str) -> Option<(usize, Option<usize>, usize)> {
 
 /// Go's limit for counts and for products of nested counts.
 const COUNT_MAX: usize = 1000;
-const GROUPS_MAX: usize = 200;
 const ANY_WEIGHT: usize = 12;

@@ -1,5 +1,5 @@
-use super::Pattern;
-use proptest::prelude::{ProptestConfig, proptest};
+use super::translate;
+use crate::library::pattern::compile;
 
 #[test]
 fn patterns_mean_what_they_mean_in_go() {
@@ -42,8 +42,22 @@ fn patterns_mean_what_they_mean_in_go() {
         (r"^(|a|ab)$", "ab", true),
         (r"^#? x$", "# x", true),
         (r"", "anything", true),
+        (r"^\d+$", "123", true),
+        (r"^\d+$", "١٢٣", false),
+        (r"^[\d.]+$", "1.5", true),
+        (r"^\w+$", "é", false),
+        (r"^[]a]+$", "]a]", true),
+        (r"^[[:alpha:]-]+$", "a-b", true),
+        (r"^[a[]+$", "[a", true),
+        (r"\bword\b", "a word.", true),
+        (r"^[a&&b]+$", "a&b", true),
+        (r"^\p{Uppercase Letter}\p{Lowercase-Letter}$", "Aa", true),
+        (r"^((a{100}){0}b){20}$", "bbbbbbbbbbbbbbbbbbbb", true),
+        (r"^a+\Q\E?$", "", true),
+        (r"^a??b?$", "ab", true),
+        (r"^a{01}$", "a{01}", true),
     ] {
-        assert_eq!(Pattern::compile(pattern).unwrap().matches(text), want, "{pattern} on {text:?}");
+        assert_eq!(compile(pattern).unwrap().is_match(text), want, "{pattern} on {text:?}");
     }
 }
 
@@ -67,24 +81,22 @@ fn patterns_are_refused_in_the_words_of_go() {
         ("(?=a)", "invalid or unsupported Perl syntax: `(?=`"),
         ("(?!a)", "invalid or unsupported Perl syntax: `(?!`"),
         ("(?<!a)", "invalid named capture: `(?<!a)`"),
+        ("(", "missing closing ): `(`"),
+        ("a)", "unexpected ): `a)`"),
+        ("x[a", "missing closing ]: `[a`"),
+        ("*", "missing argument to repetition operator: `*`"),
+        (r"\8", r"invalid escape sequence: `\8`"),
+        ("(?i", "invalid or unsupported Perl syntax: `(?i`"),
+        ("(a{100}b{0}){11}", "invalid repeat count: `{11}`"),
+        (r"\u0041", r"invalid escape sequence: `\u`"),
     ] {
-        assert_eq!(Pattern::compile(pattern).unwrap_err(), format!("error parsing regexp: {want}"), "{pattern}");
+        assert_eq!(compile(pattern).unwrap_err(), format!("error parsing regexp: {want}"), "{pattern}");
     }
 }
 
 #[test]
-fn what_would_take_much_memory_is_refused() {
-    for pattern in ["((a{100}){100}){100}", "(x{1000}){1000}", &"\\pL".repeat(1000), &"(".repeat(1000)] {
-        assert!(Pattern::compile(pattern).is_err(), "{}", pattern.len());
-    }
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
-    #[test]
-    fn any_text_is_compiled_or_refused_without_panic(source in r"[\[\]()\\{}^$|?*+:a-dpPxQE0-9,<>&~-]{0,24}|\PC{0,12}", text in "[a-d0-9]{0,8}") {
-        if let Ok(pattern) = Pattern::compile(&source) {
-            let _matched = pattern.matches(&text);
-        }
+fn depth_counts_the_groups_that_are_open_at_once() {
+    for (pattern, depth) in [("a", 0), ("(?i)(a)(b)", 1), ("(a(?:b(?<c>c)))(d)", 3)] {
+        assert_eq!(translate(pattern).unwrap().depth, depth, "{pattern}");
     }
 }

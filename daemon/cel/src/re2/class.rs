@@ -1,10 +1,10 @@
 //! Character classes and escapes.
 
-use super::Wrong;
+use super::SyntaxError;
 
 /// A class in brackets at the beginning of the text: its translation, how many bytes it takes, and its weight.
-pub(super) fn bracket(text: &str) -> Result<(String, usize, usize), Wrong> {
-    let unclosed = || Wrong::new("missing closing ]", text);
+pub(super) fn bracket(text: &str) -> Result<(String, usize, usize), SyntaxError> {
+    let unclosed = || SyntaxError::new("missing closing ]", text);
     let mut out = String::from("[");
     let mut at = 1;
     let mut weight = 1;
@@ -42,7 +42,7 @@ pub(super) fn bracket(text: &str) -> Result<(String, usize, usize), Wrong> {
                 let (high, more) = member(next).map_err(|wrong| wrong.unwrap_or_else(unclosed))?;
                 if high < low {
                     let range = rest.get(..length + 1 + more).unwrap_or(rest);
-                    return Err(Wrong::new("invalid character class range", range));
+                    return Err(SyntaxError::new("invalid character class range", range));
                 }
                 at += 1 + more;
                 high
@@ -56,7 +56,7 @@ pub(super) fn bracket(text: &str) -> Result<(String, usize, usize), Wrong> {
 }
 
 /// The length of `[:name:]`, if that is what comes.
-fn named(rest: &str) -> Result<Option<usize>, Wrong> {
+fn named(rest: &str) -> Result<Option<usize>, SyntaxError> {
     const NAMES: [&str; 14] = [
         "alnum", "alpha", "ascii", "blank", "cntrl", "digit", "graph", "lower", "print", "punct", "space", "upper",
         "word", "xdigit",
@@ -67,11 +67,11 @@ fn named(rest: &str) -> Result<Option<usize>, Wrong> {
     if NAMES.contains(&name.strip_prefix('^').unwrap_or(name)) {
         return Ok(Some(end + 4));
     }
-    Err(Wrong::new("invalid character class range", rest.get(..end + 4).unwrap_or(rest)))
+    Err(SyntaxError::new("invalid character class range", rest.get(..end + 4).unwrap_or(rest)))
 }
 
 /// One character of a class; an error without words where the text ends.
-fn member(rest: &str) -> Result<(char, usize), Option<Wrong>> {
+fn member(rest: &str) -> Result<(char, usize), Option<SyntaxError>> {
     match rest.chars().next() {
         None => Err(None),
         Some('\\') => character(rest).map_err(Some),
@@ -81,7 +81,7 @@ fn member(rest: &str) -> Result<(char, usize), Option<Wrong>> {
 
 /// An escape that stands for several characters (`\d`, `\pL`): what stands for it in a class, its length and its weight.
 /// Nothing for other escapes.
-pub(super) fn escaped(rest: &str) -> Result<Option<(String, usize, usize)>, Wrong> {
+pub(super) fn escaped(rest: &str) -> Result<Option<(String, usize, usize)>, SyntaxError> {
     let members = match rest.chars().nth(1) {
         Some('d') => "0-9",
         Some('D') => "[^0-9]",
@@ -96,33 +96,34 @@ pub(super) fn escaped(rest: &str) -> Result<Option<(String, usize, usize)>, Wron
 }
 
 /// `\pL`, `\p{Greek}`, `\P{^Lu}`
-fn property(rest: &str) -> Result<(String, usize, usize), Wrong> {
+fn property(rest: &str) -> Result<(String, usize, usize), SyntaxError> {
     let mut negated = rest.starts_with("\\P");
     let behind = rest.get(2..).unwrap_or_default();
     let (name, length) = match behind.strip_prefix('{') {
         None => {
-            let c = behind.chars().next().ok_or_else(|| Wrong::new("invalid character class range", rest))?;
+            let c = behind.chars().next().ok_or_else(|| SyntaxError::new("invalid character class range", rest))?;
             (behind.get(..c.len_utf8()).unwrap_or_default(), 2 + c.len_utf8())
         }
         Some(inside) => {
-            let end = inside.find('}').ok_or_else(|| Wrong::new("invalid character class range", rest))?;
+            let end = inside.find('}').ok_or_else(|| SyntaxError::new("invalid character class range", rest))?;
             (inside.get(..end).unwrap_or_default(), end + 4)
         }
     };
     let plain = name.strip_prefix('^').unwrap_or(name);
     negated ^= plain.len() != name.len();
-    if plain.is_empty() || !plain.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
-        return Err(Wrong::new("invalid character class range", rest.get(..length).unwrap_or(rest)));
+    // Both engines ignore these separators in a name.
+    if plain.is_empty() || !plain.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | ' ')) {
+        return Err(SyntaxError::new("invalid character class range", rest.get(..length).unwrap_or(rest)));
     }
     Ok((format!("\\{}{{{plain}}}", if negated { 'P' } else { 'p' }), length, PROPERTY_WEIGHT))
 }
 
 /// An escape that stands for one character, and its length.
-pub(super) fn character(rest: &str) -> Result<(char, usize), Wrong> {
+pub(super) fn character(rest: &str) -> Result<(char, usize), SyntaxError> {
     let mut chars = rest.chars().skip(1);
-    let Some(c) = chars.next() else { return Err(Wrong::new("trailing backslash at end of expression", "")) };
+    let Some(c) = chars.next() else { return Err(SyntaxError::new("trailing backslash at end of expression", "")) };
     let after = rest.get(1 + c.len_utf8()..).unwrap_or_default();
-    let wrong = |length: usize| Wrong::new("invalid escape sequence", rest.get(..length).unwrap_or(rest));
+    let wrong = |length: usize| SyntaxError::new("invalid escape sequence", rest.get(..length).unwrap_or(rest));
     Ok(match c {
         'a' => ('\x07', 2),
         'f' => ('\x0c', 2),
@@ -146,8 +147,8 @@ pub(super) fn character(rest: &str) -> Result<(char, usize), Wrong> {
 }
 
 /// `\x7F` or `\x{10FFFF}`
-fn hexadecimal(rest: &str, after: &str) -> Result<(char, usize), Wrong> {
-    let wrong = |length: usize| Wrong::new("invalid escape sequence", rest.get(..length).unwrap_or(rest));
+fn hexadecimal(rest: &str, after: &str) -> Result<(char, usize), SyntaxError> {
+    let wrong = |length: usize| SyntaxError::new("invalid escape sequence", rest.get(..length).unwrap_or(rest));
     let (digits, length) = match after.strip_prefix('{') {
         None => (after.get(..2).ok_or_else(|| wrong(rest.len()))?, 4),
         Some(inside) => {
