@@ -252,7 +252,7 @@ impl Daemon {
         };
         let space = Space::default();
         let reserve = Reserve { directory: config.data.clone(), bytes: config.disk_reserve_bytes };
-        let (group, home) = start_group(&config, environment, (&space, &reserve), admin).await?;
+        let (group, home) = start_group(&config, environment, &space, &reserve, admin).await?;
         first_start::note(&config);
         let node = Node::new(Ground {
             config,
@@ -355,7 +355,8 @@ async fn open_disk(config: &Config, admin: &UnixListener) -> Result<EncryptedDis
 async fn start_group(
     config: &Config,
     seams: Environment,
-    (space, reserve): (&Space, &Reserve),
+    space: &Space,
+    reserve: &Reserve,
     admin: &UnixListener,
 ) -> Result<(Group, Arc<dyn Home>), RunError> {
     socket::while_starting(admin, "waits for room on its disk", disk_space::wait_for_room(space, reserve)).await;

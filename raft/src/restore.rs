@@ -113,7 +113,7 @@ pub async fn restore(
     let last = log_id(term, index);
     let meta = SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(Some(last), membership) };
     let (opened, place, on) = (config.clone(), config.directory.clone(), disk.clone());
-    let writing = work(&*disk, move || write(&opened, on, &meta, (origin.salt, &*state)));
+    let writing = work(&*disk, move || write(&opened, on, &meta, origin.salt, &*state));
     let log = writing.await.unwrap_or_else(|panic| Err(StartError::State(panic.to_string())))?;
     // Last: a log without a vote is one that nothing starts from.
     let written = async {
@@ -130,7 +130,8 @@ fn write(
     config: &GroupConfig,
     disk: Arc<dyn Disk>,
     meta: &SnapshotMeta,
-    (salt, state): (u32, &dyn Snapshot),
+    salt: u32,
+    state: &dyn Snapshot,
 ) -> Result<Log, StartError> {
     let directory = &config.directory;
     disk.create_directory(directory).map_err(|error| StartError::disk("create", directory, error))?;

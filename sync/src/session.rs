@@ -250,7 +250,7 @@ async fn feed(
                     send.write_frame(Message::CaughtUp { heads }.encode()?).await?;
                     said_caught_up = true;
                 }
-                more_or_beat(send, source, (&cursor, known), beat.interval).await?;
+                more_or_beat(send, source, &cursor, known, beat.interval).await?;
             }
         }
     }
@@ -260,7 +260,8 @@ async fn feed(
 async fn more_or_beat(
     send: &mut SendHalf,
     source: &dyn ChangeSource,
-    (cursor, known): (&Cursor, u64),
+    cursor: &Cursor,
+    known: u64,
     pause: Duration,
 ) -> Result<(), SessionError> {
     // Two steps, so that a heartbeat is written whole: writing must not be cancelled.

@@ -13,7 +13,7 @@ use crate::settings::{Settings, Signer};
 use crate::task::{Now, Step, Task};
 
 /// The next step for one signing request.
-pub(crate) fn step(state: &State, key: &Key, settings: &Settings, (task, now): (&Task, Now)) -> Step {
+pub(crate) fn step(state: &State, key: &Key, settings: &Settings, task: &Task, now: Now) -> Step {
     let (Some(signer), Some(object)) = (&settings.signer, state.get(key)) else { return Step::Gone };
     let live = parse(&object.bytes());
     let mut conditions = live["status"]["conditions"].as_array().cloned().unwrap_or_default();

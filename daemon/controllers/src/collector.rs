@@ -88,7 +88,7 @@ impl Bench<'_> {
                 Owner::Unresolved => return Verdict::Unresolved,
                 Owner::Misplaced => {
                     if gone.is_none() {
-                        misplaced::report(self.misplaced(), (key, &value), reference);
+                        misplaced::report(self.misplaced(), key, &value, reference);
                     }
                     return Verdict::Stays;
                 }
@@ -118,7 +118,7 @@ impl Bench<'_> {
     }
 
     fn delete(&mut self, seen: (&Key, &Arc<Object>), value: Value, propagation: Propagation) -> Verdict {
-        let gone = remove(seen, value, propagation, (&mut self.batch, self.wall_ms));
+        let gone = remove(seen, value, propagation, &mut self.batch, self.wall_ms);
         if gone { Verdict::Goes } else { Verdict::Ends }
     }
 
@@ -145,7 +145,7 @@ impl Bench<'_> {
         for reference in loose {
             let place = (&key.cluster(), key.namespace());
             if is_elsewhere(self.state, place, reference, self.definitions) {
-                misplaced::report(self.misplaced(), (key, value), reference);
+                misplaced::report(self.misplaced(), key, value, reference);
             }
         }
     }
@@ -163,12 +163,13 @@ impl Bench<'_> {
 /// An owner is gone: its dependents are looked at, one after the other.
 pub(crate) fn abandoned(
     (state, definitions): (&State, &mut Definitions),
-    (cluster, gone): (&ClusterId, Gone<'_>),
+    cluster: &ClusterId,
+    gone: Gone<'_>,
     task: &mut Task,
     now: Now,
 ) -> Step {
     let mut bench = Bench { state, definitions, batch: task.batch(), wall_ms: now.wall_ms };
-    walk(&mut bench, (cluster, gone.uid), &mut task.walk, |bench, key| {
+    walk(&mut bench, cluster, gone.uid, &mut task.walk, |bench, key| {
         bench.judge(key, Some(gone));
         false
     });
@@ -193,13 +194,13 @@ pub(crate) fn dependent(
 }
 
 /// An owner that waits for the collector.
-pub(crate) fn waiting((state, definitions): (&State, &mut Definitions), key: &Key, task: &mut Task, now: Now) -> Step {
+pub(crate) fn waiting(state: &State, definitions: &mut Definitions, key: &Key, task: &mut Task, now: Now) -> Step {
     let Some(object) = state.get(key).filter(|object| object.awaits_collection()) else { return Step::Gone };
     let value = parse(&object.bytes());
     let (cluster, uid) = (key.cluster(), metadata::uid(&value).to_owned());
     let orphans = metadata::finalizers(&value).any(|finalizer| finalizer == FINALIZER_ORPHAN);
     let mut bench = Bench { state, definitions, batch: task.batch(), wall_ms: now.wall_ms };
-    walk(&mut bench, (&cluster, &uid), &mut task.walk, |bench, dependent| {
+    walk(&mut bench, &cluster, &uid, &mut task.walk, |bench, dependent| {
         if orphans { bench.free(dependent, &uid) } else { bench.blocks(dependent, (key, &uid)) }
     });
     if !bench.batch.is_empty() {
@@ -212,7 +213,7 @@ pub(crate) fn waiting((state, definitions): (&State, &mut Definitions), key: &Ke
         return Step::Rest;
     }
     let finalizer = if orphans { FINALIZER_ORPHAN } else { FINALIZER_FOREGROUND };
-    if release((key, object), value, finalizer, &mut bench.batch) { bench.into_step() } else { Step::Gone }
+    if release(key, object, value, finalizer, &mut bench.batch) { bench.into_step() } else { Step::Gone }
 }
 
 impl Bench<'_> {
@@ -287,7 +288,8 @@ fn unblock(value: &mut Value, which: impl Fn(&Value) -> bool) {
 /// Looks at the next dependents, until the batch is full or the slice is long enough.
 fn walk<'a>(
     bench: &mut Bench<'a>,
-    (cluster, uid): (&ClusterId, &str),
+    cluster: &ClusterId,
+    uid: &str,
     walk: &mut Walk,
     mut decide: impl FnMut(&mut Bench<'a>, &Key) -> bool,
 ) {

@@ -35,7 +35,7 @@ pub(crate) fn step(state: &State, key: &Key, task: &mut Task, now: Now) -> Step 
         if !overlaps {
             batch.require(Precondition::ResourceEmpty { cluster: key.cluster(), resource: scope.resource });
         }
-        let released = release((key, object), value, CLEANUP, &mut batch);
+        let released = release(key, object, value, CLEANUP, &mut batch);
         return if released { Step::Submit(batch.into_txn(now.wall_ms)) } else { Step::Gone };
     }
     let condition = terminating("True", "InstanceDeletionInProgress", "CustomResource deletion is in progress");
@@ -45,7 +45,7 @@ pub(crate) fn step(state: &State, key: &Key, task: &mut Task, now: Now) -> Step 
     if !task.sweep.ended() {
         let after = task.sweep.after();
         let keys = state.list(&scope, after.as_ref()).map(|(key, _)| key);
-        task.sweep.slice(state, keys, &[], (&mut batch, now.wall_ms));
+        task.sweep.slice(state, keys, &[], &mut batch, now.wall_ms);
     }
     if !batch.is_empty() {
         return Step::Submit(batch.into_txn(now.wall_ms));

@@ -144,19 +144,17 @@ impl Desk {
                 Item::Definition(key) => definition::step(state, key, task, now),
                 Item::Rival(key) => rival::step(state, key, task, now),
                 Item::Quotas(cluster, namespace) => quota::step(state, (cluster, namespace), task, now),
-                Item::Essentials(key) => essentials::step(state, key, &self.noticing.settings, (task, now)),
+                Item::Essentials(key) => essentials::step(state, key, &self.noticing.settings, task, now),
                 Item::Place(id) => place::step(state, id, task, now),
-                Item::Roles(cluster) => role::step(state, cluster, &self.noticing.settings, (task, now)),
-                Item::Certificate(key) => certificate::step(state, key, &self.noticing.settings, (task, now)),
+                Item::Roles(cluster) => role::step(state, cluster, &self.noticing.settings, task, now),
+                Item::Certificate(key) => certificate::step(state, key, &self.noticing.settings, task, now),
                 Item::Signing => self.signing.step(state, task, now),
                 Item::Staged => staged::step(state, now),
                 Item::Abandoned { cluster, namespace, uid } => {
                     let (known, gone) = ((state, &mut self.noticing.definitions), Gone { namespace, uid });
-                    collector::abandoned(known, (cluster, gone), task, now)
+                    collector::abandoned(known, cluster, gone, task, now)
                 }
-                Item::Waiting { key, .. } => {
-                    collector::waiting((state, &mut self.noticing.definitions), key, task, now)
-                }
+                Item::Waiting { key, .. } => collector::waiting(state, &mut self.noticing.definitions, key, task, now),
                 Item::Dependent(key) => {
                     let known = (state, &mut self.noticing.definitions);
                     let (step, unresolved) = collector::dependent(known, key, task, now);

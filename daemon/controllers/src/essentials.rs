@@ -53,7 +53,7 @@ pub(crate) fn misses(state: &State, namespace: &Key, settings: &Settings) -> boo
 }
 
 /// The next step for a namespace.
-pub(crate) fn step(state: &State, namespace: &Key, settings: &Settings, (task, now): (&Task, Now)) -> Step {
+pub(crate) fn step(state: &State, namespace: &Key, settings: &Settings, task: &Task, now: Now) -> Step {
     if !misses(state, namespace, settings) {
         return Step::Gone;
     }
@@ -61,11 +61,11 @@ pub(crate) fn step(state: &State, namespace: &Key, settings: &Settings, (task, n
     batch.require(Precondition::Live(namespace.clone()));
     batch.require(Precondition::ClusterLive(namespace.cluster()));
     if let Some(key) = account(state, namespace, settings) {
-        create(&mut batch, &key, (state, now), |_| {});
+        create(&mut batch, &key, state, now, |_| {});
     }
     if let Some((key, old)) = certificates(state, namespace, settings) {
         match old {
-            None => create(&mut batch, &key, (state, now), |value| certify(value, settings)),
+            None => create(&mut batch, &key, state, now, |value| certify(value, settings)),
             Some(object) => {
                 let live = parse(&object.bytes());
                 let mut value = live.clone();
@@ -127,7 +127,7 @@ fn certify(value: &mut Value, settings: &Settings) {
 }
 
 /// Creates an object of one of the two kinds.
-fn create(batch: &mut Batch, key: &Key, (state, now): (&State, Now), finish: impl FnOnce(&mut Value)) {
+fn create(batch: &mut Batch, key: &Key, state: &State, now: Now, finish: impl FnOnce(&mut Value)) {
     let kind = if key.resource() == CONFIG_MAPS { "ConfigMap" } else { "ServiceAccount" };
     let mut value = json!({
         "kind": kind,

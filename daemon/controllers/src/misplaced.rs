@@ -14,7 +14,8 @@ use crate::reference::Reference;
 /// Puts an event beside the decision, once for each object and owner.
 pub(crate) fn report(
     (state, batch, wall_ms): (&State, &mut Batch, u64),
-    (key, object): (&Key, &Value),
+    key: &Key,
+    object: &Value,
     owner: &Reference<'_>,
 ) {
     let cluster = key.cluster();

@@ -28,7 +28,7 @@ pub(crate) fn step(state: &State, key: &Key, task: &mut Task, now: Now) -> Step 
     if !task.sweep.ended() {
         let (cluster, after) = (key.cluster(), task.sweep.after());
         let content = state.namespace_content(&cluster, key.name(), after.as_ref());
-        task.sweep.slice(state, content, &[], (&mut batch, now.wall_ms));
+        task.sweep.slice(state, content, &[], &mut batch, now.wall_ms);
         if !batch.is_empty() {
             return Step::Submit(batch.into_txn(now.wall_ms));
         }
@@ -39,7 +39,7 @@ pub(crate) fn step(state: &State, key: &Key, task: &mut Task, now: Now) -> Step 
     let changed = if task.sweep.remaining().is_empty() {
         finalize(key, namespace, (&mut batch, now.wall_ms))
     } else {
-        report(key, namespace, task.sweep.remaining(), (&mut batch, now.wall_ms))
+        report(key, namespace, task.sweep.remaining(), &mut batch, now.wall_ms)
     };
     if changed { Step::Submit(batch.into_txn(now.wall_ms)) } else { Step::Rest }
 }
@@ -66,7 +66,7 @@ fn finalize(key: &Key, namespace: &Arc<Object>, (batch, wall_ms): (&mut Batch, u
 }
 
 /// Says in the status what remains.
-fn report(key: &Key, namespace: &Arc<Object>, remaining: &Remaining, (batch, wall_ms): (&mut Batch, u64)) -> bool {
+fn report(key: &Key, namespace: &Arc<Object>, remaining: &Remaining, batch: &mut Batch, wall_ms: u64) -> bool {
     let mut value = parse(&namespace.bytes());
     let changed = set_conditions(&mut value, remaining, wall_ms) | mark_terminating(&mut value);
     if changed {

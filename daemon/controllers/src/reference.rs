@@ -75,7 +75,7 @@ pub(crate) fn look(
     reference: &Reference<'_>,
     definitions: &mut Definitions,
 ) -> Owner {
-    let Some((resource, namespaced)) = definitions.resource(state, cluster, (reference.api_version, reference.kind))
+    let Some((resource, namespaced)) = definitions.resource(state, cluster, reference.api_version, reference.kind)
     else {
         return Owner::Unresolved;
     };
@@ -107,7 +107,7 @@ pub(crate) fn is_elsewhere(
     reference: &Reference<'_>,
     definitions: &mut Definitions,
 ) -> bool {
-    if is_named_elsewhere(state, (cluster, namespace), reference, definitions) {
+    if is_named_elsewhere(state, cluster, namespace, reference, definitions) {
         return true;
     }
     let others =
@@ -115,7 +115,7 @@ pub(crate) fn is_elsewhere(
     others.take(DEPENDENTS_ASKED_MAX).any(|key| {
         let Some(other) = state.get(key).map(|object| parse(&object.bytes())) else { return false };
         references(&other).iter().filter(|other| other.uid == reference.uid).any(|other| {
-            let kind = definitions.resource(state, cluster, (other.api_version, other.kind));
+            let kind = definitions.resource(state, cluster, other.api_version, other.kind);
             kind.is_some_and(|(_, namespaced)| namespaced)
                 && matches!(look(state, (cluster, key.namespace()), other, definitions), Owner::Solid | Owner::Waiting)
         })
@@ -124,11 +124,12 @@ pub(crate) fn is_elsewhere(
 
 fn is_named_elsewhere(
     state: &State,
-    (cluster, namespace): (&ClusterId, &str),
+    cluster: &ClusterId,
+    namespace: &str,
     reference: &Reference<'_>,
     definitions: &mut Definitions,
 ) -> bool {
-    let Some((resource, true)) = definitions.resource(state, cluster, (reference.api_version, reference.kind)) else {
+    let Some((resource, true)) = definitions.resource(state, cluster, reference.api_version, reference.kind) else {
         return false;
     };
     let scope = Scope { resource: "namespaces".to_owned(), cluster: Some(cluster.clone()), namespace: None };
@@ -146,12 +147,7 @@ pub(crate) struct Definitions {
 
 impl Definitions {
     /// The group-resource that objects of a kind are stored under, and whether they live in namespaces.
-    fn resource(
-        &mut self,
-        state: &State,
-        cluster: &ClusterId,
-        (version, kind): (&str, &str),
-    ) -> Option<(String, bool)> {
+    fn resource(&mut self, state: &State, cluster: &ClusterId, version: &str, kind: &str) -> Option<(String, bool)> {
         let (group, version) = match version.split_once('/') {
             Some((group, version)) => (group, version),
             None => ("", version),
@@ -161,7 +157,7 @@ impl Definitions {
         }
         let likely = format!("{}s.{group}", kind.to_lowercase());
         let likely = Key::new(CUSTOM_RESOURCE_DEFINITIONS, cluster, "", &likely).ok();
-        if let Some(found) = likely.and_then(|key| self.of(state, &key, (version, kind))) {
+        if let Some(found) = likely.and_then(|key| self.of(state, &key, version, kind)) {
             return Some(found);
         }
         let scope =
@@ -171,15 +167,17 @@ impl Definitions {
             .list(&scope, None)
             .map(|(key, _)| key)
             .filter(of_group)
-            .find_map(|key| self.of(state, key, (version, kind)))
-            .or_else(|| self.bound(state, cluster, (group, version, kind)))
+            .find_map(|key| self.of(state, key, version, kind))
+            .or_else(|| self.bound(state, cluster, group, version, kind))
     }
 
     fn bound(
         &mut self,
         state: &State,
         cluster: &ClusterId,
-        (group, version, kind): (&str, &str, &str),
+        group: &str,
+        version: &str,
+        kind: &str,
     ) -> Option<(String, bool)> {
         let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
         let place = ClusterId::new(BOUND_CLUSTER).ok()?;
@@ -189,13 +187,13 @@ impl Definitions {
                 export::bound_resources(&binding).filter(|(_, entry)| export::resource_of(entry).0 == group);
             of_group.find_map(|(storage, _)| {
                 let key = Key::new(BOUND_DEFINITIONS, &place, &storage, &export::bound_export(&binding)).ok()?;
-                Some((storage, self.of(state, &key, (version, kind))?.1))
+                Some((storage, self.of(state, &key, version, kind)?.1))
             })
         })
     }
 
     /// What a definition says, when it serves the kind.
-    fn of(&mut self, state: &State, key: &Key, (version, kind): (&str, &str)) -> Option<(String, bool)> {
+    fn of(&mut self, state: &State, key: &Key, version: &str, kind: &str) -> Option<(String, bool)> {
         let object = state.get(key)?;
         if self.known.get(key).is_none_or(|(revision, _)| *revision != object.revision()) {
             if self.known.len() >= DEFINITIONS_KNOWN_MAX {

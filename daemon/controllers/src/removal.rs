@@ -30,7 +30,8 @@ pub(crate) fn remove(
     (key, seen): (&Key, &Arc<Object>),
     mut value: Value,
     propagation: Propagation,
-    (batch, wall_ms): (&mut Batch, u64),
+    batch: &mut Batch,
+    wall_ms: u64,
 ) -> bool {
     let mut finalizers: Vec<String> = metadata::finalizers(&value).map(str::to_owned).collect();
     finalizers.retain(|finalizer| finalizer != FINALIZER_FOREGROUND && finalizer != FINALIZER_ORPHAN);
@@ -57,7 +58,7 @@ pub(crate) fn remove(
 }
 
 /// Takes a finalizer away, and with the last finalizer the object, when its deletion has begun. Whether it had it.
-pub(crate) fn release((key, seen): (&Key, &Arc<Object>), mut value: Value, finalizer: &str, batch: &mut Batch) -> bool {
+pub(crate) fn release(key: &Key, seen: &Arc<Object>, mut value: Value, finalizer: &str, batch: &mut Batch) -> bool {
     let mut finalizers: Vec<String> = metadata::finalizers(&value).map(str::to_owned).collect();
     let listed = finalizers.len();
     finalizers.retain(|other| other != finalizer);

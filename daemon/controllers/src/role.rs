@@ -39,7 +39,7 @@ pub(crate) fn item(key: &Key) -> Item {
 }
 
 /// The next step for the roles of a logical cluster.
-pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, (task, now): (&Task, Now)) -> Step {
+pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task: &Task, now: Now) -> Step {
     let scope = Scope { resource: CLUSTER_ROLES.to_owned(), cluster: Some(cluster.clone()), namespace: None };
     if !state.list(&scope, None).any(|(_, role)| aggregates(role)) {
         return Step::Gone;

@@ -63,7 +63,7 @@ impl Survey {
                 found.extend(state.awaiting_collection().filter_map(|key| notice::waiting(state, key)));
                 true
             }
-            Part::Owned => self.owned(state, noticing, (&mut found, now)),
+            Part::Owned => self.owned(state, noticing, &mut found, now),
             Part::Definitions => self.listed(state, CUSTOM_RESOURCE_DEFINITIONS, |key| {
                 found.extend(notice::ending(state, key));
                 if noticing.refused(state, key) {
@@ -106,7 +106,7 @@ impl Survey {
     }
 
     /// Looks at the next objects with owners; whether those were the last.
-    fn owned(&mut self, state: &State, noticing: &mut Noticing, (found, now): (&mut Vec<Item>, Now)) -> bool {
+    fn owned(&mut self, state: &State, noticing: &mut Noticing, found: &mut Vec<Item>, now: Now) -> bool {
         let after = self.after_dependent.clone();
         for (number, dependent) in state.owned(after.as_ref()).enumerate() {
             if number == SLICE_ENTRIES_MAX {

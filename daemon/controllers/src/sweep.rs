@@ -54,7 +54,8 @@ impl Sweep {
         state: &State,
         keys: impl Iterator<Item = &'a Key>,
         passes_over: &[&str],
-        (batch, wall_ms): (&mut Batch, u64),
+        batch: &mut Batch,
+        wall_ms: u64,
     ) {
         for (number, key) in keys.enumerate() {
             if number == SLICE_OBJECTS_MAX || batch.is_full() {

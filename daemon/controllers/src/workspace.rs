@@ -63,13 +63,13 @@ pub(crate) fn step(state: &State, id: &ClusterId, task: &mut Task, now: Now) -> 
     let terminators = descriptions.first().map(|part| names(&part.value["status"]["terminators"])).unwrap_or_default();
     if !terminators.is_empty() {
         let message = format!("Terminators still exist: [{terminators}]");
-        tell(state, id, &descriptions, &waiting("TerminatorExists", message), (&mut batch, now.wall_ms));
+        tell(state, id, &descriptions, &waiting("TerminatorExists", message), &mut batch, now.wall_ms);
         return if batch.is_empty() { Step::Rest } else { Step::Submit(batch.into_txn(now.wall_ms)) };
     }
     if !task.sweep.ended() {
         let after = task.sweep.after();
         let content = state.cluster_content(id, after.as_ref());
-        task.sweep.slice(state, content, &FRAME, (&mut batch, now.wall_ms));
+        task.sweep.slice(state, content, &FRAME, &mut batch, now.wall_ms);
     }
     let goes_on = !task.sweep.ended() || batch.is_full();
     if goes_on || !(batch.is_empty() || task.sweep.remaining().is_empty()) {
@@ -80,7 +80,7 @@ pub(crate) fn step(state: &State, id: &ClusterId, task: &mut Task, now: Now) -> 
     if remaining.is_empty() {
         frame.end(&mut batch);
     } else if batch.is_empty() {
-        frame.report(state, &remaining, (&mut batch, now.wall_ms));
+        frame.report(state, &remaining, &mut batch, now.wall_ms);
     }
     if batch.is_empty() { Step::Rest } else { Step::Submit(batch.into_txn(now.wall_ms)) }
 }
@@ -171,7 +171,7 @@ impl<'a> Frame<'a> {
     }
 
     /// Lets the namespaces go by themselves, and says on the workspace what remains.
-    fn report(&self, state: &State, remaining: &Remaining, (batch, wall_ms): (&mut Batch, u64)) {
+    fn report(&self, state: &State, remaining: &Remaining, batch: &mut Batch, wall_ms: u64) {
         for namespace in self.namespaces.iter().filter(|namespace| !namespace.object.deleting()) {
             if batch.is_full() {
                 return;
@@ -191,18 +191,12 @@ impl<'a> Frame<'a> {
             begin_deletion(&mut value, wall_ms);
             batch.replace(key, object, draft(&value));
         }
-        tell(state, self.id, &self.descriptions, &condition(remaining), (batch, wall_ms));
+        tell(state, self.id, &self.descriptions, &condition(remaining), batch, wall_ms);
     }
 }
 
 /// Says on the LogicalCluster and on the Workspace what the deletion waits for.
-fn tell(
-    state: &State,
-    id: &ClusterId,
-    descriptions: &[Part],
-    condition: &Condition,
-    (batch, wall_ms): (&mut Batch, u64),
-) {
+fn tell(state: &State, id: &ClusterId, descriptions: &[Part], condition: &Condition, batch: &mut Batch, wall_ms: u64) {
     for description in descriptions {
         let mut value = description.value.clone();
         begin_deletion(&mut value, wall_ms);

@@ -24,12 +24,12 @@ impl Exposition {
 
     /// A whole number.
     pub fn sample(&mut self, metric: &Metric, labels: &[&str], value: u64) {
-        line(self.family(metric), (metric, ""), labels, None, format_args!("{value}"));
+        line(self.family(metric), metric, "", labels, None, format_args!("{value}"));
     }
 
     /// A number with a fraction: a gauge in seconds.
     pub fn fraction(&mut self, metric: &Metric, labels: &[&str], value: f64) {
-        line(self.family(metric), (metric, ""), labels, None, format_args!("{value}"));
+        line(self.family(metric), metric, "", labels, None, format_args!("{value}"));
     }
 
     /// A histogram, its buckets added up as the format has them.
@@ -40,11 +40,11 @@ impl Exposition {
         for (at, count) in observed.buckets.iter().enumerate() {
             below += count;
             let bound = observed.scale.bounds.get(at).map_or("+Inf".to_owned(), |bound| shown(*bound, units));
-            line(family, (metric, "_bucket"), labels, Some(&bound), format_args!("{below}"));
+            line(family, metric, "_bucket", labels, Some(&bound), format_args!("{below}"));
         }
         let sum = shown(observed.sum, units);
-        line(family, (metric, "_sum"), labels, None, format_args!("{sum}"));
-        line(family, (metric, "_count"), labels, None, format_args!("{below}"));
+        line(family, metric, "_sum", labels, None, format_args!("{sum}"));
+        line(family, metric, "_count", labels, None, format_args!("{below}"));
     }
 
     /// The text.
@@ -66,7 +66,8 @@ impl Exposition {
 
 fn line(
     text: &mut String,
-    (metric, suffix): (&Metric, &str),
+    metric: &Metric,
+    suffix: &str,
     labels: &[&str],
     bound: Option<&str>,
     value: std::fmt::Arguments<'_>,

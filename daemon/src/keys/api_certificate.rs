@@ -99,7 +99,7 @@ fn sign(config: &Config, authority: &RegionAuthority, key_pem: &str) -> Result<(
     addresses.sort_unstable();
     addresses.dedup();
     names.dedup();
-    let chain = authority.sign_server(key_pem, &config.own().name, (&addresses, names))?;
+    let chain = authority.sign_server(key_pem, &config.own().name, &addresses, names)?;
     write_file(&config.api.certificate, chain.as_bytes(), PUBLIC)
 }
 

@@ -202,7 +202,8 @@ impl RegionAuthority {
         &self,
         key_pem: &str,
         daemon: &str,
-        (addresses, names): (&[IpAddr], Vec<String>),
+        addresses: &[IpAddr],
+        names: Vec<String>,
     ) -> Result<String, PkiError> {
         let made = || {
             let key = KeyPair::from_pem(key_pem)?;

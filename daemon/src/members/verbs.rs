@@ -247,7 +247,7 @@ impl Verbs {
         self.leader(statuses)?;
         let view = self.home.read().await.map_err(|error| error.to_string())?;
         let living = view.tree().iter().filter(|(_, node)| node.owner == group && !node.row.deleted).count();
-        may_remove((own, &self.config.founder), (&region, living), force)?;
+        may_remove(own, &self.config.founder, &region, living, force)?;
         if force == Force::Nothing && view.membership().neighbours().contains_key(&region) {
             holds_all(&view, &region, leader_of(statuses, &region))?;
         }
@@ -379,8 +379,10 @@ impl Region {
 /// # Errors
 /// It may not.
 fn may_remove(
-    (own, founder): (&RegionName, &RegionName),
-    (region, living): (&RegionName, usize),
+    own: &RegionName,
+    founder: &RegionName,
+    region: &RegionName,
+    living: usize,
     force: Force,
 ) -> Result<(), String> {
     match force {
@@ -549,7 +551,7 @@ mod tests {
     #[test]
     fn only_the_founding_region_removes_another_whatever_is_forced() {
         let [eu, us, ap] = ["eu", "us", "ap"].map(|name| RegionName::new(name).unwrap());
-        let asked = |own: &RegionName, living, force| may_remove((own, &eu), (&ap, living), force);
+        let asked = |own: &RegionName, living, force| may_remove(own, &eu, &ap, living, force);
         assert_eq!(asked(&eu, 0, Force::Nothing), Ok(()));
         assert_eq!(asked(&eu, 12, Force::Workspaces), Ok(()));
         assert_eq!(asked(&us, 12, Force::OnlyHere), Ok(()));

@@ -64,7 +64,7 @@ pub(crate) async fn recover(
     let place = &config.data;
     let output = || disk(Path::new("the standard output"));
     let Left { lineage, remains, last: (term, index), state } = left(config).await?;
-    tell(config, &lineage, (&remains, term, index), &state).map_err(output())?;
+    tell(config, &lineage, &remains, term, index, &state).map_err(output())?;
     if !args.force {
         return ask(config).map_err(output());
     }
@@ -109,7 +109,9 @@ async fn left(config: &Config) -> Result<Left, RestoreError> {
 fn tell(
     config: &Config,
     lineage: &GroupId,
-    (remains, term, index): (&Remains, Term, LogIndex),
+    remains: &Remains,
+    term: Term,
+    index: LogIndex,
     state: &State,
 ) -> io::Result<()> {
     let mut out = io::stdout().lock();

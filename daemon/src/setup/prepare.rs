@@ -181,7 +181,7 @@ pub(crate) fn prepare(directory: &Path, wish: &Wish) -> Result<Prepared, Prepare
             plan.shared.set_port(plan.shared.port() + balancer::PORT_OFFSET);
         }
         let calls_here = wish.starts && record.address().is_loopback();
-        daemons.push(make_daemon(&directory, (&record, &plan, calls_here), &pki)?);
+        daemons.push(make_daemon(&directory, &record, &plan, calls_here, &pki)?);
     }
     for config in daemons.iter().filter(|_| wish.starts) {
         check_ports(config.own().name.as_str(), config.api.listen, config.peers.listen, ADVICE_KEPT)?;
@@ -363,7 +363,9 @@ impl Pki {
 /// `calls_here` lets tenants' webhooks call this machine, in a configuration that is made now.
 fn make_daemon(
     directory: &Path,
-    (record, plan, calls_here): (&Record, &Plan, bool),
+    record: &Record,
+    plan: &Plan,
+    calls_here: bool,
     pki: &Pki,
 ) -> Result<Config, PrepareError> {
     let home = directory.join(&plan.name);

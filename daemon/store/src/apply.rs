@@ -105,7 +105,7 @@ impl Steps<'_> {
                 self.update_workspace(&id, version, content, deleting)
             }
             Operation::MoveWorkspace { id, version, parent, name, reserved } => {
-                self.move_workspace(&id, version, (parent, name), reserved)
+                self.move_workspace(&id, version, parent, name, reserved)
             }
             Operation::FinishWorkspace { id } => self.finish_workspace(&id),
             Operation::ReserveName { parent, name, id } => self.reserve_name(&parent, &name, id),

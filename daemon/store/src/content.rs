@@ -86,7 +86,7 @@ impl Content {
     ///
     /// # Panics
     /// When there was none.
-    pub(crate) fn change(&mut self, key: &Key, (before, after): (usize, usize), revision: Revision) {
+    pub(crate) fn change(&mut self, key: &Key, before: usize, after: usize, revision: Revision) {
         let [resource, cluster, ..] = key.parts();
         let counts = self.places.get_mut(&place(cluster, WHOLE)).expect("each object is counted");
         let mut count = counts.get(resource).expect("each object is counted").clone();
@@ -109,7 +109,7 @@ impl Content {
         if namespace != WHOLE {
             self.lower(&place(cluster, namespace), resource);
         }
-        self.change(key, (size, 0), revision);
+        self.change(key, size, 0, revision);
         if self.lower(&place(cluster, WHOLE), resource) == 0 {
             self.emptied.insert(cluster.into(), revision);
             if self.newest.len() > NEWEST_KEPT_MAX && !self.totals.contains_key(resource) {
@@ -297,7 +297,7 @@ mod tests {
         assert_eq!(content.last_change(&a, "configmaps"), Revision(0));
         content.add(&x, 10, Revision(5));
         content.add(&y, 10, Revision(6));
-        content.change(&x, (10, 10), Revision(7));
+        content.change(&x, 10, 10, Revision(7));
         assert_eq!(content.last_change(&a, "configmaps"), Revision(7));
         content.remove(&y, 10, Revision(8));
         assert_eq!(content.last_change(&a, "configmaps"), Revision(8));

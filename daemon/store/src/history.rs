@@ -58,10 +58,11 @@ impl Event {
         key: Key,
         draft: Draft,
         previous: Option<Arc<Object>>,
-        (revision, pool): (Revision, &Pool),
+        revision: Revision,
+        pool: &Pool,
     ) -> Option<Self> {
         let kind = if previous.is_some() { EventKind::Modified } else { EventKind::Added };
-        let object = Object::announced(draft, revision, kind, (pool, &key))?;
+        let object = Object::announced(draft, revision, kind, pool, &key)?;
         Some(Self { kind, key, object: Arc::new(object), previous, revision })
     }
 
@@ -228,7 +229,7 @@ mod tests {
         let key = Key::new("configmaps", &ClusterId::new("root").unwrap(), "default", "a").unwrap();
         let bytes = Bytes::from_static(br#"{"metadata":{"resourceVersion":""}}"#);
         let draft = Draft { bytes, revision_at: 32, ..Draft::default() };
-        Arc::new(Event::put(key, draft, None, (Revision(revision), &Pool::default())).unwrap())
+        Arc::new(Event::put(key, draft, None, Revision(revision), &Pool::default()).unwrap())
     }
 
     fn revisions(history: &History, after: u64) -> Result<Vec<u64>, Compacted> {
@@ -257,7 +258,7 @@ mod tests {
         let object =
             |revision| format!(r#"{{"metadata":{{"resourceVersion":"{revision}"}},"data":"{}"}}"#, "x".repeat(20_000));
         let draft = Draft { bytes: object("").into(), revision_at: 32, ..Draft::default() };
-        let large = Event::put(event(2).key.clone(), draft, None, (Revision(2), &Pool::default())).unwrap();
+        let large = Event::put(event(2).key.clone(), draft, None, Revision(2), &Pool::default()).unwrap();
         let line = large.line();
         assert_eq!(line, format!("{{\"type\":\"ADDED\",\"object\":{}}}\n", object("2")));
         assert_eq!(large.line().as_ptr(), line.as_ptr());

@@ -79,12 +79,7 @@ impl Object {
     }
 
     /// As [`Object::new`], for an event of this kind. The object shares with others what the pool finds.
-    pub(crate) fn announced(
-        draft: Draft,
-        revision: Revision,
-        kind: EventKind,
-        (pool, key): (&Pool, &Key),
-    ) -> Option<Self> {
+    pub(crate) fn announced(draft: Draft, revision: Revision, kind: EventKind, pool: &Pool, key: &Key) -> Option<Self> {
         let (before, after) = draft.bytes.split_at(draft.place()?);
         let own = Body::in_line(kind, [before, revision.to_string().as_bytes(), after]);
         let body = pool.shared(key, &own.joined()).unwrap_or(own);
@@ -336,8 +331,7 @@ mod tests {
     #[test]
     fn the_watch_line_and_the_object_share_their_bytes() {
         let object =
-            Object::announced(draft(), Revision(7), EventKind::Added, (&Pool::default(), &super::Key::lowest()))
-                .unwrap();
+            Object::announced(draft(), Revision(7), EventKind::Added, &Pool::default(), &super::Key::lowest()).unwrap();
         let line = object.body.line(EventKind::Added);
         let bytes = object.bytes();
         let text = std::str::from_utf8(&bytes).unwrap();

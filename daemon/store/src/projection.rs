@@ -58,7 +58,7 @@ impl State {
         for key in self.shown.values() {
             let Some(old) = self.objects.get(key) else { continue };
             if let Some(new) = completed(old).and_then(|draft| Object::new(&draft, old.revision())) {
-                self.content.change(key, (old.size(), new.size()), new.revision());
+                self.content.change(key, old.size(), new.size(), new.revision());
                 self.objects.insert(key.clone(), Arc::new(new));
             }
         }

@@ -362,7 +362,7 @@ impl Membership {
                 false
             }
             MembershipChange::RedeemToken { id, secret_hash, key, member } => {
-                next.redeem(&id, (secret_hash, key), member, time_ms)?
+                next.redeem(&id, secret_hash, key, member, time_ms)?
             }
             MembershipChange::SetNeighbour { region, roster } => next.set_neighbour(own, region, roster),
             MembershipChange::RemoveRegion { region } => next.remove_region(own, region)?,
@@ -442,12 +442,13 @@ impl Membership {
     fn redeem(
         &mut self,
         id: &str,
-        (secret_hash, key): ([u8; 32], [u8; 32]),
+        secret_hash: [u8; 32],
+        key: [u8; 32],
         member: Member,
         time_ms: u64,
     ) -> Result<bool, Refusal> {
         let token = self.tokens.get_mut(id).ok_or_else(|| Refusal::Missing { what: format!("token {id}") })?;
-        if !token.redeem(secret_hash, key, (member.daemon, time_ms))? {
+        if !token.redeem(secret_hash, key, member.daemon, time_ms)? {
             return Ok(false);
         }
         let member = Member { role: token.role, drained: false, ..member };

@@ -130,12 +130,12 @@ impl State {
     pub(crate) fn put_object(&mut self, key: Key, draft: Draft) -> Result<(), Refusal> {
         let previous = self.objects.get(&key).cloned();
         let revision = self.revision().next();
-        let Some(event) = Event::put(key, draft, previous, (revision, &self.pool)) else {
+        let Some(event) = Event::put(key, draft, previous, revision, &self.pool) else {
             return Err(Refusal::Malformed { why: "an object has no place for its revision".into() });
         };
         match &event.previous {
             None => self.content.add(&event.key, event.object.size(), revision),
-            Some(previous) => self.content.change(&event.key, (previous.size(), event.object.size()), revision),
+            Some(previous) => self.content.change(&event.key, previous.size(), event.object.size(), revision),
         }
         self.owned.replace(&event.key, event.previous.as_deref(), Some(&event.object));
         self.objects.insert(event.key.clone(), Arc::clone(&event.object));

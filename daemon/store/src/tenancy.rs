@@ -55,7 +55,8 @@ impl Steps<'_> {
         &mut self,
         id: &ClusterId,
         version: u64,
-        (parent, name): (ClusterId, String),
+        parent: ClusterId,
+        name: String,
         reserved: bool,
     ) -> Result<(), Refusal> {
         let mut row = self.own_row(id, Some(version))?;

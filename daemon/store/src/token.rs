@@ -75,7 +75,8 @@ impl Token {
         &mut self,
         secret_hash: [u8; 32],
         key: [u8; 32],
-        (daemon, time_ms): (DaemonId, u64),
+        daemon: DaemonId,
+        time_ms: u64,
     ) -> Result<bool, Refusal> {
         let forbidden = |why: &str| Err(Refusal::Forbidden { why: why.to_owned() });
         // Hashes are compared: how long it takes tells nothing about the secret.

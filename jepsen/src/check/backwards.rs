@@ -150,23 +150,23 @@ mod tests {
     #[test]
     fn one_daemon_never_serves_older_but_two_may() {
         let mut history = History::default();
-        history.whole("list-any", "", (0, 10), json!({"k": [1, 5]}), 9);
+        history.whole("list-any", "", 0, 10, json!({"k": [1, 5]}), 9);
         let mut other = history.clone();
         other.begin(1, 20, "list-any", "", json!(null)).daemon = Some("eu-2".to_owned());
         other.ok(1, 30, json!({}), 4);
         assert_eq!(check(&other.clone().sorted()).status, Status::Ok);
         let mut carried = history.clone();
-        carried.whole("list-any", "", (20, 30), json!({}), 4);
+        carried.whole("list-any", "", 20, 30, json!({}), 4);
         for op in &mut carried.ops {
             op.cluster = Some("c-us".to_owned());
         }
         assert_eq!(check(&carried.sorted()).status, Status::Ok);
         let mut object = history.clone();
-        object.whole("read-any", "k", (20, 30), json!(0), 4);
+        object.whole("read-any", "k", 20, 30, json!(0), 4);
         for older in [Some(object), None] {
             let older = older.unwrap_or_else(|| {
                 let mut older = history.clone();
-                older.whole("list-any", "", (20, 30), json!({}), 8);
+                older.whole("list-any", "", 20, 30, json!({}), 8);
                 older
             });
             let check_older = check(&older.clone().sorted());

@@ -206,16 +206,16 @@ mod tests {
 
     fn history() -> History {
         let mut history = History::default();
-        history.whole("create", "k", (0, 10), json!(1), 5);
+        history.whole("create", "k", 0, 10, json!(1), 5);
         nemesis(&mut history, 20, Kind::Invoke, "start-kill");
         nemesis(&mut history, 25, Kind::Info, "start-kill");
         history.begin(1, 30, "update", "k", json!(2));
         history.fail(1, 40, "503 ServiceUnavailable");
-        history.whole("read", "k", (50, 60), json!(1), 5);
-        history.whole("update", "k", (90, 130), json!(3), 6);
+        history.whole("read", "k", 50, 60, json!(1), 5);
+        history.whole("update", "k", 90, 130, json!(3), 6);
         nemesis(&mut history, 140, Kind::Info, "stop-kill");
         // Nobody asks for a long time.
-        history.whole("update", "k", (5_000, 5_010), json!(4), 7);
+        history.whole("update", "k", 5_000, 5_010, json!(4), 7);
         history
     }
 
@@ -232,7 +232,7 @@ mod tests {
     fn who_asks_no_more_and_who_is_told_what_there_is_do_not_wait() {
         const SECOND: u64 = 1_000_000_000;
         let mut history = History::default();
-        history.whole("move", "k", (0, SECOND), json!(1), 5);
+        history.whole("move", "k", 0, SECOND, json!(1), 5);
         history.begin(1, 2 * SECOND, "move", "k", json!(2));
         history.fail(1, 3 * SECOND, "503 ServiceUnavailable");
         history.begin(2, 3 * SECOND, "move", "k", json!(2));
@@ -240,7 +240,7 @@ mod tests {
         // Refused by whoever was asked, out of reach or not.
         history.begin(1, 7 * SECOND, "move", "k", json!(2));
         history.fail(1, 8 * SECOND, "409 AlreadyExists: it is there");
-        history.whole("move", "k", (40 * SECOND, 41 * SECOND), json!(3), 6);
+        history.whole("move", "k", 40 * SECOND, 41 * SECOND, json!(3), 6);
         let write = availability(&history.clone().sorted()).write;
         assert_eq!(write, Some(Gap { begin_ns: 2 * SECOND, end_ns: 4 * SECOND }));
         // Who goes on asking waits.

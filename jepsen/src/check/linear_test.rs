@@ -152,14 +152,14 @@ fn failed(history: History, words: &str) -> Vec<Op> {
 #[test]
 fn a_stale_read_is_shown_by_what_it_contradicts_and_who_wrote_that() {
     let mut history = History::default();
-    history.whole("create", "k", (0, 10), json!(1), 5);
+    history.whole("create", "k", 0, 10, json!(1), 5);
     for round in 0..200 {
         let at = 20 + round * 20;
-        history.whole("update", "k", (at, at + 10), json!(round + 2), round + 6);
-        history.whole("read", "k", (at + 12, at + 15), json!(round + 2), round + 6);
+        history.whole("update", "k", at, at + 10, json!(round + 2), round + 6);
+        history.whole("read", "k", at + 12, at + 15, json!(round + 2), round + 6);
     }
-    history.whole("read", "k", (5_000, 5_010), json!(200), 204);
-    history.whole("update", "k", (6_000, 6_010), json!(900), 300);
+    history.whole("read", "k", 5_000, 5_010, json!(200), 204);
+    history.whole("update", "k", 6_000, 6_010, json!(900), 300);
     let evidence = failed(history, "saw of \"read\"");
     assert!(evidence.len() <= 8, "{} records: {evidence:?}", evidence.len());
 }
@@ -167,51 +167,51 @@ fn a_stale_read_is_shown_by_what_it_contradicts_and_who_wrote_that() {
 #[test]
 fn what_nobody_wrote_what_failed_and_two_revisions_are_told_in_words() {
     let mut history = History::default();
-    history.whole("create", "k", (0, 10), json!(1), 5);
+    history.whole("create", "k", 0, 10, json!(1), 5);
     let mut phantom = history.clone();
-    phantom.whole("read", "k", (20, 30), json!(7), 6);
+    phantom.whole("read", "k", 20, 30, json!(7), 6);
     assert_eq!(failed(phantom, "nobody has written").len(), 2);
 
     let mut refused = history.clone();
     refused.begin(1, 20, "update", "k", json!(2));
     refused.fail(1, 30, "503 ServiceUnavailable");
-    refused.whole("read", "k", (40, 50), json!(2), 6);
+    refused.whole("read", "k", 40, 50, json!(2), 6);
     assert_eq!(failed(refused, "failed, and it was seen").len(), 4);
 
-    history.whole("read", "k", (20, 30), json!(1), 6);
+    history.whole("read", "k", 20, 30, json!(1), 6);
     assert_eq!(failed(history, "two revisions").len(), 4);
 }
 
 #[test]
 fn an_unknown_write_may_come_late_but_not_go_back() {
     let mut history = History::default();
-    history.whole("create", "k", (0, 10), json!(1), 5);
+    history.whole("create", "k", 0, 10, json!(1), 5);
     history.begin(1, 20, "update", "k", json!(2));
     history.info(1, 30, "no answer");
-    history.whole("read", "k", (40, 50), json!(1), 5);
-    history.whole("read", "k", (60, 70), json!(2), 9);
+    history.whole("read", "k", 40, 50, json!(1), 5);
+    history.whole("read", "k", 60, 70, json!(2), 9);
     assert_eq!(check(&history.clone().sorted(), Budget::default()).status, Status::Ok);
-    history.whole("read", "k", (80, 90), json!(1), 5);
+    history.whole("read", "k", 80, 90, json!(1), 5);
     failed(history, "no order");
 }
 
 #[test]
 fn a_glimpse_tells_the_revision_of_an_unknown_write_and_nothing_of_the_order() {
     let mut history = History::default();
-    history.whole("create", "k", (0, 10), json!(1), 5);
+    history.whole("create", "k", 0, 10, json!(1), 5);
     history.begin(1, 20, "update", "k", json!(2));
     history.info(1, 90, "no answer");
     // Old, and no contradiction.
-    history.whole("read-any", "k", (50, 60), json!(1), 5);
+    history.whole("read-any", "k", 50, 60, json!(1), 5);
     let mut named = history.clone();
     named.begin(2, 70, "update", "k", json!(3)).revision = Some(7);
     named.ok(2, 80, json!(3), 9);
     let blind = check(&named.clone().sorted(), Budget::default());
     assert_eq!(blind.status, Status::Failed, "how could it know of 7: {}", blind.summary);
-    named.whole("read-any", "k", (30, 40), json!(2), 7);
+    named.whole("read-any", "k", 30, 40, json!(2), 7);
     let seen = check(&named.sorted(), Budget::default());
     assert_eq!(seen.status, Status::Ok, "{}", seen.summary);
-    history.whole("read-any", "k", (30, 40), json!(1), 6);
+    history.whole("read-any", "k", 30, 40, json!(1), 6);
     failed(history, "two revisions");
 }
 

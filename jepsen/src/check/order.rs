@@ -341,27 +341,27 @@ mod tests {
     #[test]
     fn a_list_of_no_one_moment_fails() {
         let mut history = History::default();
-        history.whole("create", "a", (0, 10), json!(1), 5);
-        history.whole("create", "b", (20, 30), json!(2), 6);
-        history.whole("update", "a", (40, 50), json!(3), 7);
+        history.whole("create", "a", 0, 10, json!(1), 5);
+        history.whole("create", "b", 20, 30, json!(2), 6);
+        history.whole("update", "a", 40, 50, json!(3), 7);
         let mut good = history.clone();
         // It overlaps the last write, and may be a picture from before it.
-        good.whole("list", "", (35, 60), json!({"a": [1, 5], "b": [2, 6]}), 6);
+        good.whole("list", "", 35, 60, json!({"a": [1, 5], "b": [2, 6]}), 6);
         assert_eq!(check(&good.sorted()).status, Status::Ok);
         // `b` in it is from later than `a`.
-        history.whole("update", "b", (60, 70), json!(4), 8);
-        history.whole("list", "", (35, 80), json!({"a": [1, 5], "b": [4, 8]}), 8);
+        history.whole("update", "b", 60, 70, json!(4), 8);
+        history.whole("list", "", 35, 80, json!({"a": [1, 5], "b": [4, 8]}), 8);
         failed(history, "ended before 7");
     }
 
     #[test]
     fn a_list_from_the_future_and_one_that_lacks_what_is_there_fail() {
         let mut history = History::default();
-        history.whole("create", "a", (0, 10), json!(1), 5);
+        history.whole("create", "a", 0, 10, json!(1), 5);
         let mut future = history.clone();
-        future.whole("list", "", (20, 30), json!({"a": [1, 5]}), 4);
+        future.whole("list", "", 20, 30, json!({"a": [1, 5]}), 4);
         failed(future, "at the later revision 5");
-        history.whole("list", "", (20, 30), json!({}), 6);
+        history.whole("list", "", 20, 30, json!({}), 6);
         history.begin(7, 40, "delete", "a", json!(null)).revision = Some(5);
         history.ok(7, 50, json!(null), None);
         failed(history, "ended before 7");
@@ -370,8 +370,8 @@ mod tests {
     #[test]
     fn revisions_follow_real_time_across_objects() {
         let mut history = History::default();
-        history.whole("create", "a", (0, 10), json!(1), 9);
-        history.whole("create", "b", (20, 30), json!(2), 5);
+        history.whole("create", "a", 0, 10, json!(1), 9);
+        history.whole("create", "b", 20, 30, json!(2), 5);
         let check = failed(history, "revision 5 was given after 9");
         assert_eq!(check.evidence.len(), 4);
     }
@@ -379,13 +379,13 @@ mod tests {
     #[test]
     fn a_deletion_stands_between_what_saw_the_object_and_its_next_life() {
         let mut history = History::default();
-        history.whole("create", "a", (0, 10), json!(1), 5);
+        history.whole("create", "a", 0, 10, json!(1), 5);
         history.begin(7, 20, "delete", "a", json!(null)).revision = Some(5);
         history.ok(7, 30, json!(null), None);
-        history.whole("create", "a", (40, 50), json!(2), 9);
+        history.whole("create", "a", 40, 50, json!(2), 9);
         assert_eq!(check(&history.clone().sorted()).status, Status::Ok);
         // A list at a revision at which the object lives again cannot show its old life.
-        history.whole("list", "", (15, 60), json!({"a": [1, 5]}), 12);
+        history.whole("list", "", 15, 60, json!({"a": [1, 5]}), 12);
         failed(history, "ended before 9");
     }
 }

@@ -60,7 +60,7 @@ impl History {
     }
 
     /// One whole operation of a process.
-    pub(crate) fn whole(&mut self, f: &str, key: &str, (from, to): (u64, u64), seen: Value, revision: u64) {
+    pub(crate) fn whole(&mut self, f: &str, key: &str, from: u64, to: u64, seen: Value, revision: u64) {
         let process = self.ops.len() as u64 + 100;
         let written = if f.starts_with("read") || f == "list" { Value::Null } else { seen.clone() };
         self.begin(process, from, f, key, written);

@@ -169,14 +169,14 @@ mod tests {
 
     fn good() -> History {
         let mut history = History::default();
-        history.whole("create", "a", (0, 10), json!(null), 5);
+        history.whole("create", "a", 0, 10, json!(null), 5);
         history.begin(1, 0, "create", "b", json!(null));
         history.info(1, 20, "no answer");
         history.begin(2, 0, "create", "c", json!(null));
         history.fail(2, 20, "503 ServiceUnavailable");
-        history.whole("list", "", (5, 15), json!([]), 4);
-        history.whole("list", "", (30, 40), json!(["a"]), 6);
-        history.whole("list", "", (50, 60), json!(["a", "b"]), 7);
+        history.whole("list", "", 5, 15, json!([]), 4);
+        history.whole("list", "", 30, 40, json!(["a"]), 6);
+        history.whole("list", "", 50, 60, json!(["a", "b"]), 7);
         history
     }
 
@@ -193,7 +193,7 @@ mod tests {
         ];
         for (name, last, wrong) in cases {
             let mut history = good();
-            history.whole("list", "", (70, 80), last, 8);
+            history.whole("list", "", 70, 80, last, 8);
             let check = check(&history.sorted());
             match wrong {
                 None => assert_eq!(check.status, Status::Ok, "{name}: {}", check.summary),
@@ -205,7 +205,7 @@ mod tests {
             }
         }
         let mut twice = good();
-        twice.whole("create", "a", (65, 66), json!(null), 8);
+        twice.whole("create", "a", 65, 66, json!(null), 8);
         assert!(check(&twice.sorted()).summary.contains("created twice"));
         assert_eq!(check(&[]).status, Status::Unproven);
     }
@@ -214,8 +214,8 @@ mod tests {
     fn a_list_that_overlaps_a_creation_may_show_it_or_not() {
         for shown in [json!(["a"]), json!([])] {
             let mut history = History::default();
-            history.whole("create", "a", (0, 50), json!(null), 5);
-            history.whole("list", "", (40, 60), shown, 6);
+            history.whole("create", "a", 0, 50, json!(null), 5);
+            history.whole("list", "", 40, 60, shown, 6);
             assert_eq!(check(&history.sorted()).status, Status::Ok);
         }
     }
@@ -231,14 +231,14 @@ mod tests {
             for round in 0..200_u64 {
                 let at = round * 100;
                 let name = format!("n{round}");
-                history.whole("create", &name, (at, at + 50), json!(null), round + 1);
+                history.whole("create", &name, at, at + 50, json!(null), round + 1);
                 present.push(name);
                 if round % 10 == 9 {
                     let mut shown = present.clone();
                     if round / 10 == victim {
                         shown.remove(usize::try_from(random.below(round)).unwrap());
                     }
-                    history.whole("list", "", (at + 60, at + 90), json!(shown), round + 1);
+                    history.whole("list", "", at + 60, at + 90, json!(shown), round + 1);
                 }
             }
             let check = check(&history.sorted());

@@ -307,7 +307,7 @@ impl<'a> OfStream<'_, 'a> {
             if place >= initial {
                 let Event(word, key, value, revision) = event;
                 position = self.pass(position, *revision, false)?;
-                self.transition(&mut objects, (word, key, value), *revision)?;
+                self.transition(&mut objects, word, key, value, *revision)?;
             }
         }
         for (_, bookmark) in bookmarks {
@@ -385,7 +385,9 @@ impl<'a> OfStream<'_, 'a> {
     fn transition(
         &self,
         objects: &mut BTreeMap<String, Option<Value>>,
-        (word, key, value): (&str, &str, &Value),
+        word: &str,
+        key: &str,
+        value: &Value,
         revision: u64,
     ) -> Result<(), Violation<'a>> {
         let before = objects.get(key);

@@ -61,7 +61,7 @@ impl Store {
         }
         // The last word is acknowledged.
         store.time += 10;
-        store.history.whole("create", "last", (store.time, store.time + 5), json!("last"), revision + 1);
+        store.history.whole("create", "last", store.time, store.time + 5, json!("last"), revision + 1);
         store.log.push(Event("ADDED".to_owned(), "last".to_owned(), json!("last"), revision + 1));
         store
     }

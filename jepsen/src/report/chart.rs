@@ -64,27 +64,27 @@ impl Chart<'_> {
         let rates = reads + LATENCY_HEIGHT + GAP_HEIGHT;
         let answers = rates + RATE_HEIGHT + GAP_HEIGHT;
         let bottom = answers + float(lanes.len() as u64) * LANE_HEIGHT;
-        self.bands(&mut drawing, time, (top, bottom), &colours);
+        self.bands(&mut drawing, time, top, bottom, &colours);
         let is_write = |operation: &&Operation<'_>| WRITES.contains(&operation.invoke.f.as_str());
         let is_read = |operation: &&Operation<'_>| !is_write(operation) && !LONG.contains(&operation.invoke.f.as_str());
-        self.latencies(&mut drawing, time, (writes, "latency of writes"), &is_write);
+        self.latencies(&mut drawing, time, writes, "latency of writes", &is_write);
         gap(&mut drawing, time, writes, self.availability.write);
-        self.latencies(&mut drawing, time, (reads, "latency of reads"), &is_read);
+        self.latencies(&mut drawing, time, reads, "latency of reads", &is_read);
         gap(&mut drawing, time, reads, self.availability.read);
         self.rates(&mut drawing, time, rates);
         self.lanes(&mut drawing, time, answers, &lanes);
         for tick in time.ticks() {
             let x = time.x(tick * 1_000_000_000);
-            drawing.text(("", "middle"), (x, bottom + 16.0), &format!("{tick} s"));
+            drawing.text(("", "middle"), x, bottom + 16.0, &format!("{tick} s"));
         }
         drawing.finish(bottom + 24.0)
     }
 
     /// A lane for each kind of fault, and a shadow of each fault through everything below.
-    fn bands(&self, drawing: &mut Drawing, time: Time, (top, bottom): (f64, f64), colours: &BTreeMap<&str, &str>) {
+    fn bands(&self, drawing: &mut Drawing, time: Time, top: f64, bottom: f64, colours: &BTreeMap<&str, &str>) {
         for (place, (fault, colour)) in colours.iter().enumerate() {
             let y = top + float(place as u64) * LANE_HEIGHT;
-            drawing.text(("", "end"), (LEFT - 6.0, y + 11.0), fault);
+            drawing.text(("", "end"), LEFT - 6.0, y + 11.0, fault);
             for window in self.windows.iter().filter(|window| window.fault == *fault) {
                 let (from, to) = (time.x(window.begin_ns), time.x(window.end_ns));
                 let seconds = |time_ns: u64| float(time_ns) / 1e9;
@@ -95,10 +95,10 @@ impl Chart<'_> {
                     window.detail
                 );
                 let paint = format!(r#"fill="{colour}" rx="2""#);
-                drawing.rectangle(&paint, (from, y + 2.0), (to - from, LANE_HEIGHT - 4.0), &title);
+                drawing.rectangle(&paint, from, y + 2.0, to - from, LANE_HEIGHT - 4.0, &title);
                 let below = top + float(colours.len() as u64) * LANE_HEIGHT;
                 let paint = format!(r#"fill="{colour}" fill-opacity="0.10""#);
-                drawing.rectangle(&paint, (from, below), (to - from, bottom - below), &title);
+                drawing.rectangle(&paint, from, below, to - from, bottom - below, &title);
             }
         }
     }
@@ -107,19 +107,20 @@ impl Chart<'_> {
         &self,
         drawing: &mut Drawing,
         time: Time,
-        (top, title): (f64, &str),
+        top: f64,
+        title: &str,
         wanted: &dyn Fn(&&Operation<'_>) -> bool,
     ) {
-        drawing.text(("title", "start"), (LEFT, top - 8.0), title);
+        drawing.text(("title", "start"), LEFT, top - 8.0, title);
         for decade in DECADES.0..=DECADES.1 {
             let y = latency_y(top, 10_f64.powi(decade));
-            drawing.line("grid", (LEFT, y), (WIDTH - 12.0, y));
+            drawing.line("grid", LEFT, y, WIDTH - 12.0, y);
             let label = match decade {
                 ..=-4 => "0.1 ms".to_owned(),
                 -3..=-1 => format!("{} ms", 10_u64.pow(decade.unsigned_abs().abs_diff(3))),
                 _ => format!("{} s", 10_u64.pow(decade.unsigned_abs())),
             };
-            drawing.text(("", "end"), (LEFT - 6.0, y + 4.0), &label);
+            drawing.text(("", "end"), LEFT - 6.0, y + 4.0, &label);
         }
         for outcome in OUTCOMES {
             let mut dots = String::new();
@@ -139,7 +140,7 @@ impl Chart<'_> {
 
     /// Answers in a second.
     fn rates(&self, drawing: &mut Drawing, time: Time, top: f64) {
-        drawing.text(("title", "start"), (LEFT, top - 8.0), "answers in a second");
+        drawing.text(("title", "start"), LEFT, top - 8.0, "answers in a second");
         let mut rates: BTreeMap<&str, BTreeMap<u64, u64>> = BTreeMap::new();
         for operation in self.operations {
             if let Some(end) = operation.end {
@@ -150,8 +151,8 @@ impl Chart<'_> {
         let most = rates.values().flat_map(BTreeMap::values).copied().max().unwrap_or(0).max(1);
         let y = |rate: u64| top + RATE_HEIGHT * (1.0 - float(rate) / float(most));
         for rate in [0, most / 2, most] {
-            drawing.line("grid", (LEFT, y(rate)), (WIDTH - 12.0, y(rate)));
-            drawing.text(("", "end"), (LEFT - 6.0, y(rate) + 4.0), &rate.to_string());
+            drawing.line("grid", LEFT, y(rate), WIDTH - 12.0, y(rate));
+            drawing.text(("", "end"), LEFT - 6.0, y(rate) + 4.0, &rate.to_string());
         }
         let seconds = self.end_ns / 1_000_000_000;
         for outcome in OUTCOMES {
@@ -168,7 +169,7 @@ impl Chart<'_> {
 
     /// For each daemon, whether it gave good answers, bad ones or none.
     fn lanes(&self, drawing: &mut Drawing, time: Time, top: f64, lanes: &[&str]) {
-        drawing.text(("title", "start"), (LEFT, top - 8.0), "answers of each daemon (strength: how many)");
+        drawing.text(("title", "start"), LEFT, top - 8.0, "answers of each daemon (strength: how many)");
         let mut cells: BTreeMap<(usize, u64), [u64; 3]> = BTreeMap::new();
         let width = (self.end_ns / CELLS).max(1);
         for operation in self.operations {
@@ -182,7 +183,7 @@ impl Chart<'_> {
         let most = cells.values().map(|counts| counts.iter().sum::<u64>()).max().unwrap_or(1).max(1);
         for (place, daemon) in lanes.iter().enumerate() {
             let y = top + float(place as u64) * LANE_HEIGHT;
-            drawing.text(("", "end"), (LEFT - 6.0, y + 11.0), daemon);
+            drawing.text(("", "end"), LEFT - 6.0, y + 11.0, daemon);
         }
         for ((lane, cell), counts) in cells {
             let y = top + float(lane as u64) * LANE_HEIGHT;
@@ -197,7 +198,7 @@ impl Chart<'_> {
             let strength = 0.35 + 0.65 * float(counts.iter().sum::<u64>()) / float(most);
             let paint = format!(r#"class="f-{}" fill-opacity="{strength:.2}""#, class(worst));
             let title = format!("{}: {} ok, {} fail, {} info", lanes[lane], counts[0], counts[1], counts[2]);
-            drawing.rectangle(&paint, (from, y + 2.0), (to - from, LANE_HEIGHT - 4.0), &title);
+            drawing.rectangle(&paint, from, y + 2.0, to - from, LANE_HEIGHT - 4.0, &title);
         }
     }
 }
@@ -227,5 +228,5 @@ fn gap(drawing: &mut Drawing, time: Time, top: f64, gap: Option<Gap>) {
     let text = format!("{:.0} ms without a good answer", gap.length().as_secs_f64() * 1e3);
     let anchor = if to > WIDTH - 220.0 { ("gap-text", "end") } else { ("gap-text", "start") };
     let x = if anchor.1 == "end" { from - 6.0 } else { to + 6.0 };
-    drawing.text(anchor, (x, top + 14.0), &text);
+    drawing.text(anchor, x, top + 14.0, &text);
 }

@@ -32,11 +32,11 @@ pub(crate) fn svg(evidence: &[Op]) -> Option<String> {
     let mut drawing = Drawing::default();
     let step = (WIDTH - LEFT - 20.0) / float(ranks.len() as u64 + 1);
     let x = |index: u64| LEFT + step * float(ranks.get(&index).copied().unwrap_or(0));
-    drawing.text(("", "end"), (LEFT - 6.0, 10.0), "process");
+    drawing.text(("", "end"), LEFT - 6.0, 10.0, "process");
     for (place, process) in rows.iter().enumerate() {
         let y = float(place as u64) * ROW_HEIGHT + ROW_HEIGHT;
-        drawing.text(("", "end"), (LEFT - 6.0, y + 3.0), &serde_json::to_string(process).unwrap_or_default());
-        drawing.line("grid", (LEFT, y), (WIDTH - 12.0, y));
+        drawing.text(("", "end"), LEFT - 6.0, y + 3.0, &serde_json::to_string(process).unwrap_or_default());
+        drawing.line("grid", LEFT, y, WIDTH - 12.0, y);
     }
     for operation in &operations {
         let row = rows.iter().position(|process| *process == operation.invoke.process).unwrap_or(0);
@@ -47,11 +47,11 @@ pub(crate) fn svg(evidence: &[Op]) -> Option<String> {
         let outcome = class(operation.outcome());
         let paint = format!(r#"class="f-{outcome} s-{outcome}" fill-opacity="0.25" rx="3""#);
         let label = label(operation);
-        drawing.rectangle(&paint, (from, y - 9.0), ((to - from).max(3.0), 18.0), &label);
+        drawing.rectangle(&paint, from, y - 9.0, (to - from).max(3.0), 18.0, &label);
         // A label that would leave the drawing ends where its bar does.
         let length = float(label.chars().count() as u64) * 6.0;
         let place = (from + 5.0).min(WIDTH - 16.0 - length).max(LEFT);
-        drawing.text(("inside", "start"), (place, y + 4.0), &label);
+        drawing.text(("inside", "start"), place, y + 4.0, &label);
     }
     Some(drawing.finish(float(rows.len() as u64 + 1) * ROW_HEIGHT))
 }

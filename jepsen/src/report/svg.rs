@@ -64,18 +64,18 @@ pub(crate) struct Drawing {
 }
 
 impl Drawing {
-    pub(crate) fn line(&mut self, class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) {
+    pub(crate) fn line(&mut self, class: &str, x1: f64, y1: f64, x2: f64, y2: f64) {
         self.add(format_args!(r#"<line class="{class}" x1="{x1:.1}" y1="{y1:.1}" x2="{x2:.1}" y2="{y2:.1}"/>"#));
     }
 
     /// Text that ends (`end`), begins (`start`) or is centred (`middle`) at a place.
-    pub(crate) fn text(&mut self, (class, anchor): (&str, &str), (x, y): (f64, f64), text: &str) {
+    pub(crate) fn text(&mut self, (class, anchor): (&str, &str), x: f64, y: f64, text: &str) {
         let text = escape(text);
         self.add(format_args!(r#"<text class="{class}" text-anchor="{anchor}" x="{x:.1}" y="{y:.1}">{text}</text>"#));
     }
 
     /// A rectangle with a text that a pointer shows. `paint` are attributes.
-    pub(crate) fn rectangle(&mut self, paint: &str, (x, y): (f64, f64), (width, height): (f64, f64), title: &str) {
+    pub(crate) fn rectangle(&mut self, paint: &str, x: f64, y: f64, width: f64, height: f64, title: &str) {
         let title = if title.is_empty() { String::new() } else { format!("<title>{}</title>", escape(title)) };
         let width = width.max(1.0);
         self.add(format_args!(

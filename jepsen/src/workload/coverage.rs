@@ -77,21 +77,21 @@ mod tests {
     #[test]
     fn a_run_that_did_little_is_unproven() {
         let mut history = History::default();
-        history.whole("create", "k", (0, 10), json!(1), 5);
-        history.whole("read", "k", (20, 30), json!(1), 5);
-        history.whole("read", "k", (40, 50), json!(1), 5);
+        history.whole("create", "k", 0, 10, json!(1), 5);
+        history.whole("read", "k", 20, 30, json!(1), 5);
+        history.whole("read", "k", 40, 50, json!(1), 5);
         history.begin(9, 60, "create", "k", json!(2));
         history.fail(9, 70, "409 AlreadyExists: it is there");
         let enough = check(&history.clone().sorted(), &FLOORS);
         assert_eq!(enough.status, Status::Ok, "{}", enough.summary);
 
         let mut slow = history.clone();
-        slow.whole("read", "k", (60 * SECOND, 61 * SECOND), json!(1), 5);
+        slow.whole("read", "k", 60 * SECOND, 61 * SECOND, json!(1), 5);
         let mut silent = history.clone();
         silent.begin(10, 80, "read", "k", json!(null)).daemon = Some("us-1".to_owned());
         silent.fail(10, 90, "not sent: refused");
         let mut alone = History::default();
-        alone.whole("create", "k", (0, 10), json!(1), 5);
+        alone.whole("create", "k", 0, 10, json!(1), 5);
         for (history, words) in [
             (slow, "fewer than 2 a second"),
             (silent, "us-1 never answered"),

@@ -31,7 +31,7 @@ pub(crate) fn create(workload: &str, cluster: &str, key: &str, value: &Value) ->
     Request::new("POST", path(cluster), object(workload, key, value, None))
 }
 
-pub(crate) fn update(workload: &str, cluster: &str, (key, value): (&str, &Value), expect: Option<u64>) -> Request {
+pub(crate) fn update(workload: &str, cluster: &str, key: &str, value: &Value, expect: Option<u64>) -> Request {
     Request::new("PUT", format!("{}/{key}", path(cluster)), object(workload, key, value, expect))
 }
 

@@ -158,13 +158,13 @@ impl Register {
             }
             63..=68 => {
                 let value = self.value();
-                let request = objects::update(NAME, &cluster, (&key, &value), None);
+                let request = objects::update(NAME, &cluster, &key, &value, None);
                 driver.operation(call("update", value, None), request, about, objects::seen).await
             }
             69..=91 => {
                 let Some(expect) = seen else { return };
                 let value = self.value();
-                let request = objects::update(NAME, &cluster, (&key, &value), Some(expect));
+                let request = objects::update(NAME, &cluster, &key, &value, Some(expect));
                 driver.operation(call("update", value, Some(expect)), request, about, objects::seen).await
             }
             _ => {

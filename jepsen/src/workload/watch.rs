@@ -140,7 +140,7 @@ impl Watch {
                     driver.operation(call, request, about, objects::deleted).await
                 }
                 _ => {
-                    let request = objects::update(NAME, &cluster, (&key, &value), None);
+                    let request = objects::update(NAME, &cluster, &key, &value, None);
                     driver.operation(call("update", value, None), request, about, objects::seen).await
                 }
             };
@@ -166,7 +166,7 @@ impl Watch {
                 position = if driver.random.chance(0.5) { list(&mut driver, cluster).await } else { None };
             }
             let length = Duration::from_millis(200 + driver.random.below(STREAM_MS_MAX));
-            let reached = self.stream(&mut driver, cluster, (position, None), Instant::now() + length).await;
+            let reached = self.stream(&mut driver, cluster, position, None, Instant::now() + length).await;
             if let Some(reached) = reached {
                 let mut positions = self.positions.lock().unwrap_or_else(PoisonError::into_inner);
                 positions.insert(place, (cluster.clone(), reached));
@@ -185,7 +185,8 @@ impl Watch {
         &self,
         driver: &mut Driver<'_>,
         cluster: &str,
-        (position, until): (Option<u64>, Option<u64>),
+        position: Option<u64>,
+        until: Option<u64>,
         end: Instant,
     ) -> Option<u64> {
         let mut call = Call { f: "watch", cluster: Some(cluster.to_owned()), revision: position, ..Call::default() };
@@ -255,7 +256,7 @@ impl Watch {
         let mut position = position;
         while position.is_none_or(|position| position < last) && Instant::now() < end {
             let patience = Instant::now() + CATCH_UP_PATIENCE;
-            position = self.stream(driver, cluster, (position, Some(last)), patience).await;
+            position = self.stream(driver, cluster, position, Some(last), patience).await;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

@@ -122,7 +122,7 @@ async fn serve(birth: Birth, orders: Orders) -> Result<Infallible, Ended> {
     let group = Group::start(config, watched, environment.clone()).await.map_err(why_not)?;
     let links = SimLinks::new(wire.clone(), spec.end, Arc::clone(&orders.regions));
     let (streams, incoming) = mpsc::channel(STREAMS_MAX);
-    let daemon = embedded(&spec, &orders, (environment, group.clone(), hub), (Arc::clone(&links), incoming))?;
+    let daemon = embedded(&spec, &orders, environment, group.clone(), hub, Arc::clone(&links), incoming)?;
     let mut failure = group.failure();
     let mut leadership = group.leadership();
     show(&window, &group);
@@ -170,8 +170,11 @@ fn why_not(error: StartError) -> Ended {
 fn embedded(
     spec: &Spec,
     orders: &Orders,
-    (environment, group, hub): (Environment, Group, Arc<Hub>),
-    (links, incoming): (Arc<SimLinks>, mpsc::Receiver<Incoming>),
+    environment: Environment,
+    group: Group,
+    hub: Arc<Hub>,
+    links: Arc<SimLinks>,
+    incoming: mpsc::Receiver<Incoming>,
 ) -> Result<Embedded, Ended> {
     let places = orders.regions.iter().map(|(daemon, region)| Place { daemon: *daemon, region: region.clone() });
     let ground = Ground {

@@ -95,14 +95,15 @@ impl Admission {
             // Apart, so that a write that nobody asks about does not carry the room for it.
             warnings
                 .get_or_insert_default()
-                .extend(Box::pin(self.ask_to_change((context, origin), operation, &state)).await?);
+                .extend(Box::pin(self.ask_to_change(context, origin, operation, &state)).await?);
         }
         Ok(warnings)
     }
 
     async fn ask_to_change(
         &self,
-        (context, origin): (&Context<'_>, Origin),
+        context: &Context<'_>,
+        origin: Origin,
         operation: &mut Operation,
         state: &State,
     ) -> Result<Vec<String>, Failure> {
@@ -158,14 +159,15 @@ impl Admission {
             warnings.warn(why);
         }
         for origin in origins(context, &state, &VALIDATING) {
-            Box::pin(self.ask_to_allow((context, origin), operation, &state, &mut warnings)).await?;
+            Box::pin(self.ask_to_allow(context, origin, operation, &state, &mut warnings)).await?;
         }
         Ok((warnings.into_warnings(), quota::preconditions(context, operation, &state)))
     }
 
     async fn ask_to_allow(
         &self,
-        (context, origin): (&Context<'_>, Origin),
+        context: &Context<'_>,
+        origin: Origin,
         operation: &Operation,
         state: &State,
         warnings: &mut Warnings,

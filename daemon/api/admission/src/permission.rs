@@ -56,7 +56,7 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
         };
     }
     if let Some(definition) = context.view.found().definition.as_ref().filter(|_| creates) {
-        Box::pin(maximum::check(context.services, definition, (context.user, cluster.as_str()), &create)).await?;
+        Box::pin(maximum::check(context.services, definition, context.user, cluster.as_str(), &create)).await?;
     }
     let decide = |rights: &Rights<'_>| {
         if creates {

@@ -79,7 +79,8 @@ impl Policies {
         &self,
         state: &State,
         origin: &Origin,
-        (policies, bindings): (&str, &str),
+        policies: &str,
+        bindings: &str,
     ) -> Vec<(Arc<Policy>, Vec<Arc<Binding>>)> {
         let mut by_policy: BTreeMap<String, Vec<Arc<Binding>>> = BTreeMap::new();
         for binding in self.bindings.all(state, origin, bindings, compile_binding) {

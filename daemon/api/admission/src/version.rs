@@ -62,7 +62,8 @@ pub(crate) async fn both(
 pub(crate) async fn taken(
     context: &Context<'_>,
     kind: &Arc<Kind>,
-    (object, shown): (&Value, &Value),
+    object: &Value,
+    shown: &Value,
     made: &Value,
 ) -> Result<(bool, Value), Failure> {
     for field in ["apiVersion", "kind"] {

@@ -80,7 +80,8 @@ impl Webhooks {
         &self,
         webhook: &Webhook,
         attributes: &Attributes<'_>,
-        (matched, shown): (&Kind, &Shown),
+        matched: &Kind,
+        shown: &Shown,
         mutating: bool,
     ) -> Result<Verdict, CallError> {
         let failed = |why: String| CallError::Failed(format!("failed calling webhook {}: {why}", quote(&webhook.name)));

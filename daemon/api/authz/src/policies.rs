@@ -208,7 +208,7 @@ impl Policies {
                 let namespace = if elsewhere.is_some() { "" } else { key.namespace() };
                 entries.extend(
                     known
-                        .or_else(|| parse(state, key, (resource, namespace), object))
+                        .or_else(|| parse(state, key, resource, namespace, object))
                         .map(|entry| (object.revision(), entry)),
                 );
             }
@@ -237,7 +237,7 @@ impl Policies {
     }
 }
 
-fn parse(state: &State, key: &Key, (resource, namespace): (&'static str, &str), object: &Object) -> Option<Entry> {
+fn parse(state: &State, key: &Key, resource: &'static str, namespace: &str, object: &Object) -> Option<Entry> {
     let object: Value = match key.resource() {
         LOGICAL_CLUSTERS => excerpt(state, key, object)?,
         _ => serde_json::from_slice(&object.bytes()).ok()?,

@@ -223,7 +223,7 @@ impl Names {
             return Err("a CustomResourceDefinition of this workspace defines it".to_owned());
         }
         if self.groups.insert(resource.group.to_owned()) {
-            for holder in services.definitions.holders(state, cluster, (resource.group, "")) {
+            for holder in services.definitions.holders(state, cluster, resource.group, "") {
                 self.taken.extend(
                     names_of(&holder)
                         .map(|name| (name, format!("the resource {}", holder["status"]["acceptedNames"]["plural"]))),

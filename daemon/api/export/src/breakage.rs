@@ -37,7 +37,7 @@ pub(super) async fn here(
     for (key, object) in state.list(&all, None) {
         let cluster = key.cluster();
         let is_new = object.revision() > after || state.last_change(&cluster, BINDINGS) > after;
-        if !is_new || !binds(services, state, &cluster, (&all.resource, export)) {
+        if !is_new || !binds(services, state, &cluster, &all.resource, export) {
             continue;
         }
         if let Some(why) = change::breaks(&kinds, &parsed(&object.bytes()).unwrap_or_default()) {
@@ -57,7 +57,8 @@ pub(super) async fn here(
 pub(super) async fn everywhere(
     services: &Services,
     state: &State,
-    (export, spec): (&str, &Value),
+    export: &str,
+    spec: &Value,
     warnings: &mut Vec<String>,
 ) -> Vec<String> {
     let others: Vec<_> = services.federation.regions().into_iter().filter(|region| !region.local).collect();
@@ -91,7 +92,7 @@ pub async fn answer(services: &Services, from: &GroupId, question: &[u8]) -> Car
 }
 
 /// Whether a logical cluster has a storage name by this export.
-pub(super) fn binds(services: &Services, state: &State, cluster: &ClusterId, (storage, export): (&str, &str)) -> bool {
+pub(super) fn binds(services: &Services, state: &State, cluster: &ClusterId, storage: &str, export: &str) -> bool {
     services
         .definitions
         .bindings(state, cluster)

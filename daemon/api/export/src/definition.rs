@@ -193,8 +193,7 @@ pub(super) async fn collect(services: &Services, state: &State, key: &Key) -> Re
     }
     let (all, label) = (scope(BINDINGS, None), hashed(key.name()));
     let mut of_export = state.list(&all, None).filter(|(_, binding)| binding.label(EXPORT_LABEL) == Some(&label));
-    if of_export.any(|(binding, _)| breakage::binds(services, state, &binding.cluster(), (key.namespace(), key.name())))
-    {
+    if of_export.any(|(binding, _)| breakage::binds(services, state, &binding.cluster(), key.namespace(), key.name())) {
         return Ok(false);
     }
     let cluster = key.cluster();

@@ -18,7 +18,8 @@ const PREFIX: &str = "apis.kcp.io:binding:";
 pub async fn check(
     services: &Services,
     definition: &Key,
-    (user, cluster): (&User, &str),
+    user: &User,
+    cluster: &str,
     action: &Action<'_>,
 ) -> Result<(), Failure> {
     if definition.resource() != BOUND_DEFINITIONS || user.is_administrator() {

@@ -36,7 +36,8 @@ const BINDINGS_MAX: u64 = 1_000;
 /// 403 without `bind` or outside a claim; 422 for a schema that breaks objects; 503 where the request must begin again.
 pub async fn settle(
     context: &Context<'_>,
-    (object, old): (&mut Value, &Value),
+    object: &mut Value,
+    old: &Value,
     settled: &mut Settled,
     warnings: &mut Vec<String>,
 ) -> Result<(), Failure> {
@@ -56,13 +57,13 @@ pub async fn settle(
         reference::pin_written(&state, object, old);
     }
     if context.kind.bound_as().is_some() {
-        settled.conditions.extend(still_bound(context, &state, &bindings, (object, old))?);
+        settled.conditions.extend(still_bound(context, &state, &bindings, object, old)?);
     } else if [BINDINGS, EXPORTS, SLICES, PARTITION_SETS].contains(&&*storage) {
-        let own = Box::pin(own_kind(context, cluster, (object, old), warnings)).await?;
+        let own = Box::pin(own_kind(context, cluster, object, old, warnings)).await?;
         settled.conditions.extend(own.conditions);
         (settled.operations, settled.lock) = (own.operations, own.lock);
     } else if [SCHEMAS, CONVERSIONS].contains(&&*storage) {
-        Box::pin(refuse_breakage_in_use(context, cluster, (&*object, old), warnings)).await?;
+        Box::pin(refuse_breakage_in_use(context, cluster, &*object, old, warnings)).await?;
     }
     Ok(())
 }
@@ -85,7 +86,8 @@ fn still_bound(
     context: &Context<'_>,
     state: &State,
     bindings: &[Binding],
-    (object, old): (&Value, &Value),
+    object: &Value,
+    old: &Value,
 ) -> Result<Vec<Precondition>, Failure> {
     let found = context.view.found();
     let key = found.definition.as_ref().filter(|key| state.get(key).is_some() && !found.is_outdated(state));
@@ -127,7 +129,8 @@ fn expect_open(context: &Context<'_>, binding: &Binding, object: &Value) -> Resu
 async fn own_kind(
     context: &Context<'_>,
     cluster: &ClusterId,
-    (object, old): (&mut Value, &Value),
+    object: &mut Value,
+    old: &Value,
     warnings: &mut Vec<String>,
 ) -> Result<Settled, Failure> {
     let (services, storage) = (context.services, context.storage());
@@ -228,7 +231,7 @@ async fn refuse_breakage(
             continue;
         }
         let Some(definition) = definition::wanted(state, &offer, &resource) else { continue };
-        let broken = breakage::everywhere(changes.services, state, (&offer.id(), &definition["spec"]), warnings).await;
+        let broken = breakage::everywhere(changes.services, state, &offer.id(), &definition["spec"], warnings).await;
         if !broken.is_empty() {
             let why = would_break(&broken);
             causes.push(Cause::invalid(format!("spec.resources[{index}].schema"), resource.schema, why));
@@ -241,7 +244,8 @@ async fn refuse_breakage(
 async fn refuse_breakage_in_use(
     context: &Context<'_>,
     cluster: &ClusterId,
-    (object, old): (&Value, &Value),
+    object: &Value,
+    old: &Value,
     warnings: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let (state, storage, name) = (context.home.read().await?, context.storage(), metadata::name(object));
@@ -260,7 +264,7 @@ async fn refuse_breakage_in_use(
         let [schema, conversion] = [SCHEMAS, CONVERSIONS]
             .map(|kind| if storage == kind { object.clone() } else { changes.get(kind, "", name).unwrap_or_default() });
         let Some(spec) = definition::spec_of(&resource, &schema, &conversion) else { continue };
-        let broken = breakage::everywhere(context.services, &state, (&offer.id(), &spec), warnings).await;
+        let broken = breakage::everywhere(context.services, &state, &offer.id(), &spec, warnings).await;
         if !broken.is_empty() {
             let why = format!("the export {} uses it, and {}", offer.name, would_break(&broken));
             return Err(Failure::invalid(GROUP, &context.kind.kind, name, vec![Cause::forbidden("spec", why)]));

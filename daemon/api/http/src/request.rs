@@ -407,9 +407,9 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["apis", group, version] => {
             RequestKind::Discovery(DiscoveryPath::Version((*group).to_owned(), (*version).to_owned()))
         }
-        ["api", version, rest @ ..] => return resource(method, ("", version), rest, query).map(RequestKind::Resource),
+        ["api", version, rest @ ..] => return resource(method, "", version, rest, query).map(RequestKind::Resource),
         ["apis", group, version, rest @ ..] => {
-            return resource(method, (group, version), rest, query).map(RequestKind::Resource);
+            return resource(method, group, version, rest, query).map(RequestKind::Resource);
         }
         ["openapi", "v2"] => RequestKind::OpenApi(OpenApiPath::V2),
         ["openapi", "v3"] => RequestKind::OpenApi(OpenApiPath::V3Index),
@@ -458,7 +458,8 @@ fn health(probe: Probe, check: &[&str]) -> Result<RequestKind, Failure> {
 /// `[watch/][namespaces/<ns>/]<resource>[/<name>[/<subresource>]]`, as k8s.io/apiserver's request info divides it.
 fn resource(
     method: &http::Method,
-    (group, version): (&str, &str),
+    group: &str,
+    version: &str,
     segments: &[&str],
     query: &Query,
 ) -> Result<ResourcePath, Failure> {

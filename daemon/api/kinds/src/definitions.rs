@@ -174,12 +174,7 @@ impl Definitions {
 
     /// The kind that is served under a name in a logical cluster, built-in ones included, in any served version of the group
     /// or in the one given.
-    pub fn by_kind(
-        &self,
-        state: &State,
-        cluster: &ClusterId,
-        (group, version, name): (&str, &str, &str),
-    ) -> Option<Found> {
+    pub fn by_kind(&self, state: &State, cluster: &ClusterId, group: &str, version: &str, name: &str) -> Option<Found> {
         if let Some(kind) = hanse_schema::kind::by_kind(group, version, name) {
             return Some(Found::built_in(kind));
         }
@@ -287,7 +282,7 @@ impl Definitions {
 
     /// Who holds names of a group in a logical cluster, beside the definition with this name: the other definitions, and the
     /// built-in kinds.
-    pub fn holders(&self, state: &State, cluster: &ClusterId, (group, but): (&str, &str)) -> Vec<Arc<Value>> {
+    pub fn holders(&self, state: &State, cluster: &ClusterId, group: &str, but: &str) -> Vec<Arc<Value>> {
         let scope = definitions_of(cluster);
         // A definition is named after its resource and its group.
         let is_other = |name: &str| name != but && name.split_once('.').is_some_and(|(_, of)| of == group);
@@ -354,7 +349,7 @@ impl Definitions {
         let state = home.read().await?;
         let own = metadata::name(definition).to_owned();
         let group = definition["spec"]["group"].as_str().unwrap_or_default().to_owned();
-        let (mut holders, bindings) = (self.holders(&state, cluster, (&group, &own)), self.bindings(&state, cluster));
+        let (mut holders, bindings) = (self.holders(&state, cluster, &group, &own), self.bindings(&state, cluster));
         if let Some(binding) = bindings.iter().find(|binding| binding.storage(&own).is_some()) {
             let why = format!("cannot create because resource is bound by APIBinding {}", json!(binding.name));
             return Err(Failure::forbidden(Subject::new(&kind.group, &kind.plural, &own), why));

@@ -108,12 +108,12 @@ impl MountReconciler {
             for (key, revision, mount) in mounts {
                 let Ok(id) = ClusterId::new(text(&mount["spec"]["cluster"])) else { continue };
                 let time_ms = self.clock.wall_ms();
-                let status = status(state, (&key, &id), &mount["status"], &presence, time_ms);
+                let status = status(state, &key, &id, &mount["status"], &presence, time_ms);
                 if status["phase"] != "Ready" && self.failing.insert(key.clone()) && !failed.contains(&key) {
                     plan.polls = true;
                     continue;
                 }
-                let operations = operations(state, (&key, &id), mount, status, time_ms);
+                let operations = operations(state, &key, &id, mount, status, time_ms);
                 if !operations.is_empty() {
                     plan.txns.push(Txn { time_ms, preconditions: vec![Precondition::At(key, revision)], operations });
                 }
@@ -136,7 +136,7 @@ fn is_mutual(state: &State, (key, id): (&Key, &ClusterId)) -> bool {
     reference(state, id).is_some_and(|(parent, name)| parent == key.cluster() && name == key.name())
 }
 
-fn status(state: &State, (key, id): (&Key, &ClusterId), old: &Value, presence: &Presence, now_ms: u64) -> Value {
+fn status(state: &State, key: &Key, id: &ClusterId, old: &Value, presence: &Presence, now_ms: u64) -> Value {
     if !is_mutual(state, (key, id)) {
         return json!({"phase": "Connecting", "message": "no workspace here refers to it"});
     }
@@ -169,7 +169,8 @@ fn status(state: &State, (key, id): (&Key, &ClusterId), old: &Value, presence: &
 
 fn operations(
     state: &State,
-    (key, id): (&Key, &ClusterId),
+    key: &Key,
+    id: &ClusterId,
     mut mount: Value,
     status: Value,
     now_ms: u64,
@@ -177,7 +178,7 @@ fn operations(
     if state.tree().get(id).is_some_and(|node| node.row.deleted) && items(&mount["metadata"]["finalizers"]).is_empty() {
         return vec![Operation::Delete(key.clone())];
     }
-    let mut operations = Vec::from_iter(row(state, (key, id), &status, now_ms));
+    let mut operations = Vec::from_iter(row(state, key, id, &status, now_ms));
     if mount["status"] != status {
         mount["status"] = status;
         operations.extend(draft(&mount).map(|draft| Operation::Put(key.clone(), draft)));
@@ -186,7 +187,7 @@ fn operations(
 }
 
 /// Phase and condition of the Workspace, as kcp's pkg/reconciler/tenancy/workspacemounts sets them.
-fn row(state: &State, (key, id): (&Key, &ClusterId), status: &Value, now_ms: u64) -> Option<Operation> {
+fn row(state: &State, key: &Key, id: &ClusterId, status: &Value, now_ms: u64) -> Option<Operation> {
     let row = &state.tree().get(id).filter(|_| state.cluster(id).is_some() && is_mutual(state, (key, id)))?.row;
     let mut workspace = parsed(&row.content).ok()?;
     let mut condition = json!({"type": CONDITION, "status": "True", "lastTransitionTime": time(now_ms)});

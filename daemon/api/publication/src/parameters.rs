@@ -94,7 +94,7 @@ fn kind_of(definitions: &Definitions, state: &State, key: &Key, binding: &Value)
     let (api_version, kind) = (text(&named["apiVersion"]), text(&named["kind"]));
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     let absent = || format!("failed to find resource referenced by paramKind: '{group}/{version}, Kind={kind}'");
-    Some(definitions.by_kind(state, &key.cluster(), (group, version, kind)).ok_or_else(absent))
+    Some(definitions.by_kind(state, &key.cluster(), group, version, kind).ok_or_else(absent))
 }
 
 fn select(state: &State, cluster: ClusterId, kind: &Kind, reference: &Value) -> Result<Vec<String>, String> {

@@ -54,7 +54,7 @@ async fn page(home: &dyn Home, definitions: &Definitions, question: &[u8]) -> Re
             let (state, scopes) =
                 (home.read().await?, PUBLISHED.iter().map(|resource| scope(resource, None)).collect::<Vec<_>>());
             let keys = scopes.iter().flat_map(|scope| state.list(scope, after.as_ref())).map(|(key, _)| key);
-            Ok(filled(definitions, &state, keys, (PAGE_ITEMS, PAGE_BYTES)))
+            Ok(filled(definitions, &state, keys, PAGE_ITEMS, PAGE_BYTES))
         }
         Question::Changes { after, wait_ms } => {
             changes(home, definitions, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
@@ -92,7 +92,7 @@ fn of_cluster(
     }
     let scopes = DECIDING.map(|resource| scope(resource, Some(cluster)));
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
-    match filled(definitions, state, keys, (usize::MAX, ANSWER_BYTES_MAX)) {
+    match filled(definitions, state, keys, usize::MAX, ANSWER_BYTES_MAX) {
         Page { more: true, .. } => Err(Failure::TooLarge(format!("{cluster} publishes more than one answer holds"))),
         page => Ok(Page { revision, ..page }),
     }
@@ -134,7 +134,7 @@ async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wa
     }
     events.retain(|event| event.revision <= revision);
     events.sort_by_key(|event| event.revision);
-    let mut page = filled(definitions, &state, events.iter().map(|event| &event.key), (PAGE_ITEMS, PAGE_BYTES));
+    let mut page = filled(definitions, &state, events.iter().map(|event| &event.key), PAGE_ITEMS, PAGE_BYTES);
     let last = events.iter().take(page.items.len()).next_back().filter(|_| page.more);
     // A logical cluster publishes more from its first export on, and less after its last.
     let turning = events
@@ -154,7 +154,8 @@ async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wa
         definitions,
         &state,
         keys.chain(references.iter().map(|reference| &reference.key)),
-        (PAGE_ITEMS, PAGE_BYTES),
+        PAGE_ITEMS,
+        PAGE_BYTES,
     );
     if further.more {
         return Err(expired(Compacted { oldest: revision }));
@@ -181,7 +182,8 @@ fn filled<'a>(
     definitions: &Definitions,
     state: &State,
     keys: impl Iterator<Item = &'a Key>,
-    (items_max, bytes_max): (usize, usize),
+    items_max: usize,
+    bytes_max: usize,
 ) -> Page {
     let (mut page, mut bytes) = (Page { revision: state.revision(), items: Vec::new(), more: false }, 0);
     for key in keys {

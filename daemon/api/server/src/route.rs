@@ -72,7 +72,7 @@ pub(crate) async fn route(
             }
             (RequestKind::Agent(_, AgentVerb::Register), Place::Here(Located { cluster, .. })) => {
                 let user = Arc::clone(&inquiry.user);
-                let write = |write| Box::pin(write_for_agent(services, admission, (cluster, &user), write));
+                let write = |write| Box::pin(write_for_agent(services, admission, cluster, &user, write));
                 Box::pin(registration::register(services, &mut inquiry, cluster, write)).await
             }
             (RequestKind::Agent(..), Place::Here(located)) => {
@@ -129,7 +129,8 @@ pub(crate) async fn route(
 async fn write_for_agent(
     services: &Arc<Services>,
     admission: &Admission,
-    (cluster, user): (&ClusterId, &Arc<User>),
+    cluster: &ClusterId,
+    user: &Arc<User>,
     Write { method, path, object, purpose }: Write,
 ) -> Result<(), Failure> {
     let request = Request::parse(&method, &path, "fieldManager=hanse-agent")?;
@@ -194,7 +195,7 @@ async fn answer_bound(
 ) -> Result<Answer, Failure> {
     let key = target.found.definition.clone().ok_or(Failure::NoSuchPath)?;
     if let Some(cluster) = target.cluster.filter(|_| target.claim.is_none()) {
-        maximum::check(services, &key, (&inquiry.user, cluster.as_str()), &Action::of(&inquiry.request)).await?;
+        maximum::check(services, &key, &inquiry.user, cluster.as_str(), &Action::of(&inquiry.request)).await?;
     }
     let body = inquiry.body.read().await?;
     loop {

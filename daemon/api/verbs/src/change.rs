@@ -72,7 +72,7 @@ pub(crate) async fn change(
     // From the second round on the state is the newest: a round ends in an answer, or waits for a commit.
     loop {
         let step = match state.get(&key) {
-            Some(object) => attempt((call, options), &key, object, &mut compute).await,
+            Some(object) => attempt(call, options, &key, object, &mut compute).await,
             None => Ok(None),
         };
         let decided = match step {
@@ -122,7 +122,8 @@ struct Proposal {
 }
 
 async fn attempt(
-    (call, options): (&Call<'_>, &WriteOptions),
+    call: &Call<'_>,
+    options: &WriteOptions,
     key: &Key,
     current: &Arc<Object>,
     compute: &mut (impl FnMut(&Value) -> Result<Wanted, Failure> + Send),

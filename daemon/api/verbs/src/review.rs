@@ -92,7 +92,7 @@ async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Fai
     }
     if let Some(definition) =
         call.services.definitions.key(&call.home.view(), &policy.cluster, (action.group, action.resource))
-        && let Err(failure) = maximum::check(call.services, &definition, (user, policy.cluster.as_str()), &action).await
+        && let Err(failure) = maximum::check(call.services, &definition, user, policy.cluster.as_str(), &action).await
     {
         return Ok(json!({"allowed": false, "reason": failure.message()}));
     }

@@ -51,7 +51,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     warnings.extend(told);
     let mut request = new.object;
     let secret = bound(call, &state, &request["spec"]["boundObjectRef"])?;
-    grant(call, issuer, (account, secret), &mut request)?;
+    grant(call, issuer, account, secret, &mut request)?;
     let request = redecode(&TOKEN_REQUEST, &request, FieldValidation::Ignore)?.value;
     let (version, kind) = (TOKEN_REQUEST.api_version(), &*TOKEN_REQUEST.kind);
     let written = (&authentication::TOKEN_REQUEST, (&*version, kind));
@@ -135,7 +135,8 @@ fn bound(call: &Call<'_>, state: &State, wanted: &Value) -> Result<Option<Refere
 fn grant(
     call: &Call<'_>,
     issuer: &Issuer,
-    (account, secret): (Reference, Option<Reference>),
+    account: Reference,
+    secret: Option<Reference>,
     request: &mut Value,
 ) -> Result<(), Failure> {
     let missing = || Failure::NotFound(call.subject(&account.name));

@@ -182,7 +182,7 @@ impl<'a> Write<'a> {
         let mut settled = call.services.definitions.settle(services, place, &mut operation.object).await?;
         settled.conditions.extend(quotas);
         call.admission.settle(call, &mut operation.object);
-        hanse_api_export::write::settle(call, (&mut operation.object, &operation.old), &mut settled, warnings).await?;
+        hanse_api_export::write::settle(call, &mut operation.object, &operation.old, &mut settled, warnings).await?;
         warnings.extend(validate::warnings(call.kind, &operation.object, old_of(&operation.old)));
         call.view.complete(&mut operation.object);
         Ok(settled)

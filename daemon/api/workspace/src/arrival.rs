@@ -36,7 +36,9 @@ const MAPS: [&str; 2] = ["labels", "annotations"];
 /// Sends the users' part of a Workspace down the write path as a creation below the parent, and takes the labels and annotations
 /// that come out. Returns texts for `Warning` headers.
 pub(super) async fn admit(
-    (call, sender, options): (&Call<'_>, &Sender<'_>, &WriteOptions),
+    call: &Call<'_>,
+    sender: &Sender<'_>,
+    options: &WriteOptions,
     (parent, name): (&ClusterId, &str),
     object: &mut Value,
 ) -> Result<Vec<String>, Failure> {
@@ -103,6 +105,6 @@ pub async fn admit_restored(
     let sender = Sender { proof: &Proof::Anonymous, request: &request, carried: false };
     let options = WriteOptions::parse(&request.query, "CreateOptions")?;
     let mut object = parsed(&new.content)?;
-    admit((&Call { context, admission }, &sender, &options), (&new.parent, &new.name), &mut object).await?;
+    admit(&Call { context, admission }, &sender, &options, (&new.parent, &new.name), &mut object).await?;
     Ok(content::of_row(&object))
 }

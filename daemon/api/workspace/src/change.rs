@@ -61,7 +61,7 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
         return missing_one(call, sender, &intent, call.subject(name), body).await;
     }
     if found.row.owner == *call.home.group() {
-        return here((call, sender), &form, &key, &intent).await;
+        return here(call, sender, &form, &key, &intent).await;
     }
     let version = match &intent.resource_version {
         Some(wanted) if *wanted == found.resource_version() => Some(found.row.version),
@@ -74,7 +74,7 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
     }
     let (body, dry_run) = (for_owner(&body, call.path.verb), intent.options.dry_run);
     let outbound = Outbound { method, rest: &sender.request.rest, version, body, dry_run };
-    elsewhere(call, sender, &form, (&key, &found.row), outbound).await
+    elsewhere(call, sender, &form, &key, &found.row, outbound).await
 }
 
 /// There is no such workspace: to apply it is to make it.
@@ -87,7 +87,7 @@ async fn missing_one(
 ) -> Result<Answer, Failure> {
     match &intent.change {
         Change::Apply(applied) if call.part == Part::Object => {
-            create::apply(call, sender, (applied, &intent.options), body).await
+            create::apply(call, sender, applied, &intent.options, body).await
         }
         _ => Err(Failure::NotFound(missing)),
     }
@@ -208,7 +208,8 @@ pub(crate) async fn elsewhere(
     call: &Call<'_>,
     sender: &Sender<'_>,
     form: &Form,
-    (key, row): (&Key, &RowView),
+    key: &Key,
+    row: &RowView,
     outbound: Outbound<'_>,
 ) -> Result<Answer, Failure> {
     let dry_run = outbound.dry_run;
@@ -302,7 +303,8 @@ fn for_owner(body: &Bytes, verb: Verb) -> Bytes {
 /// Writes the row, which is owned here; again when somebody else came between, until the request's own time ends. Each round ends
 /// in an answer, or waits for a commit.
 async fn here(
-    (call, sender): (&Call<'_>, &Sender<'_>),
+    call: &Call<'_>,
+    sender: &Sender<'_>,
     form: &Form,
     key: &Key,
     intent: &Intent,
@@ -326,7 +328,7 @@ async fn here(
         }
         let (id, version) = (row.id.clone(), row.version);
         let operation = txn::Operation::UpdateWorkspace { id, version, content, deleting };
-        if let Some(bytes) = submit(call, key, &row, (vec![], vec![operation])).await?.or_written(&object) {
+        if let Some(bytes) = submit(call, key, &row, vec![], vec![operation]).await?.or_written(&object) {
             return answered(form, &bytes, version.saturating_add(1), &warnings);
         }
     }
@@ -374,7 +376,8 @@ pub(crate) async fn submit(
     call: &Call<'_>,
     key: &Key,
     row: &RowView,
-    (preconditions, operations): (Vec<Precondition>, Vec<txn::Operation>),
+    preconditions: Vec<Precondition>,
+    operations: Vec<txn::Operation>,
 ) -> Result<Submitted, Failure> {
     let last = match call.home.submit(Txn { time_ms: call.now_ms(), preconditions, operations }).await? {
         Outcome::Done { last, .. } => last,
@@ -389,7 +392,8 @@ pub(crate) async fn submit(
 pub(crate) fn rehearse(
     call: &Call<'_>,
     key: &Key,
-    (state, row): (&State, &RowView),
+    state: &State,
+    row: &RowView,
     operations: Vec<txn::Operation>,
 ) -> Result<Bytes, Failure> {
     let txn = Txn { time_ms: call.now_ms(), preconditions: vec![], operations };
@@ -405,14 +409,15 @@ pub(crate) async fn delete(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
     let form = Form::of(call)?;
     let options = DeleteOptions::of(call, &body)?;
     let key = call.key(call.name()?)?;
-    delete_one(call, sender, &form, (&key, &options)).await
+    delete_one(call, sender, &form, &key, &options).await
 }
 
 async fn delete_one(
     call: &Call<'_>,
     sender: &Sender<'_>,
     form: &Form,
-    (key, options): (&Key, &DeleteOptions),
+    key: &Key,
+    options: &DeleteOptions,
 ) -> Result<Answer, Failure> {
     let found = find(call, key).await?;
     if found.row.owner == *call.home.group() {
@@ -421,19 +426,20 @@ async fn delete_one(
         if !metadata::is_deleting(&found.object) && (state.expects_children(id) || state.is_content_lost(id)) {
             Box::pin(merge::caught_up(&*call.services.federation)).await;
         }
-        return delete_here((call, sender), form, key, options).await;
+        return delete_here(call, sender, form, key, options).await;
     }
     options.expect(call, key.name(), &found.object)?;
     let version = options.resource_version.as_ref().map(|_| found.row.version);
     let body = options.for_owner();
     let rest = format!("/apis/{}/{}/workspaces/{}", call.kind.group, call.kind.version, key.name());
     let outbound = Outbound { method: "DELETE", rest: &rest, version, body, dry_run: options.dry_run };
-    elsewhere(call, sender, form, (key, &found.row), outbound).await
+    elsewhere(call, sender, form, key, &found.row, outbound).await
 }
 
 /// Marks the workspace, which is owned here; again as in [`here`].
 async fn delete_here(
-    (call, sender): (&Call<'_>, &Sender<'_>),
+    call: &Call<'_>,
+    sender: &Sender<'_>,
     form: &Form,
     key: &Key,
     options: &DeleteOptions,
@@ -462,7 +468,7 @@ async fn delete_here(
         let content = content::of_row(&object);
         let mut operations = vec![txn::Operation::UpdateWorkspace { id, version, content, deleting: true }];
         let preconditions = mark_cluster(call, &state, &found.row.id, &mut operations)?;
-        if let Some(bytes) = submit(call, key, &found.row, (preconditions, operations)).await?.or_written(&object) {
+        if let Some(bytes) = submit(call, key, &found.row, preconditions, operations).await?.or_written(&object) {
             return answered(form, &bytes, version.saturating_add(1), &warnings);
         }
     }
@@ -501,7 +507,7 @@ pub(crate) async fn delete_collection(call: &Call<'_>, sender: &Sender<'_>, body
     let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?;
     let page = list::page(call, &options, &selection).await?;
     for (key, _) in &page.objects {
-        match delete_one(call, sender, &form, (key, &delete_options)).await {
+        match delete_one(call, sender, &form, key, &delete_options).await {
             Ok(answer) if answer.status() == StatusCode::OK || answer.status() == StatusCode::NOT_FOUND => {}
             // The first that cannot be deleted ends it; a client asks again.
             Ok(refusal) => return Ok(refusal),

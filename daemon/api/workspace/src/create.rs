@@ -61,7 +61,8 @@ pub(crate) async fn create(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
 pub(crate) async fn apply(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    (applied, options): (&Applied, &WriteOptions),
+    applied: &Applied,
+    options: &WriteOptions,
     body: Bytes,
 ) -> Result<Answer, Failure> {
     let wanted = applied.anew(call, options)?;
@@ -102,9 +103,9 @@ async fn place(call: &Call<'_>, sender: &Sender<'_>, new: New<'_>) -> Result<Ans
         Some(group) if !options.dry_run => {
             write_rules::may_change(call, &wanted.object, None)?;
             may_set_system_fields(call, &wanted.object, None)?;
-            elsewhere(call, sender, &form, (&group, id, method, body)).await
+            elsewhere(call, sender, &form, &group, id, method, body).await
         }
-        _ => here(call, sender, (wanted, options), &id).await,
+        _ => here(call, sender, wanted, options, &id).await,
     }
 }
 
@@ -130,7 +131,10 @@ async fn elsewhere(
     call: &Call<'_>,
     sender: &Sender<'_>,
     form: &Form,
-    (group, id, method, body): (&GroupId, ClusterId, &str, Bytes),
+    group: &GroupId,
+    id: ClusterId,
+    method: &str,
+    body: Bytes,
 ) -> Result<Answer, Failure> {
     let mut carried = sender.carried(call, method, &sender.request.rest, body)?;
     carried.purpose = Purpose::CreateWorkspace { id: id.clone() };
@@ -156,7 +160,8 @@ pub(crate) fn projected(state: &State, id: &ClusterId) -> Option<Bytes> {
 async fn here(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    (mut wanted, options): (Wanted, &WriteOptions),
+    mut wanted: Wanted,
+    options: &WriteOptions,
     id: &ClusterId,
 ) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
@@ -180,7 +185,7 @@ async fn here(
         let inherited = inherited.as_ref().map_err(Failure::clone)?;
         row.approve().await?;
         let object = if generated { row.write.object().clone() } else { row.write.object_mut().take() };
-        match make(call, (object, inherited), (parent, id), options.dry_run).await {
+        match make(call, object, inherited, (parent, id), options.dry_run).await {
             Err(Failure::AlreadyExists(_)) if generated => {}
             Err(failure) => return Err(failure),
             Ok(bytes) => {
@@ -197,7 +202,8 @@ async fn here(
 /// One transaction: the row, its reservation, the logical cluster with its first objects.
 pub(super) async fn make(
     call: &Call<'_>,
-    (mut object, inherited): (Value, &Inherited),
+    mut object: Value,
+    inherited: &Inherited,
     (parent, id): (&ClusterId, &ClusterId),
     dry_run: bool,
 ) -> Result<Bytes, Failure> {
@@ -212,7 +218,7 @@ pub(super) async fn make(
     let name = metadata::name(object);
     let view = call.home.view();
     // To ask the parent's home would hold the name there: a dry run goes by what this region knows of it.
-    let reserved = dry_run || reserve(call, &view, (parent, id), name).await?;
+    let reserved = dry_run || reserve(call, &view, parent, id, name).await?;
     let path = view.tree().path(parent).unwrap_or_else(|| parent.to_string());
     let new = NewCluster {
         id,
@@ -277,7 +283,8 @@ fn unstored(shown: Option<Bytes>) -> Result<Bytes, Failure> {
 pub(crate) async fn reserve(
     call: &Call<'_>,
     view: &State,
-    (parent, id): (&ClusterId, &ClusterId),
+    parent: &ClusterId,
+    id: &ClusterId,
     name: &str,
 ) -> Result<bool, Failure> {
     let Some(home) = view.home_of(parent).filter(|home| *home != call.home.group()) else { return Ok(true) };

@@ -100,7 +100,7 @@ async fn create(call: &Call<'_>, place: (&ClusterId, &ClusterId), name: &str, of
     let mut object: Value =
         json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": metadata});
     content::inherit(&mut object, &inherited, call.user);
-    match Box::pin(make(call, (object, &inherited), place, false)).await {
+    match Box::pin(make(call, object, &inherited, place, false)).await {
         Ok(_) | Err(Failure::AlreadyExists(_)) => Ok(()),
         Err(failure) => Err(failure),
     }

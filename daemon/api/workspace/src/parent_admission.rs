@@ -98,7 +98,7 @@ impl<'a> ParentAdmission<'a> {
             let told = if self.elsewhere.is_some() {
                 self.ask(step, name, operation).await?.map(|told| warnings(&told))
             } else {
-                here(self.call, (self.parent, name, Part::Object), step, &mut operation.clone()).await?
+                here(self.call, self.parent, name, Part::Object, step, &mut operation.clone()).await?
             };
             all.extend(told.unwrap_or_default());
         }
@@ -203,7 +203,7 @@ pub(super) async fn answer(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) ->
     }
     let step = if question["step"] == Step::Mutate.as_str() { Step::Mutate } else { Step::Validate };
     let name = question["name"].as_str().unwrap_or_default();
-    let told = match here(call, (parent, name, part), step, &mut operation).await {
+    let told = match here(call, parent, name, part, step, &mut operation).await {
         Ok(Some(warnings)) => json!({"concerned": true, "object": operation.object, "warnings": warnings}),
         Ok(None) => json!({"concerned": false}),
         Err(failure) => json!({"refusal": failure.to_json()}),
@@ -214,7 +214,9 @@ pub(super) async fn answer(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) ->
 /// Asks those of a parent that is at home here. Nothing when there is nobody to ask, and the parent has room.
 async fn here(
     call: &Call<'_>,
-    (parent, name, part): (&ClusterId, &str, Part),
+    parent: &ClusterId,
+    name: &str,
+    part: Part,
     step: Step,
     operation: &mut Operation,
 ) -> Result<Option<Vec<String>>, Failure> {

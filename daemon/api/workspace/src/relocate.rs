@@ -61,15 +61,15 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
             let order = json!({"parent": parent.as_str(), "name": new_name});
             let (rest, body) = (&*sender.request.rest, Bytes::from(order.to_string()));
             let outbound = Outbound { method: "POST", rest, version: None, body, dry_run };
-            return elsewhere(call, sender, &form, (&key, &row), outbound).await;
+            return elsewhere(call, sender, &form, &key, &row, outbound).await;
         }
         expect_row(call, &key, &row)?;
         let stored = state.get(&key).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
         let old = parsed(&stored.bytes())?;
         let (before, deleting) = (content::of_row(&old), stored.deleting());
-        let (object, warnings) = Box::pin(admitted((call, sender, &options), old, (&parent, &new_name))).await?;
+        let (object, warnings) = Box::pin(admitted(call, sender, &options, old, (&parent, &new_name))).await?;
         // To ask the parent's home would hold the name there: a dry run goes by what this region knows of it.
-        let reserved = dry_run || reserve(call, &state, (&parent, &row.id), &new_name).await?;
+        let reserved = dry_run || reserve(call, &state, &parent, &row.id, &new_name).await?;
         let (id, mut version, mut operations) = (row.id.clone(), row.version, Vec::new());
         let content = content::of_row(&object);
         if content != before {
@@ -84,12 +84,12 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
             reserved,
         });
         if dry_run {
-            let mut answer = form.object(StatusCode::OK, &rehearse(call, &key, (&state, &row), operations)?)?;
+            let mut answer = form.object(StatusCode::OK, &rehearse(call, &key, &state, &row, operations)?)?;
             answer.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(row.version));
             answer::warn(&mut answer, &warnings);
             return Ok(answer);
         }
-        match submit(call, &key, &row, (vec![], operations)).await? {
+        match submit(call, &key, &row, vec![], operations).await? {
             Submitted::Shown(bytes) => {
                 let mut answer = form.object(StatusCode::OK, &bytes)?;
                 answer.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(version.saturating_add(1)));
@@ -118,7 +118,9 @@ async fn may_move(call: &Call<'_>, name: &str, to: &ClusterId) -> Result<(), Fai
 
 /// A move takes the write path twice: as an update where the workspace stands, and as a creation where it comes to stand.
 async fn admitted(
-    (call, sender, options): (&Call<'_>, &Sender<'_>, &WriteOptions),
+    call: &Call<'_>,
+    sender: &Sender<'_>,
+    options: &WriteOptions,
     old: Value,
     place: (&ClusterId, &str),
 ) -> Result<(Value, Vec<String>), Failure> {
@@ -136,7 +138,7 @@ async fn admitted(
     let wanted = Wanted { object: old.clone(), managed: true, warnings: Vec::new() };
     let (mut object, mut warnings) =
         RowWrite::begin((call, sender, options), Some(old), wanted).await?.finish().await?;
-    warnings.extend(arrival::admit((call, sender, options), place, &mut object).await?);
+    warnings.extend(arrival::admit(call, sender, options, place, &mut object).await?);
     warnings.dedup();
     Ok((object, warnings))
 }

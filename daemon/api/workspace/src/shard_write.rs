@@ -48,7 +48,7 @@ pub async fn write(call: &Call<'_>, sender: &Sender<'_>, body: &mut RequestBody)
     let mut headers = call.headers.clone();
     headers.remove(ACCEPT);
     let dry_run = format!("dryRun=All&{}", sender.request.raw_query);
-    let new = parsed(&whole(again(call, (call.path, &dry_run, &headers), body).await?.into_body())?)?;
+    let new = parsed(&whole(again(call, call.path, &dry_run, &headers, body).await?.into_body())?)?;
     let answer = at_owner((call, sender, &owner), Some(changes(&old, &new))).await?;
     if answer.status() != StatusCode::OK {
         return Ok(answer);
@@ -74,7 +74,7 @@ async fn at_owner(
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(MERGE_PATCH));
     if owner == call.home.group() {
         let path = ResourcePath { name: Some(owner.to_string()), verb, ..call.path.clone() };
-        return again(call, (&path, "", &headers), &mut RequestBody::Whole(body)).await;
+        return again(call, &path, "", &headers, &mut RequestBody::Whole(body)).await;
     }
     let mut carried = sender.carried(call, method, "", body)?;
     carried.target = format!("/services/admin/apis/core.kcp.io/v1alpha1/shards/{owner}");
@@ -85,7 +85,9 @@ async fn at_owner(
 /// The verb with another path, query and headers.
 async fn again(
     call: &Call<'_>,
-    (path, query, headers): (&ResourcePath, &str, &HeaderMap),
+    path: &ResourcePath,
+    query: &str,
+    headers: &HeaderMap,
     body: &mut RequestBody,
 ) -> Result<Answer, Failure> {
     let (cluster, query) = (shard::cluster(), &Query::parse(query)?);

@@ -39,10 +39,10 @@ fn sequence<'a>(rest: &'a str, bytes: bool, result: &mut Vec<u8>) -> Result<&'a 
         b't' => b'\t',
         b'v' => 0x0b,
         b'\\' | b'\'' | b'"' | b'`' | b'?' => kind,
-        b'x' | b'X' => return coded(&rest[1..], (2, 16), bytes, result),
-        b'u' if !bytes => return coded(&rest[1..], (4, 16), false, result),
-        b'U' if !bytes => return coded(&rest[1..], (8, 16), false, result),
-        b'0'..=b'3' => return coded(rest, (3, 8), bytes, result),
+        b'x' | b'X' => return coded(&rest[1..], 2, 16, bytes, result),
+        b'u' if !bytes => return coded(&rest[1..], 4, 16, false, result),
+        b'U' if !bytes => return coded(&rest[1..], 8, 16, false, result),
+        b'0'..=b'3' => return coded(rest, 3, 8, bytes, result),
         _ => return Err("unable to unescape string"),
     };
     result.push(simple);
@@ -52,7 +52,8 @@ fn sequence<'a>(rest: &'a str, bytes: bool, result: &mut Vec<u8>) -> Result<&'a 
 /// A number of digits to a base: a byte in bytes literals, a code point in strings.
 fn coded<'a>(
     rest: &'a str,
-    (digits, base): (usize, u32),
+    digits: usize,
+    base: u32,
     bytes: bool,
     result: &mut Vec<u8>,
 ) -> Result<&'a str, &'static str> {

@@ -146,7 +146,7 @@ impl Maker<'_, '_> {
                 inserted.push(last);
                 let step = self.call("cel.@mapInsert", inserted)?;
                 let init = self.node(Node::Map(Vec::new()))?;
-                self.collect_into(target, variables, init, (step, filter))
+                self.collect_into(target, variables, init, step, filter)
             }
             _ => {
                 let step = self.append(last)?;
@@ -200,7 +200,7 @@ impl Maker<'_, '_> {
     /// A comprehension that collects a list.
     fn collect(&mut self, target: Expr, variables: Variables, step: Expr, filter: Option<Expr>) -> Expanded {
         let init = self.node(Node::List(Vec::new()))?;
-        self.collect_into(target, variables, init, (step, filter))
+        self.collect_into(target, variables, init, step, filter)
     }
 
     fn collect_into(
@@ -208,7 +208,8 @@ impl Maker<'_, '_> {
         target: Expr,
         variables: Variables,
         init: Expr,
-        (step, filter): (Expr, Option<Expr>),
+        step: Expr,
+        filter: Option<Expr>,
     ) -> Expanded {
         let condition = self.literal(Literal::Bool(true))?;
         let step = match filter {

@@ -163,7 +163,7 @@ impl Writer<'_> {
         let identity = Identity::new(self.manager, Operation::Apply, self.api_version, self.subresource);
         let place = managers.iter().position(|manager| manager.identity == identity);
         let last = place.map(|place| managers.remove(place));
-        let Applied { object, own } = self.updater().apply(live, applied, (last.as_ref(), &mut managers), force)?;
+        let Applied { object, own } = self.updater().apply(live, applied, last.as_ref(), &mut managers, force)?;
         let own = own.difference(&NEVER_OWNED);
         if !own.is_empty() {
             // An apply that changes nothing does not count as a new one.

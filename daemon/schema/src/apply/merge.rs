@@ -133,7 +133,7 @@ impl Walk {
             if let (Some((left, _)), Some((right, _))) = (left, right) {
                 if left == right {
                     taken.insert(right);
-                    merged.extend(self.both(shape, right, (base, over), at));
+                    merged.extend(self.both(shape, right, base, over, at));
                     (b, o) = (b + 1, o + 1);
                     next_shared = shared.next();
                     continue;
@@ -156,7 +156,7 @@ impl Walk {
             }
             if let Some((element, _)) = right {
                 taken.insert(element);
-                merged.extend(self.both(shape, element, (base, over), at));
+                merged.extend(self.both(shape, element, base, over, at));
                 o += 1;
                 if next_shared == Some(element) {
                     next_shared = shared.next();
@@ -170,7 +170,8 @@ impl Walk {
         &mut self,
         shape: &ListShape<'_>,
         element: &PathElement,
-        (base, over): (&Index<'_>, &Index<'_>),
+        base: &Index<'_>,
+        over: &Index<'_>,
         at: &Trail<'_>,
     ) -> Option<Value> {
         let pair = Pair { base: base.by_key.get(element).copied(), over: over.by_key.get(element).copied() };

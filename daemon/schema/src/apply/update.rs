@@ -124,7 +124,8 @@ impl<'a> Updater<'a> {
         &self,
         live: &Value,
         applied: &Value,
-        (last, others): (Option<&Manager>, &mut Vec<Manager>),
+        last: Option<&Manager>,
+        others: &mut Vec<Manager>,
         force: Force,
     ) -> Result<Applied, Failure> {
         self.reconcile(others);
@@ -295,7 +296,7 @@ impl<'a> Prune<'a> {
         let (mut merged, mut pruned) = (merged.clone(), pruned);
         let first = owned.remove_entry(self.version);
         for (version, sets) in first.into_iter().chain(owned) {
-            (merged, pruned) = self.add_back_in(merged, pruned, (version, &Set::union_all(sets)))?;
+            (merged, pruned) = self.add_back_in(merged, pruned, version, &Set::union_all(sets))?;
         }
         Ok(pruned)
     }
@@ -304,7 +305,8 @@ impl<'a> Prune<'a> {
         &'s self,
         merged: Versioned<'s>,
         pruned: Versioned<'s>,
-        (version, owned): (&'s str, &Set),
+        version: &'s str,
+        owned: &Set,
     ) -> Result<(Versioned<'s>, Versioned<'s>), String> {
         let Some(shape) = self.updater.shape_of(version) else { return Ok((merged, pruned)) };
         let convert = |object: &Versioned<'s>, which| {

@@ -57,7 +57,7 @@ pub(crate) fn conversion(object: &Value, causes: &mut Vec<Cause>) {
 
 pub(crate) fn export(object: &Value, causes: &mut Vec<Cause>) {
     let spec = &object["spec"];
-    each(spec, ("resources", &["name", "group"]), causes, |resource, field, causes| {
+    each(spec, "resources", &["name", "group"], causes, |resource, field, causes| {
         let offered = (text(&resource["group"]), text(&resource["name"]));
         causes.extend(schema_name(&format!("{field}.schema"), text(&resource["schema"]), offered));
         if !resource["storage"]["virtual"].is_null() {
@@ -67,7 +67,7 @@ pub(crate) fn export(object: &Value, causes: &mut Vec<Cause>) {
             ));
         }
     });
-    each(spec, ("permissionClaims", &["resource", "group"]), causes, claim);
+    each(spec, "permissionClaims", &["resource", "group"], causes, claim);
     causes.extend(v1alpha1::refusal(object));
     if let Some(secret) = spec["identity"].get("secretRef") {
         causes.extend(
@@ -81,7 +81,7 @@ pub(crate) fn binding(object: &Value, causes: &mut Vec<Cause>) {
     export_reference(&spec["reference"]["export"], "spec.reference.export", causes);
     causes.extend(v1alpha1::refusal(object));
     causes.extend(one_of("spec.deletionPolicy", &spec["deletionPolicy"], &["Delete", "WaitForSuccessor"]));
-    each(spec, ("permissionClaims", &["resource", "group", "identityHash"]), causes, |decision, field, causes| {
+    each(spec, "permissionClaims", &["resource", "group", "identityHash"], causes, |decision, field, causes| {
         claim(decision, field, causes);
         claim_selector(&decision["selector"], &format!("{field}.selector"), causes);
         causes.extend(required(decision, field, "state"));
@@ -209,7 +209,8 @@ fn one_of(field: &str, value: &Value, known: &[&str]) -> Option<Cause> {
 /// Checks the items of a list, which differ in their keys.
 fn each(
     spec: &Value,
-    (list, keys): (&str, &[&str]),
+    list: &str,
+    keys: &[&str],
     causes: &mut Vec<Cause>,
     check: impl Fn(&Value, &str, &mut Vec<Cause>),
 ) {

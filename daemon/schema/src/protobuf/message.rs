@@ -188,7 +188,7 @@ impl Slots {
             FieldKind::Quantity => quantity(field, wire.bytes(name)?)?,
             FieldKind::Object(descriptor) => self.object(descriptor, wire.bytes(name)?)?,
             FieldKind::ObjectOr(descriptor, alternative) => {
-                return self.object_or(field, (descriptor, *alternative), wire.bytes(name)?);
+                return self.object_or(field, descriptor, *alternative, wire.bytes(name)?);
             }
             FieldKind::List(list) => Value::Array(self.items(field, list.of, wire.bytes(name)?)?),
             // Protobuf has no maps of maps.
@@ -213,7 +213,8 @@ impl Slots {
     fn object_or(
         &mut self,
         field: &'static Field,
-        (descriptor, alternative): (&'static TypeDescriptor, Alternative),
+        descriptor: &'static TypeDescriptor,
+        alternative: Alternative,
         bytes: &[u8],
     ) -> Result<Option<Value>, WireError> {
         let mut reader = Reader::new(descriptor.name, bytes);

@@ -39,7 +39,7 @@ fn defaults_and_complaints_are_those_of_upstream() {
 }
 
 /// What is said about a change of an object of the table's first group, or of the group in front of the kind.
-fn check_update(group: &str, name: &str, part: Part, (old, new): (Value, Value), want: &[&str]) {
+fn check_update(group: &str, name: &str, part: Part, old: Value, new: Value, want: &[&str]) {
     let kind = by_kind(group, "v1", name).unwrap();
     let read = |mut body: Value| {
         body["metadata"] = json!({"name": "x", "resourceVersion": "1"});
@@ -63,9 +63,9 @@ fn the_role_of_a_binding_stays() {
     let binding = |name: &str| json!({"roleRef": {"kind": "ClusterRole", "name": name}});
     for kind in ["RoleBinding", "ClusterRoleBinding"] {
         let group = "rbac.authorization.k8s.io";
-        check_update(group, kind, Part::Object, (binding("a"), binding("a")), &[]);
+        check_update(group, kind, Part::Object, binding("a"), binding("a"), &[]);
         let complaint = r#"roleRef: Invalid value: {"APIGroup":"rbac.authorization.k8s.io","Kind":"ClusterRole","Name":"b"}: cannot change roleRef"#;
-        check_update(group, kind, Part::Object, (binding("a"), binding("b")), &[complaint]);
+        check_update(group, kind, Part::Object, binding("a"), binding("b"), &[complaint]);
     }
 }
 
@@ -73,12 +73,12 @@ fn the_role_of_a_binding_stays() {
 fn quotas_keep_their_scopes_and_their_status_has_rules() {
     let quota = |scopes: Value| json!({"spec": {"hard": {"pods": "1"}, "scopes": scopes}});
     let (two, turned) = (json!(["BestEffort", "PriorityClass"]), json!(["PriorityClass", "BestEffort"]));
-    check_update("", "ResourceQuota", Part::Object, (quota(two.clone()), quota(turned)), &[]);
+    check_update("", "ResourceQuota", Part::Object, quota(two.clone()), quota(turned), &[]);
     let complaint = r#"spec.scopes: Invalid value: ["BestEffort"]: field is immutable"#;
-    check_update("", "ResourceQuota", Part::Object, (quota(two), quota(json!(["BestEffort"]))), &[complaint]);
+    check_update("", "ResourceQuota", Part::Object, quota(two), quota(json!(["BestEffort"])), &[complaint]);
     let status = json!({"status": {"used": {"pods": "1500m"}}});
     let complaint = r#"status.used[pods]: Invalid value: "1500m": must be an integer"#;
-    check_update("", "ResourceQuota", Part::Status, (quota(Value::Null), status), &[complaint]);
+    check_update("", "ResourceQuota", Part::Status, quota(Value::Null), status, &[complaint]);
 }
 
 #[test]
@@ -96,8 +96,7 @@ fn requests_for_certificates_are_decided_and_signed_apart() {
     let condition = |kind: &str, reason: &str| json!({"type": kind, "status": "True", "reason": reason});
     let decided = |kind: &str| with(json!({"conditions": [condition(kind, "R")]}));
     let none = || with(json!({}));
-    let check =
-        |part, old, new, want: &[&str]| check_update(group, "CertificateSigningRequest", part, (old, new), want);
+    let check = |part, old, new, want: &[&str]| check_update(group, "CertificateSigningRequest", part, old, new, want);
     check(Part::Approval, none(), decided("Approved"), &[]);
     let both = with(json!({"conditions": [condition("Approved", "R"), condition("Denied", "R")]}));
     let exclusive =
@@ -134,7 +133,8 @@ fn the_status_of_a_policy_is_held_to_rules() {
         "admissionregistration.k8s.io",
         "ValidatingAdmissionPolicy",
         Part::Status,
-        (policy(json!({})), policy(bad)),
+        policy(json!({})),
+        policy(bad),
         &[
             "status.typeChecking.expressionWarnings[0].warning: Required value",
             "status.typeChecking.expressionWarnings[0].fieldRef: Required value",

@@ -52,10 +52,10 @@ pub fn check(operations: &[Operation]) -> Result<(), Broken> {
             return fails(operation, &format!("revision {floor} was acknowledged before it began"));
         }
         match &operation.did {
-            Did::Wrote { object, guard, .. } => writes.check_guard(operation, (*object, revision), *guard)?,
+            Did::Wrote { object, guard, .. } => writes.check_guard(operation, *object, revision, *guard)?,
             Did::Read { objects, .. } => {
                 for (object, found) in objects {
-                    writes.check_read(operation, (*object, revision), *found)?;
+                    writes.check_read(operation, *object, revision, *found)?;
                 }
             }
             _ => {}
@@ -154,7 +154,8 @@ impl Writes {
     fn check_read(
         &self,
         operation: &Operation,
-        (object, revision): (u64, u64),
+        object: u64,
+        revision: u64,
         found: Option<(u64, u64)>,
     ) -> Result<(), Broken> {
         match (found, self.before(object, revision)) {
@@ -170,7 +171,7 @@ impl Writes {
         }
     }
 
-    fn check_guard(&self, operation: &Operation, (object, revision): (u64, u64), guard: Guard) -> Result<(), Broken> {
+    fn check_guard(&self, operation: &Operation, object: u64, revision: u64, guard: Guard) -> Result<(), Broken> {
         let last = self.before(object, revision - 1);
         match guard {
             Guard::None => Ok(()),

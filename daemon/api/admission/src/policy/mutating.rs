@@ -109,8 +109,8 @@ impl Policies {
         }
         let mut errors = Vec::new();
         let mut invocations = Vec::new();
-        for (policy, bindings) in self.bound(state, &attributes.origin, (MUTATING, MUTATING_BINDINGS)) {
-            let found = invoked((attributes, operation, state), &policy, &bindings, &mut errors);
+        for (policy, bindings) in self.bound(state, &attributes.origin, MUTATING, MUTATING_BINDINGS) {
+            let found = invoked(attributes, operation, state, &policy, &bindings, &mut errors);
             invocations.extend(found.await);
         }
         let namespace = namespace_of(attributes);
@@ -135,7 +135,9 @@ impl Policies {
 
 /// What is to be run of one policy.
 async fn invoked(
-    (attributes, operation, state): (&Attributes<'_>, &Operation, &State),
+    attributes: &Attributes<'_>,
+    operation: &Operation,
+    state: &State,
     policy: &Arc<Policy>,
     bindings: &[Arc<Binding>],
     errors: &mut Vec<PolicyError>,
@@ -240,7 +242,7 @@ impl Invocation {
                 Ok(None) => {}
                 Ok(Some(made)) => {
                     let (changed, taken) =
-                        version::taken(attributes.context, &self.kind, (&operation.object, object), &made).await?;
+                        version::taken(attributes.context, &self.kind, &operation.object, object, &made).await?;
                     any |= changed;
                     operation.object = taken;
                     shown.object = Some(version::shown(attributes.context, &self.kind, &operation.object).await?);

@@ -96,7 +96,7 @@ pub(crate) fn find(
         return Ok(Some(Source::Copied));
     }
     let ParamKind { group, version, kind } = kind;
-    let found = attributes.context.services.definitions.by_kind(state, cluster, (group, version, kind));
+    let found = attributes.context.services.definitions.by_kind(state, cluster, group, version, kind);
     let version = if group.is_empty() { format!("/{version}") } else { format!("{group}/{version}") };
     let absent = || format!("failed to find resource referenced by paramKind: '{version}, Kind={kind}'");
     found.map(Source::Stored).map(Some).ok_or_else(absent)

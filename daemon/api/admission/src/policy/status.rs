@@ -44,7 +44,7 @@ fn warnings(context: &Context<'_>, state: &State, cluster: &ClusterId, spec: &Va
     let params = ParamKind::of(spec.get("paramKind"));
     let given = Given { params: params.is_some(), authorizer: true, mutation: false };
     let params = params.and_then(|ParamKind { group, version, kind }| {
-        let found = context.services.definitions.by_kind(state, cluster, (&group, &version, &kind))?;
+        let found = context.services.definitions.by_kind(state, cluster, &group, &version, &kind)?;
         types::of(&found.kind)
     });
     let params = params.unwrap_or(Type::Dyn);

@@ -119,7 +119,7 @@ impl Policies {
         let namespace = namespace_of(attributes);
         let mut refusals: Vec<String> = Vec::new();
         let mut first_reason = String::new();
-        for (policy, bindings) in self.bound(state, &attributes.origin, (VALIDATING, VALIDATING_BINDINGS)) {
+        for (policy, bindings) in self.bound(state, &attributes.origin, VALIDATING, VALIDATING_BINDINGS) {
             let asked = Asking { policy: &policy, attributes, operation, namespace: &namespace, state };
             for (binding, refusal) in asked.all(&bindings, warnings).await? {
                 let name = &policy.name;

@@ -72,7 +72,7 @@ impl Webhooks {
         warnings: &mut Warnings,
     ) -> Result<bool, CallError> {
         let refused = CallError::Refused;
-        let mut verdict = self.ask(webhook, attributes, (kind, shown), true).await?;
+        let mut verdict = self.ask(webhook, attributes, kind, shown, true).await?;
         note(warnings, webhook, &mut verdict);
         if !verdict.allowed {
             return Err(refused(verdict.refusal(&webhook.name)));
@@ -87,7 +87,7 @@ impl Webhooks {
         let made = json_patch::apply(object, &patch);
         let made = made.map_err(|error| refused(Failure::Internal(error.to_string())))?;
         let (changed, taken) =
-            version::taken(attributes.context, kind, (&operation.object, object), &made).await.map_err(refused)?;
+            version::taken(attributes.context, kind, &operation.object, object, &made).await.map_err(refused)?;
         operation.object = taken;
         Ok(changed)
     }

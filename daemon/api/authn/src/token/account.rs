@@ -29,7 +29,7 @@ pub async fn confirm(home: &Arc<dyn Home>, bearer: &Bearer, now_ms: u64) -> Resu
 
 fn check(state: &State, bearer: &Bearer, now_ms: u64) -> Result<(), Refused> {
     let Private { namespace, account, secret, .. } = &bearer.claims.private;
-    let find = |resource: &str, name: &str| find(state, resource, bearer.cluster(), (namespace, name));
+    let find = |resource: &str, name: &str| find(state, resource, bearer.cluster(), namespace, name);
     let Some(object) = find("serviceaccounts", &account.name) else {
         return Err(Refused::Missing(account.name.clone()));
     };
@@ -74,7 +74,8 @@ fn find<'s>(
     state: &'s State,
     resource: &str,
     cluster: &ClusterId,
-    (namespace, name): (&str, &str),
+    namespace: &str,
+    name: &str,
 ) -> Option<&'s Arc<Object>> {
     state.get(&Key::new(resource, cluster, namespace, name).ok()?)
 }

@@ -35,7 +35,8 @@ pub(super) fn proved(
     services: &Services,
     state: &State,
     cluster: &ClusterId,
-    (request, proof): (&Request, &Proof),
+    request: &Request,
+    proof: &Proof,
 ) -> Result<Agent, Failure> {
     let RequestKind::Agent(name, verb) = &request.kind else { return Err(Failure::Unauthorized) };
     let is_proved = |agent: &Agent| match proof {
@@ -81,7 +82,7 @@ pub(super) async fn connect(
 ) -> Result<Answer, Failure> {
     let Inquiry { request, proof, headers, carried, .. } = inquiry;
     let state = services.federation.local().view();
-    let agent = proved(services, &state, cluster, (request, proof))?;
+    let agent = proved(services, &state, cluster, request, proof)?;
     let region = agent.local_region(&state).cloned().ok_or_else(|| {
         Failure::ForbiddenPath(format!(
             "region {} is not among spec.regions of the ClusterAgent {}",

@@ -123,7 +123,7 @@ async fn decide(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit
     }
     if let Some(lifecycle) = &inquiry.request.lifecycle {
         let controller = Box::pin(Controller::of(services, lifecycle, &inquiry.user, wanted.as_ref())).await?;
-        Box::pin(controller.in_one(services, inquiry, (&located.cluster, is_question))).await?;
+        Box::pin(controller.in_one(services, inquiry, &located.cluster, is_question)).await?;
     } else if wanted.is_some() {
         Box::pin(impersonate(services, inquiry, &located.cluster, wanted)).await?;
     }
@@ -155,7 +155,7 @@ async fn of_mount(services: &Services, inquiry: &mut Inquiry<'_>, wanted: Option
         };
     };
     let located = look(&state, text).ok_or(Failure::Unauthorized)?;
-    inquiry.user = Arc::new(agent::user(&agent::proved(services, &state, &located.cluster, (request, proof))?));
+    inquiry.user = Arc::new(agent::user(&agent::proved(services, &state, &located.cluster, request, proof)?));
     Ok(if verb == AgentVerb::Register && located.group != *state.group() {
         Place::Elsewhere(located)
     } else {

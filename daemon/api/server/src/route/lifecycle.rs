@@ -87,7 +87,8 @@ impl Controller {
         self,
         services: &Services,
         inquiry: &mut Inquiry<'_>,
-        (cluster, is_checked): (&ClusterId, bool),
+        cluster: &ClusterId,
+        is_checked: bool,
     ) -> Result<(), Failure> {
         let policy = services.policies.of(cluster, &self.user, Freshness::Newest).await?;
         let (description, action) = (policy.description(), Action::of(&inquiry.request));

@@ -113,7 +113,7 @@ impl Provider {
             return Err(refused("the export does not claim this, or the workspace has not accepted it"));
         }
         if let Some(definition) = found.definition.as_ref().filter(|key| key.name() != id) {
-            maximum::check(services, definition, (&self.user, cluster.as_str()), &action).await?;
+            maximum::check(services, definition, &self.user, cluster.as_str(), &action).await?;
         }
         if !self.creates {
             claim.verbs = vec![action.verb.to_owned()];

@@ -49,7 +49,7 @@ pub(super) async fn register<F: Future<Output = Result<(), Failure>>>(
         return Err(Failure::BadRequest(format!("an agent offers at most {CLUSTERS_MAX} clusters: run a second one")));
     }
     let state = services.federation.local().read().await?;
-    let agent = agent::proved(services, &state, cluster, (&inquiry.request, &inquiry.proof))?;
+    let agent = agent::proved(services, &state, cluster, &inquiry.request, &inquiry.proof)?;
     let name = agent::user(&agent).name;
     let key_hash = scoped::requested_key(request.as_bytes(), &name)
         .ok_or_else(|| Failure::BadRequest(format!("send a signing request whose subject is CN={name} alone")))?;

@@ -67,7 +67,7 @@ pub(crate) async fn of_workspace(services: &Services, token: &Secret, request: &
     let state = services.federation.local().view();
     let located = look(&state, text).ok_or(Failure::Unauthorized)?;
     if let RequestKind::Agent(..) = request.kind {
-        let invited = agent::proved(services, &state, &located.cluster, (request, &Proof::Token(token.clone())))?;
+        let invited = agent::proved(services, &state, &located.cluster, request, &Proof::Token(token.clone()))?;
         return Ok(Arc::new(agent::user(&invited)));
     }
     services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(Failure::Unauthorized)

@@ -130,7 +130,7 @@ impl Validator<'_> {
                 self.exceeds(&capacity, end.boundary, path, outcome);
             }
             let measured = Measured { integer: number.as_i64().filter(|_| fits), float };
-            self.check_bound(measured, (bound, end), path, outcome);
+            self.check_bound(measured, bound, end, path, outcome);
         }
     }
 
@@ -168,7 +168,7 @@ impl Validator<'_> {
         }
     }
 
-    fn check_bound(&mut self, measured: Measured, (bound, end): (Bound, End), path: &Path<'_>, outcome: &mut Outcome) {
+    fn check_bound(&mut self, measured: Measured, bound: Bound, end: End, path: &Path<'_>, outcome: &mut Outcome) {
         let Measured { integer, float } = measured;
         let order = match integer {
             Some(integer) => Some(integer.cmp(&truncated(bound.limit))),
