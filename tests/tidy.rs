@@ -1,4 +1,4 @@
-//! The house stays as its plan says: arrows between rooms, sizes of files, paths that documents name.
+//! Checks the project's structure: dependencies between crates, sizes of files, and the paths that documents name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -123,7 +123,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         ],
     ),
 ];
-/// What belongs to no floor: entrances, and what only tests see.
+/// Modules that belong to no layer: entry points, and those that only tests use.
 const BESIDE_FLOORS: &[&str] = &["lib", "main", "fuzzing", "testing"];
 /// Lines of code in a file, tests not counted.
 const FILE_LINES_MAX: usize = 600;

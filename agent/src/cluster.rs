@@ -1,4 +1,4 @@
-//! The clusters of a kubeconfig: their names, their clients, and whether they answer.
+//! The clusters of a kubeconfig: their names, their clients and their health.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,28 +16,29 @@ use tokio::sync::watch;
 use crate::error::{AgentError, explained};
 use crate::{impersonation, self_signed};
 
-/// How all users and groups begin that the agent impersonates.
+/// The prefix of every user and group that the agent impersonates.
 pub(crate) const PREFIX: &str = "hanse:";
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_secs(1);
 const PROBE_PATIENCE: Duration = Duration::from_secs(5);
-/// For a credential plugin, and the first requests.
+/// Timeout for a credential plugin and the first requests.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(30);
-/// A failing cluster gets a new client this often, with what the kubeconfig says by then.
+/// A failing cluster gets a new client, from the current kubeconfig, once in this many failed probes.
 const RECONNECT_EVERY: u32 = 10;
 const BINDINGS: &str = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
 
-/// By the names of their workspaces.
+/// Clusters by workspace name.
 pub(crate) type Clusters = BTreeMap<String, Cluster>;
 
 pub(crate) struct Cluster {
     /// The kubeconfig and the context; `None` for the cluster that the agent runs in.
     source: Option<(PathBuf, String)>,
-    /// The client while the cluster answers, else why not. `None` before the first probe.
+    /// The client while the cluster responds, otherwise the error. `None` before the first probe.
     pub(crate) state: watch::Sender<Option<Result<Client, String>>>,
 }
 
-/// The contexts of a kubeconfig; without one, the cluster that the agent runs in, under the agent's name.
+/// Reads the contexts of a kubeconfig. Without a kubeconfig, returns the cluster that the agent runs in, under the
+/// agent's name.
 pub(crate) fn read(kubeconfig: Option<&Path>, agent: &str) -> Result<Clusters, AgentError> {
     let cluster = |source| Cluster { source, state: watch::Sender::new(None) };
     let Some(path) = kubeconfig else {
@@ -63,12 +64,13 @@ pub(crate) fn read(kubeconfig: Option<&Path>, agent: &str) -> Result<Clusters, A
     }
 }
 
-/// The parser's message goes on with lines of the file, which can hold credentials.
+/// Keeps only the first line of a parse error: the rest quotes the file, which can hold credentials.
 fn load(path: &Path) -> Result<Kubeconfig, String> {
     Kubeconfig::read_from(path).map_err(|error| error.to_string().lines().next().unwrap_or_default().to_owned())
 }
 
-/// Lower case letters and digits, joined by `-`. Of an ARN it takes the last part, and of a long name the end.
+/// Derives a name of lower-case letters and digits, joined by `-`. Keeps the last part of an ARN, and the end of a long
+/// name.
 fn workspace_name(context: &str) -> String {
     let own = context.rsplit_once(":cluster/").map_or(context, |(_, name)| name).to_ascii_lowercase();
     let name =
@@ -111,7 +113,8 @@ impl Cluster {
         }
     }
 
-    /// Asks for the version as a user would, which proves the credentials. Then proves that impersonation takes effect.
+    /// Requests the version as an impersonated user, which verifies the credentials. Then verifies that impersonation
+    /// takes effect.
     async fn probe(&self, kept: &mut Option<Client>, name: &str) -> Result<(Client, String), String> {
         let soon = SystemTime::now() + 2 * PROBE_INTERVAL;
         let client =
@@ -135,7 +138,7 @@ impl Cluster {
     /// A client with the agent's own rights.
     pub(crate) async fn connect(&self) -> Result<Client, String> {
         let (source, runtime) = (self.source.clone(), tokio::runtime::Handle::current());
-        // It reads files, and waits for credential plugins.
+        // Blocking: building a client reads files and waits for credential plugins.
         let made = tokio::task::spawn_blocking(move || {
             let mut config = match source {
                 None => Config::incluster().map_err(explained)?,
@@ -147,16 +150,16 @@ impl Cluster {
             let user = &mut config.auth_info;
             (user.impersonate, user.impersonate_uid, user.impersonate_groups, user.impersonate_user_extra) =
                 Default::default();
-            // Retries and time limits are the users' matter.
+            // Retries and timeouts are left to the users' clients.
             (config.default_retry, config.read_timeout, config.write_timeout) = Default::default();
-            // What is wrong with the kubeconfig, kube-client says in words that show no credentials.
+            // kube-client's errors about the kubeconfig contain no credentials.
             self_signed::client(&config).ok().flatten().map_or_else(|| Client::try_from(config).map_err(said), Ok)
         });
         made.await.map_err(explained)?
     }
 }
 
-/// Creates the three bindings where they are missing. One that exists stays as the cluster's owner has left it.
+/// Creates the three ClusterRoleBindings if they are missing. Never changes an existing one.
 async fn bind(client: &Client, cluster: &str) -> Result<(), String> {
     for role in &ROLES[..3] {
         let name = format!("{PREFIX}{role}");
@@ -171,7 +174,7 @@ async fn bind(client: &Client, cluster: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// An object; `None` for 404.
+/// Gets an object; `None` for 404.
 pub(crate) async fn get(client: &Client, path: &str) -> Result<Option<Value>, String> {
     match client.request(Request::get(path).body(Vec::new()).map_err(explained)?).await {
         Err(kube_client::Error::Api(status)) if status.code == 404 => Ok(None),
@@ -183,7 +186,8 @@ pub(crate) async fn write(client: &Client, request: http::request::Builder, obje
     client.request_text(request.body(object.to_string().into()).map_err(explained)?).await.map(drop).map_err(said)
 }
 
-/// What users may read of an error. That of a credential plugin quotes its environment and its output.
+/// An error's message, safe to show to users. A credential plugin's error is replaced, because it quotes the plugin's
+/// environment and output.
 pub(crate) fn said(error: kube_client::Error) -> String {
     const NO_CREDENTIALS: &str = "the context gives no credentials: try it with kubectl";
     match error {

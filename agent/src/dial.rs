@@ -28,12 +28,13 @@ use tokio_rustls::client::TlsStream;
 use crate::error::{AgentError, explained};
 use crate::identity::Identity;
 
-/// A dial that hangs gets a rival this often, at the name's next address: TCP itself would wait longer and longer for a cut to end.
+/// While a dial hangs, a parallel attempt starts at this interval, at the host's next address. TCP's own exponential
+/// back-off would be slow to notice that a partition has ended.
 const RIVAL_AFTER: Duration = Duration::from_secs(1);
 const DIAL_PATIENCE: Duration = Duration::from_secs(5);
 const ANSWER_PATIENCE: Duration = Duration::from_secs(65);
 const ANSWER_BYTES_MAX: usize = 4 << 20;
-/// Keeps quiet streams known to firewalls, and ends those whose daemon is gone.
+/// TCP keepalive: stops firewalls from dropping idle streams, and closes streams whose daemon is gone.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
 type Cause = Box<dyn Error + Send + Sync>;
@@ -43,7 +44,7 @@ type Cause = Box<dyn Error + Send + Sync>;
 pub(crate) struct Dialer {
     tls: TlsConnector,
     path: String,
-    /// Until it has a certificate.
+    /// The invitation's secret, used until the agent has a certificate.
     secret: Option<String>,
 }
 
@@ -66,7 +67,7 @@ impl Dialer {
         serde_json::from_slice(answer.body()).map_err(|error| AgentError::Server(server.to_owned(), explained(error)))
     }
 
-    /// A `control` or a `data` connection.
+    /// Opens a `control` or a `data` connection.
     pub(crate) async fn open(&self, server: &str, purpose: &str, instance: &str) -> Result<Upgraded, AgentError> {
         let mut request = Request::get(format!("{}/{purpose}", self.path)).header(INSTANCE, instance);
         request.headers_mut().into_iter().for_each(|headers| upgrade(headers, PROTOCOL));

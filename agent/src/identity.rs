@@ -1,4 +1,4 @@
-//! The agent's key and certificate, and where it keeps them.
+//! The agent's key and certificate, and their storage.
 
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -18,13 +18,13 @@ use crate::invitation::Invitation;
 
 const SECRET_PATIENCE: Duration = Duration::from_secs(30);
 
-/// All that an agent needs to connect. Stored as JSON.
+/// Everything that an agent needs to connect. Stored as JSON.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub(crate) invitation: Invitation,
     /// PEM.
     pub(crate) key: String,
-    /// PEM; `None` until it has joined.
+    /// PEM; `None` until the agent has joined.
     pub(crate) certificate: Option<String>,
 }
 
@@ -42,12 +42,12 @@ impl Identity {
     }
 }
 
-/// Where an identity is kept.
+/// The storage location of an identity.
 #[derive(Debug, Clone)]
 pub enum Store {
-    /// For its owner only.
+    /// A file that only its owner can read.
     File(PathBuf),
-    /// By its name, in the agent's namespace of its first cluster: a pod has no disk.
+    /// The name of a Secret in the agent's namespace of its first cluster, for pods, which have no persistent disk.
     Secret(String),
 }
 
@@ -105,7 +105,7 @@ async fn secret(clusters: &Clusters, name: &str) -> Result<(Client, String), Str
     Ok((client, path))
 }
 
-/// Whole or not at all. A temporary file has the mode 0600.
+/// Replaces the file atomically. It inherits mode 0600 from the temporary file.
 fn replace(path: &Path, text: &str) -> std::io::Result<()> {
     let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
     let mut file = tempfile::NamedTempFile::new_in(directory)?;

@@ -1,5 +1,5 @@
-//! Proves that a cluster sees the user whom the agent names. Some proxies in front of an API server drop the `Impersonate-*`
-//! headers, and every user would have the agent's own rights behind them.
+//! Verifies that a cluster honours impersonation. Some proxies in front of an API server drop the `Impersonate-*`
+//! headers. Behind such a proxy every user would have the agent's own rights.
 
 use http::Request;
 use http::request::Builder;
@@ -16,22 +16,22 @@ const FORBIDDEN_PATH: &str = "/hanse-impersonation-probe";
 const ADVICE: &str =
     "give the agent a kubeconfig that reaches the API server itself, or let its proxy pass Impersonate-* headers";
 
-/// A request of [`PROBE_USER`].
+/// Makes a request impersonate [`PROBE_USER`].
 pub(crate) fn as_probe(request: Builder) -> Builder {
     request.header("impersonate-user", PROBE_USER)
 }
 
-/// Asks the cluster who the impersonated user is. `said` words an error of the client.
+/// Checks that the cluster sees the impersonated user. `said` formats a client error.
 pub(crate) async fn prove(client: &Client, said: fn(Error) -> String) -> Result<(), String> {
     let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}).to_string();
     let request = as_probe(Request::post(REVIEWS)).header("content-type", "application/json");
     match client.request::<Value>(request.body(review.into()).map_err(explained)?).await {
         Ok(review) => return expect_probe(&review["status"]["userInfo"]),
-        // Kubernetes has the review since 1.28, and a cluster's owner may withhold it.
+        // SelfSubjectReview exists since Kubernetes 1.28, and a cluster's owner may forbid it.
         Err(Error::Api(status)) if matches!(status.code, 403..=405) => {}
         Err(error) => return Err(said(error)),
     }
-    // A refusal names the user, too.
+    // Fallback: the message of a 403 also names the user.
     let request = as_probe(Request::get(FORBIDDEN_PATH)).body(Vec::new()).map_err(explained)?;
     match client.request_text(request).await {
         Err(Error::Api(status)) if status.code == 403 && status.message.contains(&format!("User \"{PROBE_USER}\"")) => {

@@ -1,9 +1,14 @@
-//! Offers Kubernetes clusters as workspaces: the work of `hanse agent`.
+//! Offers Kubernetes clusters as workspaces. This crate implements `hanse agent`.
 //!
-//! Promise: the credentials of a cluster never leave this process, and every request from Hanse reaches a cluster as a user and
-//! groups whose names begin with `hanse:`. It listens on no port. It knows daemons only by [`hanse_tunnel`].
+//! Promise: the credentials of a cluster never leave this process, and every request from Hanse reaches a cluster as a
+//! user and groups whose names begin with `hanse:`. The agent listens on no port. It knows daemons only through
+//! [`hanse_tunnel`].
 //!
-//! Reading order: [`error`], [`invitation`], `cluster`, `impersonation`, [`transport`], `self_signed`, `proxy`, [`identity`], `dial`, `link`, [`run`].
+//! The agent keeps a control connection to each of its regions (two by default), and opens one data connection for each
+//! request in flight.
+//!
+//! Reading order: [`error`], [`invitation`], `cluster`, `impersonation`, [`transport`], `self_signed`, `proxy`,
+//! [`identity`], `dial`, `link`, [`run`].
 
 mod cluster;
 mod dial;

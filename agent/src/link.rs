@@ -1,4 +1,4 @@
-//! Keeps the control connection to one region, and opens the data connections that it asks for.
+//! Maintains the control connection to one region, and opens the data connections that the daemon requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use crate::dial::Dialer;
 use crate::invitation::secret;
 use crate::proxy;
 
-/// The pause between two dials grows from the first to the second.
+/// The minimum and maximum back-off between two dials.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(800));
-/// Above it the daemon's wishes are dropped. Its own limits are lower.
+/// Limit of data connections; the daemon's requests for more are dropped. The daemon's own limits are lower.
 const CONNECTIONS_MAX: usize = 16_384;
-/// Further ones wait, so that a burst of watches does not starve the heartbeats.
+/// Limit of concurrent handshakes. Further ones wait, so that a burst of watches does not starve the heartbeats.
 const HANDSHAKES_MAX: usize = 64;
 
-/// What all links share.
+/// State shared by all links.
 #[derive(Clone)]
 pub(crate) struct Shared {
     /// Replaced with each renewal.
@@ -56,7 +56,8 @@ pub(crate) async fn keep(server: String, shared: Shared) {
                 tracing::warn!("lost {}: {why}", link.server);
                 (pause, logged) = (PAUSES.0, String::new());
             }
-            // The first tries can be ahead of the region's copy of the ClusterAgent.
+            // Logs only at the maximum back-off: the first attempts can arrive before the region has its copy of the
+            // ClusterAgent.
             Err(error) if pause == PAUSES.1 && error.to_string() != logged => {
                 logged = error.to_string();
                 tracing::warn!("cannot connect, and keeps trying: {logged}");

@@ -1,4 +1,4 @@
-//! Serves a data connection: each request goes to its cluster as the user whom the daemon names.
+//! Serves a data connection: forwards each request to its cluster, impersonating the user that the daemon names.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -22,11 +22,11 @@ use crate::cluster::{Clusters, PREFIX, said};
 /// Above the daemon's own limit.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 
-/// Why the cluster's answer is missing.
+/// The reason why there is no response from the cluster.
 enum Refusal {
     Malformed,
     Away(String),
-    /// It may have got the request.
+    /// Outcome unknown: the cluster may have received the request.
     Unanswered(String),
 }
 
@@ -39,7 +39,8 @@ pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
             let name =
                 request.headers().get(CLUSTER).and_then(|name| name.to_str().ok()).unwrap_or_default().to_owned();
             let mut answer = forward(&clusters, &name, request).await.unwrap_or_else(|refusal| status(&name, refusal));
-            // After any other answer the connection stays HTTP: it has the agent's credentials (as in CVE-2018-1002105).
+            // After any response but 101 the connection must stay HTTP: it has the agent's credentials (as in
+            // CVE-2018-1002105).
             if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
                 drop(upgraded.try_send((daemon, upgrade::on(&mut answer))));
             }
@@ -73,7 +74,7 @@ async fn forward(clusters: &Clusters, name: &str, request: Request<Incoming>) ->
         }
         Some(why) = failed => return Err(unanswered(why)),
     };
-    // The user would take it for his own, and log in again.
+    // The 401 concerns the agent's credentials. Passed on, it would make the user log in again.
     if answer.status() == StatusCode::UNAUTHORIZED && !is_of_workload {
         return Err(Refusal::Away(
             "it refuses the credentials of its agent: renew them in the agent's kubeconfig".to_owned(),
@@ -83,7 +84,8 @@ async fn forward(clusters: &Clusters, name: &str, request: Request<Incoming>) ->
     Ok(answer)
 }
 
-/// The headers for the cluster. Whatever a daemon sends, the names begin with [`PREFIX`], and there always is a user.
+/// Builds the headers for the cluster. They always impersonate a user, and all names begin with [`PREFIX`], regardless
+/// of what the daemon sends.
 fn impersonating(sent: &HeaderMap) -> Option<HeaderMap> {
     let ours = |name: &[u8]| HeaderValue::from_bytes(&[PREFIX.as_bytes(), name].concat()).ok();
     let mut headers = passing(sent);

@@ -1,4 +1,4 @@
-//! The life of an agent: it joins, keeps a link to each of its regions, and registers again from time to time.
+//! The agent's main loop: it joins, keeps a link to each of its regions, and registers again periodically.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -18,32 +18,32 @@ use crate::identity::{Identity, Store};
 use crate::invitation::Invitation;
 use crate::link::{self, Shared};
 
-/// After a registration that has failed, or has left a cluster out.
+/// The delay after a registration that failed or had a cluster refused.
 const RETRY: Duration = Duration::from_secs(10);
 /// A new invitation takes a moment to reach the other regions.
 const JOIN_TRIES: usize = 10;
 const JOIN_PAUSE: Duration = Duration::from_millis(200);
 
-/// What the operator has typed.
+/// The agent's options, from the command line.
 pub struct Options {
     /// `None` for the cluster that the agent runs in.
     pub kubeconfig: Option<PathBuf>,
-    /// Where its identity is kept.
+    /// The storage location of the agent's identity.
     pub store: Store,
-    /// Replaces an identity that has joined with another one.
+    /// Replaces a stored identity that joined with a different invitation.
     pub invitation: Option<Invitation>,
-    /// The path of the workspace that it is expected below.
+    /// The path of the expected parent workspace.
     pub under: Option<String>,
-    /// In place of the URLs that its regions announce.
+    /// Overrides the URLs that the agent's regions announce.
     pub servers: Vec<String>,
-    /// Between two renewals of the certificate.
+    /// The interval between renewals of the certificate.
     pub renew_every: Duration,
 }
 
-/// Runs until it is dropped. `invite` is called where there is neither an identity nor an invitation.
+/// Runs until it is dropped. Calls `invite` if there is neither an identity nor an invitation.
 ///
 /// # Errors
-/// It cannot join. Once it has, it outlasts every failure of Hanse and of its clusters.
+/// The agent cannot join. Once it has joined, it survives every failure of Hanse and of its clusters.
 pub async fn run<E: From<AgentError>>(
     options: Options,
     invite: impl FnOnce() -> Result<Invitation, E>,
@@ -77,13 +77,14 @@ struct Agent {
     store: Store,
     servers: Vec<String>,
     clusters: Arc<Clusters>,
-    /// What the log last said of each cluster: why it was refused, if it was.
+    /// The last logged state of each cluster: the reason why it was refused, if it was.
     told: BTreeMap<String, Option<String>>,
 }
 
 impl Agent {
     async fn join(&mut self) -> Result<(), AgentError> {
-        // The token is used up for this key, so the key is stored first; but a wrong token must not cost an identity that works.
+        // Joining binds the token to this key, so store the key first. Exception: a wrong token must not overwrite a
+        // working identity.
         if self.store.load(&self.clusters).await?.is_none_or(|stored| stored.certificate.is_none()) {
             self.store.save(&self.clusters, &self.identity).await?;
         }
@@ -99,7 +100,7 @@ impl Agent {
     async fn serve(mut self, report: watch::Receiver<Report>, renew_every: Duration) -> Result<Infallible, AgentError> {
         let dialer = watch::Sender::new(Dialer::new(&self.identity)?);
         let shared = Shared { dialer: dialer.subscribe(), report, clusters: Arc::clone(&self.clusters) };
-        // A set of one task for each server, which ends it when it is dropped.
+        // One task per server, each in its own `JoinSet`, which aborts the task when dropped.
         let (mut links, mut pause) = (BTreeMap::<String, JoinSet<()>>::new(), Duration::ZERO);
         loop {
             let servers = self.servers();
@@ -125,7 +126,7 @@ impl Agent {
         if self.servers.is_empty() { &self.identity.invitation.servers } else { &self.servers }
     }
 
-    /// Asks one region after the other.
+    /// Tries each region in turn until one accepts the registration.
     async fn register(&mut self) -> Result<(), AgentError> {
         let registration = Registration {
             request: self.identity.signing_request()?,

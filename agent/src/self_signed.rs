@@ -1,4 +1,4 @@
-//! A client for a cluster that shows the certificate which its kubeconfig names as the authority. kubectl accepts that, and
+//! A client for a cluster whose server certificate is also the CA certificate in its kubeconfig. kubectl accepts that;
 //! kube-client's verifier does not.
 
 use kube_client::{Client, Config};
@@ -9,7 +9,7 @@ use tower::BoxError;
 
 use crate::transport;
 
-/// The client; `None` where no authority has the server's name.
+/// Builds the client; `None` if no CA certificate is valid for the server's name.
 pub(crate) fn client(config: &Config) -> Result<Option<Client>, BoxError> {
     let Ok(name) = transport::server_name(config) else { return Ok(None) };
     let is_servers = |authority: &Vec<u8>| {

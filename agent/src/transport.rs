@@ -1,5 +1,5 @@
-//! A client that connects where kubectl does, and kube-client's own does not: to a server whose certificate is its own authority,
-//! through a SOCKS proxy with a password, and with a client certificate of X.509 version 1.
+//! A client for three cases that kubectl supports and kube-client's own does not: a server whose certificate is its own
+//! CA, a SOCKS proxy with a password, and an X.509 version 1 client certificate.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub fn authorities(pem: &[u8]) -> Vec<Vec<u8>> {
     CertificateDer::pem_slice_iter(pem).flatten().map(|certificate| certificate.to_vec()).collect()
 }
 
-/// A client without retries and timeouts. `identity` takes the place of the configuration's client certificate.
+/// Builds a client without retries and timeouts. `identity` overrides the configuration's client certificate.
 ///
 /// # Errors
 /// A certificate, a key, the proxy or the credentials cannot be used.

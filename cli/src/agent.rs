@@ -1,4 +1,4 @@
-//! `hanse agent`: the command line of [`hanse_agent`], and its invitation.
+//! `hanse agent`: the command line of [`hanse_agent`], and `hanse agent invite`.
 
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
@@ -139,7 +139,7 @@ impl Agent {
 }
 
 impl Invite {
-    /// Writes the ClusterAgent, if `check` accepts the one that is there.
+    /// Writes the ClusterAgent, if `check` accepts the existing one.
     fn store(&self, check: impl FnOnce(&Value) -> Result<(), ClientError>) -> Result<Invitation, ClientError> {
         let (kube, life) = (&self.kube, self.ttl.unwrap_or(TOKEN_LIFE));
         if life > TOKEN_LIFE_MAX {
@@ -182,12 +182,12 @@ impl Invite {
     }
 }
 
-/// The answer of `/access/agents`.
+/// The response of `/access/agents`.
 #[derive(serde::Deserialize)]
 struct Place {
     cluster: String,
-    /// The sender, as a binding in a child names him.
+    /// The requesting user, as a binding in a child workspace names that user.
     user: String,
-    /// Names and URLs, the best for an agent first.
+    /// Region names and URLs, the best for an agent first.
     regions: Vec<(String, String)>,
 }

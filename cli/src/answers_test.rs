@@ -1,4 +1,4 @@
-//! Whatever answers at the admin socket: it is shown or refused, and nothing breaks.
+//! Tests that the CLI shows or rejects any response from the admin socket without crashing.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixListener;
@@ -50,7 +50,8 @@ impl Drop for Daemon {
     }
 }
 
-/// What is typed, and an answer that is understood. Verbs that wait for something are left out: they read the same.
+/// Command lines, each with a valid response. Verbs that wait for something are left out: they parse the same
+/// responses.
 const ANSWERS: &[(&str, &str)] = &[
     (
         "status",

@@ -47,7 +47,7 @@ impl Api {
         let (kube, workspace) = (&self.kube, || resolve(&self.kube, &self.workspace));
         let (text, json) = match &self.verb {
             Verb::Publish(publish) => {
-                // A credential plugin may read the standard input, so the files are first.
+                // Reads the files first: a credential plugin may consume standard input.
                 let manifests = publish.read()?;
                 publish.run(kube, &workspace()?, &manifests)?
             }

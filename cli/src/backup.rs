@@ -1,7 +1,7 @@
-//! `hanse backup`: a daemon's backup into a file, and what is in such a file.
+//! `hanse backup`: writes a daemon's backup to a file, and shows the contents of a backup file.
 //!
-//! A file is written beside its place and gets its name when all of it is there, durable, and was read back and found
-//! whole; so a file of that name is a backup, or is not there.
+//! The backup goes to a temporary file in the target's directory. It gets its final name only after it is complete,
+//! synced, read back and verified. So a file of that name is either a valid backup or absent.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, IsTerminal, Read, Write};
@@ -66,10 +66,11 @@ pub(crate) enum BackupCommand {
 }
 
 impl BackupCommand {
-    /// Carries the command out; what is to be shown. Without a form it is quiet.
+    /// Runs the command and returns its output. With `form` `None` it is quiet.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// A [`ClientError`]: no daemon of the region responds, the daemon refuses or disconnects, or the file cannot be
+    /// written, read or verified.
     pub(crate) fn run(&self, client: &Client, form: Option<Form>) -> Result<String, ClientError> {
         let told = |file: &Path, (head, whole): (Head, Whole), first: &str| match form {
             None => String::new(),
@@ -95,14 +96,14 @@ impl BackupCommand {
                 Ok(tree) => left_out(&tree.elsewhere(&head.region)),
                 Err(why) => format!("workspaces of other regions are not in the backup, and cannot be listed: {why}\n"),
             };
-            // Nobody is left to tell when this fails.
+            // A failed write to stderr cannot be reported.
             drop(io::stderr().write_all(printable(&told).as_bytes()));
         }
         Ok(told(file, (head, whole), &format!("wrote {}\n\n", file.display())))
     }
 }
 
-/// The region that a workspace is at home in.
+/// Looks up the home region of a workspace.
 fn home(client: &Client, path: &str) -> Result<String, ClientError> {
     let page = client.ask(&json!({"request": "tree", "path": path}))?;
     let home = page.pointer("/nodes/0/home").and_then(Value::as_str);
@@ -110,7 +111,7 @@ fn home(client: &Client, path: &str) -> Result<String, ClientError> {
         .ok_or_else(|| ClientError::Refused(format!("the tree does not tell where {path} is at home")))
 }
 
-/// What to say of workspaces that are not in a backup since they are at home in other regions.
+/// The message about workspaces that a backup omits because their home is in another region.
 fn left_out(paths: &[&str]) -> String {
     if paths.is_empty() {
         return String::new();
@@ -123,17 +124,17 @@ fn left_out(paths: &[&str]) -> String {
     )
 }
 
-/// Reads all of a file, and finds it whole.
+/// Reads a whole backup file and verifies its checksum.
 ///
 /// # Errors
-/// It cannot be read, or is not a whole backup.
+/// The file cannot be read, or is not a complete backup.
 pub(crate) fn check(path: &Path) -> Result<(Head, Whole), ClientError> {
     let file = File::open(path).map_err(|source| ClientError::File { path: path.to_owned(), source })?;
     verify(BufReader::with_capacity(BUFFER_BYTES, file))
         .map_err(|source| ClientError::Backup { path: path.to_owned(), source })
 }
 
-/// Has a daemon write a backup, and puts it into the file.
+/// Requests a backup from a daemon, and writes it to the file.
 fn fetch(client: &Client, request: &Value, to: &Path, form: Option<Form>) -> Result<(Head, Whole), ClientError> {
     let wrong = |source| ClientError::File { path: to.to_owned(), source };
     if to == Path::new("-") {
@@ -167,7 +168,7 @@ fn fetch(client: &Client, request: &Value, to: &Path, form: Option<Form>) -> Res
     Ok(checked)
 }
 
-/// The length of the next piece.
+/// Reads the length of the next chunk.
 fn length(stream: &mut impl Read) -> Result<usize, ClientError> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).map_err(ClientError::Broken)?;
@@ -179,7 +180,7 @@ fn length(stream: &mut impl Read) -> Result<usize, ClientError> {
     Ok(length)
 }
 
-/// A file that has not got its name yet; removed when it is dropped before.
+/// A temporary file, removed on drop unless it has got its final name.
 struct Part {
     file: File,
     path: PathBuf,
@@ -191,7 +192,7 @@ impl Part {
         let mut name = to.file_name().ok_or_else(|| io::Error::other("it has no name"))?.to_owned();
         name.push(".part");
         let path = to.with_file_name(name);
-        // What a command that was killed has left.
+        // Removes the leftover of a killed command.
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -200,16 +201,16 @@ impl Part {
         Ok(Self { file, path, kept: false })
     }
 
-    /// Gives the file its name.
+    /// Gives the file its final name.
     fn keep(mut self, to: &Path) -> io::Result<()> {
-        // A link does not replace what has come there in the meantime, as a renaming would.
+        // Unlike a rename, a hard link does not overwrite a file that has appeared in the meantime.
         fs::hard_link(&self.path, to).or_else(|error| match error.kind() {
             io::ErrorKind::AlreadyExists => Err(error),
-            // Not every file system has links.
+            // Not every file system has hard links.
             _ => fs::rename(&self.path, to),
         })?;
         self.kept = true;
-        // After a renaming it is gone already.
+        // After a rename the temporary name is already gone.
         fs::remove_file(&self.path).unwrap_or_default();
         let directory = to.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         File::open(directory)?.sync_all()
@@ -224,7 +225,7 @@ impl Drop for Part {
     }
 }
 
-/// Tells on the standard error how far a file is: over one line on a terminal, else a line now and then.
+/// Reports a transfer's progress on standard error: in place on a terminal, otherwise as periodic lines.
 pub(crate) struct Progress {
     what: String,
     done: u64,
@@ -234,14 +235,14 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Begins to count.
+    /// Starts counting.
     pub(crate) fn new(what: &str) -> Self {
         let now = Instant::now();
         let is_terminal = io::stderr().is_terminal();
         Self { what: what.to_owned(), done: 0, begun: now, told: now, is_terminal }
     }
 
-    /// So many bytes more.
+    /// Counts more transferred bytes.
     pub(crate) fn add(&mut self, bytes: usize) {
         self.done += bytes as u64;
         let pause = if self.is_terminal { TELL_TERMINAL } else { TELL_LOG };
@@ -251,7 +252,7 @@ impl Progress {
         }
     }
 
-    /// All is there.
+    /// Prints the final line.
     pub(crate) fn end(&self) {
         self.tell(if self.is_terminal { "\r" } else { "" }, "\n");
     }
@@ -259,12 +260,12 @@ impl Progress {
     fn tell(&self, before: &str, after: &str) {
         let seconds = self.begun.elapsed().as_secs_f64();
         let line = format!("{before}{}: {}, {seconds:.1} s{after}", self.what, bytes(self.done));
-        // Nobody is left to tell when this fails.
+        // A failed write to stderr cannot be reported.
         drop(io::stderr().write_all(line.as_bytes()));
     }
 }
 
-/// For programs.
+/// Describes a backup as JSON.
 pub(crate) fn described(file: &Path, head: &Head, whole: &Whole) -> Value {
     let mut value = serde_json::to_value(head).unwrap_or_default();
     value["file"] = file.display().to_string().into();
@@ -273,7 +274,7 @@ pub(crate) fn described(file: &Path, head: &Head, whole: &Whole) -> Value {
     value
 }
 
-/// For people.
+/// Describes a backup as human-readable text.
 fn shown(head: &Head, whole: &Whole) -> String {
     let mut lines = match &head.subject {
         Subject::Region => vec![("backup of", format!("region {}", head.region))],
@@ -304,7 +305,7 @@ fn pretty(value: &Value) -> String {
 }
 
 const BUFFER_BYTES: usize = 1 << 20;
-/// How many workspaces that are left out are told by name.
+/// Limit of omitted workspaces that are listed by name.
 const LEFT_OUT_NAMED: usize = 10;
 const PIECE_BYTES_MAX: usize = 1 << 20;
 const TELL_TERMINAL: Duration = Duration::from_millis(200);

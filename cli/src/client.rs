@@ -1,4 +1,4 @@
-//! The admin protocol's client: finds a daemon that answers, asks it one thing.
+//! The admin protocol's client: finds a daemon that responds, and sends it one request.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,7 +11,7 @@ use hanse_backup::reader::BackupError;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Asks daemons over their admin sockets.
+/// Sends requests to daemons over their admin sockets.
 #[derive(Debug, Clone)]
 pub(crate) struct Client {
     socket: Option<PathBuf>,
@@ -20,7 +20,7 @@ pub(crate) struct Client {
     first: Vec<PathBuf>,
 }
 
-/// Why there is no answer; each says what to type next.
+/// The error of a command. The messages say what to type next.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClientError {
     /// The directory holds no admin socket.
@@ -29,23 +29,23 @@ pub(crate) enum ClientError {
         /// The directory.
         path: PathBuf,
     },
-    /// The socket is for root and the daemon's user.
+    /// Only root and the daemon's user may use the socket.
     #[error("permission denied for {}: use sudo", .0.display())]
     Denied(PathBuf),
-    /// No socket is answered.
+    /// No daemon responds on any socket.
     #[error("no daemon answers at {path}: {source}: start it with `systemctl start hansed`, `hansed up` or `hansed run --config FILE`, or ask another one with --socket PATH", path = path.display())]
     NoAnswer {
         /// The last socket that was tried.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// A daemon has got a request that changes something, and no answer came.
+    /// Outcome unknown: a daemon received a mutating request, and did not respond.
     #[error("the daemon at {path} was asked, and has not answered: {source}: the change may have been made, or not: look (`hanse members`, `hanse token list`, `hanse region`) before you type the command again", path = path.display())]
     Unknown {
         /// The daemon's socket.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
     /// The Kubernetes API refuses the request.
@@ -53,7 +53,7 @@ pub(crate) enum ClientError {
     Status {
         /// `NotFound`, for instance.
         reason: String,
-        /// The server's words.
+        /// The server's message.
         message: String,
     },
     /// The daemon refuses the request.
@@ -62,12 +62,12 @@ pub(crate) enum ClientError {
     /// `hanse agent` cannot start.
     #[error(transparent)]
     Agent(#[from] hanse_agent::error::AgentError),
-    /// Only daemons answer that belong to the federation no more.
+    /// The only daemons that respond have been removed from the federation.
     #[error("{why}")]
     Gone {
         /// Their names.
         daemons: Vec<String>,
-        /// What the last of them says.
+        /// The error from the last of them.
         why: String,
     },
     /// A file cannot be read or written.
@@ -75,24 +75,24 @@ pub(crate) enum ClientError {
     File {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// A file is not a whole backup.
+    /// A file is not a complete backup.
     #[error("{path}: {source}", path = path.display())]
     Backup {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The defect of the file.
         source: BackupError,
     },
-    /// The answer is there, and cannot be shown.
+    /// The response arrived, but writing the output failed.
     #[error("the answer cannot be written: {0}: write it elsewhere; what the command changes is changed already")]
     Output(io::Error),
-    /// The daemon is gone in the middle.
+    /// The daemon disconnected during a transfer.
     #[error("the daemon broke off: {0}: look at its log, and type the command again")]
     Broken(io::Error),
-    /// None of the daemons is of a region.
+    /// No daemon of the requested region responds.
     #[error("no daemon of region {region} answers in {path}: say where one is with --data-dir DIR or --socket PATH", path = path.display())]
     NoRegion {
         /// The region.
@@ -100,7 +100,7 @@ pub(crate) enum ClientError {
         /// The directory.
         path: PathBuf,
     },
-    /// Daemons of several regions answer, and the command changes, saves or admits something in one.
+    /// Daemons of several regions respond, and the command must act on exactly one region.
     #[error("{} have daemons in {path}: say which one is meant with --region NAME", listed(regions), path = path.display())]
     Regions {
         /// The regions, sorted.
@@ -108,38 +108,39 @@ pub(crate) enum ClientError {
         /// The directory.
         path: PathBuf,
     },
-    /// The answer is not what this version of the program understands.
+    /// This version of the program cannot parse the response.
     #[error("the daemon's answer cannot be read: {0}: compare the versions with `hanse version`")]
     Unreadable(#[from] serde_json::Error),
 }
 
 impl ClientError {
-    /// Whether the daemon of the name says itself that it belongs to the federation no more, and nobody else answers.
+    /// Whether the named daemon reported that it was removed from the federation, and no other daemon responded.
     pub(crate) fn is_gone(&self, name: &str) -> bool {
         matches!(self, Self::Gone { daemons, .. } if daemons.iter().any(|daemon| daemon == name))
     }
 }
 
 impl Client {
-    /// A client of one socket, or else of the first daemon in the directory that answers.
+    /// Creates a client for one socket, or else for the first daemon in the directory that responds.
     pub(crate) fn new(socket: Option<PathBuf>, data_dir: PathBuf) -> Self {
         Self { socket, data_dir, first: Vec::new() }
     }
 
-    /// The same client, that asks these daemons first where their sockets are in the directory. A socket that was given
-    /// is asked in any case.
+    /// Returns a client that tries these daemons first, if their sockets are in the directory. An explicitly given
+    /// socket still takes precedence.
     pub(crate) fn of_daemons(&self, names: &[&str]) -> Self {
         let first = names.iter().map(|name| self.data_dir.join(name).join(SOCKET)).filter(|path| path.exists());
         Self { first: first.collect(), ..self.clone() }
     }
 
-    /// Sends a request and gives the answer.
+    /// Sends a request and returns the response.
     ///
-    /// What changes something is sent to one daemon only, and to one that has just answered: without an answer nobody knows what
-    /// came of it, and a second daemon could do it a second time.
+    /// A mutating request goes to only one daemon, and only to one that has just responded. Without a response its
+    /// outcome is unknown, and a second daemon could execute it again.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// A [`ClientError`]: no daemon responds, the daemon refuses, the outcome is unknown, or the response cannot be
+    /// parsed.
     pub(crate) fn ask(&self, request: &Value) -> Result<Value, ClientError> {
         let mut failure = ClientError::NoSocket { path: self.data_dir.clone() };
         let mut left = Vec::new();
@@ -148,12 +149,12 @@ impl Client {
                 Ok(line) => {
                     let answer: Value = serde_json::from_str(&line)?;
                     match (answer.get("error").and_then(Value::as_str), answer.get("gone")) {
-                        // It answers for nothing any more: another one may.
+                        // This daemon was removed: try the next.
                         (Some(why), Some(name)) => {
                             left.extend(name.as_str().map(str::to_owned));
                             failure = ClientError::Gone { daemons: left.clone(), why: why.to_owned() };
                         }
-                        // It does nothing yet: another one may.
+                        // This daemon is still starting: try the next.
                         (Some(why), None) if answer["starting"] == true => {
                             failure = ClientError::Refused(why.to_owned());
                         }
@@ -162,7 +163,7 @@ impl Client {
                     }
                 }
                 Err(unknown @ ClientError::Unknown { .. }) => return Err(unknown),
-                // Who says why is told rather than who says nothing.
+                // Prefers an error with a daemon's explanation to a connection error.
                 Err(_) if matches!(failure, ClientError::Gone { .. } | ClientError::Refused(_)) => {}
                 Err(silent) => failure = silent,
             }
@@ -170,12 +171,12 @@ impl Client {
         Err(failure)
     }
 
-    /// Sends a request that goes on behind its answer, and gives both.
+    /// Sends a streaming request. Returns the first response and the stream that follows it.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// A [`ClientError`]: no daemon responds, the daemon refuses, or the response cannot be parsed.
     pub(crate) fn open(&self, request: &Value) -> Result<(Value, BufReader<UnixStream>), ClientError> {
-        // One daemon is asked, whatever comes of it: the next one may be of another region.
+        // No fallback to another daemon: the next one may belong to another region.
         let path = self.answering()?;
         let (line, stream) = exchange(&path, request).map_err(|source| ClientError::NoAnswer { path, source })?;
         let answer = judged(&line)?;
@@ -185,8 +186,8 @@ impl Client {
         Ok((answer, stream))
     }
 
-    /// The socket that was given, or else that of the first daemon in the directory that answers and still belongs to the
-    /// federation.
+    /// Returns the given socket, or else that of the first daemon in the directory that responds and still belongs to
+    /// the federation.
     fn answering(&self) -> Result<PathBuf, ClientError> {
         if let Some(socket) = &self.socket {
             return Ok(socket.clone());
@@ -203,7 +204,7 @@ impl Client {
                         }
                         None => return Ok(path),
                     },
-                    // It starts.
+                    // The daemon is still starting.
                     Err(why) => failure = why,
                 },
                 Err(_) if matches!(failure, ClientError::Gone { .. } | ClientError::Refused(_)) => {}
@@ -213,10 +214,10 @@ impl Client {
         Err(failure)
     }
 
-    /// A client of the first daemon of a region that answers.
+    /// Returns a client for the first responding daemon of a region.
     ///
     /// # Errors
-    /// None of them is of the region.
+    /// No responding daemon belongs to the region.
     pub(crate) fn in_region(&self, region: &str) -> Result<Self, ClientError> {
         for path in self.sockets()? {
             let answer = exchange(&path, &version()).ok().and_then(|(line, _)| judged(&line).ok());
@@ -229,11 +230,12 @@ impl Client {
         Err(ClientError::NoRegion { region: region.to_owned(), path })
     }
 
-    /// A client of the one region that a command is about: the named one, that of the socket that was given, or the only one
-    /// that has daemons in the directory. Which daemon comes first there must not decide what is changed.
+    /// Returns a client for the region that a command targets: the named one, that of the given socket, or the only one
+    /// with daemons in the directory. The order of the daemons in the directory must not decide which region is
+    /// changed.
     ///
     /// # Errors
-    /// None of them is of the region, or there are several.
+    /// No responding daemon belongs to the named region, or none is named and there are several.
     pub(crate) fn of_region(&self, region: Option<&str>) -> Result<Self, ClientError> {
         if let Some(region) = region {
             return self.in_region(region);
@@ -255,7 +257,7 @@ impl Client {
         Err(ClientError::Regions { regions: regions.into_iter().collect(), path: self.data_dir.clone() })
     }
 
-    /// The regions that have daemons in the directory, which need not run, as far as those know them that do.
+    /// The regions that have daemons in the directory, running or not, according to the status of a running daemon.
     fn stopped_regions(&self) -> Vec<String> {
         let status = self.ask(&serde_json::json!({"request": "status"})).unwrap_or_default();
         let is_here = |daemon: &Value| daemon["name"].as_str().is_some_and(|name| self.data_dir.join(name).is_dir());
@@ -293,12 +295,13 @@ fn version() -> Value {
     serde_json::json!({"request": "version"})
 }
 
-/// The name of a daemon that says of itself that it belongs to the federation no more.
+/// The daemon's name, if its version response says that it was removed from the federation.
 fn gone(version: &Value) -> Option<&str> {
     version.get("gone").and_then(Value::as_str)
 }
 
-/// Sends a request to one daemon and gives the line that comes back. After [`ClientError::NoAnswer`], it has changed nothing.
+/// Sends a request to one daemon and returns the response line. [`ClientError::NoAnswer`] guarantees that nothing has
+/// changed.
 fn put(path: &Path, request: &Value) -> Result<String, ClientError> {
     let silent = |source| ClientError::NoAnswer { path: path.to_owned(), source };
     let is_question = request["request"].as_str().is_some_and(|name| QUESTIONS.contains(&name));
@@ -310,15 +313,15 @@ fn put(path: &Path, request: &Value) -> Result<String, ClientError> {
     answer.map_err(|source| ClientError::Unknown { path: path.to_owned(), source })
 }
 
-/// Reads the last line of an answer that went on.
+/// Reads the final line of a streamed response.
 ///
 /// # Errors
-/// The daemon is gone, or says why it has failed.
+/// The daemon has disconnected, or reports a failure.
 pub(crate) fn answer(stream: &mut BufReader<UnixStream>) -> Result<Value, ClientError> {
     judged(&line_of(stream).map_err(ClientError::Broken)?)
 }
 
-/// An answer, or what the daemon says against the request.
+/// Parses a response line. An `error` field becomes `ClientError::Refused`.
 fn judged(line: &str) -> Result<Value, ClientError> {
     let answer: Value = serde_json::from_str(line)?;
     match answer.get("error").and_then(Value::as_str) {
@@ -327,7 +330,7 @@ fn judged(line: &str) -> Result<Value, ClientError> {
     }
 }
 
-/// Turns an answer into what the caller shows.
+/// Deserializes a response.
 ///
 /// # Errors
 /// [`ClientError::Unreadable`].
@@ -374,11 +377,11 @@ fn line_of(stream: &mut BufReader<UnixStream>) -> io::Result<String> {
 }
 
 const SOCKET: &str = "admin.sock";
-/// The requests that change nothing, and may be sent to one daemon after another.
+/// The read-only requests, which may be retried on one daemon after another.
 const QUESTIONS: [&str; 7] = ["status", "tree", "debug", "version", "members", "tokens", "regions"];
-/// The daemon itself waits no longer for others.
+/// Timeout of a request. The daemon's own timeout for its peers is no longer than this.
 const PATIENCE: Duration = Duration::from_secs(8);
-/// How long a daemon may take for a piece of a file, or for what comes of one.
+/// Timeout for one chunk of a file, or for the result of a transfer.
 const FILE_PATIENCE: Duration = Duration::from_secs(300);
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 

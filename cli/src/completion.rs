@@ -8,7 +8,7 @@ use crate::kube::Kube;
 use crate::tree::Tree;
 use crate::ws;
 
-/// What the last word of a line can become, one on each line.
+/// The completions of a command line's last word, one on each line.
 pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientError> {
     let (before, word) = line.rsplit_once([' ', '=']).unwrap_or_default();
     let (mut typed, mut words) = (before.split([' ', '=']).filter(|word| !word.is_empty()).skip(1), Vec::new());
@@ -46,7 +46,7 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
         .collect())
 }
 
-/// What a shell needs beyond clap's static completions.
+/// The shell code that adds dynamic completion to clap's static completions.
 pub(crate) fn script(shell: Shell) -> &'static str {
     match shell {
         Shell::Bash => include_str!("completion/names.bash"),

@@ -40,11 +40,12 @@ impl Binding {
 }
 
 impl Grant {
-    /// Makes the bindings. It can be repeated.
+    /// Creates the bindings. Idempotent.
     pub(crate) fn grant(&self, as_json: bool) -> Result<String, ClientError> {
         let (path, bindings) = self.bindings()?;
         self.expect_role(&path)?;
-        // Whoever may make only the first binding must not leave it behind.
+        // A dry run of the second binding comes first, so that a user who may create only the first does not leave it
+        // behind.
         let [_, access] = &bindings;
         unless("AlreadyExists", self.kube.post(&format!("{}?dryRun=All", access.collection), &access.object))?;
         for binding in &bindings {
@@ -61,7 +62,7 @@ impl Grant {
         Ok(self.told("has", &path, as_json))
     }
 
-    /// Deletes the bindings that [`Grant::grant`] has made.
+    /// Deletes the bindings that [`Grant::grant`] created.
     pub(crate) fn revoke(&self, as_json: bool) -> Result<String, ClientError> {
         let (path, bindings) = self.bindings()?;
         let mut deleted = Vec::new();
@@ -84,12 +85,13 @@ impl Grant {
         Ok(self.told("no longer has", &path, as_json))
     }
 
-    /// The workspace's path; the binding of the role, and one for access. Each grant has its own, so that it ends alone.
+    /// Returns the workspace's path, the binding of the role, and a binding for access. Each grant has its own access
+    /// binding, so that it can be revoked independently.
     fn bindings(&self) -> Result<(String, [Binding; 2]), ClientError> {
         let subject = subject(&self.subject)?;
         let path = resolve(&self.kube, &self.workspace)?;
         let holder = self.mounted(&path)?.unwrap_or_else(|| path.clone());
-        // A name holds neither `/` nor `%`.
+        // An object name may contain neither `/` nor `%`.
         let name = escaped(&format!("{}:{}", self.role, self.subject)).replace('%', "=");
         let binding = |collection: &str, name: String, role: &str| Binding {
             collection: format!("/clusters/{holder}/apis/{RBAC}/v1/{collection}"),
@@ -106,7 +108,7 @@ impl Grant {
         Ok((path, bindings))
     }
 
-    /// The id of a mounted workspace: its path leads to the cluster, and its id to its bindings.
+    /// Returns the id of a mounted workspace. Its path routes to the mounted cluster; only its id reaches its bindings.
     fn mounted(&self, path: &str) -> Result<Option<String>, ClientError> {
         let mount = unless("NotFound", self.kube.get(&format!("/clusters/{path}/access/mount")))?;
         if mount.is_some() && (self.namespace.is_some() || !ROLES.contains(&&*self.role) && self.role != ACCESS) {
@@ -117,7 +119,8 @@ impl Grant {
         Ok(mount.and_then(|mount| mount["cluster"].as_str().map(escaped)))
     }
 
-    /// Kubernetes takes a binding to a role that does not exist, and a typing error would grant nothing in silence.
+    /// Checks that the role exists. Kubernetes accepts a binding to a missing role, so a typo would silently grant
+    /// nothing.
     fn expect_role(&self, path: &str) -> Result<(), ClientError> {
         if ROLES.contains(&&*self.role) || self.role == ACCESS {
             return Ok(());
@@ -146,7 +149,7 @@ impl Grant {
     }
 }
 
-/// The subject of a binding, from what a user types for it.
+/// Parses a command-line subject into the subject of a binding.
 pub(crate) fn subject(typed: &str) -> Result<Value, ClientError> {
     Ok(match typed.split_once(':') {
         Some(("group", name)) => json!({"kind": "Group", "apiGroup": RBAC, "name": name}),

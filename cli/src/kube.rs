@@ -1,4 +1,5 @@
-//! The Kubernetes API, as the user of the kubeconfig. Calls block, and a path begins at the host: `/clusters/root/apis`.
+//! A blocking client of the Kubernetes API, acting as the kubeconfig's user. Paths are relative to the host:
+//! `/clusters/root/apis`.
 
 mod connection;
 mod credentials;
@@ -32,7 +33,8 @@ pub(crate) struct Kube {
     session: Arc<Mutex<Session>>,
 }
 
-/// What is read or made once, and shared by clones: a credential plugin may ask the user each time that it runs.
+/// State that is loaded once and shared by clones, because a credential plugin may prompt the user each time that it
+/// runs.
 #[derive(Default)]
 struct Session {
     context: Option<Context>,
@@ -48,12 +50,12 @@ impl std::fmt::Debug for Session {
 }
 
 impl Kube {
-    /// The files as they are now.
+    /// Loads the kubeconfig files afresh.
     pub(crate) fn kubeconfig(&self) -> Result<Kubeconfig, ClientError> {
         Kubeconfig::load(self.kubeconfig.as_deref())
     }
 
-    /// The context that is meant.
+    /// The selected context, cached for the session.
     pub(crate) fn context(&self) -> Result<Context, ClientError> {
         let mut session = self.session();
         if let Some(context) = &session.context {
@@ -67,7 +69,7 @@ impl Kube {
         self.send(Method::GET, path, &Value::Null)
     }
 
-    /// GET at another region's server, with the authorities and the credentials of the context.
+    /// GET from another region's server, with the context's CA bundle and credentials.
     pub(crate) fn get_at(&self, server: &str, path: &str) -> Result<Value, ClientError> {
         self.request(&exchange::Request { server, method: Method::GET, path, accept: JSON, body: &Value::Null })
     }
@@ -97,7 +99,7 @@ impl Kube {
 
     fn request(&self, request: &exchange::Request<'_>) -> Result<Value, ClientError> {
         let response = exchange::send(&self.client(request.server)?, request)?;
-        // A command that runs for long gets new credentials, and what the kubeconfig says by then.
+        // Resets the session, so that a long-running command reloads the kubeconfig and gets new credentials.
         if response.status() == StatusCode::UNAUTHORIZED {
             *self.session() = Session::default();
         }
@@ -109,7 +111,7 @@ impl Kube {
         let wrong = |why: String| ClientError::Refused(format!("the context {:?} cannot be used: {why}", context.name));
         let config = connection::config(&context, server).map_err(wrong)?;
         let mut session = self.session();
-        // As kubectl, it sends no credentials without TLS.
+        // Like kubectl, sends no credentials without TLS.
         let credentials = match session.credentials.clone().filter(Credentials::is_current) {
             _ if config.cluster_url.scheme_str() == Some("http") => Credentials::default(),
             Some(credentials) => credentials,
@@ -131,7 +133,7 @@ impl Kube {
     }
 }
 
-/// `None` in place of a `Status` with this reason.
+/// Maps a `Status` error with this reason to `None`.
 pub(crate) fn unless<T>(wanted: &str, answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match answer {
         Err(ClientError::Status { reason, .. }) if reason == wanted => Ok(None),
@@ -139,7 +141,7 @@ pub(crate) fn unless<T>(wanted: &str, answer: Result<T, ClientError>) -> Result<
     }
 }
 
-/// A text as one segment of a path, or as one value of a query.
+/// Percent-encodes a string as one path segment or one query value.
 pub(crate) fn escaped(text: &str) -> String {
     let escape = |byte: u8| {
         if byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte) {

@@ -14,12 +14,13 @@ use serde_saphyr::DuplicateKeyPolicy;
 use crate::client::ClientError;
 use crate::yaml;
 
-/// The files that exist, in their order. The first one that has a name decides what it means.
+/// The kubeconfig files that exist, in order of precedence: the first file that defines a name wins.
 pub(crate) struct Kubeconfig {
     files: Vec<(PathBuf, Value)>,
 }
 
-/// A context with all that it refers to. Certificates and keys are inline, paths are absolute, and empty fields are absent.
+/// A context with its cluster and user resolved. Certificates and keys are inline, paths are absolute, and empty fields
+/// are absent.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) name: String,
@@ -117,7 +118,7 @@ pub(crate) fn decoded(entry: &Value, field: &str) -> Result<Option<Vec<u8>>, Str
     entry[field].as_str().map(decode).transpose()
 }
 
-/// The first document of a file. As for kubectl, others do not count.
+/// Reads the first YAML document of a file. Like kubectl, ignores the others.
 fn read(path: &Path) -> Result<Value, ClientError> {
     let text = File::open(path).and_then(yaml::read_text);
     let text = text.map_err(|source| ClientError::File { path: path.to_owned(), source })?;
@@ -142,7 +143,7 @@ fn self_contained(file: &Path, mut user: Value) -> Result<Value, ClientError> {
     Ok(user)
 }
 
-/// Replaces a field that names a file by the file's content. Joins the lines of content that is there already.
+/// Replaces a field that names a file by the file's content. Strips whitespace from content that is already inline.
 fn inline(file: &Path, entry: &mut Value, field: &str) -> Result<(), ClientError> {
     let (named, data) = (entry.as_object_mut().and_then(|fields| fields.shift_remove(field)), format!("{field}-data"));
     if let Some(text) = entry[&data].as_str() {

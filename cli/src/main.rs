@@ -1,10 +1,14 @@
 //! `hanse`: the admin CLI.
 //!
-//! It speaks the admin protocol over a daemon's Unix socket: one line of JSON to the daemon, one line back. What it
-//! shows of other daemons, the asked daemon has collected. It knows nothing of the daemon's insides.
-//! The commands for users ([`ws`], [`grant`], [`who_can`], [`api`]) speak the Kubernetes API instead, through [`kube`].
+//! It speaks the admin protocol over a daemon's Unix socket: one line of JSON to the daemon, one line back. That daemon
+//! collects all information about other daemons. The CLI knows nothing of the daemon's internals, but links the schema
+//! crate, so that it validates files as the daemon does.
 //!
-//! Reading order: [`client`], [`status`], [`tree`], [`members`], [`token`], [`region`], [`backup`], [`restore`], [`table`].
+//! The commands for users ([`ws`], [`grant`], [`who_can`], [`api`]) speak the Kubernetes API instead, through [`kube`],
+//! over the agent's transport.
+//!
+//! Reading order: [`client`], [`status`], [`tree`], [`members`], [`token`], [`region`], [`backup`], [`restore`],
+//! [`table`].
 
 mod agent;
 #[cfg(test)]
@@ -72,7 +76,7 @@ struct Arguments {
 }
 
 impl Arguments {
-    /// Reads a command line. A directory that is typed is meant, whatever socket the environment names.
+    /// Parses a command line. An explicit `--data-dir` overrides a socket from the environment.
     fn read(mut command: clap::Command, line: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let matches = command.try_get_matches_from_mut(line)?;
         let mut arguments = Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
@@ -201,7 +205,7 @@ enum Command {
     },
 }
 
-/// What users of kubectl type.
+/// Verbs that kubectl users may type, each with the commands to suggest.
 const SYNONYMS: [(&str, &[&str]); 3] =
     [("create", &["ws create", "token create"]), ("get", &["tree", "members"]), ("ls", &["tree", "members"])];
 
@@ -213,7 +217,7 @@ const EXAMPLES: &str = "Examples:
 
 Exit codes: 0 done, 1 failed with a reason, 2 wrong usage, 3 (status) something is out of reach or without a leader.";
 
-/// What a command comes to.
+/// The outcome of a command, which determines the exit code.
 enum End {
     Done,
     Degraded,
@@ -226,7 +230,7 @@ fn main() -> ExitCode {
         Ok(End::Done) => ExitCode::SUCCESS,
         Ok(End::Degraded) => ExitCode::from(3),
         Err(error) => {
-            // Nobody is left to tell when even this fails.
+            // A failed write to stderr cannot be reported.
             drop(writeln!(io::stderr(), "hanse: {}", printable(&error.to_string())));
             ExitCode::FAILURE
         }

@@ -1,4 +1,4 @@
-//! `hanse members` and `hanse drain`: who belongs to the federation, and changing it while looking on.
+//! `hanse members` and `hanse drain`: list the federation's daemons, request membership changes, and wait for them.
 
 use std::io::{self, Write};
 use std::thread::sleep;
@@ -76,7 +76,7 @@ pub(crate) struct Patience {
     timeout: Duration,
 }
 
-/// `90s`, `15m`, `1h`.
+/// Parses a duration such as `90s`, `15m` or `1h`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let wrong = || format!("{text:?} is no time: write for example 90s, 15m or 1h");
     let unit = text.chars().last().ok_or_else(wrong)?;
@@ -90,14 +90,14 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     number.checked_mul(seconds).map(Duration::from_secs).ok_or_else(wrong)
 }
 
-/// The answer to `{"request":"members"}`.
+/// The response to `{"request":"members"}`.
 #[derive(Debug, Deserialize)]
 struct Members {
     asked: String,
     #[serde(default)]
     now_ms: u64,
     region: String,
-    /// Who leads the asked daemon's region.
+    /// The leader of the queried daemon's region.
     leader: Option<String>,
     waits: Option<String>,
     members: Vec<Member>,
@@ -189,7 +189,7 @@ impl Member {
         vec![self.name.clone(), self.region.clone(), role, self.shown_state(), lag, self.address.clone(), certificate]
     }
 
-    /// What it is, in a word or two.
+    /// The member's state, in a word or two.
     fn shown_state(&self) -> String {
         if !self.reachable {
             return match self.heard_ms {
@@ -208,10 +208,11 @@ impl Member {
     }
 }
 
-/// `hanse members`.
+/// Runs `hanse members`.
 ///
 /// # Errors
-/// See [`ClientError`].
+/// A [`ClientError`]: no daemon responds, the daemon refuses, the outcome is unknown, or the change does not complete
+/// within the timeout.
 pub(crate) fn run(client: &Client, verb: Option<&Verb>, form: Form) -> Result<String, ClientError> {
     let as_json = form.is_data();
     let (request, name, goal, patience) = match verb {
@@ -235,10 +236,11 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, form: Form) -> Result<St
     carry_out(client, &Order { request: json!({"request": request, "name": name}), name, goal, patience }, as_json)
 }
 
-/// `hanse drain`.
+/// Runs `hanse drain`.
 ///
 /// # Errors
-/// See [`ClientError`].
+/// A [`ClientError`]: no daemon responds, the daemon refuses, the outcome is unknown, or the change does not complete
+/// within the timeout.
 pub(crate) fn drain(
     client: &Client,
     name: &str,
@@ -251,7 +253,7 @@ pub(crate) fn drain(
     carry_out(client, &Order { request, name, goal, patience }, as_json)
 }
 
-/// Something to be done to a member, and looked on at.
+/// A membership change to request and wait for.
 struct Order<'a> {
     request: Value,
     name: &'a str,
@@ -259,7 +261,7 @@ struct Order<'a> {
     patience: &'a Patience,
 }
 
-/// When it is done.
+/// The state in which a change is complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Goal {
     Votes,
@@ -280,7 +282,7 @@ impl Goal {
                 let wants_vote = member.is_some_and(|member| member.role.as_deref() == Some("voter"));
                 raft == Some(if wants_vote { "voter" } else { "learner" })
             }
-            // Only a leader knows who is leaving.
+            // Only a leader knows which members are leaving.
             Self::Gone => {
                 members.leader.is_some()
                     && member.is_none()
@@ -301,7 +303,7 @@ impl Goal {
 
 fn carry_out(client: &Client, order: &Order<'_>, as_json: bool) -> Result<String, ClientError> {
     match look_on(client, order, as_json) {
-        // Typed beside the one that goes, where nobody else may be there to ask.
+        // The command runs on the removed daemon's machine, where no other daemon may be reachable.
         Err(why) if order.goal == Goal::Gone && why.is_gone(order.name) => {
             let answer = json!({"name": order.name, "gone": true});
             let text = format!("{} has left, as far as it can tell itself\n", order.name);
@@ -319,7 +321,7 @@ fn look_on(client: &Client, order: &Order<'_>, as_json: bool) -> Result<String, 
         let text = format!("{name}: the change is decided, and under way: look at `hanse members`\n");
         return Ok(if as_json { format!("{decided:#}\n") } else { text });
     }
-    // None for a time that no clock can show.
+    // `None` if the deadline overflows `Instant`.
     let deadline = Instant::now().checked_add(patience.timeout);
     let mut said = String::new();
     loop {
@@ -330,11 +332,11 @@ fn look_on(client: &Client, order: &Order<'_>, as_json: bool) -> Result<String, 
             }
             Ok((_, members)) => progress(&members, name),
             Err(why) if why.is_gone(name) => return Err(why),
-            // The daemon may be the one that goes.
+            // The queried daemon may be the one that is being removed.
             Err(error) => error.to_string(),
         };
         if progress != said {
-            // Nobody is left to tell when even this fails.
+            // A failed write to stderr cannot be reported.
             drop(writeln!(io::stderr(), "{name}: {}", printable(&progress)));
             said = progress;
         }
@@ -355,12 +357,13 @@ fn progress(members: &Members, name: &str) -> String {
     format!("{}{lag}{waits}", member.shown_state())
 }
 
-/// A client of daemons of the member's region, which alone can change it; of the given one, when there are no others.
+/// Returns a client that prefers the daemons of the member's region, because only they can change it. Falls back to the
+/// given client.
 fn home_of(client: &Client, name: &str) -> Result<Client, ClientError> {
     let (_, members) = Members::fetch(client)?;
     let Some(region) = members.member(name).map(|member| member.region.clone()) else { return Ok(client.clone()) };
     let neighbours = members.members.iter().filter(|member| member.region == region && member.reachable);
-    // The one that is asked about last: it may be the one that goes.
+    // The member itself comes last: it may be about to be removed.
     let mut names: Vec<&str> = neighbours.map(|member| &*member.name).collect();
     names.sort_by_key(|other| (*other == name, *other != members.asked));
     Ok(client.of_daemons(&names))

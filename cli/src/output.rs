@@ -16,12 +16,12 @@ pub(crate) enum Form {
 }
 
 impl Form {
-    /// Whether a command answers with JSON.
+    /// Whether the output is for programs, in which case a command produces JSON.
     pub(crate) fn is_data(self) -> bool {
         matches!(self, Self::Json | Self::Yaml)
     }
 
-    /// The output of a command in this form. That of a form for data is JSON before.
+    /// Converts a command's output to this format. For JSON and YAML the input is JSON.
     pub(crate) fn rewritten(self, text: &str) -> Cow<'_, str> {
         let value = (self == Self::Yaml).then(|| serde_json::from_str::<serde_json::Value>(text).ok()).flatten();
         match value.as_ref().and_then(yaml::written) {
@@ -36,7 +36,7 @@ pub(crate) fn show(text: &str) -> Result<(), ClientError> {
     write(&mut io::stdout().lock(), text)
 }
 
-/// Writes all of a text. A reader that has gone away (`| head`) is no error.
+/// Writes the whole text. A closed pipe (`| head`) is not an error.
 pub(crate) fn write(out: &mut impl Write, text: &str) -> Result<(), ClientError> {
     match out.write_all(printable(text).as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(ClientError::Output(error)),
@@ -44,12 +44,12 @@ pub(crate) fn write(out: &mut impl Write, text: &str) -> Result<(), ClientError>
     }
 }
 
-/// Texts of tenants and of other daemons are shown too, and must not command the terminal.
+/// Escapes unprintable characters: text from tenants and from other daemons must not inject terminal escape sequences.
 pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     escaped(text, is_printable, |character| character.escape_unicode().to_string())
 }
 
-/// As [`printable`], for a text that must not begin a line or a column of its own.
+/// Like [`printable`], but also escapes line feeds and tabs, so that the text cannot start a line or a column.
 pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     escaped(
         text,
@@ -58,17 +58,18 @@ pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     )
 }
 
-/// Each text as one line.
+/// Formats each string as exactly one line.
 pub(crate) fn lines(texts: &[String]) -> String {
     texts.iter().map(|text| format!("{}\n", one_line(text))).collect()
 }
 
-/// As [`printable`], for JSON, which keeps its values: only its strings can hold such characters.
+/// Like [`printable`], but with JSON escapes. Values are preserved, because such characters occur only in strings.
 pub(crate) fn json_text(text: &str) -> Cow<'_, str> {
     escaped(text, is_printable, |character| format!("\\u{:04x}", u32::from(character)))
 }
 
-/// False for control characters but line feed and tab, and for those of Unicode that break a line or reverse its direction.
+/// False for control characters other than line feed and tab, and for Unicode's line separators and bidirectional
+/// controls.
 pub(crate) fn is_printable(character: char) -> bool {
     matches!(character, '\n' | '\t')
         || !character.is_control() && !matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -75,10 +75,11 @@ impl Region {
     }
 }
 
-/// `hanse region`.
+/// Runs `hanse region`.
 ///
 /// # Errors
-/// See [`ClientError`].
+/// A [`ClientError`]: no daemon responds, the daemon refuses, the outcome is unknown, or the region of `--only-here` is
+/// ambiguous.
 pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result<String, ClientError> {
     match verb {
         None | Some(Verb::List) => {
@@ -95,7 +96,7 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result
             Ok(text)
         }
         Some(Verb::Remove { name, force, only_here, region }) => {
-            // What one region alone forgets, a daemon of that region is asked, and not of the founding one.
+            // `--only-here` goes to a daemon of the affected region, not to one of the founding region.
             let (client, force) = if *only_here {
                 (client.of_region(region.as_deref())?, json!("only-here"))
             } else {
@@ -107,7 +108,7 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result
     }
 }
 
-/// Who has forgotten a region, and what is lost by it.
+/// The message after a region's removal: its scope, and the number of workspaces lost.
 fn removed(name: &str, answer: &Value) -> String {
     let number = |field: &str| answer[field].as_u64().unwrap_or(0);
     match answer["only"].as_str() {
@@ -122,16 +123,16 @@ fn removed(name: &str, answer: &Value) -> String {
     }
 }
 
-/// The region that has founded the federation, if the asked daemon knows it.
+/// Returns the founding region, if the queried daemon knows it.
 ///
 /// # Errors
-/// See [`ClientError`].
+/// A [`ClientError`]: no daemon responds, the daemon refuses, or the response cannot be parsed.
 pub(crate) fn founder(client: &Client) -> Result<Option<String>, ClientError> {
     let regions: Regions = client::read(&client.ask(&json!({"request": "regions"}))?)?;
     Ok(regions.regions.into_iter().find(|region| region.founder).map(|region| region.region))
 }
 
-/// A client of the founding region's daemons, if their sockets are at hand.
+/// Returns a client that prefers the founding region's daemons, if their sockets are in the directory.
 fn founders(client: &Client) -> Result<Client, ClientError> {
     let answer = client.ask(&json!({"request": "status"}))?;
     let regions = answer["regions"].as_array().cloned().unwrap_or_default();

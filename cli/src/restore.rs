@@ -1,4 +1,4 @@
-//! `hanse restore`: a workspace out of a backup.
+//! `hanse restore`: restores a workspace from a backup.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -37,10 +37,11 @@ pub(crate) enum RestoreCommand {
 }
 
 impl RestoreCommand {
-    /// Carries the command out; what is to be shown.
+    /// Runs the command and returns its output.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// A [`ClientError`]: the file is unreadable or not a complete workspace backup, no daemon of the region responds,
+    /// or the daemon refuses or disconnects.
     pub(crate) fn run(&self, client: &Client, as_json: bool) -> Result<String, ClientError> {
         let Self::Workspace { from, to, region } = self;
         let (head, _) = check(from)?;
@@ -63,7 +64,7 @@ impl RestoreCommand {
             let socket = stream.get_mut();
             let sent = socket.write_all(&length.to_le_bytes()).and_then(|()| socket.write_all(&piece[..count]));
             if let Err(error) = sent {
-                // A daemon that does not want the rest says why.
+                // A daemon that rejects the backup midway sends its reason before it closes.
                 return Err(match crate::client::answer(&mut stream) {
                     Err(why @ ClientError::Refused(_)) => why,
                     _ => ClientError::Broken(error),

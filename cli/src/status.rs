@@ -1,11 +1,11 @@
-//! `hanse status`: what the asked daemon says of the federation, as two tables.
+//! `hanse status`: the queried daemon's view of the federation, as two tables.
 
 use serde::Deserialize;
 
 use crate::output::Form;
 use crate::table::{age, fitted};
 
-/// The answer to `{"request":"status"}`. Fields that a newer daemon adds are passed over; fields that an unreachable
+/// The response to `{"request":"status"}`. Fields that a newer daemon adds are ignored; fields that an unreachable
 /// daemon lacks are shown as `-`.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Status {
@@ -19,7 +19,7 @@ pub(crate) struct Status {
     findings: Vec<Finding>,
 }
 
-/// Something that is wrong, as the daemon words it.
+/// A problem that the daemon has diagnosed, with its remedy.
 #[derive(Debug, Deserialize)]
 struct Finding {
     severity: String,
@@ -60,7 +60,8 @@ struct Daemon {
     tree: Option<Tree>,
     #[serde(default)]
     links: Vec<Link>,
-    /// The newest format that it reads, and the one that its region writes. One of the first release tells neither.
+    /// The newest format that the daemon reads, and the one that its region writes. A daemon of the first release
+    /// reports neither.
     #[serde(default = "first_format")]
     reads_format: u64,
     #[serde(default = "first_format")]
@@ -94,7 +95,7 @@ struct Link {
 }
 
 impl Status {
-    /// Whether something is out of reach, without a leader, or does not work.
+    /// Whether anything is unreachable, without a leader, or broken.
     pub(crate) fn is_degraded(&self) -> bool {
         let is_broken = self.findings.iter().any(|finding| finding.severity == "error");
         is_broken
@@ -104,7 +105,7 @@ impl Status {
             })
     }
 
-    /// For people.
+    /// Formats the status as human-readable tables.
     pub(crate) fn table(&self, form: Form) -> String {
         let regions: Vec<Vec<String>> = self.regions.iter().map(Region::row).collect();
         let daemons: Vec<Vec<String>> =
@@ -116,7 +117,7 @@ impl Status {
         text.push_str(&fitted(form, &REGION_HEADERS, &["GROUP"], &regions));
         text.push('\n');
         text.push_str(&fitted(form, &DAEMON_HEADERS, &DETAILS, &daemons));
-        // A daemon of before says nothing of findings, but what it could not reach.
+        // An older daemon reports no findings, only errors for what it could not reach.
         let errors: Vec<String> = self.regions.iter().flat_map(Region::errors).collect();
         let findings: Vec<String> = self.findings.iter().map(Finding::show).collect();
         let lines = if findings.is_empty() { errors } else { findings };
@@ -172,7 +173,7 @@ impl Region {
             (true, Some(_)) if up < self.daemons.len() => "degraded",
             (true, Some(_)) => "ok",
         };
-        // The replica that has applied the most knows best.
+        // Uses the replica with the highest applied index.
         let newest = self.daemons.iter().filter(|daemon| daemon.reachable).max_by_key(|daemon| daemon.applied);
         vec![
             self.region.clone(),
@@ -225,7 +226,7 @@ impl Daemon {
 }
 
 impl Lag {
-    /// `us:0`, or, when the group is out of reach, how long ago it was heard last: `us:?(12s)`.
+    /// Formats the lag as `us:0`, or, for an unreachable group, the time since the last contact: `us:?(12s)`.
     fn show(&self) -> String {
         match (self.behind, self.last_contact_ms) {
             (Some(behind), _) => format!("{}:{behind}", self.group),

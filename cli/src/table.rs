@@ -7,7 +7,8 @@ use crate::output::{Form, one_line};
 const WIDTH: usize = 80;
 const PADDED_CHARS_MAX: usize = 512;
 
-/// As [`render`]. A table that is wider than a terminal loses the `optional` columns, unless the form is wide.
+/// Like [`render`], but drops the `optional` columns from a table wider than `WIDTH`, unless the output format is
+/// `wide`.
 pub(crate) fn fitted(form: Form, headers: &[&str], optional: &[&str], rows: &[Vec<String>]) -> String {
     fn kept<T: Clone>(cells: &[T], headers: &[&str], optional: &[&str]) -> Vec<T> {
         cells
@@ -24,7 +25,8 @@ pub(crate) fn fitted(form: Form, headers: &[&str], optional: &[&str], rows: &[Ve
     render(&kept(headers, headers, optional), &rows.iter().map(|row| kept(row, headers, optional)).collect::<Vec<_>>())
 }
 
-/// Lays rows out under their headers. The last column is not padded. Each row is one line, whatever its cells hold.
+/// Lays rows out under their headers. The last column is not padded. Each row is one line, even if its cells contain
+/// line breaks.
 pub(crate) fn render(headers: &[&str], rows: &[Vec<String>]) -> String {
     let rows: Vec<Vec<_>> = rows.iter().map(|row| row.iter().map(|cell| one_line(cell)).collect()).collect();
     let width = |column: usize| {
@@ -44,7 +46,7 @@ pub(crate) fn render(headers: &[&str], rows: &[Vec<String>]) -> String {
     text
 }
 
-/// A time as kubectl shows ages: `45s`, `12m`, `5h`, `3d`.
+/// Formats a duration as kubectl shows ages: `45s`, `12m`, `5h`, `3d`.
 pub(crate) fn age(ms: u64) -> String {
     let seconds = ms / 1000;
     match seconds {
@@ -55,7 +57,7 @@ pub(crate) fn age(ms: u64) -> String {
     }
 }
 
-/// An amount of bytes in the largest unit of which there is one: `17 B`, `1.5 MiB`.
+/// Formats a byte count in the largest unit that gives at least 1: `17 B`, `1.5 MiB`.
 pub(crate) fn bytes(amount: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
     if amount < 1024 {
@@ -70,7 +72,7 @@ pub(crate) fn bytes(amount: u64) -> String {
     format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[unit])
 }
 
-/// A moment in milliseconds since 1970, in UTC: `2026-01-02T03:04:05Z`.
+/// Formats a Unix time in milliseconds, in UTC: `2026-01-02T03:04:05Z`.
 pub(crate) fn moment(ms: u64) -> String {
     let seconds = i64::try_from(ms / 1000).unwrap_or(i64::MAX);
     Moment::from_unix(seconds, 0).map_or_else(|| "-".to_owned(), |moment| moment.format(Precision::Seconds))

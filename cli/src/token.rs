@@ -1,4 +1,4 @@
-//! `hanse token`: letting daemons join.
+//! `hanse token`: manages the tokens with which daemons join.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -66,7 +66,7 @@ pub(crate) struct Region {
 }
 
 impl Region {
-    /// A client of the region, and its name where the command does not say it.
+    /// Returns a client for the region. If the founding region was chosen by default, also returns its name.
     fn client(&self, client: &Client) -> Result<(Client, Option<String>), ClientError> {
         match client.of_region(self.name.as_deref()) {
             Err(several @ ClientError::Regions { .. }) => match founder(client)? {
@@ -78,12 +78,12 @@ impl Region {
     }
 }
 
-/// Where else tokens can be, for who has named no region.
+/// A hint, for a user who named no region, that other regions have their own tokens.
 fn elsewhere(asked: &str) -> String {
     format!("region {asked} was asked; name another one with --region")
 }
 
-/// The name of a region, by the rule that daemons have for it.
+/// Validates a region name by the same rule as the daemons.
 fn region_name(text: &str) -> Result<String, String> {
     let is_letter = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let is_name = matches!(text.len(), 1..=63)
@@ -116,7 +116,7 @@ struct Token {
     role: String,
     new_region: Option<String>,
     expires_ms: u64,
-    /// Who has come in by it.
+    /// The daemon that joined with the token.
     daemon: Option<u64>,
     daemon_name: Option<String>,
 }
@@ -137,10 +137,11 @@ impl Token {
     }
 }
 
-/// `hanse token`.
+/// Runs `hanse token`.
 ///
 /// # Errors
-/// See [`ClientError`].
+/// A [`ClientError`]: the options conflict, no daemon of the region responds, the daemon refuses, or the outcome is
+/// unknown.
 pub(crate) fn run(client: &Client, verb: &Verb, as_json: bool) -> Result<String, ClientError> {
     match verb {
         Verb::Create { role, ttl, new_region, region } => {
@@ -159,7 +160,7 @@ pub(crate) fn run(client: &Client, verb: &Verb, as_json: bool) -> Result<String,
             let text = |field: &str| answer[field].as_str().unwrap_or("?").to_owned();
             let told =
                 format!("token {} lets one {role} join region {} within {}\n", text("id"), text("region"), age(ttl_ms));
-            // Nobody is left to tell when even this fails.
+            // A failed write to stderr cannot be reported.
             drop(io::stderr().write_all(told.as_bytes()));
             Ok(format!("{}\n", text("token")))
         }
@@ -168,7 +169,7 @@ pub(crate) fn run(client: &Client, verb: &Verb, as_json: bool) -> Result<String,
             let answer = client.ask(&json!({"request": "tokens"}))?;
             let tokens: Tokens = client::read(&answer)?;
             if let Some(asked) = default.filter(|_| tokens.tokens.is_empty()) {
-                // Nobody is left to tell when even this fails.
+                // A failed write to stderr cannot be reported.
                 drop(writeln!(io::stderr(), "{}", elsewhere(&asked)));
             }
             let rows: Vec<Vec<String>> = tokens.tokens.iter().map(|token| token.row(tokens.now_ms)).collect();

@@ -1,4 +1,4 @@
-//! `hanse tree`: the workspaces, as the asked daemon's replica holds them.
+//! `hanse tree`: the workspaces, as the queried daemon's replica holds them.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ pub(crate) struct Tree {
 #[derive(Debug, Deserialize)]
 struct Page {
     nodes: Vec<Node>,
-    /// Where the next page begins; absent on the last.
+    /// The start of the next page; absent on the last.
     next: Option<Value>,
     /// Paths of the workspaces that the walk cannot reach.
     #[serde(default)]
@@ -35,17 +35,18 @@ struct Node {
     phase: String,
     #[serde(default)]
     depth: usize,
-    /// Whether it has no parent to stand below.
+    /// Whether the workspace is an orphan: it has no parent in the tree.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     orphan: bool,
 }
 
 impl Tree {
-    /// Fetches the workspace at the path and all below it, page by page. A tree that changes meanwhile is shown as each
-    /// page found it. Behind all of `root` come the orphans.
+    /// Fetches the workspace at the path and its descendants, page by page. The pages are not one snapshot: each shows
+    /// the tree at the time of its request. For `root`, the orphans follow at the end.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// A [`ClientError`]: no daemon responds, the daemon refuses, a page cannot be parsed, or pagination makes no
+    /// progress.
     pub(crate) fn fetch(client: &Client, path: &str) -> Result<Self, ClientError> {
         let (mut tree, orphans) = Self::walk(client, path)?;
         for path in orphans {
@@ -54,7 +55,7 @@ impl Tree {
         Ok(tree)
     }
 
-    /// Adds an orphan and what stands below it, at the depth of the children of `root`.
+    /// Appends an orphan and its descendants, at the depth of the children of `root`.
     fn append_orphan(&mut self, orphan: Self) {
         let top = orphan.nodes.first().map_or(0, |node| node.depth);
         let placed = |node: Node| Node { orphan: node.depth == top, depth: node.depth.saturating_sub(top) + 1, ..node };
@@ -69,7 +70,7 @@ impl Tree {
             let is_empty = page.nodes.is_empty();
             nodes.extend(page.nodes);
             match page.next {
-                // Another page behind one that led nowhere would lead nowhere either.
+                // An empty page or a repeated cursor would loop for ever.
                 Some(next) if !next.is_null() && (is_empty || next == request["after"]) => {
                     return Err(ClientError::Refused(
                         "the daemon's pages do not go on: type the command again".to_owned(),
@@ -81,9 +82,9 @@ impl Tree {
         }
     }
 
-    /// The topmost workspaces that are at home in other regions than the given one.
+    /// The topmost workspaces whose home is not the given region.
     pub(crate) fn elsewhere(&self, region: &str) -> Vec<&str> {
-        // The depth of the last one that was found, as long as what follows lies below it.
+        // The depth of the last match, while the walk is inside its subtree.
         let mut found: Option<usize> = None;
         let is_topmost = |node: &&Node| {
             let is_below = found.is_some_and(|depth| node.depth > depth);
@@ -95,12 +96,12 @@ impl Tree {
         self.nodes.iter().filter(is_topmost).map(|node| &*node.path).collect()
     }
 
-    /// For programs: all pages as one.
+    /// Returns all pages as one JSON value.
     pub(crate) fn json(&self) -> Value {
         json!({"nodes": self.nodes})
     }
 
-    /// For people.
+    /// Formats the tree as a human-readable table.
     pub(crate) fn table(&self, form: Form) -> String {
         let drawn = self.drawing();
         let rows: Vec<Vec<String>> = self
@@ -122,7 +123,8 @@ impl Tree {
         fitted(form, &["WORKSPACE", "HOME", "PHASE", "CLUSTER", "CONFLICT"], &["CLUSTER"], &rows)
     }
 
-    /// The branches before each name. Walks from the end, where it is known whether a node has a later sibling.
+    /// Returns the branch lines to draw before each name. Walks backwards, so that it knows whether a node has a later
+    /// sibling.
     fn drawing(&self) -> Vec<String> {
         let base = self.nodes.first().map_or(0, |node| node.depth);
         let mut later: Vec<bool> = Vec::new();

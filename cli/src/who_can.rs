@@ -1,4 +1,4 @@
-//! `hanse who-can`: whom the bindings of a workspace grant a verb.
+//! `hanse who-can`: lists the subjects to which a workspace's bindings grant a verb.
 
 use clap::Args;
 
@@ -71,7 +71,7 @@ impl WhoCan {
                 return Ok((plural, group, is_namespaced));
             }
         }
-        // Rules name more than is served: `users`, `signers.certificates.k8s.io`.
+        // RBAC rules also name resources that discovery does not list: `users`, `signers.certificates.k8s.io`.
         match wanted.or(["users", "groups"].contains(&word).then_some("")).or((word == "*").then_some("*")) {
             Some(group) => Ok((word.to_owned(), group.to_owned(), true)),
             None => Err(ClientError::Refused(format!(

@@ -1,11 +1,11 @@
-//! From what a user types for a workspace to its path, as kcp's plugin reads it.
+//! Resolves a workspace argument to its path, as kcp's kubectl plugin does.
 
 use crate::client::ClientError;
 use crate::kube::Kube;
 
 pub(crate) const WORKSPACES: &str = "/apis/tenancy.kcp.io/v1alpha1/workspaces";
 
-/// The path of a workspace. `~` makes the home workspace if there is none.
+/// Resolves a workspace argument. `~` creates the home workspace if there is none.
 pub(crate) fn resolve(kube: &Kube, typed: &str) -> Result<String, ClientError> {
     // A shell turns ~ into the home directory.
     let directory = std::env::var("HOME").ok().filter(|home| home.starts_with('/'));
@@ -19,7 +19,8 @@ pub(crate) fn resolve(kube: &Kube, typed: &str) -> Result<String, ClientError> {
     joined.map_err(ClientError::Refused)
 }
 
-/// `:a:b`, `root:a` and `user:a` are absolute; others begin at the current workspace. `.` and `..` are as in a file system.
+/// `:a:b`, `root:a` and `user:a` are absolute; other paths are relative to the current workspace. `.` and `..` work as
+/// in a file system.
 pub(crate) fn join(current: Option<&str>, typed: &str) -> Result<String, String> {
     let (start, rest) = match typed.strip_prefix(':') {
         Some("") => ("root", "."),

@@ -1,4 +1,5 @@
-//! `hanse ws`: moves kubectl between workspaces. It keeps the two contexts that kcp's plugin keeps, so both can be used in turn.
+//! `hanse ws`: switches kubectl between workspaces. It uses the same two contexts as kcp's plugin, so the two tools can
+//! be mixed.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +65,7 @@ enum Verb {
     Complete { word: Option<String> },
 }
 
-/// The answer of `/access/workspaces`.
+/// The response of `/access/workspaces`.
 #[derive(Deserialize, Serialize)]
 struct Mine {
     items: Vec<Entry>,
@@ -153,7 +154,7 @@ impl Mine {
         read(&kube.get("/access/workspaces")?)
     }
 
-    /// A path that begins with an id, from the top.
+    /// Replaces a leading logical cluster id in a path by that workspace's absolute path.
     fn canonical(&self, path: &str) -> String {
         let (first, rest) = path.split_at(path.find(':').unwrap_or(path.len()));
         format!("{}{rest}", self.items.iter().find(|entry| entry.cluster == first).map_or(first, |entry| &entry.path))
@@ -190,7 +191,7 @@ fn below<'a>(path: &'a str, parent: &str) -> Option<&'a str> {
     path.strip_prefix(parent)?.strip_prefix(':')
 }
 
-/// The word with its last segment completed, once for each way.
+/// Returns every completion of the word's last segment, one per line.
 pub(crate) fn complete(kube: &Kube, word: &str) -> Result<String, ClientError> {
     let (done, begun) = word.split_at(word.rfind(':').map_or(0, |colon| colon + 1));
     if done == ":" {

@@ -7,11 +7,11 @@ use serde_saphyr::DuplicateKeyPolicy;
 
 use crate::output::is_printable;
 
-/// Of one file.
+/// Size limit of one file.
 pub(crate) const BYTES_MAX: usize = 64 << 20;
 const DEPTH_MAX: usize = 250;
 
-/// All text of a file, in UTF-8, or in UTF-16 with a byte order mark.
+/// Reads a file as UTF-8, or as UTF-16 if it has a byte order mark.
 pub(crate) fn read_text(file: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     if file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > BYTES_MAX {
@@ -28,7 +28,7 @@ pub(crate) fn read_text(file: impl Read) -> io::Result<String> {
     text.ok_or_else(|| io::Error::other("it is no text: save it as UTF-8"))
 }
 
-/// The documents of a text that are not empty. An error quotes no line, because a line can hold credentials.
+/// Parses the non-empty documents of a text. Errors quote no input, because a line can hold credentials.
 pub(crate) fn documents(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Vec<Value>, String> {
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -47,7 +47,8 @@ pub(crate) fn documents(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Resul
     Ok(documents.into_iter().filter(|document| !document.is_null()).collect())
 }
 
-/// A value as YAML; `None` where that would not read back as the same value, or could command a terminal. JSON is YAML, too.
+/// Serializes a value as YAML. Returns `None` if the result would not parse to the same value, or has unprintable
+/// characters. The caller then writes JSON, which is valid YAML.
 pub(crate) fn written(value: &Value) -> Option<String> {
     let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
     let text = serde_saphyr::to_string_with_options(value, options).ok()?;

@@ -1,7 +1,7 @@
-//! What an administrator asks of a daemon, over its admin socket and `/metrics`.
+//! The administrative interface of a daemon: the admin socket and `/metrics`.
 //!
-//! Reading order: [`socket`], [`overview`], [`diagnosis`], [`metrics`], [`debug`]; for files [`frames`], [`files`], [`backup`],
-//! [`restore_workspace`].
+//! Reading order: [`socket`], [`overview`], [`diagnosis`], [`metrics`], [`debug`]; for file transfers [`frames`],
+//! [`files`], [`backup`], [`restore_workspace`]. `agreement` compares the states of a region's replicas.
 
 pub(crate) mod agreement;
 pub(crate) mod backup;

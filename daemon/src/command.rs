@@ -90,7 +90,7 @@ const RUN_EXAMPLES: &str = "Examples:
 
 The daemon logs to the standard error. It stops in order on SIGTERM or SIGINT.";
 
-/// Carries out the command line of `hansed`, and says with which code the process ends.
+/// Runs the command line of `hansed` and returns the exit code.
 #[must_use]
 pub fn main() -> ExitCode {
     let synonyms: [(_, &[_]); 4] =
@@ -99,7 +99,7 @@ pub fn main() -> ExitCode {
     match start(arguments.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Nobody is left to tell when even this fails.
+            // A failed write to stderr cannot be reported anywhere.
             drop(writeln!(io::stderr(), "hansed: {}", one_line(&error)));
             ExitCode::FAILURE
         }
@@ -116,10 +116,10 @@ fn start(command: Command) -> anyhow::Result<()> {
             runtime.block_on(up::up(args))?;
         }
         Command::Run(args) => {
-            // With huge pages, an allocator's many half-used pages become 2 MiB each: twice the memory of an idle daemon.
-            // Where the system does not know the flag, nothing is lost but memory.
+            // With transparent huge pages, the allocator's many half-used pages take 2 MiB each, which doubles the
+            // memory of an idle daemon. A kernel that lacks the flag only costs memory.
             rustix::thread::disable_transparent_huge_pages(true).unwrap_or_default();
-            // Each watch of a mounted cluster is a socket, and a shell allows 1,024.
+            // Each watch of a mounted cluster needs a socket, and a shell's soft limit is 1,024.
             let maximum = getrlimit(Resource::Nofile).maximum;
             setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap_or_default();
             let config = Config::load(&args.config)?;
@@ -160,15 +160,15 @@ fn start(command: Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// One thread for each core. More than eight only wait for the one state machine, whose applying is serial.
+/// One worker thread for each core, at most eight: more would only wait for the state machine, which applies serially.
 fn workers() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from).clamp(2, THREADS_MAX)
 }
 
 const THREADS_MAX: usize = 8;
 
-/// An error without line breaks: what a supervisor shows is one line. The errors of this program name their sources in
-/// their own words.
+/// Formats an error on one line, because supervisors show one line. This program's errors include their sources in
+/// their own messages.
 fn one_line(error: &anyhow::Error) -> String {
     error.to_string().split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -1,6 +1,6 @@
-//! `hansed.toml`: what one daemon is, where it listens, and who else belongs to the federation.
+//! `hansed.toml`: a daemon's identity, its listeners, and the other members of the federation.
 //!
-//! Unknown fields are refused, and every error names the file, the line and what to write instead.
+//! Unknown fields are rejected. Every error names the file, the line and what to write instead.
 
 pub(crate) mod address;
 pub(crate) mod audit;
@@ -30,45 +30,46 @@ use crate::config::place::Place;
 use crate::config::timing::{FileTiming, Timing, check_timing};
 use crate::config::workspaces::FileWorkspaces;
 
-/// The configuration of one daemon, checked. Paths are absolute when it was read from a file.
+/// The validated configuration of one daemon. Paths are absolute if it was read from a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Config {
-    /// Where it was read from.
+    /// The path of the configuration file.
     pub(crate) path: PathBuf,
     /// Id of the federation: part of every peer certificate, so that two federations never talk to each other.
     pub(crate) federation: String,
     /// The region that this daemon belongs to.
     pub(crate) region: RegionName,
-    /// This daemon, minted once with its data directory.
+    /// This daemon's id, generated once together with its data directory.
     pub(crate) daemon: DaemonId,
-    /// Whether it has joined a group that others founded: it starts empty, and waits to be added.
+    /// Whether the daemon has joined an existing group: it starts empty and waits to be added.
     pub(crate) joined: bool,
-    /// The newest format that it reads. No key sets it: the simulation lowers it to play an older program.
+    /// The newest format that the daemon reads. No configuration key sets it; the simulation lowers it to emulate an
+    /// older version.
     pub(crate) reads_format: u8,
-    /// The region that the logical cluster `root` is at home in.
+    /// The home region of the logical cluster `root`.
     pub(crate) founder: RegionName,
     /// Raft's log and snapshots.
     pub(crate) data: PathBuf,
     /// The admin socket.
     pub(crate) admin_socket: PathBuf,
-    /// What the daemon holds while it runs, so that it does not run twice.
+    /// The file that the running daemon holds locked, so that it does not run twice.
     pub(crate) pid_file: PathBuf,
-    /// How the log is written.
+    /// The log format.
     pub(crate) log_format: LogFormat,
     /// The Kubernetes API's listener.
     pub(crate) api: Api,
     /// The listener for other daemons.
     pub(crate) peers: Peers,
-    /// The daemons that the file names, this one included, in its order: the founders of the own region, and first contacts.
-    /// Who belongs to the federation now, the group's state says.
+    /// The daemons that the file lists, in file order and including this one: the founders of the local region, and
+    /// initial contacts. The current membership is in the group's state.
     pub(crate) members: Vec<Member>,
-    /// Which addresses webhooks may be called at.
+    /// The addresses at which webhooks may be called.
     pub(crate) egress: AddressRules,
-    /// What holds for each workspace.
+    /// Limits that apply to each workspace.
     pub(crate) workspaces: WorkspaceLimits,
-    /// The audit log, where there is one.
+    /// The audit log, if configured.
     pub(crate) audit: Option<audit::Audit>,
-    /// What one workspace and one user may take.
+    /// The fairness limits of one workspace and one user.
     pub(crate) fairness: Shares,
     /// Raft's timing.
     pub(crate) raft: Timing,
@@ -93,19 +94,21 @@ pub(crate) struct Api {
     pub(crate) key: PathBuf,
     /// Authority of client certificates, PEM.
     pub(crate) client_ca: PathBuf,
-    /// The other regions through which those certificates count; `None` for all.
+    /// The other regions through which those certificates are accepted; `None` for all.
     pub(crate) client_certificates_through: Option<Vec<RegionName>>,
-    /// Bearer tokens in the form of kube-apiserver's token file.
+    /// Bearer tokens in the format of kube-apiserver's token file.
     pub(crate) tokens: PathBuf,
     /// Kubernetes' AuthenticationConfiguration: the OIDC issuers.
     pub(crate) authentication_config: Option<PathBuf>,
     /// A kubeconfig that names the webhook for all other tokens.
     pub(crate) token_webhook: Option<PathBuf>,
-    /// What clients verify the server certificate with, PEM: published in every namespace as `kube-root-ca.crt`.
+    /// The CA bundle with which clients verify the server certificate, PEM. Published in every namespace as
+    /// `kube-root-ca.crt`.
     pub(crate) ca: Option<PathBuf>,
-    /// What signs tokens of service accounts, PEM; the same in all daemons of the region. Without it there are no tokens.
+    /// The signing key of service account tokens, PEM; the same in all daemons of the region. Without it no tokens are
+    /// issued.
     pub(crate) service_account_key: Option<PathBuf>,
-    /// Who those tokens say that they are from; the same in all daemons of the federation.
+    /// The issuer of those tokens; the same in all daemons of the federation.
     pub(crate) service_account_issuer: String,
 }
 
@@ -116,13 +119,13 @@ pub(crate) struct Peers {
     pub(crate) listen: SocketAddr,
     /// This daemon's certificate and that of its region's authority, PEM.
     pub(crate) certificate: PathBuf,
-    /// The key of the first, PEM.
+    /// The key of this daemon's certificate, PEM.
     pub(crate) key: PathBuf,
     /// Root of the federation, PEM.
     pub(crate) ca: PathBuf,
-    /// What signs the daemons of the region, where it is at hand.
+    /// The authority that signs the certificates of the region's daemons, if this daemon has it.
     pub(crate) authority: Option<AuthorityFiles>,
-    /// For how long it signs this daemon.
+    /// The lifetime of the certificates that it signs for this daemon.
     pub(crate) certificate_life: Duration,
 }
 
@@ -142,15 +145,15 @@ pub(crate) struct Member {
     pub(crate) daemon: DaemonId,
     /// Its region.
     pub(crate) region: RegionName,
-    /// Its name, for people.
+    /// Its human-readable name.
     pub(crate) name: String,
-    /// Where others reach its QUIC port.
+    /// The address at which other daemons reach its QUIC port.
     pub(crate) peers: SocketAddr,
     /// Its own API address.
     pub(crate) api: String,
 }
 
-/// How the log is written.
+/// The log format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LogFormat {
@@ -161,7 +164,7 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// The file cannot be used; says where and what to write instead.
+/// An unusable configuration file. The message gives the location and what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) struct ConfigError {
     path: PathBuf,
@@ -180,10 +183,10 @@ impl fmt::Display for ConfigError {
 }
 
 impl Config {
-    /// Reads and checks a file.
+    /// Reads and validates a file.
     ///
     /// # Errors
-    /// The file cannot be read, is not TOML of this form, or contradicts itself.
+    /// The file cannot be read, is not TOML of this schema, or contradicts itself.
     pub(crate) fn load(path: &Path) -> Result<Self, ConfigError> {
         let unreadable = |error: io::Error| ConfigError {
             path: path.to_owned(),
@@ -198,7 +201,7 @@ impl Config {
         Self::parse_with(&text, &path, address::SYSTEM)
     }
 
-    /// Checks a text as if it stood in the file at `path`, without any I/O.
+    /// Validates a text as the content of the file at `path`, without any I/O.
     ///
     /// # Errors
     /// As for [`Config::load`].
@@ -206,7 +209,7 @@ impl Config {
         Self::parse_with(text, path, |_| Ok(Vec::new()))
     }
 
-    /// As [`Config::parse`], for a text with names of hosts.
+    /// Like [`Config::parse`], but resolves host names with `lookup`.
     pub(crate) fn parse_with(text: &str, path: &Path, lookup: Lookup) -> Result<Self, ConfigError> {
         let at = |span: Option<Range<usize>>, why: String| ConfigError {
             path: path.to_owned(),
@@ -214,7 +217,7 @@ impl Config {
             why,
         };
         let file: File = toml::from_str(text).map_err(|error| {
-            // The parser's words may take several lines; a message of this program takes one.
+            // The parser's message may span several lines; this program's messages take one.
             let why = error.message().lines().map(str::trim).collect::<Vec<_>>().join(", ");
             let is_bare =
                 ["invalid boolean", "invalid float", "invalid integer"].iter().any(|words| why.starts_with(words));
@@ -268,18 +271,18 @@ pub(crate) fn region_of(group: &GroupId) -> RegionName {
 
 /// The largest daemon id: it is a number in JSON, where larger ones lose digits.
 pub(crate) const DAEMON_ID_MAX: u64 = (1 << 53) - 1;
-/// The most daemons of one federation; more would need another way to tell them of each other.
+/// The most daemons in one federation; more would need another discovery mechanism.
 pub(crate) const MEMBERS_MAX: usize = 256;
-/// A certificate that somebody has got hold of is of no use to them for long.
+/// Default lifetime of a peer certificate. Short, so that a stolen one soon becomes useless.
 pub(crate) const CERTIFICATE_LIFE: Duration = Duration::from_secs(24 * 3600);
-/// Shorter, and a busy machine would not get round to renewing it.
+/// With a shorter lifetime, a busy machine could miss the renewal.
 const CERTIFICATE_LIFE_MIN: Duration = Duration::from_secs(5);
 const CERTIFICATE_LIFE_MAX: Duration = Duration::from_secs(400 * 24 * 3600);
 
-/// The file that a running daemon holds locked, where the configuration names no other.
+/// The default name of the file that a running daemon holds locked.
 pub(crate) const PID_FILE: &str = "hansed.pid";
 
-/// The file as it is written.
+/// The file's schema, before validation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -326,7 +329,7 @@ impl Default for FileDisk {
     }
 }
 
-/// Room for a few snapshots of a small state, and for the log while they are written.
+/// Enough for a few snapshots of a small state, and for the log while they are written.
 const DISK_RESERVE_MB: u32 = 128;
 
 /// Addresses and networks, `10.0.0.0/8` for instance.
@@ -455,7 +458,7 @@ fn default_pid_file() -> Place {
     Place(PID_FILE.into())
 }
 
-/// What is wrong, and where in the text.
+/// A validation error: its span in the text and its message.
 type Wrong = (Option<Range<usize>>, String);
 
 impl File {
@@ -537,7 +540,7 @@ fn check_url(url: &Spanned<String>) -> Result<String, Wrong> {
     Ok(text.to_owned())
 }
 
-/// As upstream: those who check tokens look for the keys below this URL.
+/// As upstream requires: token verifiers discover the keys below this URL.
 fn check_issuer(issuer: &Spanned<String>) -> Result<String, Wrong> {
     let text = issuer.as_ref().as_str();
     let rest = text.strip_prefix("https://").unwrap_or_default();

@@ -1,6 +1,7 @@
-//! A daemon without sockets, for simulations: everything between its links and its disk, as `hansed run` wires it.
+//! A daemon without sockets, for simulations: everything between its links and its disk, wired as in `hansed run`.
 //!
-//! What is left out is what a process has besides: the QUIC mesh, the API's listener, the admin socket, keys and signals.
+//! It omits the parts that only a real process has: the QUIC mesh, the API's listener, the admin socket, keys and
+//! signals.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use crate::node::{self, Node, Stops, Tasks};
 use crate::process::disk_space::Space;
 use crate::replica::home::GroupHome;
 
-/// One daemon of a federation, as the others know it.
+/// The id and region of one daemon of a federation.
 #[derive(Debug, Clone)]
 pub struct Place {
     /// The daemon.
@@ -34,7 +35,7 @@ pub struct Place {
     pub region: RegionName,
 }
 
-/// What a daemon is made from.
+/// The dependencies of an embedded daemon.
 pub struct Ground {
     /// This daemon.
     pub daemon: DaemonId,
@@ -44,39 +45,39 @@ pub struct Ground {
     pub reads_format: u8,
     /// The limits of workspaces and copies.
     pub workspaces: WorkspaceLimits,
-    /// Bearer tokens, in kube-apiserver's form.
+    /// Bearer tokens, in the format of kube-apiserver's token file.
     pub tokens: String,
-    /// The world as the group sees it.
+    /// The group's environment, including its clock and randomness.
     pub environment: Environment,
     /// The running group.
     pub group: Group,
-    /// Where the group's state is read.
+    /// Publishes the group's state.
     pub hub: Arc<Hub>,
-    /// The way to other daemons.
+    /// The transport to other daemons.
     pub links: Arc<dyn Transport>,
     /// Streams that other daemons open.
     pub incoming: mpsc::Receiver<Incoming>,
 }
 
-/// A daemon that runs. It ends with the last task of [`Embedded::work`].
+/// A running daemon. It ends with the last task of [`Embedded::work`].
 pub struct Embedded {
-    /// The API, to be asked without sockets.
+    /// The API, called in-process.
     pub api: Arc<Api>,
-    /// The own group.
+    /// The local group.
     pub home: Arc<dyn Home>,
     /// Its tasks.
     pub work: JoinSet<()>,
 }
 
-/// The places do not make a federation, or the tokens cannot be read.
+/// The listed daemons do not form a valid federation, or the tokens cannot be parsed.
 #[derive(Debug, thiserror::Error)]
 #[error("the daemon cannot be wired: {0}")]
 pub struct WiringError(String);
 
-/// Wires a daemon and starts its tasks. To be called within a Tokio runtime.
+/// Wires a daemon and starts its tasks. Must be called within a Tokio runtime.
 ///
 /// # Errors
-/// See [`WiringError`].
+/// A [`WiringError`] if the listed daemons do not form a valid federation or the tokens cannot be parsed.
 pub fn start(ground: Ground) -> Result<Embedded, WiringError> {
     let config = Config::parse(&text(&ground)?, "/simulation/hansed.toml".as_ref()).map_err(wiring)?;
     let config = Arc::new(Config { reads_format: ground.reads_format, workspaces: ground.workspaces, ..config });
@@ -96,7 +97,7 @@ pub fn start(ground: Ground) -> Result<Embedded, WiringError> {
         credentials: Arc::default(),
         space: Space::default(),
     });
-    // Nothing stops in order here: a simulated process ends when its runtime does.
+    // There is no graceful shutdown here: a simulated process ends when its runtime does.
     let (stop, stopped) = watch::channel(false);
     let Tasks { mut work, mut peers } = node.start(incoming, &Stops { work: stopped.clone(), peers: stopped });
     work.spawn(async move {

@@ -1,4 +1,5 @@
-//! This room's private decoders, for `tests/fuzz` alone. Each function says whether it understood the bytes.
+//! Exposes this crate's private decoders to `tests/fuzz`, and to nothing else. Each target returns whether the input
+//! decoded.
 #![allow(clippy::missing_panics_doc, reason = "to panic where a promise is broken is what these are for")]
 
 use std::net::SocketAddr;
@@ -50,7 +51,8 @@ fn apply(home: &MemoryHome, operation: Operation) {
     home.apply(&[Txn { time_ms: 1_000, preconditions: Vec::new(), operations: vec![operation] }]);
 }
 
-/// A configuration file: what is taken keeps what others rely on, and a refusal is one line.
+/// Parses a configuration file: an accepted one satisfies the invariants that callers rely on, and an error is one
+/// line.
 pub fn config(text: &str) -> bool {
     match Config::parse(text, Path::new("/etc/hanse/hansed.toml")) {
         Ok(config) => {
@@ -66,7 +68,7 @@ pub fn config(text: &str) -> bool {
     }
 }
 
-/// A line on the admin socket: a refusal is one line.
+/// Parses a line of the admin socket: an error is one line.
 pub fn admin(line: &str) -> bool {
     match socket::parse(line) {
         Ok(_) => true,
@@ -77,7 +79,7 @@ pub fn admin(line: &str) -> bool {
     }
 }
 
-/// A file over the admin socket: what arrives is what was in its pieces, and no more than is allowed.
+/// Receives a file from the admin socket: the output comes from the input's chunks and stays within the limit.
 pub fn file(bytes: &[u8]) -> bool {
     const BYTES_MAX: usize = 1 << 10;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime is made");
@@ -92,7 +94,7 @@ pub fn file(bytes: &[u8]) -> bool {
     true
 }
 
-/// What is said on the lane for names: what is read is written and read as the same.
+/// Decodes name reservation messages: each decoded message survives a round trip.
 pub fn names(frame: &[u8]) -> bool {
     if let Ok(answer) = name_messages::decode_answer(frame) {
         assert_eq!(name_messages::decode_answer(&name_messages::encode_answer(answer.clone())), Ok(answer));
@@ -102,7 +104,7 @@ pub fn names(frame: &[u8]) -> bool {
     true
 }
 
-/// A question about a name, and an answer.
+/// Seed inputs: a name reservation request and a response.
 #[must_use]
 pub fn name_messages() -> Vec<Bytes> {
     let group = GroupId::new("eu").expect("it is a name");
@@ -110,14 +112,14 @@ pub fn name_messages() -> Vec<Bytes> {
     vec![question.encode(), name_messages::encode_answer(Ok(Reserved::Taken { by: cluster("w1") }))]
 }
 
-/// A token to join by: what is read is written and read as the same.
+/// Decodes a join token: a decoded token survives a round trip.
 pub fn invitation(text: &str) -> bool {
     let Ok(invitation) = Invitation::decode(text) else { return false };
     assert!(Invitation::decode(&invitation.encode()) == Ok(invitation));
     true
 }
 
-/// A token to join by.
+/// Seed input: a join token.
 #[must_use]
 pub fn an_invitation() -> String {
     let invitation = Invitation {
@@ -132,7 +134,7 @@ pub fn an_invitation() -> String {
     invitation.encode()
 }
 
-/// What is asked and answered by who joins and who lets in: what is read is written and read as the same.
+/// Decodes join requests and responses: each decoded message survives a round trip.
 pub fn join(bytes: &[u8]) -> bool {
     let answer = admission::decode::<Answer>(bytes);
     if let Ok(answer) = &answer {
@@ -146,7 +148,7 @@ pub fn join(bytes: &[u8]) -> bool {
     ask.is_ok() || answer.is_ok()
 }
 
-/// A request to join with a signing request, and a refusal.
+/// Seed inputs: join requests with a signing request, and a rejection.
 #[must_use]
 pub fn join_messages(signing_request: &[u8]) -> Vec<Bytes> {
     let ask = Ask {
@@ -160,12 +162,12 @@ pub fn join_messages(signing_request: &[u8]) -> Vec<Bytes> {
     vec![ask.encode_first(), ask.encode(), admission::encode(&Answer::Err("no".to_owned()))]
 }
 
-/// A signing request: the same bytes are of the same key.
+/// Extracts the public key of a certificate signing request.
 pub fn signing_request(der: &[u8]) -> bool {
     key_of(der).is_ok()
 }
 
-/// What another region says of who belongs to it: what is news is applied.
+/// Decodes another region's roster notice and applies the resulting changes.
 pub fn rosters(bytes: &[u8]) -> bool {
     let home = home("eu");
     let (own, from) = (region("eu"), GroupId::new("us").expect("it is a name"));
@@ -180,7 +182,7 @@ pub fn rosters(bytes: &[u8]) -> bool {
     true
 }
 
-/// What a region says.
+/// Seed input: a roster notice.
 #[must_use]
 pub fn a_notice() -> Vec<u8> {
     let member = |number: u64, name: &str| Member {
@@ -204,7 +206,7 @@ pub fn a_notice() -> Vec<u8> {
     notice.bytes.to_vec()
 }
 
-/// What daemons of one region ask each other, and what a probe of the API is answered.
+/// Decodes status requests between the daemons of a region, and the response to an API probe.
 pub fn status(bytes: &[u8]) -> bool {
     let answered = probe::parse(bytes).is_some();
     let Ok(question) = serde_json::from_slice::<StatusQuestion>(bytes) else { return answered };
@@ -213,7 +215,7 @@ pub fn status(bytes: &[u8]) -> bool {
     true
 }
 
-/// What another daemon says of itself, whatever region it is of: conclusions can be drawn from it.
+/// Decodes the status of a daemon of any region: the diagnosis must not panic on it.
 pub fn daemon_status(bytes: &[u8]) -> bool {
     let Ok(status) = serde_json::from_slice::<DaemonStatus>(bytes) else { return false };
     let others = [DaemonStatus { daemon: 2, ..status.clone() }, DaemonStatus { reachable: false, ..status.clone() }];
@@ -232,7 +234,7 @@ pub fn daemon_status(bytes: &[u8]) -> bool {
     true
 }
 
-/// A daemon that has something in every place.
+/// Seed input: a daemon status with its nested fields filled in.
 #[must_use]
 pub fn a_daemon_status() -> Vec<u8> {
     let status = DaemonStatus {

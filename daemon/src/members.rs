@@ -1,11 +1,18 @@
-//! Who belongs to the group and to the federation: what is wanted is the roster in the state; this makes it so.
+//! Membership of the group and of the federation. The roster, which is part of the group's replicated state, holds the
+//! desired membership; this module reconciles Raft and the links with it. `[[member]]` in the configuration only seeds
+//! the roster.
 //!
 //! ```text
 //! verbs ──► Home::submit(MembershipChange) ──► roster ──► reconciler (leader): step ──► raft::Group
-//!                                                 └─────► follow (everybody): directory, links
+//!                                                 └─────► follow (every daemon): directory, links
 //! ```
 //!
-//! Reading order: [`order`], [`step`], [`reconciler`], [`verbs`], [`own_address`], [`mod@format`]; joining: [`join_token`], [`admission`].
+//! Admin commands change the roster and nothing else. The leader's next safe step is a pure function of the roster and
+//! Raft's status. The state holds join tokens only as hashes. Regions exchange their rosters in tree sessions
+//! (`peers/roster_exchange.rs`).
+//!
+//! Reading order: [`order`], [`step`], [`reconciler`], [`verbs`], [`own_address`], [`mod@format`]; joining:
+//! [`join_token`], [`admission`], and `setup/join.rs` for the joining side.
 
 pub(crate) mod admission;
 pub(crate) mod format;

@@ -1,7 +1,8 @@
-//! Every part of a daemon, built once: for `hansed run`, and with it `hansed up`, and for the simulation.
+//! Builds and wires every component of a daemon, in one place: for `hansed run` (and thereby `hansed up`) and for the
+//! simulation.
 //!
-//! A node is what stands between a group's replica and the links on one side, and the API on the other. Sockets, keys, disks and
-//! the service manager belong to the process: see [`crate::run`].
+//! A node is everything between the group's replica and the links on one side, and the API on the other. Sockets, keys,
+//! disks and the service manager belong to the process: see [`crate::run`].
 
 use std::sync::Arc;
 
@@ -49,9 +50,9 @@ use crate::process::tasks::SpawnBoxed;
 use crate::replica::bootstrap::Bootstrap;
 use crate::replica::leadership::watch_leadership;
 
-/// What a node is built on.
+/// The dependencies of a node.
 pub(crate) struct Ground {
-    /// Who it is.
+    /// The daemon's configuration.
     pub(crate) config: Arc<Config>,
     /// The time.
     pub(crate) clock: Arc<dyn Clock>,
@@ -59,25 +60,25 @@ pub(crate) struct Ground {
     pub(crate) random: Arc<dyn Random>,
     /// The running replica of the region's group.
     pub(crate) group: Group,
-    /// What it holds.
+    /// The replica's state.
     pub(crate) home: Arc<dyn Home>,
-    /// The way to other daemons.
+    /// The transport to other daemons.
     pub(crate) links: Arc<dyn Transport>,
-    /// Who clients of the API are.
+    /// Authenticates API clients.
     pub(crate) authenticator: Authenticator,
-    /// What clients verify the API with, PEM, where every namespace is to have it.
+    /// The CA bundle with which clients verify the API, PEM, if it is to be published in every namespace.
     pub(crate) root_ca: Option<Arc<str>>,
-    /// How the renewal of the own certificate goes.
+    /// The state of the renewal of this daemon's peer certificate.
     pub(crate) renewal: RenewalState,
-    /// The certificate that the API shows.
+    /// The API's serving certificate.
     pub(crate) serving: ServingState,
-    /// Which files of credentials cannot be reloaded.
+    /// Credential files that fail to reload.
     pub(crate) credentials: CredentialsState,
-    /// Room on the disk.
+    /// Free disk space.
     pub(crate) space: Space,
 }
 
-/// The parts of a daemon, connected. Nothing runs before [`Node::start`].
+/// The wired components of a daemon. Nothing runs before [`Node::start`].
 pub(crate) struct Node {
     pub(crate) config: Arc<Config>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -87,7 +88,7 @@ pub(crate) struct Node {
     pub(crate) forwarding: Forwarding,
     pub(crate) overview: Arc<Overview>,
     pub(crate) api: Arc<Api>,
-    /// Backups, and what is restored from them.
+    /// Backup downloads and workspace restores.
     pub(crate) files: Arc<Files>,
     federation: Arc<dyn Federation>,
     contacts: Contacts,
@@ -99,22 +100,22 @@ pub(crate) struct Node {
 
 /// The tasks of a running node.
 pub(crate) struct Tasks {
-    /// What makes new work. It ends before the group does.
+    /// Tasks that create new work. They stop before the group does.
     pub(crate) work: JoinSet<()>,
-    /// What other daemons need of this one until the group has ended.
+    /// Tasks that other daemons depend on. They run until the group has stopped.
     pub(crate) peers: JoinSet<()>,
 }
 
-/// What ends the tasks, when it becomes true.
+/// Shutdown signals: each stops its tasks when it becomes true.
 pub(crate) struct Stops {
-    /// Those of [`Tasks::work`].
+    /// Stops [`Tasks::work`].
     pub(crate) work: watch::Receiver<bool>,
-    /// Those of [`Tasks::peers`].
+    /// Stops [`Tasks::peers`].
     pub(crate) peers: watch::Receiver<bool>,
 }
 
 impl Node {
-    /// Builds all parts.
+    /// Builds all components.
     pub(crate) fn new(ground: Ground) -> Self {
         let Ground { config, clock, random, group, home, links, authenticator, root_ca, .. } = ground;
         let forwarding = Forwarding::new(links, Arc::clone(&config), Directories::new(&config));
@@ -175,8 +176,8 @@ impl Node {
         }
     }
 
-    /// Starts what every daemon does: it answers other daemons, and while it leads its group it founds it, follows the other
-    /// regions' trees, keeps the voters what the roster wants, and runs the controllers.
+    /// Starts the tasks of every daemon. It always serves other daemons. While it leads, it also bootstraps the group,
+    /// pulls the other regions' trees, reconciles the voters with the roster, and runs the controllers.
     pub(crate) fn start(&self, incoming: mpsc::Receiver<Incoming>, stops: &Stops) -> Tasks {
         let (mut work, mut peers) = (JoinSet::new(), JoinSet::new());
         let (leads, led) = watch::channel(false);
@@ -265,7 +266,7 @@ impl Node {
     }
 }
 
-/// Lets `/metrics` and `hanse debug` see everything that they look at.
+/// Connects `/metrics` and `hanse debug` to their sources.
 fn show(sources: Sources, api: &Arc<Api>, overview: &Overview) {
     let sources = Arc::new(sources);
     sources.api.get_or_init(|| Arc::downgrade(api));
@@ -273,7 +274,7 @@ fn show(sources: Sources, api: &Arc<Api>, overview: &Overview) {
     api.surround(Box::new(move |out| sources.write(out)));
 }
 
-/// Backups of the own group, and what is restored into it.
+/// Builds the handler for backups of the local group and restores into it.
 fn files(
     config: &Arc<Config>,
     group: &Group,
@@ -292,7 +293,8 @@ fn files(
     Arc::new(Files::new(backups, restorer, config.data.join("incoming")))
 }
 
-/// Requests should be sent here while the daemon is a member of a group that has a leader and knows what it is.
+/// The readiness checks: the daemon is a member, its group has a leader and is bootstrapped, its disk responds, and a
+/// majority has not outvoted its state.
 fn checks(group: &Group, home: &Arc<dyn Home>, overview: &Arc<Overview>) -> Vec<Check> {
     let (overview, agreement) = (Arc::clone(overview), Arc::clone(&overview.agreement));
     let belongs = move || overview.removed().map_or(Ok(()), Err);

@@ -1,7 +1,14 @@
-//! What daemons ask of each other, and who may: Raft's frames, trees, forwarded requests, names, rosters.
+//! Requests between daemons, and their authorization: Raft's frames, trees, forwarded requests, name reservations,
+//! rosters.
 //!
-//! Reading order: [`directory`], [`peer_access`], [`peer_server`]; [`forwarding`], [`federation_impl`]; [`tree_exchange`],
-//! [`tree_history`], [`roster_exchange`]; [`name_messages`], [`name_reservation`].
+//! Access is looked up in the current state for every stream, so a removed daemon is cut off at once. Raft streams are
+//! accepted only within a region. Changes of a tree document are accepted only from its owner's region. A forwarded
+//! request includes the client's own credentials (a token or a certificate chain), and the home authenticates and
+//! authorizes it again. The home trusts the forwarding daemon in one point: that the client proved possession of its
+//! certificate's private key.
+//!
+//! Reading order: [`directory`], [`peer_access`], [`peer_server`]; [`forwarding`], [`federation_impl`];
+//! [`tree_exchange`], [`tree_history`], [`roster_exchange`]; [`name_messages`], [`name_reservation`].
 
 pub(crate) mod directory;
 pub(crate) mod federation_impl;

@@ -1,4 +1,14 @@
-//! The region's group on this daemon's disk: as the API's home while it runs, before its first start, and when it begins anew.
+//! This daemon's replica of the region's group: its role as the API's home, the checks before it starts, and disaster
+//! recovery.
+//!
+//! Before a daemon takes part in Raft, `first_start` finds out whether one without a log is new, and `log_position`
+//! checks how far an existing log had come. `divergence` keeps a replica stopped whose group has overwritten entries
+//! that it had committed.
+//!
+//! `restore` turns a region's backup into the data directory of a group with one voter, in a term and at a revision
+//! above any that the lost group can have reached. `recover` does the same from the disk of one daemon of a region that
+//! has lost its majority. Each such start is a new lineage with a Raft group name of its own, so that replicas of the
+//! lost group are ignored.
 //!
 //! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`; `restore`, `recover`.
 

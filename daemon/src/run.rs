@@ -1,7 +1,7 @@
-//! `hansed run`: one daemon, from its configuration to its last task.
+//! `hansed run`: the life cycle of one daemon, from its configuration to its last task.
 //!
-//! It starts from the ground up (lock, sockets, links, group, API) and stops the other way round: first what makes new
-//! work ends, then the group, while Raft is still heard, and the links last.
+//! It starts bottom-up (lock, sockets, links, group, API) and stops in reverse: first the tasks that create new work,
+//! then the group, while Raft messages are still served, and the links last.
 
 mod audit_log;
 pub(crate) mod check;
@@ -62,10 +62,10 @@ use crate::replica::home::{GroupHome, StoreMachine};
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position::{self, PositionError};
 
-/// Why a daemon did not start, or did not go on.
+/// The reason why a daemon did not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RunError {
-    /// The same daemon runs already, or it cannot be told whether it does.
+    /// The same daemon is already running, or its lock file is unusable.
     #[error(transparent)]
     Lock(#[from] LockError),
     /// The keys of the disk cannot be read, or do not open a file.
@@ -74,7 +74,7 @@ pub(crate) enum RunError {
     /// A key, certificate or token file cannot be used.
     #[error(transparent)]
     Keys(#[from] KeyError),
-    /// The own certificate cannot be renewed, or a file of credentials cannot be used.
+    /// This daemon's certificate cannot be renewed, or a credential file is unusable.
     #[error(transparent)]
     Pki(#[from] PkiError),
     /// The API's address cannot be listened on.
@@ -82,15 +82,15 @@ pub(crate) enum RunError {
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// The admin socket cannot be made.
+    /// The admin socket cannot be created.
     #[error("the admin socket {path} cannot be made: {source}: correct admin_socket", path = path.display())]
     Admin {
         /// Its path.
         path: PathBuf,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
     },
     /// The links cannot start.
@@ -99,36 +99,36 @@ pub(crate) enum RunError {
     /// The group cannot start.
     #[error(transparent)]
     Group(#[from] StartError),
-    /// It cannot be told which lineage of its region the data belongs to.
+    /// The lineage of the data cannot be determined.
     #[error(transparent)]
     Lineage(#[from] LineageError),
-    /// It has lost its disk.
+    /// The daemon has lost its disk, or its log directory cannot be read.
     #[error(transparent)]
     Founding(#[from] FoundingError),
-    /// It cannot be told whether its disk holds the newest log that it had.
+    /// The recorded log position cannot be read, so a rollback would go undetected.
     #[error(transparent)]
     Position(#[from] PositionError),
-    /// It holds another history than its group.
+    /// The replica's history has diverged from its group's.
     #[error(transparent)]
     Diverged(#[from] Diverged),
-    /// The system refuses something that every process needs.
+    /// A basic operating system resource, such as a thread or a signal handler, is unavailable.
     #[error("the daemon cannot start: {0}")]
     System(#[from] io::Error),
-    /// The group has stopped for good.
+    /// The group has failed permanently.
     #[error("the group has stopped: {0} (look at the log before the daemon is started again)")]
     Failed(Failure),
-    /// It did not stop in time.
+    /// The shutdown timed out.
     #[error("not everything had ended after {} s: a disk that does not answer, perhaps; what was acknowledged is durable", STOP_MAX.as_secs())]
     Late,
-    /// It did not stop in order.
+    /// A second signal interrupted the graceful shutdown.
     #[error("stopped in a hurry: a second signal came before everything had ended")]
     Hurried,
 }
 
-/// Runs a daemon until a signal, the end of the standard input (where asked for), or a fatal error.
+/// Runs a daemon until a signal, the end of the standard input (if `stop_with_stdin`), or a fatal error.
 ///
 /// # Errors
-/// See [`RunError`].
+/// A [`RunError`] if the start fails, the group fails, or the shutdown times out or is interrupted.
 pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), RunError> {
     let config = Arc::new(config);
     let mut stops = Signals::new(stop_with_stdin)?;
@@ -137,7 +137,7 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     divergence::check(&config.data)?;
     let mut daemon = tokio::select! {
         started = starting(Daemon::start(config)) => started?,
-        // It may wait for others, or for room on its disk, as long as it likes: nobody depends on it yet.
+        // The start may wait indefinitely for other daemons or for disk space. Nothing depends on this daemon yet.
         reason = stops.next() => {
             notify(Progress::Stopping);
             tracing::info!(reason, "stopped before it had started");
@@ -161,14 +161,14 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     let reason = match ended {
         Ok(reason) => reason,
         Err(error) => {
-            // The state is not to be trusted any more: nothing is served from it for a moment longer.
+            // The state can no longer be trusted, so stop serving it at once.
             return Err(error);
         }
     };
     tracing::info!(reason, "stopping");
     telling.shutdown().await;
     notify(Progress::Stopping);
-    // Loops end now, each in its turn; what does not end in time is cut off below.
+    // The loops now end one after another; any that does not end in time is aborted below.
     drop(watchdog);
     tokio::select! {
         () = daemon.stop() => Ok(()),
@@ -177,7 +177,7 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     }
 }
 
-/// Tells the service manager every few seconds that a start is under way: a long log takes its time to be read.
+/// Extends the service manager's start timeout every few seconds, because a long log takes time to read.
 async fn starting<T>(start: impl Future<Output = T>) -> T {
     let mut start = std::pin::pin!(start);
     loop {
@@ -188,25 +188,25 @@ async fn starting<T>(start: impl Future<Output = T>) -> T {
     }
 }
 
-/// Everything that runs.
+/// The running components and tasks of a daemon.
 struct Daemon {
     data: PathBuf,
     api: Arc<Api>,
     group: Group,
     mesh: Mesh,
-    /// Ends what makes new work.
+    /// Stops the tasks that create new work.
     stop_work: watch::Sender<bool>,
     work: JoinSet<()>,
-    /// Ends what other daemons need of this one until the group has ended.
+    /// Stops the tasks that other daemons depend on until the group has stopped.
     stop_peers: watch::Sender<bool>,
     peers: JoinSet<()>,
     /// The loops that must beat.
     watched: Vec<Watched>,
-    /// Beats for those that cannot themselves; ends with the daemon.
+    /// Tasks that beat for components that cannot do so themselves; dropped with the daemon.
     _beats: JoinSet<()>,
 }
 
-/// What a process has beside its node.
+/// The components that a process has besides its node.
 struct Process {
     mesh: Mesh,
     incoming: mpsc::Receiver<Incoming>,
@@ -219,7 +219,7 @@ struct Process {
     reserve: Reserve,
 }
 
-/// What was opened before the group, so that a daemon that cannot serve fails before it takes part.
+/// Sockets opened before the group starts, so that a daemon that cannot serve fails before it takes part.
 struct Sockets {
     api: TcpListener,
     tls: watch::Receiver<Arc<rustls::ServerConfig>>,
@@ -277,7 +277,7 @@ impl Daemon {
         ))
     }
 
-    /// Starts the node, and what a process does beside it.
+    /// Starts the node and the process's own tasks.
     fn spawn(node: &Node, process: Process) -> Self {
         let Process { mesh, incoming, sockets, serving, credentials, audit, renewal, space, reserve } = process;
         let (stop_work, stop) = watch::channel(false);
@@ -324,7 +324,7 @@ impl Daemon {
         Self { data, api, group, mesh, stop_work, work, stop_peers, peers, watched, _beats: beats }
     }
 
-    /// Signals in order.
+    /// Shuts down gracefully.
     async fn stop(mut self) {
         self.api.close();
         self.stop_work.send_replace(true);
@@ -343,7 +343,7 @@ impl Daemon {
     }
 }
 
-/// The disk, with all files of the group under its current key.
+/// Opens the disk, and converts all files of the group to the current key.
 async fn open_disk(config: &Config, admin: &UnixListener) -> Result<EncryptedDisk, RunError> {
     let (disk, data) = (EncryptedDisk::of(config)?, config.data.clone());
     let converted = tokio::task::spawn_blocking(move || disk.convert(&data).map(|()| disk));
@@ -351,7 +351,7 @@ async fn open_disk(config: &Config, admin: &UnixListener) -> Result<EncryptedDis
     Ok(converted.expect("the conversion does not panic")?)
 }
 
-/// The region's group and what it holds, once there is room on the disk and the log has been read.
+/// Waits for disk space, replays the log, and returns the region's group and its state.
 async fn start_group(
     config: &Config,
     seams: Environment,
@@ -389,7 +389,7 @@ fn watched(tasks: &mut JoinSet<()>, group: &Group, api: &Api, overview: &Overvie
         }
     });
     let (disk, failure) = (group.disk(), group.failure());
-    // An engine that waits for its disk is told of by the group, and one that has failed by the end of the daemon.
+    // The group reports an engine that waits for its disk, and a failed engine ends the daemon anyway.
     let is_excused = move || *disk.borrow() == DiskCondition::Stalled || failure.borrow().is_some();
     vec![
         Watched::always("the runtime", runtime),
@@ -400,7 +400,8 @@ fn watched(tasks: &mut JoinSet<()>, group: &Group, api: &Api, overview: &Overvie
     ]
 }
 
-/// Completes when no request is at work. The listener waits for its own, but not for those that other regions have carried here.
+/// Completes when no request is in flight. The listener waits for its own requests, but not for those that other
+/// regions have forwarded here.
 async fn answered(api: Arc<Api>) {
     while api.at_work().0 > 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -442,7 +443,7 @@ fn mesh_config(config: &Config) -> Result<MeshConfig, RunError> {
 }
 
 fn group_config(config: &Config, group: GroupId) -> GroupConfig {
-    // Who has joined is no founder: it follows those that the file names until the log names others.
+    // A daemon that has joined is not a founder: it follows the voters in its configuration until the log names others.
     let is_founder = |member: &&Member| !config.joined || member.daemon != config.daemon;
     let voters = config.members_of(&config.region).filter(is_founder).map(|member| member.daemon).collect();
     let mut group = GroupConfig::new(group, config.daemon, config.data.clone(), voters);
@@ -453,7 +454,7 @@ fn group_config(config: &Config, group: GroupId) -> GroupConfig {
     group
 }
 
-/// What asks the daemon to stop.
+/// The sources of a request to stop.
 struct Signals {
     terminate: tokio::signal::unix::Signal,
     interrupt: tokio::signal::unix::Signal,
@@ -465,7 +466,7 @@ impl Signals {
     fn new(stop_with_stdin: bool) -> io::Result<Self> {
         let (gone, parent_gone) = watch::channel(false);
         if stop_with_stdin {
-            // A thread of its own: reading cannot be cancelled, and must not hold the runtime up when it ends.
+            // A separate thread, because the read cannot be cancelled and must not block the runtime's shutdown.
             std::thread::Builder::new().name("stdin".to_owned()).spawn(move || {
                 drop(io::copy(&mut io::stdin().lock().take(u64::MAX), &mut io::sink()));
                 gone.send_replace(true);
@@ -484,20 +485,22 @@ impl Signals {
             _ = self.terminate.recv() => "SIGTERM",
             _ = self.interrupt.recv() => "SIGINT",
             _ = self.hangup.recv() => "SIGHUP",
-            // Once it is gone it stays gone: that is no second signal. Nobody sends where it was not asked for.
+            // Fires once, so the parent's exit does not count as a second signal. Never fires without
+            // `stop_with_stdin`.
             Ok(()) = self.parent_gone.changed() => "hansed up has ended",
         }
     }
 }
 
-/// How long an orderly stop may take in all. Longer than requests in flight and each step may take.
+/// Timeout for the whole graceful shutdown. Longer than the timeouts of requests in flight and of each step.
 const STOP_MAX: Duration = Duration::from_secs(30);
-/// How often the service manager hears of a start that takes long.
+/// Interval of the notifications to the service manager during a slow start.
 const START_STEP: Duration = Duration::from_secs(10);
-/// How long what makes new work may take to end by itself: the API finishes its requests in flight, or cuts them.
+/// Timeout for the tasks that create new work to stop. The API finishes or aborts its requests in flight within it.
 const WORK_END_MAX: Duration = SHUTDOWN_PATIENCE.saturating_add(Duration::from_secs(2));
-/// How long what other daemons need may take to end by itself.
+/// Timeout for the tasks that other daemons depend on to stop.
 const PEERS_END_MAX: Duration = Duration::from_secs(6);
-/// A stopped daemon keeps its links for an election at the default timing. Followers and other regions send it writes until they
-/// know better: they repeat one that is refused, but cannot know the outcome of one whose link closes.
+/// A stopped daemon keeps its links for the duration of an election at the default timing. Followers and other regions
+/// send it writes until they learn of the change. They retry a write that is refused, but cannot know the outcome of
+/// one whose link closes.
 const LINGER: Duration = Duration::from_secs(1);

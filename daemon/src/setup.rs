@@ -1,4 +1,4 @@
-//! How a daemon gets its place: `hansed up`, `hansed init`, `hansed join`, and the processes that `hansed up` looks after.
+//! Provisioning of daemons: `hansed up`, `hansed init`, `hansed join`, and the processes that `hansed up` supervises.
 
 mod balancer;
 mod config_text;

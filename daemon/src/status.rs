@@ -1,5 +1,5 @@
-//! What a daemon says of itself, and what it collects of the others: the answer behind `hanse status`. And what daemons ask each
-//! other for it.
+//! The status types behind `hanse status`: each daemon's report on itself, the collected view of the federation, and
+//! the requests that daemons send each other on status streams.
 
 use std::collections::BTreeMap;
 
@@ -11,40 +11,40 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct FederationStatus {
     /// Id of the federation.
     pub(crate) federation: String,
-    /// The asked daemon's wall clock, milliseconds since 1970.
+    /// The responding daemon's wall clock, milliseconds since 1970.
     pub(crate) now_ms: u64,
-    /// Name of the asked daemon.
+    /// Name of the responding daemon.
     pub(crate) asked: String,
-    /// That the asked daemon belongs to the federation no more.
+    /// Set if the responding daemon no longer belongs to the federation.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub(crate) warning: Option<String>,
     /// All regions, by name.
     pub(crate) regions: Vec<RegionStatus>,
-    /// What is wrong, worst first: see [`crate::admin::diagnosis`].
+    /// The problems found, the most severe first: see [`crate::admin::diagnosis`].
     #[serde(default)]
     pub(crate) findings: Vec<Finding>,
 }
 
-/// Something that is wrong, in words for people.
+/// A problem, described for people.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Finding {
-    /// How bad it is.
+    /// Its severity.
     pub(crate) severity: Severity,
-    /// What it is about: `region eu`, `daemon eu-1`, `link eu-1 - us-1`.
+    /// The affected component: `region eu`, `daemon eu-1`, `link eu-1 - us-1`.
     pub(crate) about: String,
-    /// What is the case.
+    /// The description.
     pub(crate) what: String,
-    /// What to do.
+    /// The recommended action.
     pub(crate) remedy: String,
 }
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Severity {
     /// Something does not work.
     Error,
-    /// Something will not work, if nobody looks at it.
+    /// Something will fail unless an operator acts.
     Warning,
 }
 
@@ -55,18 +55,18 @@ pub(crate) struct RegionStatus {
     pub(crate) region: String,
     /// Its group.
     pub(crate) group: String,
-    /// Whether `root` is at home here.
+    /// Whether it is the home of `root`.
     pub(crate) founder: bool,
-    /// Whether a daemon of it has answered.
+    /// Whether one of its daemons has responded.
     pub(crate) reachable: bool,
-    /// Why none has.
+    /// The error, if none has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
-    /// Its daemons, in the order of the configuration.
+    /// Its daemons, sorted by name.
     pub(crate) daemons: Vec<DaemonStatus>,
 }
 
-/// One daemon. Without an answer, all but the first fields are empty.
+/// The status of one daemon. If it has not responded, only its name, its id and the error are set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct DaemonStatus {
@@ -85,125 +85,125 @@ pub(crate) struct DaemonStatus {
     /// Whether it keeps its region from writing a newer one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) holds_upgrade: bool,
-    /// Whether it has answered.
+    /// Whether it has responded.
     pub(crate) reachable: bool,
-    /// Why it has not.
+    /// The error, if it has not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
-    /// `leader`, `follower`, `learner` or `candidate`.
+    /// `leader`, `follower`, `learner`, `candidate` or `stopped`.
     pub(crate) role: Option<String>,
-    /// Who leads its group, as far as it knows.
+    /// The leader of its group, as far as it knows.
     pub(crate) leader: Option<u64>,
     /// Raft's term.
     pub(crate) term: Option<u64>,
     /// Index of the last entry in its log.
     pub(crate) last_log: Option<u64>,
-    /// Index of the last entry that it knows to be on a majority.
+    /// Index of the last entry that it knows to be committed.
     pub(crate) committed: Option<u64>,
-    /// Index of the last entry that its state holds.
+    /// Index of the last entry that it has applied.
     pub(crate) applied: Option<u64>,
     /// Index of the last entry in its newest snapshot.
     pub(crate) snapshot: Option<u64>,
     /// Its state's revision.
     pub(crate) revision: Option<u64>,
-    /// Since it was started.
+    /// Time since it was started.
     pub(crate) uptime_ms: Option<u64>,
-    /// Memory that its process holds.
+    /// Resident memory of its process.
     pub(crate) rss_bytes: Option<u64>,
     /// Logical clusters at home in its group.
     pub(crate) workspaces: Option<u64>,
-    /// Requests of other daemons that it answers now, watches included.
+    /// Forwarded requests that it is serving now, watches included.
     pub(crate) carried: Option<u64>,
-    /// When the certificate that it shows other daemons ends, in milliseconds since 1970.
+    /// Expiry of its peer certificate, in milliseconds since 1970.
     pub(crate) certificate_end_ms: Option<u64>,
-    /// Why it could not be renewed last, or cannot be for much longer.
+    /// The error of that certificate's last renewal, or a warning that the authority expires soon.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) certificate_error: Option<String>,
     /// The workspace tree that it holds.
     pub(crate) tree: Option<TreeStatus>,
-    /// Who votes in its group, by the newest membership that it has.
+    /// The voters of its group, in the newest membership that it has.
     pub(crate) voters: Vec<u64>,
-    /// Who follows without a vote.
+    /// The learners of its group.
     pub(crate) learners: Vec<u64>,
-    /// How the others keep up; told by a leader.
+    /// The replication status of the other members; reported by a leader.
     pub(crate) followers: Vec<Follower>,
-    /// What the group's membership waits for; told by a leader.
+    /// The reason why a membership change is waiting; reported by a leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) waits: Option<String>,
-    /// That it belongs to the federation no more, and since when.
+    /// A message if it no longer belongs to the federation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) removed: Option<String>,
-    /// Whether it is spared for the time being: it neither votes nor leads.
+    /// Whether it is drained: it temporarily neither votes nor leads.
     pub(crate) drained: bool,
     /// Its links to all other daemons.
     pub(crate) links: Vec<LinkStatus>,
-    /// Its wall clock, milliseconds since 1970, when it answered.
+    /// Its wall clock when it responded, milliseconds since 1970.
     pub(crate) now_ms: Option<u64>,
-    /// How far its clock is ahead of the asked daemon's, as well as that can be told; the asked daemon adds it.
+    /// An estimate of how far its clock is ahead of the collecting daemon's, which fills this in.
     pub(crate) skew_ms: Option<i64>,
-    /// How the disk of its log does: `working`, `stalled` or `full`.
+    /// The condition of its log's disk: `working`, `stalled` or `full`.
     pub(crate) disk: Option<String>,
-    /// Free bytes where its log is.
+    /// Free bytes on that disk.
     pub(crate) disk_free_bytes: Option<u64>,
-    /// All bytes there.
+    /// Total bytes of that disk.
     pub(crate) disk_total_bytes: Option<u64>,
-    /// Whether it refuses what grows, because little is free.
+    /// Whether it rejects writes that enlarge the state, because disk space is low.
     pub(crate) disk_low: bool,
-    /// Why its group has stopped for good.
+    /// The failure that has permanently stopped its group.
     pub(crate) failure: Option<String>,
-    /// Whether its consensus engine answers.
+    /// Whether its consensus engine responds.
     pub(crate) engine_answers: Option<bool>,
     /// Its certificates.
     pub(crate) certificates: Vec<CertificateStatus>,
-    /// Why files of credentials cannot be reloaded.
+    /// The errors of credential files that fail to reload.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) credential_errors: Vec<String>,
-    /// The ids of its keys of service accounts, that of the signing key first.
+    /// The ids of its service account keys, the signing key's first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) service_account_keys: Vec<String>,
-    /// Whether its region's replicas agree; told by a leader.
+    /// The last comparison of its region's replicas; reported by a leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) comparison: Option<Comparison>,
 }
 
-/// What came of comparing the states of a region's replicas.
+/// The result of comparing the states of a region's replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Comparison {
-    /// The last entry that they held.
+    /// The log index at which they were compared.
     pub(crate) index: u64,
-    /// The daemons that answered for this index.
+    /// The daemons that responded for this index.
     pub(crate) compared: Vec<u64>,
     /// Those whose state no majority of them shares.
     pub(crate) differing: Vec<u64>,
 }
 
-/// When a certificate ends.
+/// The validity of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CertificateStatus {
-    /// What it is for: `api` or `peers`.
+    /// Its use: `api` or `peers`.
     pub(crate) purpose: String,
     /// Milliseconds since 1970.
     pub(crate) not_before_ms: u64,
     /// Milliseconds since 1970.
     pub(crate) not_after_ms: u64,
-    /// Why the one that was put in its place is not used.
+    /// The reason why a replacement certificate is not in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
-    /// The daemon's address, where the certificate does not name it.
+    /// The daemon's address, if the certificate does not name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unnamed: Option<String>,
 }
 
-/// How a member keeps up with its leader.
+/// A member's replication status, as its leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Follower {
     /// The member.
     pub(crate) daemon: u64,
     /// Entries that it lacks.
     pub(crate) lag: u64,
-    /// How long ago it was heard.
+    /// Time since the leader last heard from it.
     pub(crate) heard_ms: Option<u64>,
-    /// Whether it is counted on.
+    /// Whether the leader considers it live.
     #[serde(default)]
     pub(crate) is_live: bool,
 }
@@ -215,9 +215,9 @@ pub(crate) struct TreeStatus {
     pub(crate) digest: String,
     /// Live workspaces.
     pub(crate) workspaces: u64,
-    /// How far it holds each group's documents.
+    /// Its position in each group's documents.
     pub(crate) heads: Vec<Head>,
-    /// How far it is behind each other group. Only a leader follows other groups.
+    /// Its lag behind each other group. Only a leader pulls from other groups.
     pub(crate) lag: Vec<Lag>,
     /// Its copies of other groups' publications.
     #[serde(default)]
@@ -225,7 +225,7 @@ pub(crate) struct TreeStatus {
     /// For each other group that has any: its rows that claim the id of another group's workspace.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) ignored_rows: BTreeMap<String, u64>,
-    /// Copies of the own documents that stood on another history.
+    /// Other groups' copies of this group's documents whose history had diverged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) partings: Vec<Parting>,
 }
@@ -235,14 +235,14 @@ pub(crate) struct TreeStatus {
 pub(crate) struct CopyStatus {
     /// The group.
     pub(crate) group: String,
-    /// The time since that group has confirmed it.
+    /// The time since that group last confirmed it.
     pub(crate) age_ms: u64,
-    /// The age from which it decides no more.
+    /// The age beyond which it is no longer used for decisions.
     pub(crate) age_ms_max: u64,
     /// For how long it has lacked a change that the group has made.
     #[serde(default)]
     pub(crate) lag_ms: u64,
-    /// Objects that have found no room in it.
+    /// The number of objects that did not fit into it.
     #[serde(default)]
     pub(crate) left_out: u64,
     /// The workspace of one of them.
@@ -250,7 +250,7 @@ pub(crate) struct CopyStatus {
     pub(crate) left_out_of: Option<String>,
 }
 
-/// How far one group's documents are held.
+/// A replica's position in one group's documents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Head {
     /// The group.
@@ -259,17 +259,17 @@ pub(crate) struct Head {
     pub(crate) documents: u64,
     /// Sum of the next sequences of all documents.
     pub(crate) next_sequence_total: u64,
-    /// Sum of the generations of all documents: how often they were begun anew.
+    /// Sum of the generations of all documents: how often they were restarted.
     #[serde(default)]
     pub(crate) generation_total: u64,
 }
 
-/// Another group has seen changes that this one has lost.
+/// A divergence: another group has seen changes that this one has lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Parting {
     pub(crate) group: String,
     pub(crate) at_ms: u64,
-    /// Whether the other follows again.
+    /// Whether it has been repaired, so that the other group pulls again.
     pub(crate) healed: bool,
 }
 
@@ -278,9 +278,9 @@ pub(crate) struct Parting {
 pub(crate) struct Lag {
     /// The other group.
     pub(crate) group: String,
-    /// Changes that it is known to miss; nothing, when the other group cannot be heard.
+    /// The number of changes known to be missing; `None` while there is no session with the other group.
     pub(crate) behind: Option<u64>,
-    /// How long ago the other group was heard.
+    /// Time since the last contact with the other group.
     pub(crate) last_contact_ms: Option<u64>,
 }
 
@@ -312,37 +312,38 @@ mod tests {
     }
 }
 
-/// What daemons of one region ask each other on the status lane, besides their status.
+/// A request between daemons on a status stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "request", rename_all = "lowercase")]
 pub(crate) enum Question {
-    /// This daemon's status.
+    /// Requests the receiver's status.
     Status {},
-    /// Whether the asker, whose disk is empty, is known; asked in its own region of itself, elsewhere of its group.
+    /// Asks whether the receiver knows the sender, whose disk is empty. The sender's own region responds about the
+    /// daemon, other regions about its group.
     Founding {
-        /// The asker's group.
+        /// The sender's group.
         group: String,
     },
-    /// The newest format that this daemon reads.
+    /// Requests the newest format that the receiver reads.
     Format {},
-    /// What this replica's copy of a group's documents stands on.
+    /// Requests the history marks of the receiver's copy of a group's documents.
     History {
-        /// The asker's group.
+        /// The sender's group.
         group: GroupId,
     },
-    /// The digest of this replica's state.
+    /// Requests the digest of the receiver's state.
     Digest {
-        /// At which entry, if that comes soon.
+        /// The log index to digest at, if the replica reaches it soon.
         index: u64,
     },
-    /// What the leader's comparison of the states says of this replica.
+    /// Delivers the result of the leader's replica comparison for the receiver.
     Verdict {
         /// Whether a majority holds another state.
         is_outvoted: bool,
     },
-    /// That the leader lets another voter lead; any when none is named.
+    /// Asks the leader to transfer leadership.
     Transfer {
-        /// The other.
+        /// The new leader; if `None`, the leader chooses.
         to: Option<u64>,
     },
 }

@@ -1,4 +1,4 @@
-//! Groups in memory, for tests of this room.
+//! In-memory groups for this crate's tests.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ pub(crate) fn member(number: u64, name: &str) -> Member {
     Member { daemon: DaemonId(number), name: name.into(), role, drained: false, peers, api: String::new() }
 }
 
-/// Makes a workspace in the group.
+/// Creates a workspace in the group.
 pub(crate) fn create(home: &MemoryHome, parent: &str, name: &str, id: &str) {
     let new = NewWorkspace {
         id: cluster(id),

@@ -1,8 +1,8 @@
 //! Checkers: pure functions from a history to a [`crate::verdict::Check`], each with evidence.
 //!
-//! Reading order: [`pair`] (records become operations); [`linear`] (the search), [`object`] (what an object is),
-//! [`linearizable`] (both on a history, with `shrink` for evidence); [`order`] (a logical cluster as a whole); [`backwards`];
-//! [`set`]; [`watch`]; [`tree`].
+//! Reading order: [`pair`] (pairs records into operations); [`linear`] (the search), [`object`] (the model of one
+//! object), [`linearizable`] (applies both to a history, with `shrink` for evidence); [`order`] (a logical cluster as a
+//! whole); [`backwards`]; [`set`]; [`watch`]; [`tree`].
 
 pub mod pair;
 

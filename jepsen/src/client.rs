@@ -1,5 +1,5 @@
-//! A thin client of the API: HTTP/2 over TLS, one connection to each daemon, made from the place where its clients stand.
-//! Nothing is tried again: what the workload sees is what happened.
+//! A thin API client: HTTP/2 over TLS, with one connection per daemon, dialled from the network namespace of that
+//! region's clients. It never retries, so the workload sees exactly what happened.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use tokio_rustls::TlsConnector;
 use crate::ground::Ground;
 use crate::port::{Answer, BoxFuture, Client, Events, NoAnswer, Opened, Request, Target};
 
-/// Clients of all daemons, as the administrator who may list across logical clusters (`/clusters/*`).
+/// A client of all daemons. It authenticates as the administrator who may list across logical clusters (`/clusters/*`).
 pub struct HttpClient {
     tls: TlsConnector,
     daemons: RwLock<BTreeMap<String, Arc<Daemon>>>,
@@ -40,10 +40,10 @@ struct Daemon {
 type Sender = http2::SendRequest<Full<Bytes>>;
 
 impl HttpClient {
-    /// A client without daemons, with the keys of a cluster.
+    /// Creates a client with the keys of a cluster and no daemons yet.
     ///
     /// # Errors
-    /// The files are not as `hansed up` makes them.
+    /// The key files are missing or differ from those that `hansed up` writes.
     pub fn new(directory: &Path) -> Result<Self> {
         let pem = std::fs::read(directory.join("pki/api-ca.crt"))?;
         let mut roots = rustls::RootCertStore::empty();
@@ -62,18 +62,18 @@ impl HttpClient {
         Ok(Self { tls: TlsConnector::from(Arc::new(config)), daemons: RwLock::default() })
     }
 
-    /// Adds a daemon, or changes where it is.
+    /// Adds a daemon or changes its address.
     pub fn add(&self, target: Target, address: SocketAddr, ground: Arc<Ground>) {
         let daemon = Daemon { target: target.clone(), address, ground, connection: Mutex::default() };
         self.daemons.write().unwrap_or_else(PoisonError::into_inner).insert(target.name, Arc::new(daemon));
     }
 
-    /// Removes a daemon: nobody asks it any more.
+    /// Removes a daemon, so that it gets no more requests.
     pub fn remove(&self, name: &str) {
         self.daemons.write().unwrap_or_else(PoisonError::into_inner).remove(name);
     }
 
-    /// Whether a daemon says that it is ready.
+    /// Whether a daemon reports that it is ready.
     pub async fn is_ready(&self, name: &str) -> bool {
         let request = Request { timeout: READY_TIMEOUT, ..Request::new("GET", "/readyz", Value::Null) };
         self.request(name, request).await.is_ok_and(|answer| answer.status == 200)
@@ -85,11 +85,12 @@ impl HttpClient {
     }
 
     async fn dial(&self, daemon: &Daemon) -> Result<Sender> {
-        // The socket is in the network of the thread that makes it.
+        // A socket belongs to the network namespace of the thread that creates it.
         let socket = daemon.ground.run(TcpSocket::new_v4)?;
         let tcp = socket.connect(daemon.address).await?;
         tcp.set_nodelay(true)?;
-        // One that has joined shows the certificate of the one that let it in: of all names, only this is in all of them.
+        // A daemon that joined presents the certificate of the daemon that admitted it. Only this name is in every
+        // certificate.
         let name = ServerName::try_from("localhost")?;
         let tls = self.tls.connect(name, tcp).await?;
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
@@ -104,7 +105,7 @@ impl HttpClient {
         Ok(sender)
     }
 
-    /// A connection that can take a request; what fails here had no effect on the daemon.
+    /// Returns a connection that is ready for a request. A failure here had no effect on the daemon.
     async fn connected(&self, daemon: &Daemon) -> Result<Sender> {
         let mut connection = daemon.connection.lock().await;
         if let Some(sender) = connection.as_mut().filter(|sender| !sender.is_closed()) {
@@ -119,7 +120,7 @@ impl HttpClient {
         Ok(connection.insert(sender).clone())
     }
 
-    /// Forgets a connection on which nothing came: after a cut is healed, a new one works at once and the old one does not.
+    /// Drops a silent connection. After a partition heals, a new connection works at once and the old one does not.
     async fn forget(daemon: &Daemon) {
         if let Ok(mut connection) = tokio::time::timeout(DIAL_TIMEOUT, daemon.connection.lock()).await {
             *connection = None;
@@ -245,7 +246,7 @@ impl Events for Stream {
     }
 }
 
-/// How long a connection may take; shorter than a request, so that what was not sent is known not to have been.
+/// Shorter than the request timeout, so that an unsent request is a definite failure.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 const READY_TIMEOUT: Duration = Duration::from_secs(1);
 const BODY_BYTES_MAX: usize = 64 << 20;

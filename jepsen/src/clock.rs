@@ -1,5 +1,5 @@
-//! Wall clocks that are wrong: libfaketime, preloaded into a daemon, tells it the time that a file says. What a daemon measures
-//! by (monotonic time) is right.
+//! Wall-clock faults. libfaketime, preloaded into a daemon, reads the offset from a file. The monotonic clock, by which
+//! a daemon measures durations, stays correct.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,12 @@ use anyhow::{Context, Result, ensure};
 #[derive(Debug, Clone)]
 pub struct WallClock {
     library: PathBuf,
-    /// How wrong it is.
+    /// The file that holds the offset.
     file: PathBuf,
 }
 
 impl WallClock {
-    /// A clock that is right, in a directory that is there.
+    /// Creates a correct clock in an existing directory.
     ///
     /// # Errors
     /// libfaketime is not installed, or the file cannot be written.
@@ -26,25 +26,25 @@ impl WallClock {
         Ok(clock)
     }
 
-    /// What a command runs with, so that it looks at this clock.
+    /// Sets a command's environment so that it uses this clock.
     pub fn apply(&self, command: &mut Command) {
         command.env("LD_PRELOAD", &self.library).env("FAKETIME_TIMESTAMP_FILE", &self.file);
         command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("NO_FAKE_STAT", "1").env("FAKETIME_CACHE_DURATION", "1");
     }
 
-    /// Makes it wrong from the next second on, in the words of libfaketime: `+3600`, `-30`, `+0 x2`.
+    /// Skews the clock from the next second on. Takes libfaketime's syntax: `+3600`, `-30`, `+0 x2`.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn set(&self, wrong: &str) -> Result<()> {
-        // Whoever reads it finds all of it.
+        // Replace the file atomically, so that no reader sees a partial write.
         let beside = self.file.with_extension("new");
         fs::write(&beside, format!("{wrong}\n"))?;
         fs::rename(&beside, &self.file).with_context(|| self.file.display().to_string())
     }
 }
 
-/// Where libfaketime is, the one for programs of several threads.
+/// The path of libfaketime's multi-threaded library.
 ///
 /// # Errors
 /// It is not installed; says what to do.
@@ -56,10 +56,10 @@ pub fn library() -> Result<PathBuf> {
     files.into_iter().find(|file| file.exists()).context("libfaketime is not installed: apt-get install faketime")
 }
 
-/// Lets a program tell a time that is an hour late.
+/// Checks that libfaketime can set a program's clock back by an hour.
 ///
 /// # Errors
-/// It does not.
+/// libfaketime or `date` is missing, or the offset has no effect.
 pub fn probe() -> Result<String> {
     let directory = tempfile::tempdir()?;
     let clock = WallClock::new(directory.path())?;
@@ -77,5 +77,5 @@ pub fn probe() -> Result<String> {
     Ok("a clock was an hour late".to_owned())
 }
 
-/// The clock that is not wrong.
+/// The setting for a correct clock.
 pub const RIGHT: &str = "+0";

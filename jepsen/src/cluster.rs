@@ -1,4 +1,5 @@
-//! Clusters of real daemons: their [`files`], each [`member`] as a process on a ground of its own, and the cluster as a whole.
+//! Clusters of real daemons: their [`files`], each [`member`] as a process in its own network namespace, and the
+//! cluster as a whole.
 
 pub mod files;
 pub mod member;
@@ -24,22 +25,22 @@ use crate::net::rule::{Link, Rule};
 use crate::net::switch::Switch;
 use crate::port::Target;
 
-/// What a cluster is made of.
+/// The configuration of a cluster.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// Names of the regions.
     pub regions: Vec<String>,
-    /// Daemons of each.
+    /// The number of daemons per region.
     pub daemons: usize,
-    /// How they reach each other.
+    /// The network between the daemons.
     pub net: NetKind,
-    /// What their data is on.
+    /// The kind of disk that holds their data.
     pub disk: DiskKind,
-    /// Whether each has a wall clock of its own, which may be wrong.
+    /// Whether each daemon has its own wall clock, which a nemesis can skew.
     pub clocks: bool,
-    /// Decides what the network does by chance.
+    /// Seeds the network's random faults.
     pub seed: u64,
-    /// Where everything is kept.
+    /// The directory for all files.
     pub directory: PathBuf,
     /// The executables.
     pub programs: Programs,
@@ -57,7 +58,7 @@ pub struct Programs {
 }
 
 impl Programs {
-    /// The daemon that a cluster begins with.
+    /// Returns the daemon executable that a cluster starts with.
     #[must_use]
     pub fn first(&self) -> &PathBuf {
         self.previous.as_ref().unwrap_or(&self.hansed)
@@ -66,26 +67,26 @@ impl Programs {
 
 /// A running cluster; its processes are killed and its disks unmounted when this is dropped.
 pub struct Cluster {
-    /// What it was made from.
+    /// The cluster's configuration.
     pub plan: Plan,
     members: Mutex<Vec<Arc<Member>>>,
-    /// Daemons that have gone for good: of them only the logs are looked at.
+    /// Daemons that have left permanently. Only their logs are still checked.
     former: Mutex<Vec<Arc<Member>>>,
-    /// The number of the last daemon; none is given twice.
+    /// The number of the newest daemon. Numbers are never reused.
     last_number: AtomicUsize,
-    /// The switch, where the daemons are in namespaces.
+    /// The switch, if the daemons run in network namespaces.
     pub switch: Option<Switch>,
-    /// Where clients of each region stand.
+    /// The network namespace of each region's clients.
     clients: BTreeMap<String, Arc<Ground>>,
 }
 
 impl Cluster {
-    /// Makes the files, namespaces and disks, and starts all daemons.
+    /// Creates the files, namespaces and disks, and starts all daemons.
     ///
     /// # Errors
     /// The system refuses something, or the daemons cannot be started.
     pub fn start(plan: Plan) -> Result<Self> {
-        // What a former run left would be taken for daemons that have lost their disks.
+        // Files of an earlier run would look like daemons that have lost their disks.
         if plan.directory.exists() {
             std::fs::remove_dir_all(&plan.directory)?;
         }
@@ -116,7 +117,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// A host and an empty disk for one more daemon of a region. It does not run, and does not belong to the cluster.
+    /// Creates a host and an empty disk for another daemon of a region. The daemon is not started and is not yet a
+    /// member.
     ///
     /// # Errors
     /// There is no such region, or the system refuses something.
@@ -129,18 +131,18 @@ impl Cluster {
         Ok(member)
     }
 
-    /// A daemon belongs to the cluster from now on.
+    /// Adds a daemon to the cluster.
     pub fn take_in(&self, member: Arc<Member>) {
         self.members.lock().unwrap_or_else(PoisonError::into_inner).push(member);
     }
 
-    /// A daemon does not belong to the cluster any more, whether it runs or not.
+    /// Removes a daemon from the cluster, whether or not it is running.
     pub fn let_go(&self, member: &Arc<Member>) {
         self.members.lock().unwrap_or_else(PoisonError::into_inner).retain(|other| !Arc::ptr_eq(other, member));
         self.former.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(member));
     }
 
-    /// Regions are as far apart as parts of the world are: here, from one daemon to everybody else.
+    /// Sets realistic inter-region delays on the links between one daemon and all other hosts.
     fn lay_out_distances(&self, place: &Place) {
         let Some(switch) = &self.switch else { return };
         let daemons = self.members().into_iter().map(|member| (member.place.name.clone(), member.place.region.clone()));
@@ -168,15 +170,15 @@ impl Cluster {
         self.members().into_iter().filter(|member| member.place.region == region).collect()
     }
 
-    /// The daemon of a name.
+    /// Finds a daemon by name.
     ///
     /// # Errors
-    /// There is none.
+    /// No daemon has this name.
     pub fn member(&self, name: &str) -> Result<Arc<Member>> {
         self.members().into_iter().find(|member| member.place.name == name).with_context(|| format!("no daemon {name}"))
     }
 
-    /// Where clients of a region stand.
+    /// The network namespace of a region's clients.
     ///
     /// # Errors
     /// There is no such region.
@@ -184,7 +186,7 @@ impl Cluster {
         self.clients.get(region).map(Arc::clone).with_context(|| format!("no region {region}"))
     }
 
-    /// A client that asks each daemon from the daemon's own region.
+    /// Returns a client that calls each daemon from the daemon's own region.
     ///
     /// # Errors
     /// The files of the cluster are incomplete.
@@ -196,7 +198,7 @@ impl Cluster {
         Ok(client)
     }
 
-    /// Lets a client ask a daemon, from the daemon's own region.
+    /// Registers a daemon with a client, which then calls it from the daemon's own region.
     ///
     /// # Errors
     /// There is no such region.
@@ -207,10 +209,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until every running daemon says that it is ready.
+    /// Waits until every running daemon reports that it is ready.
     ///
     /// # Errors
-    /// One does not within the time; the error names it and shows the end of its log.
+    /// A daemon is not ready within the timeout. The error names it and shows the end of its log.
     pub async fn ready(&self, client: &HttpClient, patience: Duration) -> Result<Duration> {
         let begin = Instant::now();
         for member in self.members() {
@@ -231,7 +233,7 @@ impl Cluster {
         Ok(begin.elapsed())
     }
 
-    /// Who leads a region's group, as far as a daemon of it knows that can be asked.
+    /// The leader of a region's group, according to a reachable daemon of the region.
     pub async fn leader(&self, region: &str) -> Option<Arc<Member>> {
         let mut best: Option<(u64, String)> = None;
         for member in self.members_of(region).into_iter().filter(|member| member.answers()) {
@@ -249,7 +251,7 @@ impl Cluster {
         best.and_then(|(_, name)| self.member(&name).ok())
     }
 
-    /// The terms of all regions' groups: they grow with every election.
+    /// Returns the Raft term of each region's group. Terms grow with every election.
     pub async fn terms(&self) -> BTreeMap<String, u64> {
         let mut terms = BTreeMap::new();
         for region in &self.plan.regions {
@@ -266,7 +268,7 @@ impl Cluster {
     /// Waits until all daemons hold the same tree.
     ///
     /// # Errors
-    /// They do not within the time.
+    /// The trees still differ after the timeout.
     pub async fn converged(&self, patience: Duration) -> Result<Duration> {
         let begin = Instant::now();
         loop {
@@ -291,7 +293,7 @@ impl Cluster {
         }
     }
 
-    /// Lines of logs that show a panic or a daemon that gave up.
+    /// Returns the log lines that report a panic.
     #[must_use]
     pub fn panics(&self) -> Vec<String> {
         let alarming = |line: &&str| line.contains("panicked at");
@@ -316,7 +318,7 @@ impl Cluster {
     }
 }
 
-/// The name of the port of a region's clients.
+/// Returns the name of the switch port for a region's clients.
 #[must_use]
 pub fn client_port(region: &str) -> String {
     format!("clients-{region}")
@@ -340,5 +342,5 @@ fn ground(switch: Option<&Switch>, name: &str, address: Ipv4Addr) -> Result<Arc<
     Ok(ground)
 }
 
-/// One way between neighbouring regions; the third is twice as far.
+/// The one-way delay between neighbouring regions. The third region is twice as far from the first.
 const REGION_DELAY: Duration = Duration::from_millis(15);

@@ -145,13 +145,13 @@ struct CheckArgs {
 const EXIT_CODES: &str =
     "Exit codes: 0 all rules held, 1 a rule is broken, 2 unproven, 3 the harness failed, or the command is none.";
 
-/// Carries out the command line.
+/// Runs the command line.
 #[must_use]
 pub fn main() -> ExitCode {
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
         Err(usage) => {
-            // Nobody is left to tell when this fails.
+            // A failure to print cannot be reported.
             usage.print().ok();
             return ExitCode::from(usage_code(&usage));
         }
@@ -168,15 +168,16 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// What was mistyped has run nothing, and is not to be taken for a run that has proved nothing. Help and version are what was
-/// asked for.
+/// The exit code for a usage error. It must differ from that of an unproven run, because nothing ran. Help and version
+/// exit with 0.
 fn usage_code(usage: &clap::Error) -> u8 {
     if usage.exit_code() == 0 { 0 } else { HARNESS_FAILED }
 }
 
 const HARNESS_FAILED: u8 = 3;
 
-/// Gives this process mounts of its own, so that its disks are gone when it is. Where it may not, disks cannot be mounted either.
+/// Moves this process into its own mount namespace, so that its disks are unmounted when it exits. Without the
+/// privilege for that, it cannot mount disks either.
 fn set_apart() {
     if unshare(CloneFlags::CLONE_NEWNS).is_ok() {
         mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC).ok();
@@ -215,7 +216,7 @@ fn start(verb: Verb) -> Result<Status> {
     })
 }
 
-/// What was chosen for what the command line leaves open.
+/// The options, with the values chosen for those that the command line omits.
 struct Chosen {
     net: NetKind,
     disk: DiskKind,
@@ -303,7 +304,8 @@ async fn run_one(args: RunArgs) -> Result<Status> {
     Ok(outcome.status)
 }
 
-/// What clients saw is judged by the newest rules; what the harness saw of daemons is in `results.json` only.
+/// Checks a stored client history by the current rules. The harness' observations of daemons are only in
+/// `results.json`.
 fn check_again(args: &CheckArgs) -> Result<Status> {
     let again = recheck::recheck(&args.file, args.workload.as_deref())?;
     say_checks(&again.verdict);
@@ -328,7 +330,7 @@ fn say_checks(verdict: &Verdict) {
     say(table::render(&["CHECK", "VERDICT", "WHY"], &rows).trim_end());
 }
 
-/// Every check, and what to do about what is wrong.
+/// Prints every check and, unless all passed, the command that repeats the run.
 fn describe(outcome: &Outcome) {
     say(&format!(
         "{} ok, {} fail, {} info; longest without a write {} ms, without a read {} ms",
@@ -394,8 +396,8 @@ fn summary(out: &Path, seed: u64, results: &[(suite::Cell, CellResult)]) -> Resu
     conclude(ran.iter().map(|outcome| outcome.status).max(), harness)
 }
 
-/// The verdict of a suite, by the worst of its cells and how often the harness has failed. A broken rule is told whatever else
-/// has happened: who tries again after a failure of the harness must not pass it over.
+/// Derives a suite's verdict from its worst cell and the number of harness failures. A violation takes precedence, so
+/// that a retry after a harness failure cannot hide it.
 fn conclude(worst: Option<Status>, harness: usize) -> Result<Status> {
     match worst {
         Some(Status::Failed) => Ok(Status::Failed),
@@ -509,7 +511,7 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Nobody is left to tell when writing fails.
+/// Prints a line. A failure to print cannot be reported.
 fn say(line: &str) {
     writeln!(io::stdout(), "{line}").ok();
 }

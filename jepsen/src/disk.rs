@@ -1,4 +1,5 @@
-//! Disks that fail as real ones do: an [`image`] in memory that knows what was synced, served to a daemon by FUSE ([`mount`]).
+//! Disks with realistic failures: an in-memory [`image`] that tracks what was synced, served to a daemon by FUSE
+//! ([`mount`]).
 
 pub mod image;
 pub mod mount;

@@ -1,4 +1,4 @@
-//! What this machine lets the harness do.
+//! Probes which of the harness' features work on this machine.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -33,26 +33,26 @@ pub enum DiskKind {
     Directory,
 }
 
-/// One thing that was tried.
+/// The result of one probe.
 #[derive(Debug)]
 pub struct Finding {
-    /// What.
+    /// The name of the feature.
     pub what: &'static str,
-    /// What it is for.
+    /// The feature's purpose.
     pub purpose: &'static str,
-    /// Whether it works; if not, why.
+    /// A note if the probe succeeded, otherwise its error.
     pub result: Result<String>,
 }
 
-/// Everything that was tried.
+/// The results of all probes.
 #[derive(Debug)]
 pub struct Diagnosis {
-    /// In the order of trying.
+    /// In the order of probing.
     pub findings: Vec<Finding>,
 }
 
 impl Diagnosis {
-    /// Tries everything. Takes less than a second.
+    /// Runs all probes. Takes less than a second.
     #[must_use]
     pub fn make() -> Self {
         let tried = |what, purpose, result| Finding { what, purpose, result };

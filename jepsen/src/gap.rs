@@ -1,4 +1,4 @@
-//! `jepsen gap`: how long writes stand still when a leader is lost, measured many times.
+//! `jepsen gap`: repeatedly measures how long writes are unavailable after the loss of a leader.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,7 +31,7 @@ pub enum Fault {
     Stop,
 }
 
-/// What was measured.
+/// The measured write gaps.
 #[derive(Debug)]
 pub struct Gaps {
     /// Milliseconds, sorted: the longest time without an acknowledged write around each fault.
@@ -42,10 +42,10 @@ pub struct Gaps {
     pub unacknowledged: usize,
 }
 
-/// Loses the leader of one region so many times. `told` hears of each try.
+/// Takes down the leader of one region `tries` times. Calls `told` after each try.
 ///
 /// # Errors
-/// The cluster does not start, does not recover, or nobody leads.
+/// The cluster does not start, does not recover, or has no leader.
 pub async fn measure(plan: Plan, fault: Fault, tries: usize, mut told: impl FnMut(usize, u64)) -> Result<Gaps> {
     let region = plan.regions.first().cloned().context("a cluster has a region")?;
     let cluster = Arc::new(tokio::task::spawn_blocking(move || Cluster::start(plan)).await??);
@@ -81,7 +81,7 @@ pub async fn measure(plan: Plan, fault: Fault, tries: usize, mut told: impl FnMu
 
 async fn settle(cluster: &Cluster, client: &HttpClient) -> Result<()> {
     cluster.ready(client, READY_MAX).await?;
-    // The one that was away catches up; else the next try would measure that.
+    // Let the former leader catch up; otherwise the next try would measure that.
     tokio::time::sleep(CALM).await;
     Ok(())
 }
@@ -145,7 +145,8 @@ fn heal(cluster: &Cluster, leader: &Member) -> Result<()> {
     leader.start()
 }
 
-/// The longest silence that ends after the fault. Where nothing was written after it, it lasts until the end of the load.
+/// Returns the longest time without an acknowledged write that ends after the fault. If no write succeeded after the
+/// fault, it lasts until the end of the load.
 fn longest(writes: &[Write], fault: Instant, end: Instant) -> u64 {
     let mut moments: Vec<Instant> = writes.iter().filter_map(|write| write.acknowledged).collect();
     moments.push(end);
@@ -154,7 +155,7 @@ fn longest(writes: &[Write], fault: Instant, end: Instant) -> u64 {
     u64::try_from(silences.max().unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The value below which this part of all values lies; the values are sorted.
+/// Returns the quantile `part` of sorted values.
 #[must_use]
 pub fn quantile(sorted: &[u64], part: f64) -> u64 {
     if sorted.is_empty() {
@@ -168,7 +169,8 @@ pub fn quantile(sorted: &[u64], part: f64) -> u64 {
     sorted[places.max().unwrap_or(0)]
 }
 
-/// Shorter than a client's: a request that waits for a dead leader must not be all that is measured.
+/// Shorter than a real client's timeout, so that a request that waits for a dead leader does not dominate the
+/// measurement.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const BEFORE: Duration = Duration::from_millis(700);
 const AFTER: Duration = Duration::from_millis(2_500);

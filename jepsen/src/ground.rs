@@ -1,7 +1,7 @@
-//! Where things happen: a thread with a network of its own, or with the machine's.
+//! A worker thread in its own network namespace, or in the machine's.
 //!
-//! A network namespace belongs to a thread here, not to a name: sockets and processes that the thread makes are in it, and it
-//! is gone when the last of them is. So a harness that is killed leaves no namespace behind.
+//! A network namespace belongs to a thread here, and has no name. Sockets and processes that the thread creates are in
+//! it, and it disappears with the last of them. A killed harness therefore leaves no namespace behind.
 
 use std::process::Command;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use anyhow::{Context, Result, bail};
 use nix::sched::{CloneFlags, unshare};
 
-/// A thread that carries out jobs where it stands, one after the other.
+/// A thread that runs jobs in its network namespace, one after the other.
 #[derive(Debug)]
 pub struct Ground {
     jobs: Option<SyncSender<Job>>,
@@ -33,7 +33,7 @@ impl Ground {
         Ok(ground)
     }
 
-    /// A thread in the machine's network.
+    /// Starts a thread in the host's network namespace.
     ///
     /// # Errors
     /// No thread can be started.
@@ -47,14 +47,14 @@ impl Ground {
         Ok(Self { jobs: Some(jobs), thread: Some(thread) })
     }
 
-    /// Carries a job out there, and waits for its result. Jobs are short: this blocks.
+    /// Runs a job on the thread and blocks until it returns. Jobs must be short.
     ///
     /// # Panics
     /// The job panicked.
     pub fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> T {
         let (answer, result) = sync_channel(1);
         let job: Job = Box::new(move || {
-            // Nobody waits for the answer only if the asking thread is gone.
+            // The send fails only if the calling thread is gone.
             answer.send(job()).ok();
         });
         let jobs = self.jobs.as_ref().expect("it is taken when the ground is dropped");
@@ -67,16 +67,16 @@ impl Drop for Ground {
     fn drop(&mut self) {
         self.jobs = None;
         if let Some(thread) = self.thread.take() {
-            // A job that panicked has been reported where it was waited for.
+            // The caller of a job that panicked has already reported it.
             thread.join().ok();
         }
     }
 }
 
-/// Runs `ip` in the calling thread's network.
+/// Runs `ip` in the calling thread's network namespace.
 ///
 /// # Errors
-/// It is not there, or refuses.
+/// `ip` is missing or fails.
 pub fn ip(arguments: &[&str]) -> Result<()> {
     let output = Command::new("ip").args(arguments).output().context("`ip` is missing: install iproute2")?;
     if !output.status.success() {

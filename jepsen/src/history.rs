@@ -1,9 +1,9 @@
-//! What happened, in the order in which the harness saw it.
+//! The history of a run, in the order in which the harness observed it.
 //!
-//! An operation is a pair of records of one process: `invoke`, then `ok`, `fail` or `info`. `fail` says that it certainly had
-//! no effect, `info` that nobody knows: it may take effect at any later time, or never. A fault is a pair of records of the
-//! nemesis. A process whose operation ended with `info` never comes back under its number, as in Jepsen: the next operation
-//! of the same loop has a new one.
+//! An operation is a pair of records of one process: `invoke`, then `ok`, `fail` or `info`. `fail` means that it
+//! certainly had no effect. `info` means that the outcome is unknown: it may take effect at any later time, or never. A
+//! fault is a pair of records of the nemesis. As in Jepsen, a process number is never reused after an `info`: the next
+//! operation of the same loop gets a new one.
 
 pub mod file;
 
@@ -16,16 +16,16 @@ use serde_json::Value;
 /// One record.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Op {
-    /// Place in the history, from 0.
+    /// The position in the history, from 0.
     pub index: u64,
-    /// Who.
+    /// The client or nemesis that acted.
     pub process: Process,
     /// Monotonic nanoseconds since the run began.
     pub time_ns: u64,
-    /// Which half of an operation.
+    /// Invocation or outcome.
     #[serde(rename = "type")]
     pub kind: Kind,
-    /// What is done: `create`, `read`, `update`, `partition`, ... The workload's or the nemesis' word.
+    /// The operation's name, chosen by the workload or the nemesis: `create`, `read`, `update`, `partition`, ...
     pub f: String,
     /// The logical cluster, by path or id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -33,41 +33,41 @@ pub struct Op {
     /// The object in it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// What is written (in `invoke`) or what was seen (in `ok`); the workload's form.
+    /// The value written (in `invoke`) or observed (in `ok`), in the workload's format.
     #[serde(default)]
     pub value: Value,
-    /// The daemon asked.
+    /// The daemon that received the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub daemon: Option<String>,
-    /// In `invoke` the `resourceVersion` that the request names as its precondition, in `ok` the one in the answer.
+    /// The `resourceVersion`: in `invoke` the request's precondition, in `ok` that of the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// Why, for `fail` and `info`.
+    /// The reason, for `fail` and `info`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// The first half of an operation, or the outcome.
+/// The type of a record: an invocation or one of three outcomes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// It begins.
+    /// The operation starts.
     Invoke,
     /// It took effect between its `invoke` and now.
     Ok,
     /// It had no effect and never will.
     Fail,
-    /// Nobody knows.
+    /// The outcome is unknown.
     Info,
 }
 
-/// Who does something.
+/// The actor of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Process {
     /// A client, by number.
     Client(u64),
-    /// The one who breaks things.
+    /// The fault injector.
     Nemesis(Nemesis),
 }
 
@@ -84,7 +84,7 @@ impl Process {
     pub const NEMESIS: Self = Self::Nemesis(Nemesis::Nemesis);
 }
 
-/// What an operation is, before it has a place and a time.
+/// An operation before it is recorded with an index and a time.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Call {
     /// See [`Op::f`].
@@ -101,10 +101,10 @@ pub struct Call {
     pub revision: Option<u64>,
 }
 
-/// How an operation ended.
+/// The outcome of an operation.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
-    /// It took effect; what was seen, and the revision in the answer.
+    /// It took effect. Holds the observed value and the revision in the response.
     Ok {
         /// See [`Op::value`].
         value: Value,
@@ -113,49 +113,49 @@ pub enum Outcome {
     },
     /// It had no effect.
     Fail {
-        /// Why.
+        /// The reason.
         error: String,
     },
-    /// Nobody knows.
+    /// The outcome is unknown.
     Info {
-        /// Why.
+        /// The reason.
         error: String,
     },
 }
 
-/// Takes records from many tasks and gives each its place and time.
+/// Collects records from many tasks and assigns each its index and time.
 #[derive(Debug)]
 pub struct Recorder {
     begin: Instant,
-    /// Processes that run side by side: numbers of one loop differ by it.
+    /// The number of concurrent processes. Successive process numbers of one loop differ by it.
     concurrency: u64,
     ops: Mutex<Vec<Op>>,
 }
 
-/// One loop of operations, which has one number until an outcome is unknown.
+/// One client loop. It keeps its process number until an outcome is unknown.
 #[derive(Debug)]
 pub struct Session {
     process: Process,
 }
 
 impl Recorder {
-    /// An empty history that begins now.
+    /// Creates an empty history that starts now.
     #[must_use]
     pub fn new(concurrency: u64) -> Self {
         Self { begin: Instant::now(), concurrency: concurrency.max(1), ops: Mutex::default() }
     }
 
-    /// A loop's first number is its place among the loops.
+    /// Creates the session of a loop. Its first process number is `place`, the loop's index.
     ///
     /// # Panics
-    /// The place is not below the concurrency that the recorder was made for.
+    /// `place` is not below the recorder's concurrency.
     #[must_use]
     pub fn session(&self, place: u64) -> Session {
         assert!(place < self.concurrency, "loop {place} of {}", self.concurrency);
         Session { process: Process::Client(place) }
     }
 
-    /// Records that an operation begins. Call [`Recorder::end`] with its outcome, whatever happens.
+    /// Records an invocation. Always call [`Recorder::end`] with its outcome.
     pub fn begin(&self, session: &Session, call: &Call) {
         let op = Op::new(session.process, Kind::Invoke, call);
         self.push(op);
@@ -175,7 +175,8 @@ impl Recorder {
         self.push(op);
     }
 
-    /// Records what the nemesis begins (`Invoke`) or has done (`Info`, as in Jepsen; `Fail` where it could not).
+    /// Records that the nemesis starts an action (`Invoke`), has completed it (`Info`, as in Jepsen) or could not
+    /// (`Fail`).
     pub fn nemesis(&self, kind: Kind, f: &str, value: Value) {
         let mut op = Op::new(Process::NEMESIS, kind, &Call { value, ..Call::default() });
         f.clone_into(&mut op.f);
@@ -188,7 +189,7 @@ impl Recorder {
         u64::try_from(self.begin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Everything so far.
+    /// Returns all records so far.
     #[must_use]
     pub fn history(&self) -> Vec<Op> {
         self.ops.lock().unwrap_or_else(PoisonError::into_inner).clone()

@@ -1,10 +1,10 @@
-//! `jepsen`: real daemons under real faults, and what their clients may conclude.
+//! `jepsen`: runs real daemons under real faults and checks the histories that their clients observed.
 //!
-//! It knows what a user knows: the executables, their configuration files, the HTTP API. No crate of the product is used
-//! here, so that a mistake there cannot hide itself here.
+//! The harness uses only public interfaces: the executables, their configuration files and the HTTP API. It depends on
+//! no crate of the product, so that a bug in the product cannot mask itself here.
 //!
-//! Reading order: [`history`] (what happened, as records), [`port`] (what a workload is and what it is given),
-//! [`verdict`] (what a checker says), [`workload`] and [`check`].
+//! Reading order: [`history`] (the records of a run), [`port`] (the traits between workloads and the harness),
+//! [`verdict`] (the results of checkers), [`workload`] and [`check`].
 //!
 //! ```text
 //!   workload ──requests──► client ──► daemons in namespaces ◄── nemesis

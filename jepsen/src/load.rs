@@ -1,4 +1,4 @@
-//! Writers that create objects of ever new names, and what they remember: the load behind `gap` and `power`.
+//! The load for `gap` and `power`: writers that create objects with unique names and record each outcome.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use crate::client::HttpClient;
 use crate::port::{Client, NoAnswer, Request};
 
-/// Writers at work.
+/// Running writers.
 pub struct Load {
     stop: watch::Sender<bool>,
     writers: JoinSet<Vec<Write>>,
@@ -23,14 +23,14 @@ pub struct Load {
 pub struct Write {
     /// The name of the object, never used before.
     pub name: String,
-    /// When it succeeded.
+    /// The time of the acknowledgement, if it succeeded.
     pub acknowledged: Option<Instant>,
     /// It certainly had no effect.
     pub refused: bool,
 }
 
 impl Load {
-    /// Starts writers, which ask these daemons in turn. Their names begin with the prefix.
+    /// Starts the writers and spreads them over these daemons. Object names start with `prefix`.
     #[must_use]
     pub fn start(client: &Arc<HttpClient>, daemons: &[String], prefix: &str, timeout: Duration) -> Self {
         let (stop, stopped) = watch::channel(false);
@@ -44,7 +44,7 @@ impl Load {
         Self { stop, writers }
     }
 
-    /// Ends it, and says what was written.
+    /// Stops the writers and returns all attempts.
     ///
     /// # Errors
     /// A writer panicked.
@@ -87,10 +87,10 @@ async fn write(
     writes
 }
 
-/// The names of all objects that one daemon lists, asked until it answers.
+/// Lists the names of all objects at one daemon, retrying until it responds.
 ///
 /// # Errors
-/// It does not within 30 seconds, or lists one twice.
+/// The daemon does not respond within 30 seconds, or lists an object twice.
 pub async fn listed(client: &HttpClient, daemon: &str) -> Result<BTreeSet<String>> {
     let begin = Instant::now();
     loop {
@@ -116,8 +116,8 @@ pub async fn listed(client: &HttpClient, daemon: &str) -> Result<BTreeSet<String
 }
 
 const WRITERS: usize = 8;
-/// After a write that failed.
+/// The delay after a failed write.
 const AGAIN_AFTER: Duration = Duration::from_millis(5);
 const LISTED_MAX: Duration = Duration::from_secs(30);
-/// In `root`, which is at home in the first region.
+/// In `root`, whose home is the first region.
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";

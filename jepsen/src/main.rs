@@ -1,4 +1,4 @@
-//! The program `jepsen`: see the library's head and `jepsen/README.md`.
+//! The `jepsen` executable. See the library's crate documentation and `jepsen/README.md`.
 
 use std::process::ExitCode;
 

@@ -1,7 +1,8 @@
-//! Who breaks things. A nemesis installs one fault at a time and heals it; several work side by side, each at its own pace, so
-//! that their faults overlap.
+//! Fault injection. A nemesis installs one fault at a time and heals it. Several run concurrently, each at its own
+//! pace, so that their faults overlap.
 //!
-//! In the history each fault is `start-<name>` (its record of outcome says what was done, to whom) and `stop-<name>`.
+//! In the history each fault is `start-<name>`, whose outcome record names the fault and its targets, and
+//! `stop-<name>`.
 
 pub mod churn;
 pub mod clock;
@@ -27,59 +28,59 @@ use crate::history::{Kind, Recorder};
 use crate::port::BoxFuture;
 use crate::random::Random;
 
-/// One who breaks things.
+/// A fault injector.
 pub trait Nemesis: Send {
     /// Installs a fault that it chooses.
     fn install<'a>(&'a mut self, arena: &'a mut Arena) -> BoxFuture<'a, Result<Landing>>;
 
-    /// Takes it away again. Called after every `install`, also one that failed.
+    /// Removes the fault. Called after every `install`, even a failed one.
     fn heal<'a>(&'a mut self, arena: &'a mut Arena) -> BoxFuture<'a, Result<()>>;
 }
 
-/// What a nemesis works with.
+/// The context in which a nemesis runs.
 pub struct Arena {
     /// The cluster.
     pub cluster: Arc<Cluster>,
-    /// Whoever asks the daemons: it hears of those that come and go.
+    /// The workloads' client, which must learn of daemons that join and leave.
     pub client: Arc<HttpClient>,
-    /// Its choices.
+    /// The source of its random choices.
     pub random: Random,
 }
 
-/// What came of installing a fault.
+/// The result of installing a fault.
 #[derive(Debug, Clone)]
 pub enum Landing {
-    /// It is there.
+    /// The fault is active.
     Installed {
-        /// What, in a few words.
+        /// A short description of the fault.
         fault: String,
         /// The daemons that it concerns.
         targets: Vec<String>,
-        /// It takes away a leader: somebody else has to be elected if it lasts.
+        /// The fault disables a leader, which forces an election if it lasts.
         leader: bool,
     },
-    /// There was nothing to do it to: nobody leads, the daemon is dead already.
+    /// The fault had no target: there is no leader, or the daemon is already dead.
     Skipped {
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
 
-/// A nemesis by name.
+/// A named nemesis.
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
-    /// On the command line.
+    /// Its name on the command line.
     pub name: &'static str,
-    /// One line.
+    /// A one-line description.
     pub about: &'static str,
-    /// What it takes.
+    /// The harness feature that it needs.
     pub needs: Need,
-    /// Daemons may give up under it, in order, and are right to. No fault excuses a crash.
+    /// Whether a daemon may legitimately exit, in an orderly way, under this fault. No fault excuses a crash.
     pub ends_daemons: bool,
     make: fn() -> Box<dyn Nemesis>,
 }
 
-/// What a nemesis takes of the machine.
+/// A harness feature that a nemesis needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
     /// It works everywhere.
@@ -88,7 +89,7 @@ pub enum Need {
     Switch,
     /// The harness' disk.
     Disk,
-    /// Wall clocks that may be wrong.
+    /// Wall clocks that can be skewed.
     Clocks,
 }
 
@@ -189,7 +190,7 @@ pub const ALL: &[Entry] = &[
         name: "stall",
         about: "a disk, a leader's first of all, that stands still or takes long to sync",
         needs: Need::Disk,
-        // A daemon takes its part up again when the disk answers.
+        // A daemon resumes its role when the disk responds again.
         ends_daemons: false,
         make: || Box::new(disk::Stall::default()),
     },
@@ -209,14 +210,14 @@ pub const ALL: &[Entry] = &[
     },
 ];
 
-/// The nemesis of a name.
+/// Finds a nemesis by name.
 #[must_use]
 pub fn by_name(name: &str) -> Option<&'static Entry> {
     ALL.iter().find(|entry| entry.name == name)
 }
 
 impl Entry {
-    /// Why it cannot work with what there is, and what to do.
+    /// Returns the reason and the remedy if the nemesis cannot work with this network and disk.
     #[must_use]
     pub fn lacks(&self, net: NetKind, disk: DiskKind) -> Option<String> {
         let why = match self.needs {
@@ -229,23 +230,23 @@ impl Entry {
     }
 }
 
-/// How often a nemesis has done what.
+/// Counters of one nemesis.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Tally {
-    /// Faults that were there.
+    /// Faults that were installed.
     pub installed: u64,
-    /// Faults that took away a leader.
+    /// Faults that disabled a leader.
     pub leaders: u64,
-    /// Faults that could not be.
+    /// Faults that had no target.
     pub skipped: u64,
-    /// Faults of which nobody knows whether they were there.
+    /// Faults whose installation has an unknown outcome.
     pub indeterminate: u64,
 }
 
-/// The tallies of all nemeses.
+/// The counters of all nemeses.
 pub type Tallies = Arc<Mutex<BTreeMap<&'static str, Tally>>>;
 
-/// Lets one nemesis work until the run ends, and heals what it has done.
+/// Runs one nemesis until the run ends, and heals its faults.
 pub async fn rage(
     entry: &'static Entry,
     mut arena: Arena,
@@ -254,7 +255,7 @@ pub async fn rage(
     tallies: Tallies,
 ) {
     let mut nemesis = (entry.make)();
-    // It shows as having done nothing, if it does nothing.
+    // Create the entry, so that an idle nemesis appears in the report.
     note(&tallies, entry.name, |_| ());
     loop {
         let calm = Duration::from_millis(arena.random.range(CALM_MS.0, CALM_MS.1));
@@ -291,7 +292,8 @@ pub async fn rage(
             continue;
         }
         let hold = Duration::from_millis(arena.random.range(HOLD_MS.0, HOLD_MS.1));
-        // Also where the run ends meanwhile: a fault that is healed at once may take away a leader whom nobody misses.
+        // Hold the fault even if the run ends meanwhile: if it healed at once, it would count as a lost leader without
+        // causing an election.
         tokio::time::sleep(hold).await;
         let end = format!("stop-{}", entry.name);
         recorder.nemesis(Kind::Invoke, &end, json!(null));
@@ -307,12 +309,12 @@ fn note(tallies: &Tallies, name: &'static str, change: impl FnOnce(&mut Tally)) 
     change(tallies.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_default());
 }
 
-/// Waits; says whether the run goes on.
+/// Sleeps. Returns whether the run continues.
 async fn pause(stop: &mut watch::Receiver<bool>, duration: Duration) -> bool {
     tokio::time::timeout(duration, stop.wait_for(|stop| *stop)).await.is_err()
 }
 
-/// Takes every fault away and starts every daemon that does not run. One that has ended by itself is left to whoever supervises.
+/// Heals every fault and starts every stopped daemon. Daemons that exited by themselves are left to the supervisor.
 ///
 /// # Errors
 /// A daemon cannot be started.
@@ -332,12 +334,12 @@ pub fn heal_all(cluster: &Cluster) -> Result<()> {
 }
 
 impl Arena {
-    /// A region.
+    /// Picks a random region.
     pub fn region(&mut self) -> String {
         self.random.pick(&self.cluster.plan.regions).cloned().unwrap_or_default()
     }
 
-    /// The leader of a region that has one, mostly; else any daemon. Says whether it leads.
+    /// Picks a victim: usually a region's leader, otherwise any running daemon. Also returns whether it is a leader.
     pub async fn victim(&mut self) -> Option<(Arc<Member>, bool)> {
         let region = self.region();
         if self.random.chance(LEADER_CHANCE)
@@ -353,14 +355,14 @@ impl Arena {
     }
 }
 
-/// Whether losing this daemon makes others elect a leader: it takes others.
+/// Whether the daemon's region has other daemons, which could elect a new leader.
 fn has_heirs(cluster: &Cluster, member: &Member) -> bool {
     cluster.members_of(&member.place.region).len() > 1
 }
 
-/// Between two faults of one nemesis.
+/// The pause between two faults of one nemesis.
 const CALM_MS: (u64, u64) = (1_000, 3_500);
-/// How long a fault stays.
+/// The duration of a fault.
 const HOLD_MS: (u64, u64) = (1_500, 5_000);
-/// How often a leader is the victim.
+/// The probability of targeting a leader.
 const LEADER_CHANCE: f64 = 0.7;

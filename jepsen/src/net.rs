@@ -1,7 +1,7 @@
-//! The network between daemons: one interface in each namespace, all of which end in one thread, the [`switch`].
+//! The network between daemons: one interface in each namespace, all served by one thread, the [`switch`].
 //!
-//! What a packet suffers is decided by the [`rule`] of its link, an ordered pair of ports, so that a link can be cut in one
-//! direction alone. Every choice comes from a seeded stream of the link.
+//! The [`rule`] of a link determines the faults that its packets get. A link is an ordered pair of ports, so it can be
+//! cut in one direction only. Each link draws its random choices from its own seeded stream.
 
 pub mod rule;
 pub mod switch;

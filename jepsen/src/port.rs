@@ -1,4 +1,4 @@
-//! What a workload is, and what it is given: the port between the harness and the workloads.
+//! The interface between the harness and the workloads.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -11,43 +11,45 @@ use tokio::sync::watch;
 use crate::history::{Op, Recorder};
 use crate::verdict::Verdict;
 
-/// A future behind a pointer, so that traits with async methods can be objects.
+/// A boxed future, so that traits with async methods are dyn-compatible.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A workload: what clients do, and the rules that must hold of what they saw.
+/// A workload: the clients' operations, and the rules that their history must satisfy.
 ///
-/// The harness calls `setup` on a healthy cluster, then runs [`Workload::concurrency`] loops of `operate` while the nemesis
-/// works, tells them to stop, heals everything, waits until every daemon is ready, calls `finish`, and checks.
+/// The harness calls `setup` on a healthy cluster and runs [`Workload::concurrency`] loops of `operate` while the
+/// nemesis injects faults. Then it stops the loops, heals everything, waits until every daemon is ready, calls
+/// `finish`, and checks the history.
 pub trait Workload: Send + Sync {
     /// Its name on the command line.
     fn name(&self) -> &'static str;
 
-    /// How many loops run side by side.
+    /// The number of concurrent loops.
     fn concurrency(&self) -> u64;
 
-    /// Makes what the operations need: workspaces, first objects. What it does is not in the history, unless it records it.
+    /// Creates the workspaces and initial objects that the operations need. Its requests are not in the history unless
+    /// it records them.
     fn setup<'a>(&'a self, run: &'a Run) -> BoxFuture<'a, anyhow::Result<()>>;
 
-    /// One loop: operations, one after the other, each recorded, until [`Run::goes_on`] says no.
+    /// Runs one loop: sends and records operations one after the other, until [`Run::goes_on`] returns false.
     fn operate<'a>(&'a self, run: &'a Run, place: u64) -> BoxFuture<'a, ()>;
 
-    /// Final reads, after everything is healed: recorded operations, too. Trying again is allowed and wise.
+    /// Does the final reads after everything is healed, and records them too. It may and should retry.
     fn finish<'a>(&'a self, run: &'a Run) -> BoxFuture<'a, anyhow::Result<()>>;
 
-    /// Says whether the rules held and whether the history is rich enough to say so. A pure function of the history, so that a
-    /// stored one can be checked again.
+    /// Checks whether the rules held and whether the history is rich enough to show that. A pure function of the
+    /// history, so that a stored history can be checked again.
     fn check(&self, history: &[Op]) -> Verdict;
 }
 
-/// What the loops of one run share.
+/// State shared by the loops of one run.
 pub struct Run {
-    /// The way to the daemons.
+    /// The client of the daemons.
     pub client: Arc<dyn Client>,
-    /// Where operations are recorded.
+    /// Records the operations.
     pub recorder: Arc<Recorder>,
-    /// Decides everything that is chosen; take `Random::of(seed, ..)`.
+    /// Seeds all random choices; use `Random::of(seed, ..)`.
     pub seed: u64,
-    /// Operations of all loops together in a second, at most; a loop that is ahead of it waits.
+    /// The most operations per second of all loops together. A loop that is ahead waits.
     pub rate: f64,
     /// True from the moment when loops should end.
     pub stop: watch::Receiver<bool>,
@@ -63,7 +65,7 @@ impl Run {
     /// Waits, but not beyond the end of the run.
     pub async fn pause(&self, duration: Duration) {
         let mut stop = self.stop.clone();
-        // Both ends of the race are fine: time is up, or the run is.
+        // Either may come first: the timer or the end of the run.
         tokio::select! {
             () = tokio::time::sleep(duration) => {}
             _ = stop.wait_for(|stop| *stop) => {}
@@ -89,7 +91,7 @@ pub struct Request {
     pub path: String,
     /// The body; null is none. A `PATCH` is a JSON merge patch.
     pub body: Value,
-    /// No answer for so long ends the request.
+    /// The request fails if no response arrives within this time.
     pub timeout: Duration,
 }
 
@@ -100,20 +102,20 @@ impl Request {
         Self { method, path: path.into(), body, timeout: Self::TIMEOUT }
     }
 
-    /// Long enough for an election, short enough that a loop does not stand still behind a dead daemon.
+    /// Long enough for an election, and short enough that a dead daemon does not block a loop.
     pub const TIMEOUT: Duration = Duration::from_secs(5);
 }
 
-/// A whole answer.
+/// A complete response.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Answer {
     /// The HTTP status.
     pub status: u16,
-    /// The body as JSON; null where it is none.
+    /// The body as JSON; null if it is not JSON.
     pub body: Value,
 }
 
-/// Why there is no answer.
+/// The reason why there is no response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoAnswer {
     /// The request never left: no connection. It certainly had no effect.
@@ -131,7 +133,7 @@ impl std::fmt::Display for NoAnswer {
     }
 }
 
-/// The way to the daemons. One request is sent once: nothing is tried again behind the workload's back.
+/// A client of the daemons. It sends each request once and never retries.
 pub trait Client: Send + Sync {
     /// All daemons. A nemesis may add and remove some.
     fn targets(&self) -> Vec<Target>;
@@ -139,11 +141,11 @@ pub trait Client: Send + Sync {
     /// Sends one request to one daemon.
     fn request<'a>(&'a self, daemon: &'a str, request: Request) -> BoxFuture<'a, Result<Answer, NoAnswer>>;
 
-    /// Opens a watch; an answer that is not 200 is given as [`Opened::Refused`].
+    /// Opens a watch. A response other than 200 is returned as [`Opened::Refused`].
     fn watch<'a>(&'a self, daemon: &'a str, path: &'a str) -> BoxFuture<'a, Result<Opened, NoAnswer>>;
 }
 
-/// What opening a watch gave.
+/// The result of opening a watch.
 pub enum Opened {
     /// Events will come.
     Stream(Box<dyn Events>),

@@ -1,4 +1,5 @@
-//! `jepsen power`: the power of a whole region goes under load, again and again, and nothing acknowledged may be lost.
+//! `jepsen power`: repeatedly cuts the power of a whole region under load, and checks that no acknowledged write is
+//! lost.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,24 +13,24 @@ use crate::load::{Load, listed};
 use crate::random::Random;
 use crate::run::{READY_MAX, milliseconds_since};
 
-/// What one loss of power did.
+/// The result of one power loss.
 #[derive(Debug, Clone)]
 pub struct Round {
-    /// Which changes were lost.
+    /// The kind of data loss.
     pub loss: Loss,
-    /// Changes that were not synced when the power went.
+    /// The number of changes that were unsynced at the power loss.
     pub unsynced: usize,
     /// Writes acknowledged so far, in all rounds.
     pub acknowledged: usize,
-    /// Of these, the ones that are no longer there.
+    /// Acknowledged writes that are missing.
     pub lost: Vec<String>,
-    /// Objects that nobody wrote.
+    /// Objects that no client wrote.
     pub phantoms: Vec<String>,
     /// From the start of the processes until all were ready.
     pub ready_ms: u64,
 }
 
-/// Takes the power of all daemons of a region so many times. `told` hears of each round.
+/// Cuts the power of all daemons of a region `count` times. Calls `told` after each round.
 ///
 /// # Errors
 /// The cluster does not start, or does not come back.

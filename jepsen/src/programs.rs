@@ -10,19 +10,20 @@ use crate::cluster::Programs;
 /// Builds `hansed` and `hanse` in the profile of this program, so that no stale executable is tested.
 ///
 /// # Errors
-/// The build fails, or this program does not lie where cargo puts it.
+/// The build fails, or this executable is not in cargo's target directory.
 pub fn build() -> Result<Programs> {
     let executable = std::env::current_exe().context("the path of this program")?;
     let mut directory = executable.parent().context("a program has a directory")?.to_path_buf();
     if directory.ends_with("deps") {
         directory.pop();
     }
-    // The project is where the target directory is, wherever this program was compiled before it was copied there.
+    // Find the project from the target directory: this executable may have been compiled elsewhere and copied there.
     let project = directory.ancestors().find(|path| path.join("Cargo.toml").exists() && path.join("daemon").exists());
     let project = project.map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(".."), PathBuf::from);
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(project).args(["build", "--quiet", "--bin", "hansed", "--bin", "hanse"]);
-    // Cargo sets these for what it runs, and ring's build script watches them: all that uses ring would be compiled again.
+    // Cargo sets these for the programs that it runs, and ring's build script watches them. Every crate that uses ring
+    // would be recompiled.
     for (name, _) in std::env::vars_os() {
         if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|start| name.to_string_lossy().starts_with(start)) {
             cargo.env_remove(name);

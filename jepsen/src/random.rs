@@ -14,7 +14,7 @@ impl Random {
         Self { state: seed }
     }
 
-    /// The stream for one part of a run, so that parts do not depend on each other's pace.
+    /// Derives the stream for one component of a run, so that components do not depend on each other's timing.
     #[must_use]
     pub fn of(seed: u64, part: &str) -> Self {
         // FNV-1a of the name, then mixed with the seed.
@@ -33,30 +33,30 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A number below `end`; 0 where there is none.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     pub fn below(&mut self, end: u64) -> u64 {
         if end == 0 { 0 } else { self.next() % end }
     }
 
-    /// A number from `start` up to, but without, `end`.
+    /// Returns a number in `start..end`.
     pub fn range(&mut self, start: u64, end: u64) -> u64 {
         start + self.below(end.saturating_sub(start))
     }
 
-    /// Whether something with this probability happens.
+    /// Returns true with this probability.
     pub fn chance(&mut self, probability: f64) -> bool {
-        // 53 bits are what an f64 holds.
+        // Use the upper 32 bits, which an f64 holds exactly.
         let unit = f64::from(u32::try_from(self.next() >> 32).unwrap_or(u32::MAX)) / f64::from(u32::MAX);
         unit < probability
     }
 
-    /// One of them; `None` where there is none.
+    /// Picks one element; `None` if the slice is empty.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> Option<&'a T> {
         let place = usize::try_from(self.below(from.len() as u64)).unwrap_or(0);
         from.get(place)
     }
 
-    /// Puts them into another order (Fisher and Yates).
+    /// Shuffles the items (Fisher and Yates).
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for place in (1..items.len()).rev() {
             items.swap(place, usize::try_from(self.below(place as u64 + 1)).unwrap_or(0));

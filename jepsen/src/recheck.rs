@@ -1,4 +1,4 @@
-//! `jepsen check FILE`: a stored history is checked again, and its report written anew.
+//! `jepsen check FILE`: checks a stored history again and rewrites its report.
 
 use std::path::{Path, PathBuf};
 
@@ -13,13 +13,14 @@ use crate::verdict::Verdict;
 pub struct Recheck {
     /// The workload whose rules were used.
     pub workload: String,
-    /// What happened.
+    /// The stored history.
     pub history: Vec<Op>,
-    /// What it means.
+    /// The checkers' verdict.
     pub verdict: Verdict,
 }
 
-/// Reads a history and checks it by the rules of a workload. Without a name: the one that `results.json` beside it names.
+/// Reads a history and checks it by the rules of a workload. The default is the workload named in the adjacent
+/// `results.json`.
 ///
 /// # Errors
 /// The history cannot be read, or the workload is not known.
@@ -40,7 +41,7 @@ pub fn recheck(path: &Path, workload: Option<&str>) -> anyhow::Result<Recheck> {
     Ok(Recheck { workload, history, verdict })
 }
 
-/// The workload that the results beside a history name.
+/// Reads the workload's name from the `results.json` next to a history.
 fn workload_of(path: &Path) -> anyhow::Result<String> {
     let results = path.with_file_name("results.json");
     let missing = || format!("{} does not name the workload: give --workload", results.display());
@@ -50,7 +51,7 @@ fn workload_of(path: &Path) -> anyhow::Result<String> {
 }
 
 impl Recheck {
-    /// Writes `report.html` beside the history. Its path.
+    /// Writes `report.html` next to the history and returns its path.
     ///
     /// # Errors
     /// It cannot be written.

@@ -1,10 +1,10 @@
-//! What a person reads of a run: one HTML file that needs nothing else.
+//! The report of a run: one self-contained HTML file.
 //!
 //! ```text
 //!   verdict, facts, checks
-//!   time ──► faults │ latencies of writes and reads │ rates │ each daemon's answers
+//!   time ──► faults │ latencies of writes and reads │ rates │ each daemon's responses
 //!   numbers: latencies by operation, write gaps by fault
-//!   evidence of what is wrong: who did what, then the records
+//!   evidence of violations: a summary of the operations, then the records
 //! ```
 
 use std::collections::BTreeMap;
@@ -26,19 +26,19 @@ mod svg;
 use chart::{Chart, class, colours};
 use svg::escape;
 
-/// A run, as it is told.
+/// The contents of a run's report.
 pub struct Report<'a> {
     /// Workload, nemeses, size.
     pub title: &'a str,
-    /// What else is worth knowing: seed, duration, the line that repeats it. Name and text.
+    /// Further facts as name and text: seed, duration, the command that repeats the run.
     pub facts: &'a [(String, String)],
-    /// What happened.
+    /// The run's history.
     pub history: &'a [Op],
-    /// What it means.
+    /// The checkers' verdict.
     pub verdict: &'a Verdict,
 }
 
-/// Records of evidence that are printed. Above it they are counted: the history has them all.
+/// The most evidence records that are printed. The rest are only counted; the history has them all.
 const EVIDENCE_MAX: usize = 200;
 /// Characters of a value that are printed.
 const VALUE_CHARS_MAX: usize = 240;
@@ -177,7 +177,7 @@ fn record(op: &Op) -> String {
     format!("<tr>{}</tr>\n", cells.concat())
 }
 
-/// Latencies of good answers, and how many of each outcome, by operation.
+/// Renders the latencies of successful responses and the count of each outcome, by operation.
 fn latencies(operations: &[Operation<'_>]) -> String {
     let mut by_word: BTreeMap<&str, (Vec<Duration>, [usize; 2])> = BTreeMap::new();
     for operation in operations {

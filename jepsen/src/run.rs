@@ -1,4 +1,4 @@
-//! One run: a cluster, a workload, nemeses, and what is concluded.
+//! One run: a cluster, a workload, nemeses and the verdict.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,20 +23,20 @@ use crate::random::Random;
 use crate::report::Report;
 use crate::verdict::{Check, Status, Verdict};
 
-/// What is to be run.
+/// The options of a run.
 #[derive(Debug, Clone)]
 pub struct Wish {
     /// The workload's name.
     pub workload: String,
-    /// Who breaks things.
+    /// The nemeses that inject faults.
     pub nemeses: Vec<&'static Entry>,
     /// How many regions.
     pub regions: usize,
     /// How many daemons in each.
     pub daemons: usize,
-    /// How long the nemeses work, and somewhat longer where they have not yet done what they are there for.
+    /// The time for which the nemeses run. It is extended somewhat if they have not yet installed the required faults.
     pub time_limit: Duration,
-    /// Decides every choice.
+    /// Seeds all random choices.
     pub seed: u64,
     /// Operations in a second, at most.
     pub rate: f64,
@@ -44,9 +44,9 @@ pub struct Wish {
     pub net: NetKind,
     /// The disks.
     pub disk: DiskKind,
-    /// Where the history, the report and the logs go.
+    /// The directory for the history, the report and the logs.
     pub out: PathBuf,
-    /// What is tested.
+    /// The executables under test.
     pub programs: Programs,
 }
 
@@ -68,40 +68,40 @@ impl Wish {
     }
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Outcome {
     /// The workload.
     pub workload: String,
-    /// The nemeses, with what they did.
+    /// The counters of each nemesis.
     pub faults: BTreeMap<String, Tally>,
-    /// Operations of clients by outcome.
+    /// Client operations that succeeded.
     pub ok: u64,
-    /// Refused ones.
+    /// Client operations that definitely failed.
     pub fail: u64,
-    /// Ones with unknown outcome.
+    /// Client operations with an unknown outcome.
     pub info: u64,
     /// Groups' elections during the run.
     pub elections: u64,
-    /// How long, at worst, no write of a logical cluster succeeded although somebody wanted one.
+    /// The longest time in which clients tried to write to a logical cluster and no write succeeded.
     pub write_gap_ms: u64,
-    /// No read.
+    /// The same for reads.
     pub read_gap_ms: u64,
-    /// Everything that was checked.
+    /// The results of all checks.
     pub verdict: Verdict,
-    /// The worst of it.
+    /// The worst status among the checks.
     pub status: Status,
-    /// How to repeat it.
+    /// The command that repeats the run.
     pub reproduce: String,
-    /// Where the rest is.
+    /// The directory with the history, the report and the logs.
     pub out: PathBuf,
 }
 
-/// Carries out a run.
+/// Executes a run.
 ///
 /// # Errors
-/// The harness itself fails: a cluster that does not start, a workload that cannot be set up. What the product does wrong is in the
-/// outcome.
+/// The harness itself fails: the cluster does not start, or the workload cannot be set up. Failures of the product are
+/// reported in the outcome.
 pub async fn run(wish: &Wish) -> Result<Outcome> {
     let workload = crate::workload::by_name(&wish.workload).with_context(|| {
         let names: Vec<&str> = crate::workload::all().iter().map(|workload| workload.name()).collect();
@@ -125,13 +125,13 @@ pub async fn run(wish: &Wish) -> Result<Outcome> {
         loops.spawn(async move { workload.operate(&shared, place).await });
     }
     let mut checks = stage.break_things(wish).await?;
-    // What works again shows in the history, too.
+    // Keep the workload running, so that the history shows the recovery too.
     tokio::time::sleep(AFTERMATH).await;
     stop.send_replace(true);
     while let Some(ended) = loops.join_next().await {
         ended.context("a loop of the workload failed")?;
     }
-    // Not before: daemons are asked one after the other, and a tree that changes is never the same twice.
+    // Only after the writes stop: the daemons are queried one after the other, and a changing tree would never match.
     checks.push(stage.converge().await);
     let recovered = checks.iter().all(|check| check.status != Status::Failed);
     if recovered && let Err(error) = workload.finish(&shared).await {
@@ -145,10 +145,10 @@ pub async fn run(wish: &Wish) -> Result<Outcome> {
     conclude(wish, workload.as_ref(), history, elections, checks)
 }
 
-/// Daemons that ended by themselves: how, and what is said of it.
+/// Daemons that exited by themselves: the exit status and a description.
 type Ends = Arc<Mutex<Vec<(ExitStatus, String)>>>;
 
-/// What stands while a run goes on.
+/// The resources of a run in progress.
 struct Stage {
     client: Arc<HttpClient>,
     recorder: Arc<Recorder>,
@@ -177,7 +177,7 @@ impl Stage {
         Ok(Self { client, recorder, cluster, tallies: Tallies::default(), ends: Arc::default() })
     }
 
-    /// Lets the nemeses work for their time, heals everything, and waits until all is well again.
+    /// Runs the nemeses for the time limit, heals everything and waits for recovery.
     async fn break_things(&self, wish: &Wish) -> Result<Vec<Check>> {
         let (stop, stopped) = watch::channel(false);
         let mut nemeses = JoinSet::new();
@@ -222,7 +222,7 @@ impl Stage {
         }
     }
 
-    /// What the harness sees beside what clients saw.
+    /// The harness' own checks, beside those of the client history: panics, exits of daemons, and fault coverage.
     fn look_around(&self, wish: &Wish, elections: u64) -> Vec<Check> {
         let panics = self.cluster.panics();
         let panics = match panics.first() {
@@ -239,7 +239,7 @@ impl Stage {
     }
 }
 
-/// Whether daemons that ended by themselves were right to.
+/// Checks whether the daemons that exited by themselves were allowed to.
 fn judge_ends(ends: &[(ExitStatus, String)], may_give_up: bool) -> Check {
     let count = ends.len();
     let wrong = ends.iter().find(|(status, _)| !may_give_up || status.code() != Some(GAVE_UP));
@@ -251,8 +251,8 @@ fn judge_ends(ends: &[(ExitStatus, String)], may_give_up: bool) -> Check {
     Check::new("ends", status, summary)
 }
 
-/// Waits until the nemeses have done what they are there for, if they still can: they choose by chance, and a short run would
-/// now and then show too little.
+/// Extends the run, up to a limit, until the nemeses have installed the required faults. They choose at random, so a
+/// short run would sometimes prove too little.
 async fn overtime(wish: &Wish, tallies: &Tallies) {
     let lacks = || lack(wish, &tallies.lock().unwrap_or_else(PoisonError::into_inner)).is_some();
     let end = tokio::time::Instant::now() + OVERTIME_MAX;
@@ -261,12 +261,12 @@ async fn overtime(wish: &Wish, tallies: &Tallies) {
     }
 }
 
-/// Whether somebody is there to take leaders away from others who can lead.
+/// Whether a nemesis of this run targets leaders, and regions have other daemons to elect.
 fn hunts(wish: &Wish) -> bool {
     wish.daemons > 1 && wish.nemeses.iter().any(|entry| HUNTERS.contains(&entry.name))
 }
 
-/// What the nemeses are there for and have not done.
+/// Describes the faults that the nemeses should have injected and did not.
 fn lack(wish: &Wish, tallies: &BTreeMap<&'static str, Tally>) -> Option<String> {
     if let Some((name, _)) = tallies.iter().find(|(_, tally)| tally.installed == 0) {
         return Some(format!("{name} installed no fault"));
@@ -275,7 +275,7 @@ fn lack(wish: &Wish, tallies: &BTreeMap<&'static str, Tally>) -> Option<String> 
     (hunts(wish) && spares_leaders).then(|| "no fault took away a leader".to_owned())
 }
 
-/// Whether the nemeses did what they are there for.
+/// Checks that the nemeses installed the required faults.
 fn coverage(wish: &Wish, tallies: &BTreeMap<&'static str, Tally>, elections: u64) -> Check {
     let installed: u64 = tallies.values().map(|tally| tally.installed).sum();
     let leaders: u64 = tallies.values().map(|tally| tally.leaders).sum();
@@ -289,7 +289,7 @@ fn coverage(wish: &Wish, tallies: &BTreeMap<&'static str, Tally>, elections: u64
     Check::new("faults", status, summary)
 }
 
-/// Starts daemons again that ended by themselves, as systemd does.
+/// Restarts daemons that exited by themselves, as systemd does.
 async fn supervise(cluster: Arc<Cluster>, recorder: Arc<Recorder>, ends: Ends) {
     loop {
         tokio::time::sleep(SUPERVISION).await;
@@ -307,7 +307,7 @@ async fn supervise(cluster: Arc<Cluster>, recorder: Arc<Recorder>, ends: Ends) {
     }
 }
 
-/// Checks the history, and writes everything down.
+/// Checks the history and writes the results and the report.
 fn conclude(
     wish: &Wish,
     workload: &dyn Workload,
@@ -342,7 +342,7 @@ fn gap_ms(gap: Option<Gap>) -> u64 {
     u64::try_from(gap.unwrap_or_default().length().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The tallies, from the history: so a stored one shows them, too.
+/// Derives the counters from the history, so that a stored history yields them too.
 fn faults(wish: &Wish, history: &[Op]) -> BTreeMap<String, Tally> {
     let mut faults: BTreeMap<String, Tally> =
         wish.nemeses.iter().map(|entry| (entry.name.to_owned(), Tally::default())).collect();
@@ -373,7 +373,7 @@ fn write_down(wish: &Wish, history: &[Op], outcome: &Outcome) -> Result<()> {
     Report { title: &title, facts: &facts, history, verdict: &outcome.verdict }.write(&wish.out)
 }
 
-/// The name of a run's folder. Short, because sockets lie below it, and the path of a socket has 103 bytes at most.
+/// The name of a run's directory. It is short because it contains sockets, whose paths are limited to 103 bytes.
 #[must_use]
 pub fn folder(workload: &str, nemeses: &[&str]) -> String {
     match nemeses {
@@ -383,29 +383,29 @@ pub fn folder(workload: &str, nemeses: &[&str]) -> String {
     }
 }
 
-/// Names of so many regions.
+/// Returns `count` region names.
 #[must_use]
 pub fn region_names(count: usize) -> Vec<String> {
     let known = ["eu", "us", "ap"];
     (0..count).map(|number| known.get(number).map_or_else(|| format!("r{number}"), |name| (*name).to_owned())).collect()
 }
 
-/// What a cluster may take until its first request, in a build without optimization on a busy machine.
+/// Timeout until a cluster serves its first request. Allows for an unoptimized build on a busy machine.
 pub const READY_MAX: Duration = Duration::from_secs(90);
-/// How long the nemeses go on at most after their time.
+/// The longest that the nemeses run past the time limit.
 const OVERTIME_MAX: Duration = Duration::from_secs(30);
 const OVERTIME_STEP: Duration = Duration::from_millis(100);
-/// What daemons may take to be ready again after the last fault.
+/// Timeout for daemons to be ready again after the last fault.
 const RECOVERY_MAX: Duration = Duration::from_secs(60);
-/// What trees may take to be equal after the last write.
+/// Timeout for the trees to converge after the last write.
 const CONVERGENCE_MAX: Duration = Duration::from_secs(30);
 /// How long the workload goes on after everything is healed.
 const AFTERMATH: Duration = Duration::from_secs(3);
 const SUPERVISION: Duration = Duration::from_millis(300);
 const RESTART_AFTER: Duration = Duration::from_secs(1);
-/// The exit code of a daemon that says why it cannot go on. A panic has another, and a signal none.
+/// The exit code of a daemon that reports a fatal error. A panic has another code, and a signal has none.
 const GAVE_UP: i32 = 1;
-/// Nemeses that take leaders away.
+/// Nemeses that target leaders.
 const HUNTERS: [&str; 6] = ["kill", "pause", "partition", "power", "restart", "kill-region"];
 
 /// The time since an instant, in whole milliseconds.

@@ -23,7 +23,7 @@ const fn cell(workload: &'static str, nemeses: &'static [&'static str], regions:
     Cell { workload, nemeses, regions, daemons }
 }
 
-/// The matrix, in the order in which it is run: with a short budget, what comes first is what matters most.
+/// The matrix, in the order of execution. The most important cells come first, in case the budget is short.
 pub const MATRIX: &[Cell] = &[
     cell("register", &["kill"], 1, 3),
     cell("register", &["partition"], 1, 3),
@@ -65,41 +65,41 @@ impl Cell {
     }
 }
 
-/// What all cells share.
+/// Settings shared by all cells.
 pub struct Terms<'a> {
-    /// For everything together.
+    /// The time for the whole suite.
     pub budget: Duration,
-    /// Decides all choices; each cell has its own stream.
+    /// Seeds all random choices; each cell has its own stream.
     pub seed: u64,
     /// The network.
     pub net: NetKind,
     /// The disks.
     pub disk: DiskKind,
-    /// A directory for each cell is made in it.
+    /// The parent of each cell's directory.
     pub out: &'a Path,
-    /// What is tested.
+    /// The executables under test.
     pub programs: &'a Programs,
 }
 
-/// What came of one cell.
+/// The result of one cell.
 #[derive(Debug)]
 pub enum CellResult {
-    /// It was run.
+    /// The cell ran.
     Ran(Box<Outcome>),
-    /// It was not: this machine cannot, or the budget was spent.
+    /// The cell did not run: this machine lacks something, or the budget was spent.
     Skipped(String),
     /// The harness failed.
     Harness(String),
 }
 
-/// Runs the matrix. `told` hears of each cell as it ends.
+/// Runs the matrix. Calls `told` after each cell.
 ///
 /// # Errors
-/// None of its own: what fails is the result of a cell.
+/// None: a failure is reported as the result of its cell.
 pub async fn run(terms: &Terms<'_>, mut told: impl FnMut(&Cell, &CellResult)) -> Result<Vec<(Cell, CellResult)>> {
     let begin = Instant::now();
     let mut results = Vec::new();
-    // Looked at once: what the machine lacks may be installed meanwhile.
+    // Evaluate this once, because a missing tool may be installed during the run.
     let obstacle = |cell: &Cell| cell.entries().iter().find_map(|entry| entry.lacks(terms.net, terms.disk));
     let obstacles: Vec<Option<String>> = MATRIX.iter().map(obstacle).collect();
     let mut left = obstacles.iter().filter(|obstacle| obstacle.is_none()).count();
@@ -139,7 +139,7 @@ pub async fn run(terms: &Terms<'_>, mut told: impl FnMut(&Cell, &CellResult)) ->
 
 /// Operations in a second.
 const RATE: f64 = 100.0;
-/// What a run takes beside its time limit: files, start, healing, final reads, checks.
+/// The time that a run needs beyond its time limit: files, start, healing, final reads, checks.
 const OVERHEAD: Duration = Duration::from_secs(25);
 const LIMIT_MIN: Duration = Duration::from_secs(20);
 const LIMIT_MAX: Duration = Duration::from_secs(120);

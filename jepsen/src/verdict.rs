@@ -1,19 +1,19 @@
-//! What a checker says of a history.
+//! The verdicts of checkers on a history.
 
 use serde::{Deserialize, Serialize};
 
 use crate::history::Op;
 
-/// How sure, and of what. Ordered from good to bad: the verdict of a run is the worst of its checks.
+/// The status of a check, ordered from good to bad. The verdict of a run is the worst status of its checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
     /// The rules hold, and the run exercised them.
     Ok,
-    /// Nothing is wrong, but the run did not do what would have shown it (too few operations, no fault, a checker that ran out
-    /// of time or memory).
+    /// No violation was found, but the run could not have shown one (too few operations, no fault, or a checker that
+    /// ran out of time or memory).
     Unproven,
-    /// A rule is broken; the evidence says where.
+    /// A rule is violated; the evidence shows where.
     Failed,
 }
 
@@ -26,11 +26,11 @@ pub struct Check {
     pub status: Status,
     /// One sentence with numbers: what was checked, or what is wrong.
     pub summary: String,
-    /// The smallest part of the history that shows it; empty where nothing is wrong.
+    /// The smallest part of the history that shows the violation; empty if there is none.
     pub evidence: Vec<Op>,
 }
 
-/// What all checks of a run say together.
+/// The combined result of all checks of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Verdict {
     /// One for each checker.
@@ -38,7 +38,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// The worst of all; a run without checks has shown nothing.
+    /// Returns the worst status. A run without checks is unproven.
     #[must_use]
     pub fn status(&self) -> Status {
         self.checks.iter().map(|check| check.status).max().unwrap_or(Status::Unproven)

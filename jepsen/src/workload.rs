@@ -19,7 +19,7 @@ mod fake;
 #[cfg(test)]
 mod workload_test;
 
-/// All workloads there are.
+/// Returns all workloads.
 #[must_use]
 pub fn all() -> Vec<Box<dyn Workload>> {
     vec![
@@ -31,7 +31,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
     ]
 }
 
-/// The workload of a name.
+/// Finds a workload by name.
 #[must_use]
 pub fn by_name(name: &str) -> Option<Box<dyn Workload>> {
     all().into_iter().find(|workload| workload.name() == name)

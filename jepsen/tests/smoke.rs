@@ -13,7 +13,7 @@ fn jepsen(arguments: &[&str], out: &Path) -> Command {
     command
 }
 
-/// Where runs go: short, as the path of a socket is.
+/// Creates the output directory of a run. Its path is short, because socket paths are limited in length.
 fn out() -> Result<tempfile::TempDir> {
     Ok(tempfile::Builder::new().prefix("hj").tempdir()?)
 }

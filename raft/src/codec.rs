@@ -1,10 +1,10 @@
-//! Reading and writing of fixed little-endian numbers and length-prefixed bytes: the ground of every stored and sent
-//! form of this room. Reading is total: whatever the bytes are, it gives a value or [`Malformed`], and allocates no
-//! more than the input holds.
+//! Reads and writes fixed-size little-endian numbers and length-prefixed bytes: the basis of every storage and wire
+//! encoding of this crate. Decoding is total: any input gives a value or [`Malformed`], and allocates no more than the
+//! input's size.
 
 use bytes::{Buf, Bytes};
 
-/// The bytes are not what they should be.
+/// The bytes are not a valid encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("malformed: {0}")]
 pub(crate) struct Malformed(pub(crate) &'static str);
@@ -30,10 +30,10 @@ impl Writer {
         self.0.extend_from_slice(&value.to_le_bytes());
     }
 
-    /// A count or a length.
+    /// Writes a count or a length.
     ///
     /// # Panics
-    /// Beyond 4 GiB, which the limits of this room rule out long before.
+    /// Beyond 4 GiB, which this crate's limits rule out.
     pub(crate) fn count(&mut self, count: usize) {
         self.u32(u32::try_from(count).expect("limits keep counts and lengths below 4 GiB"));
     }
@@ -52,7 +52,7 @@ impl Writer {
     }
 }
 
-/// Takes values from the front of a buffer; taken bytes share the buffer.
+/// Reads values from the front of a buffer. Returned bytes share the buffer.
 #[derive(Debug, Clone)]
 pub(crate) struct Reader(Bytes);
 
@@ -80,7 +80,7 @@ impl Reader {
         Ok(self.0.get_u64_le())
     }
 
-    /// A yes or no; any other byte than 0 and 1 is refused.
+    /// Reads a boolean. Rejects any byte other than 0 and 1.
     pub(crate) fn flag(&mut self) -> Result<bool, Malformed> {
         match self.u8()? {
             0 => Ok(false),
@@ -89,7 +89,7 @@ impl Reader {
         }
     }
 
-    /// A count of items of which each takes at least `item_bytes`.
+    /// Reads a count of items, each of which takes at least `item_bytes`.
     pub(crate) fn count(&mut self, item_bytes: usize) -> Result<usize, Malformed> {
         let count = usize::try_from(self.u32()?).map_err(|_too_large| Malformed("count too large"))?;
         if count > self.0.len() / item_bytes.max(1) {
@@ -103,7 +103,7 @@ impl Reader {
         Ok(self.0.split_to(count))
     }
 
-    /// Nothing may be left.
+    /// Checks that no bytes are left.
     pub(crate) fn end(self) -> Result<(), Malformed> {
         if self.0.is_empty() { Ok(()) } else { Err(Malformed("too long")) }
     }

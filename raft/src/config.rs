@@ -1,4 +1,4 @@
-//! What a group is told at start, and its limits.
+//! A group's start-up configuration and limits.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -17,26 +17,25 @@ pub struct GroupConfig {
     pub group: GroupId,
     /// This replica.
     pub daemon: DaemonId,
-    /// Where log and snapshots are. Used by this replica alone; made when it does not exist.
+    /// The directory of the log and snapshots. Only this replica uses it. Created if it does not exist.
     pub directory: PathBuf,
-    /// The voters that found the group: the same on every daemon. Used when the directory is empty; later the log
-    /// itself says who the members are. A daemon that is not among them starts empty, follows whom they elect, and waits to
-    /// be added.
+    /// The group's initial voters, identical on every daemon. Used only when the directory is empty; later the log
+    /// determines the membership. A daemon that is not among them starts empty, follows the leader that they elect, and
+    /// waits to be added.
     pub voters: BTreeSet<DaemonId>,
-    /// How often a leader shows that it lives.
+    /// The leader's heartbeat interval.
     pub heartbeat_ms: u64,
-    /// Shortest time without a leader before a follower stands for election. A random time between this and
-    /// `election_ms_max` is drawn for each election.
+    /// The minimum election timeout. Each election draws a random timeout between this and `election_ms_max`.
     pub election_ms_min: u64,
-    /// Longest such time, and the lease of a leader.
+    /// The maximum election timeout, which is also the leader's lease.
     pub election_ms_max: u64,
-    /// How far this replica's log had come, where that is known from elsewhere than the directory: another log, or one that ends
-    /// before, is refused, since the votes and acknowledgements of this replica are not in it.
+    /// The position that this replica's log had reached, if a source outside the directory has recorded it. Start-up
+    /// refuses a different log or a shorter one, because it lacks this replica's votes and acknowledgements.
     pub known_position: Option<LogPosition>,
-    /// Whether this program knows what a command means. Others may forward commands that only newer ones know: a leader does not
-    /// propose what would stop its own replica.
+    /// Whether this program can read a command. Other daemons may forward commands that only newer programs can read,
+    /// and a leader must not propose one that would stop its own replica.
     pub is_readable: fn(&Bytes) -> bool,
-    /// Everything that is bounded.
+    /// The limits of all queues, buffers and waits.
     pub limits: Limits,
 }
 
@@ -58,12 +57,13 @@ impl GroupConfig {
         }
     }
 
-    /// How long the disk may be at one job before this replica gives its part up: about twice the longest election time.
+    /// The time that one disk job may take before this replica counts as stalled and steps down: about twice the
+    /// maximum election timeout.
     pub(crate) fn stall_bound(&self) -> Duration {
         Duration::from_millis(self.election_ms_max * 2).clamp(STALL_BOUND_MIN, STALL_BOUND_MAX)
     }
 
-    /// After so long without a sign of it there is no leader: several elections would have had their time.
+    /// After this long without contact the leader counts as gone: there was time for several elections.
     pub(crate) fn silence_bound(&self) -> Duration {
         Duration::from_millis(self.election_ms_max.saturating_mul(5))
     }
@@ -95,45 +95,46 @@ impl GroupConfig {
 /// Every queue, buffer and wait of a group has a limit here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// Longest command. A longer one is refused with `TooLarge`.
+    /// The maximum command size. A larger command is refused with `TooLarge`.
     pub command_bytes_max: usize,
-    /// Most commands in one log entry.
+    /// The maximum number of commands in one log entry.
     pub batch_commands_max: usize,
-    /// Most bytes of commands in one log entry, unless a single command is longer.
+    /// The maximum bytes of commands in one log entry, unless a single command is larger.
     pub batch_bytes_max: usize,
-    /// Most log entries of this replica's callers that are on their way at once. Fewer make larger batches.
+    /// The maximum number of in-flight log entries for this replica's callers. A lower limit gives larger batches.
     pub batches_in_flight_max: usize,
-    /// Most proposals that wait to be put into an entry. More are refused with `Busy`.
+    /// The maximum number of proposals that wait to be batched. More are refused with `Busy`.
     pub proposals_waiting_max: usize,
-    /// Most batches of other daemons that this replica proposes at once when it leads. More are refused.
+    /// The maximum number of forwarded batches that this replica proposes concurrently as leader. More are refused.
     pub forwards_in_flight_max: usize,
-    /// Most reads that wait for a round to the leader. More are refused with `Busy`.
+    /// The maximum number of reads that wait for a read-index round. More are refused with `Busy`.
     pub reads_waiting_max: usize,
-    /// Most rounds for reads on their way at once.
+    /// The maximum number of in-flight read-index rounds.
     pub rounds_in_flight_max: usize,
-    /// How long a proposal or a read looks for a leader before it is refused.
+    /// The time that a proposal or a read waits for a leader before it is refused.
     pub leader_wait: Duration,
-    /// How long a proposal that was sent waits for its outcome before that is reported as unknown, and how long a read
+    /// The time that a sent proposal waits for its outcome before reporting it as unknown. Also the time that a read
     /// waits for the replica to catch up.
     pub outcome_wait: Duration,
-    /// How long a snapshot may be on its way without progress.
+    /// The idle timeout of a snapshot transfer.
     pub snapshot_idle: Duration,
-    /// A new snapshot is taken when the log grew by this many bytes, and by the size of the last snapshot, since then.
+    /// A new snapshot is taken once the log has grown since the last one by at least this many bytes and at least that
+    /// snapshot's size.
     pub snapshot_log_bytes: u64,
-    /// How long a snapshot that is due may take, or have failed, before it is tried again.
+    /// The time after which a due snapshot that has failed or not finished is triggered again.
     pub snapshot_retry: Duration,
-    /// Free bytes on the disk that a snapshot leaves, written or received: what the log takes meanwhile must not meet a full
-    /// disk. A snapshot without room is not begun, or is given up.
+    /// The free disk space that a written or received snapshot must leave, so that concurrent log appends do not hit a
+    /// full disk. A snapshot that does not fit is not started, or is aborted.
     pub free_bytes_min: u64,
-    /// How much log stays behind a snapshot for followers that are a little behind.
+    /// The bytes of log that are kept before a snapshot, for followers that lag slightly.
     pub log_tail_bytes: u64,
-    /// A new log file is begun when the last has this many bytes.
+    /// The log starts a new segment file when the current one reaches this size.
     pub segment_bytes_max: u64,
-    /// Most bytes of recent entries in memory (entries that are not yet on disk may exceed it).
+    /// The maximum bytes of recent entries in memory. Entries that are not yet on disk may exceed it.
     pub cache_bytes_max: usize,
-    /// Most bytes that wait to be written to the log; appending waits for room.
+    /// The maximum bytes queued for the log writer. Appends wait when the queue is full.
     pub queue_bytes_max: usize,
-    /// Most bytes of entries in one message to a follower, unless a single entry is longer.
+    /// The maximum bytes of entries in one message to a follower, unless a single entry is larger.
     pub message_bytes_max: usize,
 }
 
@@ -165,9 +166,9 @@ impl Default for Limits {
     }
 }
 
-/// A record of the log holds at most 64 MiB; this leaves room for what surrounds the commands.
+/// A log record holds at most 64 MiB; this leaves space for the framing around the commands.
 const COMMAND_BYTES_CEILING: usize = 32 << 20;
 /// A healthy disk under load can take a good part of a second.
 const STALL_BOUND_MIN: Duration = Duration::from_secs(1);
-/// Where elections are slow on purpose, callers are still told soon.
+/// Even with deliberately long election timeouts, callers learn of a stall soon.
 const STALL_BOUND_MAX: Duration = Duration::from_secs(4);

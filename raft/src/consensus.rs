@@ -1,4 +1,4 @@
-//! The types with which this room speaks to openraft, under short names.
+//! This crate's type configuration for openraft, and short aliases for openraft's types.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use openraft::impls::{BoxedErrorSource, InlineBatch, ProgressResponder, leader_i
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 
-/// openraft's runtime. Its randomness is that of the group's seam: a number that is given where the engine is started.
+/// openraft's runtime. Its randomness is seeded from the group's `Random` when the engine starts.
 pub(crate) type Runtime = openraft_rt::SeededTokio;
 
 /// openraft's parameters: standard Raft (one leader for each term), entries that hold many commands.
@@ -57,7 +57,7 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
 
 /// The commands of many callers in one entry. Cloning shares them.
 ///
-/// The serde forms exist because openraft asks for them; nothing is stored or sent in them (see `form`).
+/// The serde implementations exist only because openraft requires them. Files and frames use the encodings in `form`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Bytes>", into = "Vec<Bytes>")]
 pub(crate) struct Commands(pub(crate) Arc<[Bytes]>);
@@ -87,6 +87,6 @@ impl fmt::Display for Commands {
     }
 }
 
-/// One outcome for each command of an entry; none for entries of Raft's own.
+/// One outcome for each command of an entry; none for Raft's internal entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outcomes(pub(crate) Vec<Bytes>);

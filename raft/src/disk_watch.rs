@@ -1,15 +1,17 @@
-//! Watches the disk of the log from beside it: a replica whose disk does not answer must not lead.
+//! Detects a stalled log disk from outside the writer thread: a replica whose disk does not respond must not lead.
 //!
-//! A sync that hangs gives no error. The leader's part goes on without it for a while (a majority can be others), then its
-//! queue is full and everything stands still, while followers that hear heartbeats wait. So, when the thread that writes the
-//! log has been at one job for longer than the bound, this replica gives leadership to a voter that is well; stops its
-//! heartbeats and its candidacy; refers its own callers to the others; and takes its part up again when the disk answers.
+//! A hanging fsync returns no error. The leader continues for a while, because the other voters can form a majority.
+//! Then its write queue fills and the group stops making progress, while the followers still get heartbeats and start
+//! no election. So when the log writer has spent longer than the stall bound on one job, this replica transfers
+//! leadership to a healthy voter, stops sending heartbeats and standing for election, and redirects its own callers to
+//! the other replicas. It resumes when the disk responds.
 //!
-//! openraft itself waits for the disk when it has a vote to store, or entries to take back. Until then its reports are old: that is why routes ask
-//! [`Replica::disk`] first.
+//! openraft itself blocks on the disk when it stores a vote or truncates entries. Its metrics are stale meanwhile, so
+//! routing checks [`Replica::disk`] first.
 //!
-//! A disk that is full is told from outside ([`crate::group::Group::set_disk_full`]). Then no entries are taken, so that what
-//! is left is there for votes and for what makes room; a leader stays one, for reads, if no other voter has room.
+//! The daemon reports a full disk through [`crate::group::Group::set_disk_full`]. The replica then accepts no entries,
+//! which keeps the remaining space for votes and for work that frees space. If no other voter has space, a leader stays
+//! leader to serve reads.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +25,7 @@ use crate::frame::{Answer, Request};
 use crate::replica::Replica;
 use crate::status::DiskCondition;
 
-/// Looks at the disk until the replica stops.
+/// Polls the disk's condition until the replica stops.
 pub(crate) async fn run(replica: Arc<Replica>) {
     let bound = replica.config.stall_bound();
     let pause = bound / LOOKS_PER_BOUND;
@@ -48,9 +50,9 @@ pub(crate) async fn run(replica: Arc<Replica>) {
             turned(&replica, before, condition);
             tried = None;
         }
-        // A voter that is well may come later than the trouble.
+        // Retries periodically: a healthy voter may appear only later.
         let is_due = tried.is_none_or(|tried| now.saturating_sub(tried) >= bound);
-        // A leader that has offered its place neither writes nor reads any more, and cannot take the offer back.
+        // A leader that has started a transfer serves neither writes nor reads, and cannot cancel the transfer.
         if (condition != DiskCondition::Working || has_offered) && is_due {
             let offered = step_down(&replica).await;
             if let (Some(to), None) = (offered, tried) {
@@ -62,7 +64,7 @@ pub(crate) async fn run(replica: Arc<Replica>) {
     }
 }
 
-/// How far the thread that writes the log is: it is at a job while it has begun more than it has ended.
+/// The progress of the log writer thread. It is busy while it has started more jobs than it has finished.
 #[derive(Debug, Default)]
 pub(crate) struct Toil {
     begun: AtomicU64,
@@ -70,17 +72,17 @@ pub(crate) struct Toil {
 }
 
 impl Toil {
-    /// The thread begins with what may take long.
+    /// Records the start of a job that may take long.
     pub(crate) fn begin(&self) {
         self.begun.fetch_add(1, Ordering::Release);
     }
 
-    /// It is done with it.
+    /// Records the end of that job.
     pub(crate) fn end(&self) {
         self.ended.fetch_add(1, Ordering::Release);
     }
 
-    /// The number of the job that it is at.
+    /// The number of the current job; `None` when the thread is idle.
     pub(crate) fn at(&self) -> Option<u64> {
         let ended = self.ended.load(Ordering::Acquire);
         let begun = self.begun.load(Ordering::Acquire);
@@ -88,9 +90,9 @@ impl Toil {
     }
 }
 
-/// What was seen of the thread that writes.
+/// The last observation of the log writer thread.
 struct Watch {
-    /// The job that it is at, and since when that is known.
+    /// The current job, and the time at which it was first observed.
     at: Option<(u64, Duration)>,
     looked: Duration,
     bound: Duration,
@@ -98,10 +100,10 @@ struct Watch {
 }
 
 impl Watch {
-    /// Whether the thread has been at one job for too long.
+    /// Whether the thread has spent too long on one job.
     fn look(&mut self, job: Option<u64>, now: Duration) -> bool {
         let slept = now.saturating_sub(std::mem::replace(&mut self.looked, now));
-        // Who was stopped or starved himself cannot say that it was the disk.
+        // If this task was itself paused or starved, the delay cannot be blamed on the disk.
         let is_fresh = slept > self.pause * LATE_LOOKS;
         self.at = match (job, self.at) {
             (None, _) => None,
@@ -135,7 +137,8 @@ fn is_leader(replica: &Replica) -> bool {
     replica.with_metrics(|metrics| metrics.state == ServerState::Leader)
 }
 
-/// Offers leadership to the voter that holds most of the log, of those that say that they are well; tells to whom.
+/// Transfers leadership to the voter with the longest matched log among those that report themselves healthy. Returns
+/// that voter.
 async fn step_down(replica: &Replica) -> Option<DaemonId> {
     if !is_leader(replica) {
         return None;
@@ -157,11 +160,11 @@ async fn step_down(replica: &Replica) -> Option<DaemonId> {
     None
 }
 
-/// How often the disk is looked at within the bound.
+/// The number of polls per stall bound.
 const LOOKS_PER_BOUND: u32 = 8;
-/// A look that is late by so many pauses says more of this process than of the disk.
+/// A poll that comes this many intervals after the last one indicates a stalled process, not a stalled disk.
 const LATE_LOOKS: u32 = 3;
-/// How long the engine may take to hear an order; it may itself wait for the disk.
+/// The timeout for the engine to accept a command; the engine may itself be blocked on the disk.
 const ENGINE_WAIT: Duration = Duration::from_millis(200);
 
 #[cfg(test)]

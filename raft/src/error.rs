@@ -1,4 +1,4 @@
-//! What can go wrong, as the caller sees it. Each variant says whose fault it is and what the caller may do.
+//! The errors that callers see. Each variant says whose fault it is and what the caller may do.
 
 use std::fmt;
 use std::io;
@@ -9,25 +9,25 @@ use std::time::Duration;
 /// Why a group did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The disk refuses. Repair it and start again.
+    /// A disk operation failed. Repair the disk and start again.
     #[error("cannot {doing} {path}: {source}", path = path.display())]
     Disk {
-        /// What was tried, for example `open`.
+        /// The operation, for example `open`.
         doing: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// What the disk says.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// A file holds something else than what was once durable in it. Nothing was changed on disk.
+    /// A file's content differs from the data that was once durable in it. Nothing was changed on disk.
     #[error("{path} is damaged at byte {offset}: {what}; move {directory} away and restore this replica from a peer or from a backup", path = path.display(), directory = directory.display())]
     Damaged {
         /// The damaged file.
         path: PathBuf,
-        /// Where the damage begins.
+        /// The byte offset at which the damage starts.
         offset: u64,
-        /// What is wrong there.
+        /// The defect at that offset.
         what: String,
         /// The group's directory.
         directory: PathBuf,
@@ -35,14 +35,15 @@ pub enum StartError {
     /// The directory belongs to another daemon or group. Correct the configuration.
     #[error("{path} belongs to {found}, not to {expected}; correct the data directory in the configuration, or put back what was lost or changed in it", path = path.display())]
     Foreign {
-        /// The file that says so.
+        /// The file that names the owner.
         path: PathBuf,
-        /// Whom the file names.
+        /// The owner that the file names.
         found: String,
-        /// Who tried to open it.
+        /// The group or daemon that tried to open it.
         expected: String,
     },
-    /// The directory does not hold the log that this replica had. Put the newest data back, or let the daemon join anew.
+    /// The directory does not hold the log that this replica had. Put the newest data back, or let the daemon join
+    /// again.
     #[error(
         "{directory} does not hold the log that this daemon had ({found}, and {expected} were durable): its disk was put back to an \
          older state or emptied, or is another one, and it must not vote; put the newest data back, or remove this daemon \
@@ -53,15 +54,15 @@ pub enum StartError {
     Behind {
         /// The group's directory.
         directory: PathBuf,
-        /// What is there.
+        /// The log position in the directory.
         found: String,
-        /// What should be there.
+        /// The log position that was known to be durable.
         expected: String,
     },
     /// The configuration contradicts itself. Correct it.
     #[error("the configuration of the group is not valid: {0}")]
     Configuration(String),
-    /// The consensus engine refuses the state that it finds.
+    /// The consensus engine rejects the stored state.
     #[error("the group's state cannot be used: {0}; restore this replica from a peer or from a backup")]
     State(String),
 }
@@ -83,7 +84,7 @@ pub enum ProposeError {
         /// The limit.
         bytes_max: usize,
     },
-    /// Too many proposals wait already: nothing happened, try again later.
+    /// Too many proposals are waiting: nothing happened, try again later.
     #[error("too many proposals are waiting")]
     Busy,
     /// No leader was found in time: nothing happened, try again later.
@@ -95,17 +96,17 @@ pub enum ProposeError {
     /// This replica is stopping or has stopped: nothing happened, try again elsewhere.
     #[error("this replica is shutting down")]
     ShuttingDown,
-    /// The disk of the log does not answer, and no other replica can take its place: nothing happened, try again later.
+    /// The log's disk has stalled, and no other replica can take over: nothing happened, try again later.
     #[error("the disk of the log does not answer")]
     DiskStalled,
-    /// The disk of the log has no room, and no other replica can take its place: nothing happened. Make room.
+    /// The log's disk is full, and no other replica can take over: nothing happened. Free some space.
     #[error("the disk of the log is full")]
     DiskFull,
-    /// The outcome is unknown: the command may have been applied, or may still be, or never. A retry must be able to
-    /// tell (a precondition, or a name that cannot be taken twice).
+    /// The outcome is unknown: the command may have been applied, may still be, or may never be. A retry must be able
+    /// to detect a duplicate, by a precondition or a unique name.
     #[error("the outcome is unknown: {why}")]
     Unknown {
-        /// What happened on the way.
+        /// The reason why the outcome was lost.
         why: String,
     },
 }
@@ -118,10 +119,10 @@ impl ProposeError {
     }
 }
 
-/// Why a read cannot be answered. A read may always be tried again.
+/// The reason why a read failed. A read is always safe to retry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// Too many reads wait already.
+    /// Too many reads are waiting.
     #[error("too many reads are waiting")]
     Busy,
     /// No leader with a majority was found in time.
@@ -153,12 +154,12 @@ pub enum MembershipError {
     /// The change is not possible now or at all; nothing happened.
     #[error("the membership cannot be changed: {0}")]
     Refused(String),
-    /// It is unknown whether the change happened: look at the status.
+    /// The outcome is unknown: check the group's status.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
 }
 
-/// Why a group has stopped for good. The daemon must exit and start again.
+/// The reason why a group has stopped permanently. The daemon must exit and start again.
 #[derive(Debug, Clone)]
 pub struct Failure {
     why: Arc<str>,
@@ -174,8 +175,8 @@ impl Failure {
         Self { has_diverged: true, ..Self::new(why) }
     }
 
-    /// Whether the replica holds another history than its group. It must not start again: later log ids can match by chance, and
-    /// then nothing tells the two apart.
+    /// Whether the replica's history has diverged from its group's. It must not start again: later log ids can match by
+    /// chance, and the divergence would then be undetectable.
     #[must_use]
     pub const fn has_diverged(&self) -> bool {
         self.has_diverged

@@ -1,4 +1,4 @@
-//! Reading entries that may be in memory or in files, with few reads of the files.
+//! Reads log entries from memory or from segment files, coalescing nearby file reads.
 
 use std::io;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use crate::form::get_entry;
 use crate::record::{RecordKind, decode};
 use crate::recover::Place;
 
-/// How far two entries may be apart in a file to be read together.
+/// The largest gap between two entries of a file that are read together.
 const READ_GAP_BYTES_MAX: u64 = 4 << 10;
-/// Most bytes of one read, unless a single entry is longer.
+/// The maximum size of one read, unless a single entry is larger.
 const READ_BYTES_MAX: u64 = 1 << 20;
 
-/// Where to read an entry from.
+/// The location from which to read an entry.
 pub(crate) enum Source {
     Memory(Entry),
     File(Arc<dyn DiskFile>, Place),
@@ -46,7 +46,7 @@ pub(crate) fn read_sources(sources: Vec<Source>, salt: u32) -> io::Result<Vec<En
     Ok(entries)
 }
 
-/// Whether the place is close enough behind the others to be read with them.
+/// Whether `place` follows the others closely enough to be read with them.
 fn joins(places: &[Place], place: Place) -> bool {
     let (Some(first), Some(last)) = (places.first(), places.last()) else { return true };
     let end = last.offset + u64::from(last.bytes);

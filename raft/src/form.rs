@@ -1,5 +1,5 @@
-//! The stored and sent forms of Raft's values, version 1. They are explicit, so that neither files nor frames change
-//! when openraft's own types do.
+//! The storage and wire encodings of Raft's values, version 1. They are explicit, so that files and frames do not
+//! change when openraft's types do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +11,9 @@ use crate::consensus::{Commands, Entry, LogId, Membership, Payload, SnapshotMeta
 
 /// Terms and indexes beyond this are refused: arithmetic on smaller ones cannot overflow.
 pub(crate) const NUMBER_MAX: u64 = 1 << 62;
-/// Most voter sets in a membership: one, or two while it changes. More than two is not a state of Raft.
+/// The maximum number of voter sets in a membership: one, or two during joint consensus.
 const VOTER_SETS_MAX: usize = 2;
-/// Most daemons in a membership.
+/// The maximum number of daemons in a membership.
 const DAEMONS_MAX: usize = 64;
 
 const BLANK: u8 = 0;
@@ -149,7 +149,7 @@ pub(crate) fn get_entry(from: &mut Reader) -> Result<Entry, Malformed> {
     Ok(Entry { log_id, payload })
 }
 
-/// About how many bytes [`put_entry`] writes.
+/// An estimate of the bytes that [`put_entry`] writes.
 pub(crate) fn entry_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         Payload::Blank => 17,

@@ -1,8 +1,8 @@
-//! What replicas say to each other: requests and answers, each in one frame, and the head of a snapshot upload.
+//! The wire protocol between replicas: requests and responses of one frame each, and the header of a snapshot upload.
 //!
-//! A request begins with the version, its kind, the group and the daemon that it is meant for, so that a frame that
-//! went astray is refused before anything is done. Values that honest daemons never send (entries with gaps, votes that
-//! contradict the request) are refused here, because openraft relies on their absence.
+//! A request starts with the version, its kind, the group and the target daemon, so that a misrouted frame is rejected
+//! before it has any effect. The decoder also rejects values that correct daemons never send (entries with gaps, votes
+//! that contradict the request), because openraft assumes that they do not occur.
 
 use bytes::Bytes;
 use hanse_base::id::{DaemonId, GroupId};
@@ -18,51 +18,52 @@ use crate::form::{
 
 /// The first byte of every frame.
 pub(crate) const VERSION: u8 = 1;
-/// Longest text of a refusal.
+/// The maximum length of a refusal's text.
 const TEXT_BYTES_MAX: usize = 512;
 
 /// A request.
 #[derive(Debug)]
 pub(crate) enum Request {
-    /// The leader sends entries, or shows that it lives.
+    /// The leader sends entries or a heartbeat.
     Append(AppendEntriesRequest<Kind>),
     /// A candidate asks for a vote.
     Vote(VoteRequest<Kind>),
     /// A follower asks whether it would get votes.
     PreVote(VoteRequest<Kind>),
-    /// The leader asks the daemon to take over.
+    /// The leader transfers leadership to the daemon.
     TakeOver { vote: Vote, to: DaemonId, last: Option<LogId> },
     /// A follower forwards the commands of its callers.
     Forward(Vec<Bytes>),
     /// A follower asks for the index that a read must wait for.
     ReadIndex,
-    /// The same, by a follower that was in this term after the read had begun. An older leader refuses it, and is asked the other way.
+    /// A read-index request from a follower that was in this term after the read started. An older leader refuses it,
+    /// and the follower falls back to `ReadIndex`.
     WitnessedReadIndex { term: u64 },
-    /// A follower asks whether the leader can be reached.
+    /// A follower checks that the leader is reachable, or a leader that a voter is healthy.
     Ping,
-    /// The leader says that the daemon lacks an entry which it had told this leader to hold durably.
+    /// The leader reports that the daemon lacks an entry which it had acknowledged to this leader as durable.
     Lost { vote: Vote, acknowledged: LogId },
 }
 
-/// What a follower has done with entries.
+/// A follower's response to `Append`.
 #[derive(Debug)]
 pub(crate) enum Appended {
     Success,
-    /// It holds them up to this one.
+    /// The follower has the entries up to this one.
     PartialSuccess(Option<LogId>),
-    /// It lacks the entry before them.
+    /// The follower lacks the preceding entry.
     Conflict,
     HigherVote(Vote),
 }
 
-/// An answer.
+/// A response.
 #[derive(Debug)]
 pub(crate) enum Answer {
-    /// The request was not carried out at all.
+    /// The request was rejected and had no effect.
     Refused(Refusal, String),
     Append(Appended),
     Vote(VoteResponse<Kind>),
-    /// The message was taken.
+    /// The request was accepted.
     Done,
     /// A batch was applied.
     Applied {
@@ -73,11 +74,11 @@ pub(crate) enum Answer {
     Unknown(String),
     /// The index that a read must wait for.
     ReadIndex(u64),
-    /// A snapshot was installed, or was superfluous; the vote tells whether the sender still leads.
+    /// A snapshot was installed, or was not needed. The vote shows whether the sender is still the leader.
     Snapshot(Vote),
 }
 
-/// Why a request was not carried out.
+/// The reason why a request was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refusal {
     Malformed = 1,
@@ -108,7 +109,7 @@ impl Refusal {
     }
 }
 
-/// Whom a frame is for.
+/// The recipient of a frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     pub(crate) group: GroupId,
@@ -121,7 +122,7 @@ impl Address {
         to.u64(self.target.0);
     }
 
-    /// Checks the version and the address, and gives the kind and the rest.
+    /// Checks the version and the address. Returns the kind and the rest of the frame.
     fn open(&self, frame: Bytes) -> Result<(u8, Reader), (Refusal, String)> {
         let mut reader = Reader::new(frame);
         let malformed = |error: Malformed| (Refusal::Malformed, error.to_string());
@@ -131,7 +132,7 @@ impl Address {
         }
         let kind = reader.u8().map_err(malformed)?;
         if reader.bytes().map_err(malformed)? != self.group.as_str().as_bytes() {
-            // The name alone: see [`crate::network::Links::spoke_of`].
+            // The text must be only the group's name: see [`crate::network::Links::spoke_of`].
             return Err((Refusal::Group, self.group.to_string()));
         }
         if reader.u64().map_err(malformed)? != self.target.0 {
@@ -141,7 +142,7 @@ impl Address {
     }
 }
 
-/// The group that a frame is for, if it can be told.
+/// The group that a frame is addressed to, if it can be decoded.
 pub(crate) fn group_of(frame: &Bytes) -> Option<GroupId> {
     let mut reader = Reader::new(frame.clone());
     let name = reader.u8().and_then(|_version| reader.u8()).and_then(|_kind| reader.bytes()).ok()?;
@@ -183,7 +184,7 @@ impl Request {
         to.into_bytes()
     }
 
-    /// Reads a request from the daemon. Total.
+    /// Decodes a request from the daemon `from`. Never panics.
     pub(crate) fn decode(frame: Bytes, here: &Address, from: DaemonId) -> Result<Self, (Refusal, String)> {
         let (kind, reader) = here.open(frame)?;
         Self::body(kind, reader, from).map_err(|error| (Refusal::Malformed, error.to_string()))
@@ -209,7 +210,7 @@ impl Request {
                 let vote = get_vote(&mut reader)?;
                 let last_log_id = get_option(&mut reader, get_log_id)?;
                 let mut request: VoteRequest<Kind> = VoteRequest::new(vote, last_log_id);
-                // The frame says that a leader has asked for the election. `serve` finds out which one.
+                // The frame only flags that a leader has requested the election. `serve` determines which leader.
                 request.leadership_transfer_from = reader.flag()?.then_some(vote);
                 if !from_sender(&request.vote) || request.vote.committed {
                     return Err(Malformed("a candidate does not send this"));
@@ -265,7 +266,7 @@ impl Request {
     }
 }
 
-/// Whether entries follow the previous one without a gap, with terms that do not go back or beyond the leader's.
+/// Whether the entries follow the previous one without a gap, with terms that neither decrease nor exceed the leader's.
 fn is_in_order(append: &AppendEntriesRequest<Kind>) -> bool {
     let mut next = append.prev_log_id.next_index();
     let mut term = append.prev_log_id.map_or(0, |id| id.leader_id.term);
@@ -331,7 +332,7 @@ impl Answer {
         to.into_bytes()
     }
 
-    /// Reads an answer. Total.
+    /// Decodes a response. Never panics.
     pub(crate) fn decode(frame: Bytes) -> Result<Self, Malformed> {
         let mut reader = Reader::new(frame);
         if reader.u8()? != VERSION {
@@ -362,16 +363,16 @@ impl Answer {
     }
 }
 
-/// What goes before the bytes of a snapshot file.
+/// The header that precedes the bytes of a snapshot file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct UploadHead {
-    /// The leader's.
+    /// The leader's vote.
     pub(crate) vote: Vote,
     /// Length of the file.
     pub(crate) bytes: u64,
 }
 
-/// Where the kinds of uploads begin.
+/// The kind byte of a snapshot upload. The kinds of uploads start at this value.
 const SNAPSHOT: u8 = 32;
 
 impl UploadHead {
@@ -385,7 +386,7 @@ impl UploadHead {
         to.into_bytes()
     }
 
-    /// Reads a head from the daemon. Total.
+    /// Decodes a header from the daemon `from`. Never panics.
     pub(crate) fn decode(frame: Bytes, here: &Address, from: DaemonId) -> Result<Self, (Refusal, String)> {
         let (kind, mut reader) = here.open(frame)?;
         let mut body = || {

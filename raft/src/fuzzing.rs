@@ -1,7 +1,7 @@
-//! This room's private decoders, for `tests/fuzz` alone.
+//! Exposes this crate's private decoders to `tests/fuzz` only.
 //!
-//! Each function says whether it understood the bytes. Where checksums would keep all but a few inputs out, the bytes are a
-//! script of what a file holds, and the checksums are made to fit.
+//! Each target returns whether the bytes decoded. Where checksums would reject almost every input, the bytes are a
+//! script for a file's content, and the target computes matching checksums.
 #![allow(clippy::missing_panics_doc, reason = "to panic where a promise is broken is what these are for")]
 
 use std::io::Read;
@@ -21,7 +21,7 @@ use crate::recover::{Base, FIRST_SEQUENCE, put_base, recover};
 use crate::segment::{Header, Identity, file_name};
 use crate::snapshot_file::{SnapshotReader, checksum};
 
-/// The daemon that frames are said to come from.
+/// The assumed sender of all frames.
 const SENDER: DaemonId = DaemonId(2);
 const SALT: u32 = 77;
 
@@ -33,7 +33,7 @@ fn address() -> Address {
     Address { group: group(), target: DaemonId(1) }
 }
 
-/// What another replica asks: what is read is written and read as the same.
+/// Decodes a request or an upload header, and checks that it round-trips.
 pub fn request(frame: &[u8]) -> bool {
     let frame = Bytes::copy_from_slice(frame);
     if let Ok(head) = UploadHead::decode(frame.clone(), &address(), SENDER) {
@@ -47,7 +47,7 @@ pub fn request(frame: &[u8]) -> bool {
     true
 }
 
-/// Frames of requests.
+/// Sample request frames.
 #[must_use]
 pub fn requests() -> Vec<Bytes> {
     let vote = Vote::new_committed(3, SENDER);
@@ -71,7 +71,7 @@ pub fn requests() -> Vec<Bytes> {
     frames
 }
 
-/// What another replica answers: what is read is written and read as the same.
+/// Decodes a response, and checks that it round-trips.
 pub fn answer(frame: &[u8]) -> bool {
     let Ok(answer) = Answer::decode(Bytes::copy_from_slice(frame)) else { return false };
     let written = answer.encode();
@@ -80,7 +80,7 @@ pub fn answer(frame: &[u8]) -> bool {
     true
 }
 
-/// Frames of answers.
+/// Sample response frames.
 #[must_use]
 pub fn answers() -> Vec<Bytes> {
     let answers = [
@@ -96,7 +96,7 @@ pub fn answers() -> Vec<Bytes> {
     answers.iter().map(Answer::encode).collect()
 }
 
-/// The files of a log, by their names, as a script has them. A step is a byte:
+/// Builds the named files of a log from a script. Each step is one byte:
 ///
 /// ```text
 /// bits 0-2  kind of a record, with a length (1 byte) and as much payload; 0: a new segment
@@ -174,7 +174,7 @@ pub fn log_script() -> Vec<u8> {
     script
 }
 
-/// A log as it is found at a start: what is recovered is recovered as the same once more.
+/// Recovers a log as at start-up, and checks that a second recovery gives the same result.
 pub fn log(disk: &dyn Disk, directory: &Path) -> bool {
     let identity = Identity { group: group(), daemon: DaemonId(1) };
     let found = || {
@@ -186,7 +186,7 @@ pub fn log(disk: &dyn Disk, directory: &Path) -> bool {
     true
 }
 
-/// An entry of the log: what is read is written and read as the same.
+/// Decodes a log entry, and checks that it round-trips.
 pub fn entry(bytes: &[u8]) -> bool {
     let Ok(entry) = get_entry(&mut Reader::new(Bytes::copy_from_slice(bytes))) else { return false };
     let mut form = Writer::default();
@@ -210,8 +210,8 @@ pub fn entries() -> Vec<Vec<u8>> {
     payloads.into_iter().map(entry).collect()
 }
 
-/// A snapshot's file, and then one whose chunks are these bytes, each behind its length (1 byte): what is read is what the
-/// chunks hold.
+/// Reads the bytes as a snapshot file. Then builds a file from them as chunks, each preceded by its length (1 byte),
+/// and checks that reading it returns the chunks' content.
 pub fn snapshot(bytes: &[u8]) -> bool {
     let read = |file: &[u8]| {
         let (mut reader, meta) = SnapshotReader::new(file, &group())?;
@@ -248,7 +248,7 @@ fn snapshot_file(script: &[u8]) -> (Vec<u8>, Vec<&[u8]>) {
     (file, chunks)
 }
 
-/// The chunks of a snapshot.
+/// A sample script with the chunks of a snapshot.
 #[must_use]
 pub fn snapshot_script() -> Vec<u8> {
     let mut form = Writer::default();

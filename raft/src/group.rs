@@ -1,4 +1,4 @@
-//! A Raft group of bytes, as the rest of the daemon sees it.
+//! The public API of a Raft group whose commands are opaque bytes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -40,12 +40,12 @@ use crate::storage::Storage;
 use crate::work::work;
 use crate::{disk_watch, keep, serve};
 
-/// The world as a group sees it.
+/// A group's dependencies on the outside world.
 #[derive(Clone)]
 pub struct Environment {
-    /// Where log and snapshots are.
+    /// Stores the log and snapshots.
     pub disk: Arc<dyn Disk>,
-    /// How to reach the other replicas.
+    /// The transport to the other replicas.
     pub net: Arc<dyn Net>,
     /// The time.
     pub clock: Arc<dyn Clock>,
@@ -65,15 +65,16 @@ struct Inner {
     proposals: mpsc::Sender<Proposal>,
     reads: mpsc::Sender<Waiter>,
     tasks: std::sync::Mutex<Option<JoinSet<()>>>,
-    /// Ends when openraft has let go of the state machine.
+    /// Closes when openraft has dropped the state machine.
     machine_dropped: watch::Receiver<Option<LogId>>,
 }
 
 impl Group {
-    /// Opens the directory, restores the state and joins the group. Returns before there is a leader.
+    /// Opens the directory, restores the state and joins the group. Does not wait for a leader.
     ///
     /// # Errors
-    /// See [`StartError`]. Nothing on disk was changed, except that a torn write was cut off the log.
+    /// [`StartError`]: the configuration is invalid, the disk fails, or the directory is damaged, foreign or outdated.
+    /// Nothing on disk was changed, except that a torn write was cut off the log.
     pub async fn start(config: GroupConfig, machine: impl Machine, seams: Environment) -> Result<Self, StartError> {
         config.check()?;
         let salt = seams.random.number();
@@ -95,7 +96,7 @@ impl Group {
         };
         let storage = Storage { log: log.clone(), message_bytes_max: config.limits.message_bytes_max };
         let engine = engine_config(&config)?;
-        // The engine's own choices, such as election times, follow from one number of ours.
+        // The engine's random choices, such as election timeouts, derive from one seed that this crate supplies.
         let starting = Raft::new(config.daemon, Arc::new(engine), links.clone(), storage, state);
         let raft = Runtime::scope(seams.random.number(), starting).await;
         let raft = raft.map_err(|error| StartError::State(error.to_string()))?;
@@ -127,11 +128,11 @@ impl Group {
         Ok(group)
     }
 
-    /// Proposes a command. Answers when it is durable on a majority and applied on the leader, which may be another
-    /// daemon. The order among callers is free.
+    /// Proposes a command. Returns when it is durable on a majority and applied on the leader, which may be another
+    /// daemon. Concurrent proposals may be applied in any order.
     ///
     /// # Errors
-    /// See [`ProposeError`]: each says whether the command may still be applied.
+    /// [`ProposeError`]: after `Unknown` the command may still be applied; after any other variant it never is.
     pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let replica = &self.inner.replica;
         let begun = replica.clock.monotonic();
@@ -154,11 +155,12 @@ impl Group {
         outcome.await.map_err(gone)?
     }
 
-    /// Returns when this replica shows everything that was acknowledged anywhere before the call. Callers at the same
-    /// time share one round to the leader; a sole voter needs none. The index is the one that was waited for.
+    /// Waits until this replica has published every write that any replica acknowledged before the call, and returns
+    /// the read index. Concurrent callers share one round trip to the leader; a sole voter needs none.
     ///
     /// # Errors
-    /// See [`ReadError`].
+    /// [`ReadError`]: too many reads are waiting, no leader is reachable, the replica does not catch up in time, or it
+    /// is shutting down.
     pub async fn read_index(&self) -> Result<LogIndex, ReadError> {
         if self.inner.replica.is_closing() {
             return Err(ReadError::ShuttingDown);
@@ -184,24 +186,24 @@ impl Group {
         Ok(index)
     }
 
-    /// Waits until this replica shows the state after the index.
+    /// Waits until this replica has applied and published the index.
     ///
     /// # Errors
-    /// See [`ReadError`].
+    /// [`ReadError`]: the replica does not catch up in time, or is shutting down.
     pub async fn applied(&self, index: LogIndex) -> Result<(), ReadError> {
         self.inner.replica.applied(index).await
     }
 
-    /// Carries out what another replica asks for; the transport hands it in and sends the answer back. `from` is who the
-    /// transport has proved the sender to be. Never fails: what cannot be understood gets an answer that says so.
+    /// Handles a request from another replica and returns the response for the transport to send back. `from` is the
+    /// sender as the transport has authenticated it. Never fails: a malformed request gets a refusal as its response.
     ///
-    /// The log need not name the sender, so it is the transport's to let through only daemons that may belong to this group.
-    /// A request of another group is refused.
+    /// The sender need not be in the log's membership, so the transport must admit only daemons that may belong to this
+    /// group. A request for another group is refused.
     pub async fn receive_call(&self, from: DaemonId, request: Bytes) -> Bytes {
         serve::call(&self.inner.replica, from, request).await
     }
 
-    /// Receives what a leader uploads. The body goes to a file as it arrives.
+    /// Receives a leader's snapshot upload. Streams the body to a file.
     pub async fn receive_upload(&self, from: DaemonId, head: Bytes, body: Box<dyn AsyncRead + Send + Unpin>) -> Bytes {
         serve::upload(&self.inner.replica, from, head, body).await
     }
@@ -212,7 +214,7 @@ impl Group {
         self.inner.replica.is_member(daemon)
     }
 
-    /// The state of this replica now.
+    /// The current status of this replica.
     #[must_use]
     pub fn status(&self) -> GroupStatus {
         let replica = &self.inner.replica;
@@ -246,42 +248,43 @@ impl Group {
         })
     }
 
-    /// How far the log has come; nothing while it is empty. See [`GroupConfig::known_position`].
+    /// The log's durable position; `None` while it is empty. See [`GroupConfig::known_position`].
     #[must_use]
     pub fn log_position(&self) -> Option<LogPosition> {
         self.inner.replica.log.position()
     }
 
-    /// Writes what the group counts, and where it stands.
+    /// Writes the group's counters and status as metrics.
     pub fn write_metrics(&self, out: &mut Exposition) {
         let replica = &self.inner.replica;
         replica.log.measures().write(out, &self.status(), replica.snapshots.written.value());
     }
 
-    /// How the disk of the log does, and every change of it.
+    /// Watches the condition of the log's disk.
     #[must_use]
     pub fn disk(&self) -> watch::Receiver<DiskCondition> {
         self.inner.replica.disk.subscribe()
     }
 
-    /// Says whether the disk has room. While it has none, this replica takes no entries, and leads only if no other can.
+    /// Sets whether the disk is full. While it is, this replica accepts no entries, and leads only if no other can.
     pub fn set_disk_full(&self, is_full: bool) {
         self.inner.replica.full.store(is_full, Ordering::Relaxed);
     }
 
-    /// Beats while the group's own loop lives.
+    /// The liveness signal of the group's background loop, for the watchdog.
     #[must_use]
     pub fn pulse(&self) -> Pulse {
         self.inner.replica.pulse.clone()
     }
 
-    /// Returns when the consensus engine has answered a question. An engine that waits for its disk does not.
+    /// Returns once the consensus engine has responded to a probe. An engine that is blocked on its disk does not
+    /// respond.
     pub async fn engine_answers(&self) -> bool {
         !self.inner.replica.is_closing() && self.inner.replica.raft.with_raft_state(|_state| ()).await.is_ok()
     }
 
-    /// The state when this replica has applied the index, or as it is after the wait. Nothing when the group stops, or another
-    /// caller comes meanwhile.
+    /// A snapshot of the state once this replica has applied the index, or of the current state after `wait`. `None`
+    /// when the group stops, or when another call supersedes this one.
     pub async fn picture_at(&self, index: LogIndex, wait: Duration) -> Option<Picture> {
         let (raft, (waiter, mut picture)) = (&self.inner.replica.raft, oneshot::channel());
         raft.with_state_machine(move |state| Box::pin(async move { state.wanted = Some((index, waiter)) }))
@@ -294,15 +297,14 @@ impl Group {
         picture.await.ok()
     }
 
-    /// Another group that a daemon has spoken of which this replica has asked, or which has asked it: the one that was heard
-    /// last.
+    /// Watches the name of the other group that a peer most recently named in a request or a response.
     #[must_use]
     pub fn other_group(&self) -> watch::Receiver<Option<GroupId>> {
         self.inner.replica.links.other_group.subscribe()
     }
 
-    /// Neither writes nor reads any more, for nobody, until the daemon is started again, and tells so everybody who asks: another
-    /// group has taken the place of this one, and what this one acknowledged would be lost.
+    /// Stops serving writes and reads until the daemon restarts, and reports that to every caller. Another group has
+    /// replaced this one, so any write that this one acknowledged would be lost.
     pub fn retire(&self, successor: GroupId) {
         let replica = &self.inner.replica;
         let settings = replica.raft.runtime_config();
@@ -311,47 +313,50 @@ impl Group {
         replica.successor.get_or_init(|| successor);
     }
 
-    /// The group that this one has retired for.
+    /// The group that has replaced this one, if it has retired.
     #[must_use]
     pub fn successor(&self) -> Option<GroupId> {
         self.inner.replica.successor.get().cloned()
     }
 
-    /// Tells a daemon which group this is. Where it belongs to another, both learn it: see [`Group::other_group`].
+    /// Sends this group's name to a daemon. If the daemon belongs to another group, both sides learn that: see
+    /// [`Group::other_group`].
     pub async fn introduce(&self, to: DaemonId, wait: Duration) {
         drop(self.inner.replica.links.ask(to, &Request::Ping, wait).await);
     }
 
-    /// Whether somebody leads a majority of the group now, as far as this replica can tell. [`Group::leadership`] names the last
-    /// leader for as long as there is no other.
+    /// Whether the group currently has a leader with a majority, as far as this replica knows. In contrast,
+    /// [`Group::leadership`] keeps naming the last leader until there is another.
     #[must_use]
     pub fn is_led(&self) -> bool {
         self.inner.replica.is_led()
     }
 
-    /// Who leads, and every change of it.
+    /// Watches the group's leader.
     #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.replica.leadership.subscribe()
     }
 
-    /// Becomes `Some` when the replica has stopped for good: a failed write or sync, a damaged log, a panic in the state
-    /// machine. The daemon must exit with an error; what it did not acknowledge may or may not have happened.
+    /// Becomes `Some` when the replica has stopped permanently: a failed write or sync, a damaged log, a panic in the
+    /// state machine. The daemon must exit with an error. Unacknowledged proposals may or may not have been applied.
     #[must_use]
     pub fn failure(&self) -> watch::Receiver<Option<Failure>> {
         self.inner.replica.failure.subscribe()
     }
 
-    /// Takes a snapshot soon, whatever the size of the log. [`Group::status`] shows when it is there.
+    /// Triggers a snapshot, regardless of the log's size. [`Group::status`] shows when it is complete.
     pub async fn take_snapshot(&self) {
         // Fails only when the group has stopped; then there is nothing to take.
         drop(self.inner.replica.raft.trigger().snapshot().await);
     }
 
-    /// Hands leadership over, if this replica has it and another voter can take it; lets what others have forwarded to it be
-    /// answered; then stops. What was acknowledged is durable in any case. When it returns, no task of the group is left and
-    /// its files are closed. The transport should still bring answers to their senders, and may hand in calls: they are
-    /// refused, so that their senders know that nothing came of them.
+    /// Shuts down gracefully: transfers leadership if this replica leads and another voter can take over, lets
+    /// forwarded proposals finish, then stops. Acknowledged writes are durable in any case.
+    ///
+    /// On return, all of the group's tasks have ended and its files are closed. The transport should still deliver
+    /// pending responses, and may pass in further calls. These are refused, so their senders know that they had no
+    /// effect.
     pub async fn shutdown(&self) {
         let replica = &self.inner.replica;
         if replica.failure.borrow().is_none() {
@@ -377,11 +382,11 @@ impl Group {
         &self.inner.replica
     }
 
-    /// A sole voter elects itself at once. Any other voter asks at once whether it would be elected, so that a group whose
-    /// daemons start together need not wait for an election time; the pre-vote disturbs nobody who has a leader.
+    /// A sole voter elects itself at once. Any other voter starts a pre-vote at once, so that a group whose daemons
+    /// start together need not wait for an election timeout. The pre-vote does not disturb replicas that have a leader.
     async fn stand_first(&self) {
         let replica = &self.inner.replica;
-        // Until its first report the engine shows a group without members.
+        // Until the engine first reports its metrics, they show a group without members.
         drop(tokio::time::timeout(FIRST_REPORT_WAIT, self.first_report()).await);
         let is_sole = replica.with_metrics(|metrics| replica.is_sole_voter(metrics));
         let is_voter = self.status().voters.contains(&replica.config.daemon);
@@ -390,7 +395,7 @@ impl Group {
         }
     }
 
-    /// Returns when the engine shows its members, or has ended.
+    /// Waits until the engine's metrics show the members, or the engine has stopped.
     async fn first_report(&self) {
         let mut metrics = self.inner.replica.raft.metrics();
         loop {
@@ -427,15 +432,15 @@ impl Drop for Inner {
     }
 }
 
-/// What a directory holds.
+/// The opened contents of a group's directory.
 pub(crate) struct Opened {
     pub(crate) log: Log,
     pub(crate) snapshots: Arc<Snapshots>,
-    /// It has restored the snapshot, if there is one.
+    /// The state machine, restored from the snapshot if there is one.
     pub(crate) machine: Box<dyn Machine>,
 }
 
-/// Opens the directory. The log comes first: it says whose the directory is.
+/// Opens the directory. Opens the log first, because it identifies the directory's owner.
 pub(crate) async fn open(
     config: &GroupConfig,
     mut machine: Box<dyn Machine>,
@@ -458,7 +463,7 @@ pub(crate) async fn open(
     opening.await.unwrap_or_else(|panic| Err(StartError::State(panic.to_string())))
 }
 
-/// Log and snapshot must fit together: what the log has dropped must be in the snapshot.
+/// Checks that log and snapshot are consistent: the snapshot must cover every purged entry.
 fn agree(directory: &Path, log: &Log, snapshots: &Snapshots) -> Result<(), StartError> {
     let snapshot = snapshots.current().and_then(|current| current.meta.last_log_id);
     let extent = log.extent();
@@ -498,21 +503,22 @@ fn engine_config(config: &GroupConfig) -> Result<Config, StartError> {
         heartbeat_interval: config.heartbeat_ms,
         election_timeout_min: config.election_ms_min,
         election_timeout_max: config.election_ms_max,
-        // Snapshots and purges are asked for by `keep`, which counts bytes instead of entries.
+        // `keep` triggers snapshots and purges, because it counts bytes instead of entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         max_payload_entries: 1024,
         api_channel_size: Some(4096),
         notification_channel_size: Some(4096),
         enable_pre_vote: Some(true),
-        // A restarted leader may have lost entries that it had not synced but had sent: leading on in the same term, it
-        // would give their indexes and term to other entries.
+        // A restarted leader may have lost entries that it had sent but not synced. If it kept leading in the same
+        // term, it would reuse their indexes and term for other entries.
         enable_leader_restore: Some(false),
         broadcast_submitted_on_append: Some(true),
-        // A leader whom no majority answers falls silent for this long, by turns: those who hear it, though it does not
-        // hear them, elect another. Twice the longest election time is a lease that runs out and a wait that is drawn.
+        // A leader that gets no responses from a majority periodically goes silent for this long, so that followers who
+        // hear it but cannot reach it elect another. Twice the maximum election timeout covers the lease and one random
+        // timeout.
         quorum_loss_probe_interval: Some(config.election_ms_max.saturating_mul(2)),
-        // A link that is down fails at once, so trying again soon costs nothing.
+        // A link that is down fails at once, so early retries are cheap.
         backoff: Some("20ms 50ms ...200ms".to_owned()),
         ..Config::default()
     };
@@ -549,8 +555,10 @@ fn followers(
     followers.map(|(daemon, matched)| (*daemon, status(daemon, *matched))).collect()
 }
 
-/// Entries may be many and disks slow: a follower that still writes is not asked to begin again. Never shorter than it takes
-/// to elect another leader: entries are a sign of life, so one that hears no answers must not repeat them sooner.
+/// The minimum timeout for an append. Batches may be large and disks slow, and a follower that is still writing should
+/// not get them again. The timeout is never shorter than an election: appends count as heartbeats, so a leader that
+/// gets no responses must not repeat them sooner.
 const APPEND_WAIT_MIN: Duration = Duration::from_millis(800);
-/// The engine reports within milliseconds of its start; a replica that is no member yet shows nobody, and need not wait.
+/// The engine reports within milliseconds of its start. A replica that is not yet a member never reports members, and
+/// should not wait long.
 const FIRST_REPORT_WAIT: Duration = Duration::from_millis(500);

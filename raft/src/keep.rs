@@ -1,5 +1,8 @@
-//! What a replica does by itself: tells who leads, notices that it has failed, takes snapshots and drops old log, and
-//! watches the link to the leader.
+//! A replica's background maintenance: publishes the leader, detects fatal failures, takes snapshots, purges old log
+//! entries, and watches the link to the leader.
+//!
+//! A snapshot is due when the log has grown by the size of the last snapshot, and at least by `snapshot_log_bytes`. One
+//! is also taken before a shutdown if the log is long. Start-up loads the snapshot and replays the rest of the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +15,7 @@ use crate::frame::Request;
 use crate::replica::{Replica, Route};
 use hanse_base::net::NetError;
 
-/// Follows openraft's state until the replica stops.
+/// Reacts to openraft's metrics until the replica stops.
 pub(crate) async fn follow(replica: Arc<Replica>) {
     let mut metrics = replica.raft.metrics();
     let mut closing = replica.closing.subscribe();
@@ -29,7 +32,7 @@ pub(crate) async fn follow(replica: Arc<Replica>) {
             }
             changed = metrics.changed() => {
                 let stopped = metrics.borrow_and_update().running_state.clone().err();
-                // The log knows better than openraft why it could not write.
+                // The log's own error explains a failed write better than openraft's.
                 let known = log_failure.borrow().clone();
                 match (changed, stopped, known) {
                     (_, Some(_), Some(failure)) => return replica.fail(failure),
@@ -52,8 +55,8 @@ pub(crate) async fn follow(replica: Arc<Replica>) {
     }
 }
 
-/// Takes a snapshot before a stop, where that saves the next start more than it costs: replaying the log takes about four times as long
-/// as loading as many bytes of a snapshot.
+/// Takes a snapshot before a shutdown if that saves the next start more than it costs. Replaying the log takes about
+/// four times as long as loading the same number of bytes from a snapshot.
 pub(crate) async fn prepare_start(replica: &Replica) {
     let current = replica.snapshots.current();
     let first = current.as_ref().and_then(|current| current.meta.last_log_id).map_or(0, |id| id.index + 1);
@@ -66,21 +69,21 @@ pub(crate) async fn prepare_start(replica: &Replica) {
         drop(replica.raft.trigger().snapshot().await);
         drop(replica.raft.metrics().wait_for(|metrics| metrics.snapshot.is_some_and(|id| id.index >= first)).await);
     };
-    // Without it the next start replays the log.
+    // On timeout, the next start replays the log.
     drop(tokio::time::timeout(LAST_SNAPSHOT_WAIT, taken).await);
 }
 
 const LAST_SNAPSHOT_WAIT: Duration = Duration::from_secs(5);
 
-/// Decides when a snapshot is due and what of the log can go.
+/// Decides when a snapshot is due and which log entries can be purged.
 struct SnapshotKeeper {
     /// Index of the newest snapshot that was seen.
     seen: Option<u64>,
-    /// Bytes that the log had after this snapshot when it was seen.
+    /// The log's bytes after that snapshot, at the time it was seen.
     inherited: u64,
-    /// Bytes that had been written then.
+    /// The log's `written_bytes` at that time.
     written_then: u64,
-    /// When a snapshot was asked for that has not come yet.
+    /// The time at which a still pending snapshot was requested.
     asked: Option<Duration>,
 }
 
@@ -91,8 +94,8 @@ impl SnapshotKeeper {
         Self { seen: None, inherited, written_then: 0, asked: None }
     }
 
-    /// Returns when a snapshot that was asked for should be asked for again. Nothing else may happen until then: what it
-    /// lacked is perhaps room on the disk, for want of which nothing is written.
+    /// Returns when a pending snapshot should be requested again. This needs a timer: if the snapshot failed for lack
+    /// of disk space, nothing is written, so no other event may occur.
     async fn overdue(&self, replica: &Replica) {
         let Some(asked) = self.asked else { return std::future::pending().await };
         let waited = replica.clock.monotonic().saturating_sub(asked);
@@ -112,7 +115,7 @@ impl SnapshotKeeper {
             self.asked = None;
             (self.inherited, self.written_then) = (replica.log.bytes_after(index + 1), written);
             if let Some(upto) = replica.log.purge_candidate(index, limits.log_tail_bytes) {
-                // Fails only when openraft has stopped, which is noticed elsewhere. The same holds below.
+                // Fails only when openraft has stopped, which is detected elsewhere. The same holds below.
                 drop(replica.raft.trigger().purge_log(upto).await);
             }
         }
@@ -130,8 +133,8 @@ impl SnapshotKeeper {
     }
 }
 
-/// Watches the link to the leader. When it dies, as it does at once when the leader's process does, this replica asks
-/// for an election as soon as the leader's lease is over, instead of waiting an election time in addition.
+/// Watches the link to the leader, which fails at once when the leader's process dies. This replica then starts an
+/// election as soon as the leader's lease has expired, instead of also waiting for an election timeout.
 pub(crate) async fn watch_leader(replica: Arc<Replica>) {
     let beat = Duration::from_millis(replica.config.heartbeat_ms);
     let mut closing = replica.closing.subscribe();
@@ -155,8 +158,8 @@ pub(crate) async fn watch_leader(replica: Arc<Replica>) {
             answer = replica.links.ask(leader, &Request::Ping, beat) => answer,
         };
         if matches!(answer, Err(NetError::Unreachable { .. })) {
-            // Not all followers at once: they would split the votes. The pre-vote changes nothing while the leader's
-            // lease holds, here or at a majority.
+            // Jitter, so that the followers do not split the vote. The pre-vote has no effect while the leader's lease
+            // holds, here or at a majority.
             let apart = Duration::from_millis(replica.random.number() % replica.config.heartbeat_ms.max(1));
             tokio::time::sleep(apart).await;
             drop(replica.raft.trigger().elect(true).await);

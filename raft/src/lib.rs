@@ -1,9 +1,11 @@
-//! Raft groups of bytes: a log that survives crashes, snapshots, proposals by the batch, linearizable reads, members.
+//! Raft groups whose commands are opaque bytes: a crash-safe log, snapshots, batched proposals, linearizable reads,
+//! membership changes. openraft provides the consensus algorithm.
 //!
-//! Promise: what [`group::Group::propose`] acknowledges is durable on a majority and never lost or applied twice by this
-//! room; [`group::Group::read_index`] never lets a reader see less than was acknowledged before. Damage on disk is
-//! refused, with the place, instead of being served. This room knows bytes, groups and daemons: never Kubernetes, QUIC
-//! or the tree. The consensus itself is openraft's.
+//! Promise: a command that [`group::Group::propose`] acknowledges is durable on a majority, and this crate never loses
+//! it or applies it twice. After [`group::Group::read_index`] a reader sees every write that was acknowledged before.
+//! Corrupt data on disk is never served: the error names the file and the offset.
+//!
+//! The crate knows bytes, groups and daemons. It must not know Kubernetes, QUIC or the tree.
 //!
 //! ```text
 //! propose ─▶ propose::run ─▶ (frame::Forward ─▶ leader's serve) ─▶ openraft ─▶ storage ─▶ log ─▶ writer ─▶ disk
@@ -12,10 +14,18 @@
 //!                                                                    └─▶ state ─▶ Machine ─▶ outcome, publish
 //! ```
 //!
-//! Reading order: [`machine`] and [`config`] (what a user gives), [`group`] (what a user gets); then the way of a write:
-//! `propose`, `replica`, `storage`, `log`, `fetch`, `writer`, `record`, `segment`; back after a crash: `recover`; then `state`,
-//! `snapshots`, `snapshot_file`; and between daemons: `frame`, `network`, `serve`. `keep` and `disk_watch` are what happens by
-//! itself; `membership` changes who belongs to the group, `measure` is what is counted.
+//! One thread writes the log, with one append and one fsync for all queued entries. Each record has a checksum, a
+//! sequence number, and the sequence number that was known to be synced when it was written. With these, recovery tells
+//! a torn tail, which it truncates, from damage to acknowledged data, which it refuses.
+//!
+//! Reading order:
+//! - the API: [`machine`] and [`config`] (supplied by the user), [`group`] (returned to the user);
+//! - the write path: `propose`, `replica`, `storage`, `log`, `fetch`, `writer`, `record`, `segment`;
+//! - crash recovery: `recover`;
+//! - the state machine and its snapshots: `state`, `snapshots`, `snapshot_file`;
+//! - between daemons: `frame`, `network`, `serve`;
+//! - background tasks: `keep`, `disk_watch`;
+//! - membership changes: `membership`; metrics: `measure`.
 
 pub mod config;
 pub mod error;

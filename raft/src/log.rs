@@ -1,7 +1,8 @@
-//! The log in memory: where each entry is, the newest entries themselves, and the queue to the thread that writes.
+//! The in-memory part of the log: the location of each entry, a cache of the newest entries, and the queue to the
+//! writer thread.
 //!
-//! Kept relations: indexes are without a gap from `first` on; `purged.index + 1 == first` when anything was purged;
-//! the last `cached` slots hold their entries, and every slot without an entry has a place in a file.
+//! Invariants: indexes are consecutive from `first`; `purged.index + 1 == first` when anything was purged; the last
+//! `cached` slots hold their entries, and every slot without an entry has a location in a file.
 
 mod slots;
 
@@ -32,21 +33,21 @@ use crate::status::LogPosition;
 use crate::work::work;
 use crate::writer::{Hand, Job, LogWriter, Marked, NewEntry, Start, Work};
 
-/// A handle to the log; clones are the same log.
+/// A handle to the log; clones share it.
 #[derive(Clone)]
 pub(crate) struct Log {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// What handles and the writing thread share.
+/// The state that the handles share with the writer thread.
 pub(crate) struct Shared {
     state: Mutex<State>,
     queue: Mutex<Queue>,
-    /// Wakes the writing thread.
+    /// Wakes the writer thread.
     work: Condvar,
-    /// Wakes the writing task, where the disk needs no thread.
+    /// Wakes the writer task, which replaces the thread for disks that need none.
     task_work: Notify,
-    /// Wakes those who wait for room in the queue.
+    /// Wakes the callers that wait for space in the queue.
     room: Notify,
     failure: watch::Sender<Option<Failure>>,
     disk: Arc<dyn Disk>,
@@ -66,7 +67,7 @@ struct State {
     purged: Option<LogId>,
     first: u64,
     slots: VecDeque<Slot>,
-    /// How many slots at the end hold their entry.
+    /// The number of slots at the end that hold their entry.
     cached: usize,
     cached_bytes: usize,
     stamp: u64,
@@ -91,7 +92,7 @@ struct Queue {
     bytes: usize,
     committed: Option<LogId>,
     is_closed: bool,
-    /// The thread waits for a wake-up without a time limit.
+    /// Whether the writer waits without a timeout, and so needs a wake-up.
     is_resting: bool,
     failure: Option<Failure>,
     hand: Option<Hand>,
@@ -109,8 +110,10 @@ pub(crate) struct Extent {
 }
 
 impl Log {
-    /// Opens the log, or makes a new one. `salt` is used for a new one; a log that does not reach `known` is refused before
-    /// anything is written to it: each start adds records, and would bring it nearer. Blocks.
+    /// Opens the log, or creates a new one with `salt`. Blocks.
+    ///
+    /// Refuses a log that does not reach `known` before writing anything to it: each start adds records, which would
+    /// bring it closer to that position.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         group_directory: &Path,
@@ -178,17 +181,17 @@ impl Log {
         Ok(Self { shared })
     }
 
-    /// What the group counts. The log has it, because its thread counts, too.
+    /// The group's metrics. The log owns them because its writer thread updates them, too.
     pub(crate) fn measures(&self) -> &Measures {
         &self.shared.measures
     }
 
-    /// The number of the job that the writing thread is at; nothing while it waits for one.
+    /// The number of the writer thread's current job; `None` while it is idle.
     pub(crate) fn working_on(&self) -> Option<u64> {
         self.shared.toil.at()
     }
 
-    /// Bytes that wait to be written.
+    /// The bytes queued for writing.
     pub(crate) fn waiting_bytes(&self) -> usize {
         lock(&self.shared.queue).bytes
     }
@@ -208,13 +211,13 @@ impl Log {
         Extent { purged: state.purged, last: last.or(state.purged), disk_bytes, written_bytes }
     }
 
-    /// How far the log has come; nothing while no record is durable.
+    /// The log's durable position; `None` while no record is durable.
     pub(crate) fn position(&self) -> Option<LogPosition> {
         let record = self.shared.durable.load(Ordering::Acquire);
         (record > 0).then_some(LogPosition { log: self.shared.salt, record })
     }
 
-    /// The first committed entry here whose index one of the log ids gives to another entry.
+    /// The first committed local entry that conflicts with one of the log ids: same index, different term.
     pub(crate) fn contradicted(&self, ids: impl Iterator<Item = LogId>) -> Option<LogId> {
         let state = lock(&self.shared.state);
         let committed = state.committed?;
@@ -248,8 +251,8 @@ impl Log {
         ends
     }
 
-    /// Sets the vote, and writes it. Waits until it is durable, unless it only confirms the stored one: then it becomes
-    /// durable with the first entry that is written under it, and its loss would change no election.
+    /// Sets the vote and writes it. Waits until it is durable, unless it only confirms the stored vote. A confirmation
+    /// becomes durable with the first entry written under it, and losing it would change no election.
     pub(crate) async fn save_vote(&self, vote: Vote) -> io::Result<()> {
         let previous = lock(&self.shared.state).vote.replace(vote);
         let is_synced = previous.is_none_or(|previous| previous.leader_id != vote.leader_id);
@@ -258,7 +261,7 @@ impl Log {
         durable.await.unwrap_or_else(|_thread_ended| Err(io::Error::other("the log has stopped")))
     }
 
-    /// Notes what is committed; written with the next job, or when the queue is idle.
+    /// Records the commit index. It is written with the next job, or when the queue is idle.
     pub(crate) fn save_committed(&self, committed: LogId) {
         let mut state = lock(&self.shared.state);
         state.committed = state.committed.max(Some(committed));
@@ -293,8 +296,8 @@ impl Log {
         self.push(Job::Append { entries: forms, done }).await
     }
 
-    /// Removes the entries from the index on. Waits until that is durable: a snapshot that the leader sends next may end
-    /// among them, and with both on disk the replica would not start.
+    /// Removes the entries from the index on. Waits until that is durable: the leader's next snapshot may end among
+    /// those entries, and the replica would not start with both on disk.
     pub(crate) async fn truncate_from(&self, index: u64) -> io::Result<()> {
         lock(&self.shared.state).truncate_from(index);
         let (done, durable) = tokio::sync::oneshot::channel();
@@ -320,8 +323,8 @@ impl Log {
         }
     }
 
-    /// An index up to which the log can be purged when a snapshot at `snapshot` exists, so that at least `keep_bytes`
-    /// of older entries stay for followers that are a little behind.
+    /// The index up to which the log can be purged, given a snapshot at `snapshot`. At least `keep_bytes` of older
+    /// entries stay for followers that lag slightly.
     pub(crate) fn purge_candidate(&self, snapshot: u64, keep_bytes: u64) -> Option<u64> {
         let state = lock(&self.shared.state);
         let upto = usize::try_from((snapshot + 1).checked_sub(state.first)?).ok()?.min(state.slots.len());
@@ -335,7 +338,7 @@ impl Log {
         None
     }
 
-    /// About how many bytes the entries from the index on take on disk.
+    /// An estimate of the bytes on disk of the entries from the index on.
     pub(crate) fn bytes_after(&self, index: u64) -> u64 {
         let state = lock(&self.shared.state);
         let skipped = usize::try_from(index.saturating_sub(state.first)).unwrap_or(usize::MAX);
@@ -343,7 +346,7 @@ impl Log {
         state.slots.iter().skip(skipped).map(bytes).sum()
     }
 
-    /// Checks the relations that the head of this file states.
+    /// Checks the invariants in the module's documentation.
     #[cfg(test)]
     pub(crate) fn check(&self) {
         let state = lock(&self.shared.state);
@@ -355,12 +358,13 @@ impl Log {
         assert_eq!(bytes, state.cached_bytes);
     }
 
-    /// Resolves with the reason when the log has stopped for good.
+    /// Yields the reason once the log has stopped permanently.
     pub(crate) fn failure(&self) -> watch::Receiver<Option<Failure>> {
         self.shared.failure.subscribe()
     }
 
-    /// Writes what waits, syncs it, and ends the thread. Blocks, but for a task, which it leaves to end by itself.
+    /// Writes and syncs the queued jobs, and ends the writer. Blocks until a writer thread has ended; does not wait for
+    /// a writer task.
     pub(crate) fn close(&self) {
         if let Some(Hand::Thread(thread)) = self.shared.close()
             && thread.join().is_err()
@@ -369,7 +373,7 @@ impl Log {
         }
     }
 
-    /// As [`Log::close`], on an asynchronous runtime.
+    /// The async version of [`Log::close`].
     pub(crate) async fn end(&self) {
         match self.shared.close() {
             Some(Hand::Thread(thread)) => {
@@ -414,7 +418,7 @@ impl Log {
     }
 }
 
-/// The log must be the one that this replica had.
+/// Checks that the log is the one that this replica had, and reaches the known position.
 fn continues(group_directory: &Path, found: &Recovered, known: LogPosition) -> Result<(), StartError> {
     let record = found.next_sequence - FIRST_SEQUENCE;
     if found.segments.is_empty() && Mutant::EmptyLogAccepted.lives() {
@@ -439,7 +443,7 @@ impl Shared {
         self.task_work.notify_one();
     }
 
-    /// Takes no more, and gives back who writes, the first time.
+    /// Closes the queue. The first call returns the writer's handle.
     fn close(&self) -> Option<Hand> {
         let mut queue = lock(&self.queue);
         queue.is_closed = true;
@@ -447,7 +451,7 @@ impl Shared {
         queue.hand.take()
     }
 
-    /// As [`Shared::next_work`], on an asynchronous runtime.
+    /// The async version of [`Shared::next_work`].
     pub(crate) async fn next_task_work(&self, marked: Marked, idle: Duration, bytes_max: usize) -> Work {
         loop {
             let is_at_rest = {
@@ -470,7 +474,7 @@ impl Shared {
         }
     }
 
-    /// Waits for something to do.
+    /// Blocks until the writer has work.
     pub(crate) fn next_work(&self, marked: Marked, idle: Duration, bytes_max: usize) -> Work {
         let mut queue = lock(&self.queue);
         loop {
@@ -491,7 +495,7 @@ impl Shared {
         }
     }
 
-    /// Notes where entries were written.
+    /// Records the locations at which entries were written.
     pub(crate) fn written(&self, places: &[(u64, u64, Place)], bytes: u64) {
         let mut state = lock(&self.state);
         state.disk_bytes += bytes;
@@ -507,24 +511,24 @@ impl Shared {
         state.evict(self.cache_bytes_max);
     }
 
-    /// Notes up to which record the log is durable.
+    /// Records the last durable record.
     pub(crate) fn synced(&self, record: u64) {
         self.durable.store(record, Ordering::Release);
     }
 
-    /// Notes a new segment.
+    /// Registers a new segment.
     pub(crate) fn segment(&self, first_sequence: u64, file: Arc<dyn DiskFile>) {
         lock(&self.state).segments.insert(first_sequence, file);
     }
 
-    /// Notes that a segment was removed.
+    /// Unregisters a removed segment.
     pub(crate) fn dropped(&self, first_sequence: u64, bytes: u64) {
         let mut state = lock(&self.state);
         state.segments.remove(&first_sequence);
         state.disk_bytes = state.disk_bytes.saturating_sub(bytes);
     }
 
-    /// Gives the room in the queue back that jobs took.
+    /// Releases the queue space of finished jobs.
     pub(crate) fn finished(&self, bytes: usize) {
         let mut queue = lock(&self.queue);
         queue.bytes = queue.bytes.saturating_sub(bytes);
@@ -532,7 +536,7 @@ impl Shared {
         self.room.notify_waiters();
     }
 
-    /// Stops the log for good: everything that waits and everything to come is refused.
+    /// Stops the log permanently: all queued and future jobs fail.
     pub(crate) fn fail(&self, why: &str) {
         let failure = Failure::new(why);
         let (failure, jobs) = {
@@ -548,7 +552,7 @@ impl Shared {
         self.room.notify_waiters();
     }
 
-    /// The writing thread is gone, for whatever reason.
+    /// Handles the end of the writer thread. An unexpected end fails the log.
     pub(crate) fn thread_ended(&self) {
         let is_expected = {
             let queue = lock(&self.queue);
@@ -561,7 +565,7 @@ impl Shared {
 }
 
 impl Queue {
-    /// Jobs, if there are any, or the order to end.
+    /// The queued jobs, or else `Work::Close` if the queue is closed.
     fn work(&mut self, bytes_max: usize) -> Option<Work> {
         if !self.jobs.is_empty() {
             return Some(Work::Jobs(self.take(bytes_max), self.committed));
@@ -569,7 +573,7 @@ impl Queue {
         self.is_closed.then_some(Work::Close(self.committed))
     }
 
-    /// Whether the file itself says already what is committed and synced.
+    /// Whether the file already records the current commit index and sync position.
     fn is_stated(&self, marked: Marked) -> bool {
         marked.is_synced_stated && self.committed <= marked.committed
     }
@@ -589,6 +593,7 @@ impl Queue {
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic while the lock was held stops the group by itself; what the lock guards is consistent between statements.
+    // Ignores poisoning: a panic under the lock stops the group anyway, and the guarded data is consistent between
+    // statements.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! What a group counts of itself.
+//! A group's metrics.
 
 use std::time::{Duration, Instant};
 
@@ -10,26 +10,26 @@ use hanse_metrics::metric::Metric;
 use crate::error::{ProposeError, ReadError};
 use crate::status::{DiskCondition, GroupStatus, Role};
 
-/// All that a replica counts, from its start on.
+/// A replica's counters and histograms since its start.
 #[derive(Debug)]
 pub(crate) struct Measures {
-    /// How long one append to the log took, sync not included.
+    /// The duration of one append to the log, without the sync.
     pub(crate) appends: Histogram,
-    /// How long one sync of the log took.
+    /// The duration of one sync of the log.
     pub(crate) syncs: Histogram,
     /// Bytes of one append.
     pub(crate) append_bytes: Histogram,
-    /// From a proposal to its outcome.
+    /// The latency from a proposal to its outcome.
     proposal_times: Histogram,
     proposals: Counters,
-    /// From the question to the index, for reads that need a round.
+    /// The latency of reads that need a read-index round.
     read_times: Histogram,
     reads: Counters,
-    /// Changes of who leads that this replica has seen.
+    /// Leader changes that this replica has seen.
     pub(crate) leader_changes: Counter,
     /// Snapshots that were received from a leader.
     pub(crate) snapshots_received: Counter,
-    /// How often the disk has not answered for longer than the bound.
+    /// The number of times that the disk has stalled for longer than the bound.
     pub(crate) stalls: Counter,
 }
 
@@ -80,7 +80,7 @@ impl Measures {
         self.reads.at(outcome).count();
     }
 
-    /// Writes all of it, and what the status says.
+    /// Writes these metrics, and those derived from the status.
     pub(crate) fn write(&self, out: &mut Exposition, status: &GroupStatus, snapshots_written: u64) {
         write_status(out, status);
         let group = status.group.as_str();
@@ -131,7 +131,7 @@ fn write_status(out: &mut Exposition, status: &GroupStatus) {
     out.sample(&MEMBERS, &[group, "learner"], status.learners.len() as u64);
 }
 
-/// Does something and tells how long it took.
+/// Runs `act` and records its duration in the histogram.
 pub(crate) fn timed<T>(histogram: &Histogram, act: impl FnOnce() -> T) -> T {
     let begun = Instant::now();
     let done = act();
@@ -219,7 +219,7 @@ const STALLS: Metric = Metric::counter(
     "How often the log's disk has not answered for so long that this replica gave its part up",
 );
 
-/// What a group counts, for the reference page.
+/// All of a group's metrics, for the reference page.
 pub const METRICS: [&Metric; 19] = [
     &ROLE,
     &HAS_LEADER,

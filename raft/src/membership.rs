@@ -1,4 +1,4 @@
-//! Changing who belongs to a group, one safe step at a time, and handing leadership over.
+//! Membership changes, one safe step at a time, and leadership transfer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,21 +11,21 @@ use crate::error::MembershipError;
 use crate::group::Group;
 
 impl Group {
-    /// Adds members that follow without a vote. Only on the leader. Does not wait until they have caught up.
+    /// Adds learners. Only on the leader. Does not wait until they have caught up.
     ///
     /// # Errors
-    /// See [`MembershipError`].
+    /// [`MembershipError`]: this replica is not the leader, the change is refused, or its outcome is unknown.
     pub async fn add_learners(&self, daemons: BTreeSet<DaemonId>) -> Result<(), MembershipError> {
         let nodes: BTreeMap<_, _> = daemons.into_iter().map(|daemon| (daemon, ())).collect();
         self.change(ChangeMembers::AddNodes(nodes)).await
     }
 
-    /// Makes exactly these daemons, which must be members already, the voters. Voters that are not among them follow
-    /// without a vote from then on. Only on the leader, and one change at a time: a change that was interrupted half way,
-    /// with its leader, is finished by the next.
+    /// Makes exactly these daemons the voters; they must already be members. Other voters become learners. Only on the
+    /// leader, and one change at a time. If a leader failure interrupts a change halfway, the next call finishes it.
     ///
     /// # Errors
-    /// See [`MembershipError`].
+    /// [`MembershipError`]: this replica is not the leader, the set is empty or otherwise refused, or the outcome is
+    /// unknown.
     pub async fn set_voters(&self, daemons: BTreeSet<DaemonId>) -> Result<(), MembershipError> {
         if daemons.is_empty() {
             return Err(MembershipError::Refused("a group needs at least one voter".to_owned()));
@@ -33,19 +33,20 @@ impl Group {
         self.change(ChangeMembers::ReplaceAllVoters(daemons)).await
     }
 
-    /// Removes members that have no vote. Only on the leader.
+    /// Removes learners. Only on the leader.
     ///
     /// # Errors
-    /// See [`MembershipError`].
+    /// [`MembershipError`]: this replica is not the leader, the change is refused, or its outcome is unknown.
     pub async fn remove_learners(&self, daemons: BTreeSet<DaemonId>) -> Result<(), MembershipError> {
         self.change(ChangeMembers::RemoveNodes(daemons)).await
     }
 
-    /// Hands leadership over to another voter, waits until another daemon leads, and says which: it may be a third. Only on
-    /// the leader. Proposals that come meanwhile wait for the new leader.
+    /// Transfers leadership to another voter, waits until another daemon leads, and returns that daemon, which need not
+    /// be `to`. Only on the leader. Proposals that arrive meanwhile wait for the new leader.
     ///
     /// # Errors
-    /// See [`MembershipError`]; [`MembershipError::Unknown`] when no other daemon took it over in time.
+    /// [`MembershipError`]: this replica is not the leader, or `to` is not another voter. [`MembershipError::Unknown`]
+    /// when no other daemon took over in time.
     pub async fn transfer_leader(&self, to: DaemonId) -> Result<DaemonId, MembershipError> {
         let wait = Duration::from_millis(2 * self.replica().config.election_ms_max).max(TRANSFER_WAIT_MIN);
         self.transfer(to, wait).await
@@ -77,7 +78,8 @@ impl Group {
         }
     }
 
-    /// Hands leadership over to the best other voter, if this replica has it and there is one.
+    /// Transfers leadership to the voter with the longest matched log, if this replica leads and there is another
+    /// voter.
     pub(crate) async fn hand_over(&self) {
         let replica = self.replica();
         let here = replica.config.daemon;
@@ -88,7 +90,7 @@ impl Group {
             others.max_by_key(|(_, matched)| **matched).map(|(daemon, _)| *daemon)
         });
         let Some(best) = best else { return };
-        // A replica that stops is in a hurry: without it the others elect a leader as well.
+        // A stopping replica waits only briefly: the others can elect a leader without it.
         let wait = Duration::from_millis(replica.config.election_ms_max);
         if let Err(error) = self.transfer(best, wait).await {
             tracing::info!(%error, "leadership was not handed over");
@@ -110,5 +112,5 @@ impl Group {
     }
 }
 
-/// A busy machine may need longer than its election time until it is known who leads.
+/// A busy machine may need longer than its election timeout to learn the new leader.
 const TRANSFER_WAIT_MIN: Duration = Duration::from_secs(2);

@@ -22,24 +22,25 @@ use crate::log::lock;
 use crate::snapshot_file::FileReader;
 use crate::snapshots::SnapshotData;
 
-/// How to reach the other replicas of the group.
+/// The transport to the group's other replicas.
 #[derive(Clone)]
 pub(crate) struct Links {
     pub(crate) net: Arc<dyn Net>,
     pub(crate) group: GroupId,
-    /// Another group that a daemon has spoken of, where it was asked or has asked.
+    /// The other group that a peer most recently named in a request or a response.
     pub(crate) other_group: watch::Sender<Option<GroupId>>,
     pub(crate) daemon: DaemonId,
-    /// Longest wait for an answer to entries: their receiver syncs its disk first.
+    /// The timeout for an append with entries. The follower syncs its disk before it responds.
     pub(crate) append_wait: Duration,
-    /// Longest time without progress of a snapshot.
+    /// The idle timeout of a snapshot transfer.
     pub(crate) snapshot_idle: Duration,
-    /// What followers hold durably, as they have told this replica while it led.
+    /// The entries that followers have acknowledged as durable while this replica led.
     pub(crate) held: Arc<Held>,
 }
 
-/// The last entry that each follower has acknowledged, and the term in which this replica led then: in that term nobody else
-/// can have taken it back. One member's room for each, as members come and go.
+/// The last entry that each follower has acknowledged, with the term in which this replica led at the time. Within that
+/// term, no other leader can have truncated the entry. The map keeps one slot for each daemon that has ever been a
+/// follower.
 #[derive(Debug, Default)]
 pub(crate) struct Held(Mutex<BTreeMap<DaemonId, (u64, LogId)>>);
 
@@ -50,7 +51,7 @@ impl Held {
         *known = if known.0 == term { (term, last.max(known.1)) } else { (term, last) };
     }
 
-    /// What the follower has acknowledged in this term, if it should have this entry because of it.
+    /// The follower's last acknowledgement in this term, if it implies that the follower has `entry`.
     fn should_have(&self, follower: DaemonId, term: u64, entry: Option<LogId>) -> Option<LogId> {
         let held = lock(&self.0);
         held.get(&follower).filter(|(then, last)| *then == term && entry <= Some(*last)).map(|(_, last)| *last)
@@ -62,7 +63,7 @@ impl Links {
         Address { group: self.group.clone(), target }
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its response.
     pub(crate) async fn ask(&self, to: DaemonId, request: &Request, wait: Duration) -> Result<Answer, NetError> {
         let frame = request.encode(&self.address(to));
         let answer = self.net.call(to, frame, wait).await?;
@@ -73,7 +74,7 @@ impl Links {
         answer.map_err(|error| NetError::Unanswered { daemon: to, why: error.to_string() })
     }
 
-    /// Notes that a daemon belongs to another group than this one.
+    /// Records that a peer belongs to another group than this one.
     pub(crate) fn spoke_of(&self, other: Option<GroupId>) {
         let Some(other) = other.filter(|other| *other != self.group) else { return };
         self.other_group.send_if_modified(|known| {
@@ -100,7 +101,7 @@ pub(crate) struct Peer {
 
 impl Peer {
     async fn ask(&self, request: &Request, kind: RPCTypes, wait: Duration) -> Result<Answer, RPCError<Kind>> {
-        // The transport keeps the time; this one only guards against a transport that does not.
+        // The transport enforces the timeout; this one only guards against a transport that does not.
         let answer = tokio::time::timeout(wait * 2, self.links.ask(self.target, request, wait)).await;
         match answer {
             Ok(Ok(Answer::Refused(refusal, text))) => {
@@ -120,13 +121,14 @@ impl Peer {
         Unreachable::from_string(format!("daemon {} gave an answer that does not fit", self.target)).into()
     }
 
-    /// The follower's disk has gone back behind what it had acknowledged: it was put back to an older state, or loses what
-    /// was synced. The engine must not hear of it, since it counts on that entry being there; and a daemon with such a disk
-    /// must not vote. One that meets another leader first is not found out, and catches up.
+    /// Handles a follower that has lost entries which it had acknowledged: its disk was rolled back, or loses synced
+    /// writes. The engine must not see the conflict, because it relies on those entries. The follower is notified,
+    /// because a daemon with such a disk must not vote. A follower that meets another leader first goes undetected and
+    /// catches up.
     async fn accuse(&self, vote: Vote, acknowledged: LogId) -> RPCError<Kind> {
         let target = self.target;
         tracing::error!(daemon = %target, entry = acknowledged.index, "a follower has lost entries that it had acknowledged");
-        // It is accused again with the next heartbeat if it does not hear this.
+        // If this request is lost, the next heartbeat repeats it.
         let lost = Request::Lost { vote, acknowledged };
         drop(self.links.ask(target, &lost, self.links.append_wait).await);
         Unreachable::from_string(format!("daemon {target} has lost entries that it had acknowledged")).into()
@@ -151,7 +153,8 @@ impl RaftNetworkV2<Kind> for Peer {
         let wait = if append.entries.is_empty() { option.soft_ttl() } else { self.links.append_wait };
         let (vote, previous, term) = (append.vote, append.prev_log_id, append.vote.leader_id.term);
         let last = append.entries.last().map(|entry| entry.log_id);
-        // Before it is asked: an answer that is late may speak of a log that has grown meanwhile.
+        // Read before the request: acknowledgements may advance while it is in flight, and a late response describes an
+        // older log.
         let should_have = self.links.held.should_have(self.target, term, previous);
         let Answer::Append(appended) = self.ask(&Request::Append(append), RPCTypes::AppendEntries, wait).await? else {
             return Err(self.unfit());
@@ -205,7 +208,7 @@ impl RaftNetworkV2<Kind> for Peer {
             answer = upload => answer,
             closed = cancel => return Err(closed.into()),
         };
-        // Anything but success waits before it is tried again: sending is expensive.
+        // Every failure maps to `Unreachable`, so that openraft backs off: sending a snapshot is expensive.
         match answer.map(Answer::decode) {
             Ok(Ok(Answer::Snapshot(vote))) => Ok(SnapshotResponse::new(vote)),
             Ok(Ok(answer)) => Err(Unreachable::from_string(format!("the snapshot was not taken: {answer:?}")).into()),

@@ -1,4 +1,5 @@
-//! Proposals: the commands of many callers go into few entries, on the leader or by way of it.
+//! Proposals: batches the commands of many callers into few log entries, and appends them on the leader or forwards
+//! them to it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +20,9 @@ use crate::replica::{Attempt, Replica, Route};
 /// A command that was applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
-    /// Index of the entry that held it, perhaps with others.
+    /// The index of its log entry, which it may share with other commands.
     pub index: LogIndex,
-    /// What the state machine answered.
+    /// The state machine's response.
     pub outcome: Bytes,
 }
 
@@ -31,8 +32,8 @@ pub(crate) struct Proposal {
     pub(crate) answer: oneshot::Sender<Result<Proposed, ProposeError>>,
 }
 
-/// Puts proposals into entries until the replica stops. While as many entries are on their way as are allowed, what
-/// arrives waits, and goes into the next one together.
+/// Batches proposals into entries until the replica stops. While the limit of in-flight entries is reached, new
+/// proposals wait and go into the next entry together.
 pub(crate) async fn run(replica: Arc<Replica>, mut proposals: mpsc::Receiver<Proposal>) {
     let limits = replica.config.limits.clone();
     let mut closing = replica.closing.subscribe();
@@ -56,7 +57,7 @@ pub(crate) async fn run(replica: Arc<Replica>, mut proposals: mpsc::Receiver<Pro
         waiting.push(proposal);
     }
     for proposal in waiting {
-        // A caller that went away needs no answer, here and below.
+        // A caller that has gone needs no response, here and below.
         drop(proposal.answer.send(Err(ProposeError::ShuttingDown)));
     }
     while flights.join_next().await.is_some() {}
@@ -69,7 +70,8 @@ async fn next(held: &mut Option<Proposal>, proposals: &mut mpsc::Receiver<Propos
     }
 }
 
-/// Takes what waits already, up to the limits. What does not fit is held for the next batch.
+/// Fills a batch with the proposals that are already waiting, up to the limits. A proposal that does not fit is held
+/// for the next batch.
 fn fill(
     first: Proposal,
     held: &mut Option<Proposal>,
@@ -92,7 +94,7 @@ fn fill(
     batch
 }
 
-/// Brings one batch to the leader and its outcomes back.
+/// Sends one batch to the leader and returns the outcomes to the callers.
 async fn fly(replica: Arc<Replica>, batch: Vec<Proposal>) {
     let (commands, answers): (Vec<_>, Vec<_>) =
         batch.into_iter().map(|proposal| (proposal.command, proposal.answer)).unzip();
@@ -106,7 +108,7 @@ async fn fly(replica: Arc<Replica>, batch: Vec<Proposal>) {
     }
 }
 
-/// Tries until the batch is applied, or nothing more can be known about it, or no leader was found in time.
+/// Retries until the batch is applied, its outcome is unknown, or the wait for a leader times out.
 async fn send(replica: &Replica, commands: Commands) -> Result<(LogIndex, Vec<Bytes>), ProposeError> {
     let waited = replica.config.limits.leader_wait;
     let deadline = Instant::now() + waited;
@@ -143,10 +145,11 @@ async fn send(replica: &Replica, commands: Commands) -> Result<(LogIndex, Vec<By
     }
 }
 
-/// Ends when another daemon has followed this leader, and led for two heartbeats: time enough for a former leader that lives to
-/// answer. One that is dead is noticed by its link much later, and until then would hold batches that others wait behind.
-/// Whom this replica knows to lead now may have led before this leader: it hears late of an election, and later still while
-/// its disk does not answer.
+/// Returns two heartbeats after another daemon has succeeded this leader: enough time for a former leader that is alive
+/// to respond. The link detects a dead one much later, and until then its batches would block those behind them.
+///
+/// The successor must have a higher term. The leader that this replica currently knows may be a predecessor of this
+/// one, because the replica learns of elections late, and later still while its disk is stalled.
 async fn replaced(replica: &Replica, leader: DaemonId) {
     let term = replica.leadership_now().term;
     let mut known = replica.leadership.subscribe();
@@ -157,7 +160,7 @@ async fn replaced(replica: &Replica, leader: DaemonId) {
 
 async fn forward(replica: &Replica, leader: DaemonId, commands: &Commands) -> Attempt {
     let request = Request::Forward(commands.0.to_vec());
-    // The leader answers within its own wait; the way takes a little longer.
+    // The leader responds within its own `outcome_wait`; the round trip adds a little.
     let wait = replica.config.limits.outcome_wait + replica.links.append_wait;
     let answer = tokio::select! {
         biased;

@@ -1,4 +1,4 @@
-//! Linearizable reads: many callers share one round to the leader.
+//! Linearizable reads by read index: concurrent callers share one round trip to the leader. A sole voter needs none.
 
 pub(crate) mod index;
 
@@ -12,11 +12,11 @@ use tokio::time::Instant;
 use crate::error::ReadError;
 use crate::replica::{Replica, Route};
 
-/// A read that waits for the index of a round that begins after it.
+/// A read that waits for the index of a round that starts after it.
 pub(crate) type Waiter = oneshot::Sender<Result<LogIndex, ReadError>>;
 
-/// Answers reads until the replica stops. A round serves those who came before it began, and only those: who comes
-/// later must not be given an index that was read before.
+/// Serves reads until the replica stops. A round serves only the reads that arrived before it started: a later read
+/// must not get an index that was determined before it.
 pub(crate) async fn run(replica: Arc<Replica>, mut waiters: mpsc::Receiver<Waiter>) {
     let rounds_max = replica.config.limits.rounds_in_flight_max;
     let mut closing = replica.closing.subscribe();
@@ -35,7 +35,7 @@ pub(crate) async fn run(replica: Arc<Replica>, mut waiters: mpsc::Receiver<Waite
                 let replica = replica.clone();
                 rounds.spawn(async move {
                     let index = round(&replica).await;
-                    // A caller that went away needs no answer.
+                    // A caller that has gone needs no response.
                     batch.into_iter().for_each(|waiter| drop(waiter.send(index.clone())));
                 });
             }

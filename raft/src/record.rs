@@ -1,29 +1,29 @@
 //! One record of the log file: length, checksum, kind, sequence, the sequence known to be synced, payload.
 //!
-//! The sequence counts records of all kinds without a gap. `synced` proves a fact at recovery: when a record says that
-//! everything up to N was synced before it was written, then damage at or below N cannot be a torn write.
+//! The sequence numbers all records consecutively, regardless of kind. Recovery uses `synced` as evidence: if a record
+//! states that everything up to N was synced before it was written, then damage at or below N cannot be a torn write.
 
-/// Bytes before the payload.
+/// The size of the record header.
 pub(crate) const HEAD: usize = 4 + 4 + 1 + 8 + 8;
-/// Longest payload. A longer length in a file is damage.
+/// The maximum payload size. A larger length in a file means corruption.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 64 << 20;
 
-/// What a record holds.
+/// The type of a record's payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RecordKind {
-    /// State of the log before a segment: makes earlier segments superfluous once their entries are purged.
+    /// The state of the log before a segment. It lets earlier segments be deleted once their entries are purged.
     Base = 1,
     /// A log entry.
     Entry = 2,
     /// A vote.
     Vote = 3,
-    /// Up to where the log is known to be committed. A hint, never synced for its own sake.
+    /// The known commit index. A hint that never causes a sync of its own.
     Committed = 4,
-    /// Entries after an index are gone.
+    /// Removes the entries from an index on.
     Truncate = 5,
-    /// Entries up to a log id are gone, because a snapshot holds them.
+    /// Removes the entries up to a log id, because a snapshot covers them.
     Purge = 6,
-    /// Nothing but the fact in `synced`.
+    /// Has no payload; it only records `synced`.
     Marker = 7,
 }
 
@@ -71,7 +71,7 @@ pub(crate) enum RecordError {
     Kind(u8),
 }
 
-/// Appends a record. The salt belongs to the log and is secret enough that no payload can pretend to be a record.
+/// Appends a record. The salt is specific to the log, and secret enough that a payload cannot forge a record.
 ///
 /// # Panics
 /// If the payload is longer than [`PAYLOAD_BYTES_MAX`], which the limits on proposals rule out.
@@ -108,7 +108,7 @@ pub(crate) fn decode(bytes: &[u8], salt: u32) -> Result<Record<'_>, RecordError>
     Ok(Record { kind, sequence: le_u64(&head[9..17]), synced: le_u64(&head[17..25]), payload })
 }
 
-/// The sequence that the bytes claim, without a look at the checksum: a cheap filter for scans.
+/// The sequence field of a possible record, without verifying the checksum: a cheap filter for scans.
 pub(crate) fn claimed_sequence(bytes: &[u8]) -> Option<u64> {
     bytes.get(9..17).map(le_u64)
 }

@@ -1,4 +1,5 @@
-//! Opening a log: reads all segments, cuts a torn tail, refuses damage.
+//! Log recovery at start-up: reads all segments, truncates a torn tail, and refuses damage to synced data with its file
+//! and offset.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ use crate::segment::{End, HEADER_BYTES, Header, HeaderError, Identity, Segment, 
 /// Sequence of the first record of a log. Zero stands for none.
 pub(crate) const FIRST_SEQUENCE: u64 = 1;
 
-/// Where an entry rests.
+/// The location of an entry on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     /// First sequence of the segment.
@@ -28,7 +29,7 @@ pub(crate) struct Place {
     pub(crate) bytes: u32,
 }
 
-/// The state that the records of a log add up to.
+/// The state that results from replaying a log's records.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Replay {
     pub(crate) vote: Option<Vote>,
@@ -36,18 +37,18 @@ pub(crate) struct Replay {
     pub(crate) purged: Option<LogId>,
     /// Index of the first entry in `entries`.
     pub(crate) first: u64,
-    /// Term and place of each entry.
+    /// The term and location of each entry.
     pub(crate) entries: VecDeque<(u64, Place)>,
 }
 
-/// A log as it was found.
+/// The result of recovering a log.
 pub(crate) struct Recovered {
     pub(crate) replay: Replay,
-    /// All segments, the one to append to last. Empty in a fresh directory.
+    /// All segments; the last is the one to append to. Empty in a fresh directory.
     pub(crate) segments: Vec<Segment>,
     pub(crate) salt: u32,
     pub(crate) next_sequence: u64,
-    /// Highest fact that a record states about what is synced.
+    /// The highest `synced` value in any record.
     pub(crate) marked: u64,
 }
 
@@ -61,7 +62,7 @@ pub(crate) struct Base {
     pub(crate) last_index: Option<u64>,
 }
 
-/// Opens the log in the directory. What it finds valid is durable when it returns.
+/// Recovers the log in the directory. On return, all valid records are durable.
 pub(crate) fn recover(
     disk: &dyn Disk,
     directory: &Path,
@@ -126,7 +127,7 @@ impl Opening<'_> {
         let is_first_segment = self.recovered.segments.is_empty();
         let header = match Header::decode(&bytes) {
             Ok(header) => header,
-            // The daemon stopped while it created the file, before anything in it was relied on.
+            // The daemon stopped while it created the file, before anything relied on it.
             Err(error) if is_last && self.is_unborn(&path, &bytes, &error) => return self.remove(&path),
             Err(error) => return Err(self.damaged(&path, 0, error.to_string())),
         };
@@ -168,7 +169,7 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Deals with the end of a segment that was walked over: the last in `segments`.
+    /// Handles the end of the segment that was just scanned, the last in `segments`.
     fn finish(&mut self, path: &Path, is_last: bool, end: End) -> Result<(), StartError> {
         let (offset, why) = match end {
             End::Clean if self.recovered.segments.last().is_some_and(is_usable) => {
@@ -186,8 +187,8 @@ impl Opening<'_> {
             return Err(self.damaged(path, offset, format!("{why}, and the log goes on in the next file")));
         }
         if offset == HEADER_BYTES {
-            // Not even the state before the segment was written: it was never relied on. A segment that stands alone
-            // was relied on, or it would not, unless it is the very first.
+            // Not even the base record was written, so nothing relied on this segment. But a sole segment was relied
+            // on, or its predecessors would still exist, unless it is the very first.
             let only = self.recovered.segments.len() == 1 && sequence_of(path) != Some(FIRST_SEQUENCE);
             if only {
                 return Err(self.damaged(path, offset, why.to_string()));
@@ -196,7 +197,7 @@ impl Opening<'_> {
             return self.remove(path);
         }
         let Some(segment) = self.recovered.segments.last_mut() else { return Ok(()) };
-        // What was damaged could not be read: the last entry of the segment is that of the valid part.
+        // The torn part could not be read, so the segment's last entry is that of the valid part.
         segment.last_index = self.recovered.replay.last_index();
         tracing::warn!(file = %path.display(), offset, %why, "cutting a torn write off the log");
         segment.file.truncate(offset as u64).map_err(|error| StartError::disk("cut", path, error))?;
@@ -204,7 +205,7 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Whether nothing that was ever synced can have been in the last file, whose head cannot be used.
+    /// Whether the last file, whose header is unusable, can never have held synced data.
     fn is_unborn(&self, path: &Path, bytes: &[u8], error: &HeaderError) -> bool {
         let Some(first_sequence) = sequence_of(path) else { return false };
         match error {
@@ -228,12 +229,12 @@ impl Opening<'_> {
     }
 }
 
-/// Writes the last file of a log anew, under its own name. To sync it would not do: where an earlier sync of it has failed,
-/// what that was to keep is still seen, counts as written, and is not on the disk.
+/// Rewrites the last file of a log under the same name. An fsync would not be enough: after a failed fsync the data
+/// stays readable and counts as written, but is not on the disk.
 fn write_anew(disk: &dyn Disk, segment: &mut Segment) -> std::io::Result<()> {
     let bytes = read_all(&*segment.file)?;
     let path = segment.path.with_extension("new");
-    // One is left from a start that did not come to its end.
+    // An interrupted start may have left this file behind.
     match disk.remove(&path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}
@@ -269,7 +270,7 @@ impl Replay {
         }
     }
 
-    /// Takes one record in.
+    /// Replays one record.
     fn step(
         &mut self,
         segment: &Bytes,
@@ -319,7 +320,7 @@ impl Replay {
         if index >= self.first {
             self.entries.truncate(usize::try_from(index - self.first).unwrap_or(usize::MAX));
         } else {
-            // The entries in between were in segments that were dropped later, when a snapshot held them.
+            // The entries in between were in segments that were deleted later, when a snapshot covered them.
             self.entries.clear();
             self.first = index;
         }
@@ -353,7 +354,7 @@ fn get_base(from: &mut Reader) -> Result<Base, Malformed> {
     })
 }
 
-/// Whether the segment holds its head and its base, so that it can be appended to.
+/// Whether the segment has its header and its base record, so that it can be appended to.
 fn is_usable(segment: &Segment) -> bool {
     segment.bytes > HEADER_BYTES as u64
 }

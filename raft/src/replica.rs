@@ -1,4 +1,4 @@
-//! What all parts of a running group share, and the questions that they ask it.
+//! The state that all tasks of a running group share, and the queries on it.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -31,26 +31,27 @@ pub(crate) struct Replica {
     pub(crate) links: Links,
     pub(crate) log: Log,
     pub(crate) snapshots: Arc<Snapshots>,
-    /// Up to where readers see the log applied.
+    /// The last applied entry that is visible to readers.
     pub(crate) published: watch::Receiver<Option<LogId>>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) failure: watch::Sender<Option<Failure>>,
     /// Set once, when the replica stops.
     pub(crate) closing: watch::Sender<bool>,
-    /// Whether this replica is all there is of its group, and leads it: nobody needs to hear that it lives.
+    /// Whether this replica is its group's only member and leads it, so that it needs no heartbeats.
     pub(crate) resting: watch::Sender<bool>,
-    /// How the disk does; see [`crate::disk_watch`].
+    /// The disk's condition; see [`crate::disk_watch`].
     pub(crate) disk: watch::Sender<DiskCondition>,
-    /// When a leader was heard last.
+    /// The time of the last contact with a leader.
     pub(crate) heard: Mutex<Option<Instant>>,
-    /// Whether it was said to be full.
+    /// Whether the daemon has reported the disk as full.
     pub(crate) full: AtomicBool,
-    /// Whether it neither writes nor reads for anybody any more.
+    /// The group that has replaced this one. Once it is set, the replica serves neither writes nor reads.
     pub(crate) successor: std::sync::OnceLock<hanse_base::id::GroupId>,
-    /// Tries that went to a replica which does not lead, while this one cannot know who does.
+    /// Counts the attempts that reached a non-leader while this replica's disk was stalled. Selects the next voter to
+    /// try.
     pub(crate) astray: AtomicUsize,
     pub(crate) read_ways: ReadWays,
-    /// Beats while the loop beside the disk lives.
+    /// Beats while the disk watch loop runs.
     pub(crate) pulse: Pulse,
     pub(crate) forwards: Semaphore,
     /// Held while a snapshot is received.
@@ -59,10 +60,10 @@ pub(crate) struct Replica {
     pub(crate) random: Arc<dyn Random>,
 }
 
-/// What a replica has learned about the cheapest way to the index of a read.
+/// Hints for choosing the cheapest way to get a read index.
 #[derive(Default)]
 pub(crate) struct ReadWays {
-    /// Which of the other voters is asked as a witness, counted round and round.
+    /// A round-robin counter that selects the witness among the other voters.
     pub(crate) witness: AtomicUsize,
     /// The term whose leader does not know `Request::WitnessedReadIndex`.
     pub(crate) term_of_older_leader: AtomicU64,
@@ -70,7 +71,7 @@ pub(crate) struct ReadWays {
     pub(crate) lease_end_ms: AtomicU64,
 }
 
-/// Where the leader is.
+/// The location of the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Route {
     Here,
@@ -78,7 +79,7 @@ pub(crate) enum Route {
     Nowhere,
 }
 
-/// How a try to write ended.
+/// The result of one write attempt.
 #[derive(Debug)]
 pub(crate) enum Attempt {
     /// It was applied.
@@ -109,8 +110,8 @@ impl Replica {
         })
     }
 
-    /// Where a replica sends its callers that cannot lead itself, and may be the last to hear who does: to the leader that
-    /// it has heard of, and then to one voter after the other.
+    /// The route of a stalled replica, which cannot lead and may be the last to learn the new leader: first the last
+    /// known leader, then each other voter in turn.
     fn detour(&self, metrics: &RaftMetrics<Kind>) -> Route {
         let mut others: Vec<DaemonId> =
             metrics.membership_config.voter_ids().filter(|voter| *voter != self.config.daemon).collect();
@@ -123,7 +124,7 @@ impl Replica {
         self.successor.get().is_some()
     }
 
-    /// Notes that the last route led to nobody who could help.
+    /// Records that the last route did not reach a working leader.
     pub(crate) fn went_astray(&self) {
         if *self.disk.borrow() == DiskCondition::Stalled {
             self.astray.fetch_add(1, Ordering::Relaxed);
@@ -134,7 +135,8 @@ impl Replica {
         self.full.load(Ordering::Relaxed)
     }
 
-    /// Why a write cannot even be tried: the disk here is in trouble, and there is nobody else to write to.
+    /// The reason why a write cannot even be attempted: the local disk is stalled or full, and no other replica can
+    /// take the write.
     pub(crate) fn hindrance(&self) -> Option<ProposeError> {
         let condition = *self.disk.borrow();
         let is_sole = || self.with_metrics(|metrics| self.is_sole_voter(metrics));
@@ -150,23 +152,23 @@ impl Replica {
         self.with_metrics(|metrics| Leadership { leader: metrics.current_leader, term: Term(metrics.current_term) })
     }
 
-    /// Notes that the leader of this vote was heard, unless the replica knows a newer one.
+    /// Records contact with the leader of this vote, unless the replica knows a newer vote.
     pub(crate) fn hear(&self, vote: Vote) {
         if self.with_metrics(|metrics| vote >= metrics.vote) {
             *lock(&self.heard) = Some(Instant::now());
         }
     }
 
-    /// Whether the group has a leader that a majority follows, as far as this replica can tell. The engine names the last
-    /// leader until there is another, which never comes while there is no majority: so it counts only while it is heard, and
-    /// the replica itself only while a majority answers it.
+    /// Whether the group has a leader that a majority follows, as far as this replica knows. The engine reports the
+    /// last leader until there is another, which never happens without a majority. So a remote leader counts only while
+    /// it is in contact, and this replica only while a majority responds to it.
     pub(crate) fn is_led(&self) -> bool {
         let bound = self.config.silence_bound();
         let heard = *lock(&self.heard);
         self.with_metrics(|metrics| {
             let answered = metrics.last_quorum_acked.map(|answered| answered.elapsed());
             let mut signs = answered.into_iter().chain(heard.map(|heard| heard.elapsed()));
-            // Who is alone sends nothing, and hears nothing.
+            // A sole voter has no contact with other voters.
             let is_alone = metrics.state == ServerState::Leader && self.is_sole_voter(metrics);
             metrics.current_leader.is_some() && (is_alone || signs.any(|silence| silence <= bound))
         })
@@ -180,15 +182,15 @@ impl Replica {
         })
     }
 
-    /// Whether this replica alone is all the voters there are.
+    /// Whether this replica is the only voter.
     pub(crate) fn is_sole_voter(&self, metrics: &RaftMetrics<Kind>) -> bool {
         let only = |voters: &BTreeSet<DaemonId>| voters.len() == 1 && voters.contains(&self.config.daemon);
         let sets = metrics.membership_config.membership().get_joint_config();
         sets.len() == 1 && sets.iter().all(only)
     }
 
-    /// Lets the engine's timer stand still while this replica is all there is of its group and leads it, so that an idle
-    /// daemon sleeps; and go on as soon as there is somebody else.
+    /// Pauses the engine's timer while this replica is its group's only member and leads it, so that an idle daemon
+    /// sleeps. Resumes the timer as soon as there is another member.
     pub(crate) fn rest_or_wake(&self) {
         let rests = self.with_metrics(|metrics| {
             metrics.state == ServerState::Leader
@@ -200,8 +202,8 @@ impl Replica {
         }
     }
 
-    /// The index for a read, where it needs no round: a sole voter that leads has applied everything that it ever
-    /// acknowledged, once it has applied an entry of its own term.
+    /// The read index of a sole voter, which needs no round. Once such a leader has applied an entry of its own term,
+    /// it has applied everything that it ever acknowledged.
     pub(crate) fn sole_read_index(&self) -> Option<LogIndex> {
         let published = *self.published.borrow();
         let is_ready = self.with_metrics(|metrics| {
@@ -241,8 +243,8 @@ impl Replica {
         }
     }
 
-    /// Ends some time after this replica has given up leading because of its disk: what was on its way and is not answered by
-    /// then will be answered by nobody here.
+    /// Returns some time after this replica has stepped down because of a stalled disk. In-flight writes that have no
+    /// outcome by then will not get one here.
     async fn given_up(&self) {
         let mut disk = self.disk.subscribe();
         loop {
@@ -256,9 +258,9 @@ impl Replica {
         }
     }
 
-    /// Returns when all batches that others have forwarded here are answered, and takes no more of them; or after a while,
-    /// as an entry that no majority takes is not answered at all. Who leads does not matter: an entry that was written by
-    /// this replica is answered when it is applied.
+    /// Drains forwarded batches: waits until all have their responses, and accepts no more. Gives up after a timeout,
+    /// because an entry that no majority accepts never gets a response. A change of leader does not matter: an entry
+    /// that this replica wrote gets its response when it is applied.
     pub(crate) async fn settle(&self) {
         let all = u32::try_from(self.config.limits.forwards_in_flight_max).unwrap_or(u32::MAX);
         match timeout(self.links.append_wait, self.forwards.acquire_many(all)).await {
@@ -268,7 +270,7 @@ impl Replica {
         }
     }
 
-    /// Does something, but not much longer than until the replica stops.
+    /// Runs `work`, and cancels it a grace period after the replica starts to shut down.
     pub(crate) async fn unless_closing<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut closing = self.closing.subscribe();
         let grace = self.links.append_wait;
@@ -299,7 +301,7 @@ impl Replica {
         }
     }
 
-    /// Waits a little, or until another leader is known. False when the deadline is over or the replica stops.
+    /// Waits briefly, or until the leadership changes. Returns false when the deadline has passed or the replica stops.
     pub(crate) async fn may_retry(&self, known: &mut watch::Receiver<Leadership>, deadline: Instant) -> bool {
         let pause = Duration::from_millis(self.config.heartbeat_ms.div_ceil(2));
         let mut closing = self.closing.subscribe();
@@ -313,7 +315,7 @@ impl Replica {
         waited.await.unwrap_or(false)
     }
 
-    /// Ends the replica's part in the group for good, unless it is ending anyway or has failed before.
+    /// Marks the replica as permanently failed, unless it is shutting down or has already failed.
     pub(crate) fn fail(&self, failure: Failure) {
         if !self.is_closing() {
             self.failure.send_if_modified(|known| known.is_none() && known.replace(failure).is_none());

@@ -105,7 +105,7 @@ impl Trio {
         *self.running.keys().find(|daemon| **daemon != leader).unwrap()
     }
 
-    /// What the replica shows after a linearizable read.
+    /// The commands that the replica has applied after a linearizable read.
     async fn read(&self, daemon: DaemonId) -> Vec<Bytes> {
         let (group, seen) = &self.running[&daemon];
         group.read_index().await.unwrap();
@@ -114,7 +114,7 @@ impl Trio {
         list
     }
 
-    /// Proposes until the command is certainly in, telling apart what is safe to try again.
+    /// Proposes until the command is applied. Retries only errors that guarantee that it was not.
     async fn propose(&self, daemon: DaemonId, command: &Bytes) -> Proposed {
         loop {
             match self.group(daemon).propose(command.clone()).await {
@@ -513,7 +513,7 @@ async fn without_a_majority_proposals_are_refused_in_time() {
     trio.stop().await;
 }
 
-/// What clients were told.
+/// The results that clients received.
 #[derive(Default)]
 struct Told {
     acknowledged: Vec<Bytes>,
@@ -522,7 +522,7 @@ struct Told {
 }
 
 impl Told {
-    /// Lets clients propose by way of every replica while the nemesis is at work.
+    /// Runs clients that propose through every replica while the nemesis injects faults.
     async fn round(&mut self, trio: &Trio, nemesis: impl Future<Output = ()>) {
         let groups: Vec<_> = ALL.iter().map(|daemon| trio.group(*daemon)).collect();
         let first = self.number;

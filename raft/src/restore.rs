@@ -1,4 +1,4 @@
-//! A group that begins again, with one voter, from a state: that of a backup, or what one replica has left on its disk.
+//! Restarts a group with one voter from a given state: a backup, or the data that one replica has left on its disk.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,44 +20,45 @@ use crate::snapshots::Snapshots;
 pub use crate::snapshots::snapshot_directory;
 use crate::work::work;
 
-/// Where the log of a restored group begins.
+/// The starting point of a restored group's log.
 ///
-/// The group must have a name that no group has had before: a replica of the lost one that turns up again then has nothing to
-/// say in the new one, nor the new one to it. The term is later than any that the lost group has had, so that log ids of both
-/// are never taken for each other.
+/// The group must have a name that no group has had before, so that it and any returning replica of the lost group
+/// reject each other's requests. The term is higher than any of the lost group, so that their log ids are never
+/// confused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin {
-    /// The term of the last entry that the state holds.
+    /// The term of the last entry that the state includes.
     pub term: Term,
     /// Its index.
     pub index: LogIndex,
-    /// What the log's checksums are mixed with: any random number.
+    /// The salt of the log's checksums: any random number.
     pub salt: u32,
 }
 
-/// What a replica that has stopped has left.
+/// A summary of the data that a stopped replica has left on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Remains {
-    /// The highest term that it has heard of.
+    /// The highest term that it has seen.
     pub term: Term,
-    /// Term and index of the last entry in its log; nothing, when it holds none.
+    /// The term and index of the last entry in its log; `None` when it has none.
     pub last: Option<(Term, LogIndex)>,
-    /// The last entry that it knows to be on a majority.
+    /// The last entry that it knows to be committed.
     pub committed: Option<LogIndex>,
 }
 
-/// Where a group's directory has its log: a replica whose log is empty has forgotten its votes, whatever else is there.
+/// The log's directory within a group's directory. A replica whose log is empty has lost its votes, regardless of other
+/// files.
 #[must_use]
 pub fn log_directory(group_directory: &Path) -> PathBuf {
     group_directory.join("log")
 }
 
-/// Reads what a replica has left, while nobody runs it. The machine takes over everything that the log holds: entries behind
-/// the committed ones too, since what was acknowledged may be known here as written only. Changes nothing on disk, except that
-/// a torn write is cut off the log, as at a start.
+/// Loads the data of a stopped replica into the machine. Applies the whole log, including entries after the commit
+/// index, because this replica may not have learned that an acknowledged entry is committed. Changes nothing on disk,
+/// except that a torn write is cut off the log, as at start-up.
 ///
 /// # Errors
-/// See [`StartError`]; damage is refused.
+/// [`StartError`]: the disk fails, or the directory is damaged, foreign or outdated.
 pub async fn salvage(config: &GroupConfig, disk: Arc<dyn Disk>, machine: impl Machine) -> Result<Remains, StartError> {
     let Opened { log, snapshots, mut machine } = open(config, Box::new(machine), &disk, 0).await?;
     let snapshot = snapshots.current().and_then(|current| current.meta.last_log_id);
@@ -91,12 +92,12 @@ async fn apply_all(config: &GroupConfig, log: &Log, from: u64, machine: &mut dyn
     Ok(())
 }
 
-/// Writes what a group needs to begin again: a snapshot of the state, and a log that continues it. The daemon of the
-/// configuration is the group's only member. When this returns all of it is durable in the configuration's directory, which
-/// must be empty; a call that did not return leaves a directory that no group starts from.
+/// Writes the files from which a group restarts: a snapshot of the state, and a log that continues it. The configured
+/// daemon is the group's only member. The configured directory must be empty. On return everything is durable; an
+/// interrupted call leaves a directory from which no group starts.
 ///
 /// # Errors
-/// The directory is not empty, the disk refuses, or the origin is out of range.
+/// The directory is not empty, a disk operation fails, or the origin is out of range.
 pub async fn restore(
     config: &GroupConfig,
     disk: Arc<dyn Disk>,
@@ -115,7 +116,7 @@ pub async fn restore(
     let (opened, place, on) = (config.clone(), config.directory.clone(), disk.clone());
     let writing = work(&*disk, move || write(&opened, on, &meta, origin.salt, &*state));
     let log = writing.await.unwrap_or_else(|panic| Err(StartError::State(panic.to_string())))?;
-    // Last: a log without a vote is one that nothing starts from.
+    // Written last: no group starts from a snapshot with an empty log.
     let written = async {
         log.purge(last).await?;
         log.save_vote(Vote::new(term, config.daemon)).await

@@ -1,4 +1,4 @@
-//! One file of the log: its head, its name, and the walk over its records.
+//! One segment file of the log: its header, its name, and the scan over its records.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,21 +10,21 @@ use hanse_base::id::{DaemonId, GroupId};
 use crate::form::NUMBER_MAX;
 use crate::record::{HEAD, Record, RecordError, claimed_sequence, decode, le_u32, le_u64};
 
-/// Bytes of the head.
+/// The size of the header.
 pub(crate) const HEADER_BYTES: usize = 104;
-/// Length of every file name: twenty digits and the ending.
+/// The length of every file name: twenty digits and the extension.
 const NAME_BYTES: usize = 24;
 const MAGIC: &[u8; 8] = b"hanselog";
 const VERSION: u32 = 1;
 
-/// Whose log it is.
+/// The owner of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) group: GroupId,
     pub(crate) daemon: DaemonId,
 }
 
-/// What the head of a segment says.
+/// The header of a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) identity: Identity,
@@ -34,7 +34,7 @@ pub(crate) struct Header {
     pub(crate) first_sequence: u64,
 }
 
-/// Why a head cannot be used.
+/// The reason why a header is unusable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum HeaderError {
     #[error("the file ends within its head")]
@@ -99,7 +99,7 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    /// Creates the file and writes its head. Durable after [`DiskFile::sync`] and [`Disk::sync_directory`].
+    /// Creates the file and writes its header. Durable after [`DiskFile::sync`] and [`Disk::sync_directory`].
     pub(crate) fn create(disk: &dyn Disk, directory: &Path, header: &Header) -> io::Result<Self> {
         let path = directory.join(file_name(header.first_sequence));
         let file: Arc<dyn DiskFile> = Arc::from(disk.create(&path)?);
@@ -114,7 +114,7 @@ pub(crate) fn file_name(first_sequence: u64) -> String {
     format!("{first_sequence:020}.log")
 }
 
-/// The first sequence that a file name tells, if it is the name of a segment.
+/// Parses the first sequence from a segment's file name; `None` for other files.
 pub(crate) fn sequence_of(path: &Path) -> Option<u64> {
     let name = path.file_name()?.to_str()?;
     let digits = name.strip_suffix(".log")?;
@@ -124,14 +124,14 @@ pub(crate) fn sequence_of(path: &Path) -> Option<u64> {
     digits.parse().ok()
 }
 
-/// How the walk over a segment's records ended.
+/// The way in which the scan of a segment's records ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum End {
     /// At the end of the file, after a whole record.
     Clean,
-    /// At bytes that are no record, with nothing after them that proves that they once were durable.
+    /// At bytes that are not a record, with no later record to prove that they were once durable.
     Torn { offset: usize, why: RecordError },
-    /// At bytes that once were durable.
+    /// At invalid bytes that were once durable.
     Damaged { offset: usize, why: String },
 }
 
@@ -162,10 +162,11 @@ pub(crate) fn walk<'a, E>(
     Ok(End::Clean)
 }
 
-/// Decides whether the bytes at the offset, which are no record, are a torn write or damage.
+/// Decides whether the invalid bytes at the offset are a torn write or damage.
 ///
-/// What was never synced may be missing in any part, also in the middle: file systems write pages in any order. So a
-/// valid record further on proves nothing by itself; one that was written after `missing` had been synced does.
+/// Any part of unsynced data may be missing, even the middle, because file systems write pages in any order. So a later
+/// valid record proves nothing by itself. Only one that was written after record `missing` had been synced proves
+/// damage.
 pub(crate) fn judge(bytes: &[u8], salt: u32, offset: usize, missing: u64, why: RecordError) -> End {
     let highest = missing.saturating_add(((bytes.len() - offset) / HEAD) as u64);
     for candidate in offset + 1..bytes.len().saturating_sub(HEAD - 1) {

@@ -1,4 +1,4 @@
-//! What other replicas ask of this one.
+//! Handles requests and snapshot uploads from other replicas.
 
 use std::io;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 
 type Refused = (Refusal, String);
 
-/// Carries out a request.
+/// Handles one request.
 pub(crate) async fn call(replica: &Replica, from: DaemonId, request: Bytes) -> Bytes {
     let answer = match admitted(replica, from, request.clone()) {
         Ok(request) => carry_out(replica, from, request).await,
@@ -48,11 +48,11 @@ fn admitted(replica: &Replica, from: DaemonId, request: Bytes) -> Result<Request
     let request = Request::decode(request, &here(replica), from)?;
     not_ourselves(replica, from)?;
     if let Some(other) = replica.successor.get() {
-        // So those hear of it who have not met the other group themselves.
+        // Names the successor, so that peers that have not met it learn of it.
         return Err((Refusal::Group, other.to_string()));
     }
-    // What a leader is asked for is for members only: its own log names all of them, and whoever was removed must neither
-    // write nor read through it.
+    // Only members may use a leader's services. Its log names all of them, and a removed daemon must neither write nor
+    // read through it.
     let asks_a_leader = matches!(
         request,
         Request::Forward(_) | Request::ReadIndex | Request::WitnessedReadIndex { .. } | Request::Ping
@@ -69,10 +69,12 @@ fn admitted(replica: &Replica, from: DaemonId, request: Bytes) -> Result<Request
     Ok(request)
 }
 
-/// Votes, entries and snapshots are taken from every daemon that the transport lets through, whether the log here names it
-/// or not (Ongaro 2014, §4.1): a replica that was away may be the one whose vote a majority lacks, and may have to hear of
-/// the newcomer that leads from that newcomer itself. Who was removed and runs on changes nothing by it: pre-votes and the
-/// leader's lease keep it from raising the term (§4.2.3), and its log lacks what a majority without it has committed.
+/// Rejects only this daemon's own id. Votes, entries and snapshots are accepted from any other daemon that the
+/// transport admits, whether or not the local log names it (Ongaro's 2014 thesis, §4.1). A replica that was offline may
+/// have the vote that a majority needs, and may have to learn of a new member from that member as leader.
+///
+/// A removed daemon that keeps running does no harm: pre-votes and the leader's lease keep it from raising the term
+/// (§4.2.3), and its log lacks the entries that a majority has committed without it.
 fn not_ourselves(replica: &Replica, from: DaemonId) -> Result<(), Refused> {
     if from == replica.config.daemon {
         return Err((Refusal::Member, format!("daemon {from} is this one")));
@@ -80,7 +82,8 @@ fn not_ourselves(replica: &Replica, from: DaemonId) -> Result<(), Refused> {
     Ok(())
 }
 
-/// What a replica cannot do while its disk is in trouble: take entries that it has no room for, lead, or say that it is well.
+/// The reason to refuse a request while the disk is full or stalled. The replica then cannot accept entries that it has
+/// no space for, take over leadership, or report itself healthy.
 fn disk_refuses(replica: &Replica, request: &Request) -> Option<&'static str> {
     let condition = *replica.disk.borrow();
     match (condition, request) {
@@ -115,7 +118,7 @@ async fn carry_out(replica: &Replica, from: DaemonId, request: Request) -> Answe
             })
         }
         Request::Vote(mut vote) => {
-            // A successor stands in the term after that of its leader, and a term has one leader.
+            // A successor is a candidate in the term after its leader's, and a term has only one leader.
             let followed = replica.with_metrics(|metrics| metrics.vote);
             let succeeds = followed.leader_id.term.checked_add(1) == Some(vote.vote.leader_id.term);
             vote.leadership_transfer_from = vote.leadership_transfer_from.and(succeeds.then_some(followed));
@@ -150,16 +153,18 @@ async fn read_index(replica: &Replica, witness: Option<Witness>) -> Answer {
     }
 }
 
-/// The entry that is committed here and that the leader has given to another one's index. Every leader has all committed entries
-/// (Ongaro 2014, §3.6.3): so voters have lost theirs, and elected one that lacks it. The engine takes what is committed for
-/// granted and does not compare it; what was applied here would stay different from everybody else's state for good.
+/// A locally committed entry whose index the leader has assigned to a different entry.
+///
+/// Every leader has all committed entries (Ongaro's 2014 thesis, §3.6.3), so this means that voters have lost their
+/// logs and elected a leader that lacks the entry. The engine trusts committed entries and does not compare them, so
+/// this replica's state would diverge from the others' permanently.
 fn overruled(replica: &Replica, append: &AppendEntriesRequest<Kind>) -> Option<LogId> {
     let is_leader = replica.with_metrics(|metrics| append.vote >= metrics.vote);
     let ids = append.prev_log_id.into_iter().chain(append.entries.iter().map(|entry| entry.log_id));
     replica.log.contradicted(ids).filter(|_entry| is_leader)
 }
 
-/// Stops this replica for good: what it has acknowledged is gone from its group.
+/// Stops this replica permanently, because its group has lost an entry that it has acknowledged.
 fn rewritten(replica: &Replica, entry: LogId) -> String {
     let why = format!(
         "the group goes on without entry {} of term {}, which was acknowledged and is committed here: a majority has lost its disks, \
@@ -172,8 +177,8 @@ fn rewritten(replica: &Replica, entry: LogId) -> String {
     why
 }
 
-/// Stops this replica for good, if it is true that its log ends before the entry; what a leader says of the past that is not
-/// the leader any more, or before this replica has heard of the leader, stops nobody.
+/// Stops this replica permanently if its log really ends before the acknowledged entry. Ignores the report unless it
+/// comes from the leader that this replica currently follows.
 fn lost(replica: &Replica, vote: Vote, acknowledged: LogId) -> Answer {
     let last = replica.log.extent().last;
     let is_leader = replica.with_metrics(|metrics| metrics.vote == vote);
@@ -281,7 +286,7 @@ async fn write_down(
     work(&*snapshots.disk, move || file.sync()).await?
 }
 
-/// Reads all of what was received, so that nothing damaged gets further than here.
+/// Verifies the whole received file, so that no damaged snapshot is installed.
 async fn checked(replica: &Replica, file: Arc<dyn DiskFile>) -> io::Result<SnapshotMeta> {
     let group = replica.config.group.clone();
     work(&*replica.snapshots.disk, move || check(file, &group)).await?
@@ -294,7 +299,7 @@ async fn install(
     file: Arc<dyn DiskFile>,
     unfinished: Unfinished,
 ) -> Result<Answer, Refused> {
-    // openraft takes these for granted.
+    // openraft assumes these conditions and does not check them.
     let committed = replica.with_metrics(|metrics| metrics.local_committed);
     let is_sound = meta.last_log_id.is_some_and(|last| {
         let contradicts = committed.is_some_and(|committed| last > committed && last.index <= committed.index);

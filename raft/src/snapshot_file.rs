@@ -1,5 +1,5 @@
-//! The form of a snapshot file: a head, chunks that each have a checksum, and a trailer with the counts, so that a file
-//! that was cut or damaged is never taken for a whole one.
+//! The encoding of a snapshot file: a header, checksummed chunks, and a trailer with the counts, so that a truncated or
+//! damaged file is never mistaken for a complete one.
 //!
 //! ```text
 //! magic (8) version (4)
@@ -7,7 +7,7 @@
 //! ...
 //! end:   zero (4) checksum (4) chunks (8) bytes of all chunks (8)
 //! ```
-//! The checksum of a chunk covers its number, so that chunks cannot change places.
+//! The checksum of a chunk covers its number, so that reordered chunks are detected.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -28,10 +28,10 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// Longest chunk that a reader accepts.
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 
-/// Writes a snapshot to a file. The file is whole only after [`SnapshotWriter::finish`].
+/// Writes a snapshot to a file. The file is complete only after [`SnapshotWriter::finish`].
 pub(crate) struct SnapshotWriter<'a> {
     file: &'a dyn DiskFile,
-    /// Asked before each chunk: why not to go on.
+    /// Called before each chunk; an error aborts the write.
     may_go_on: &'a dyn Fn() -> io::Result<()>,
     buffer: Vec<u8>,
     chunks: u64,
@@ -101,7 +101,8 @@ impl Write for SnapshotWriter<'_> {
     }
 }
 
-/// Reads a snapshot, checking everything. What it gives is what was written, or an error that says where the damage is.
+/// Reads and verifies a snapshot. Returns exactly the bytes that were written, or an error with the offset of the
+/// damage.
 pub(crate) struct SnapshotReader<R> {
     source: R,
     chunk: Bytes,
@@ -118,10 +119,10 @@ impl SnapshotReader<FileReader> {
 }
 
 impl<R: Read> SnapshotReader<R> {
-    /// Reads the head.
+    /// Reads the header.
     ///
     /// # Errors
-    /// It is no snapshot of this group, or it is damaged.
+    /// The input is not a snapshot of this group, or is damaged.
     pub(crate) fn new(source: R, group: &GroupId) -> io::Result<(Self, SnapshotMeta)> {
         let mut reader = Self { source, chunk: Bytes::new(), offset: 0, chunks: 0, bytes: 0, is_ended: false };
         let mut head = [0; 12];
@@ -143,7 +144,7 @@ impl<R: Read> SnapshotReader<R> {
         Ok((reader, meta.map_err(|error| damaged(12, &error.to_string()))?))
     }
 
-    /// Reads to the end, so that everything was checked.
+    /// Reads to the end, so that the whole file is verified.
     pub(crate) fn finish(mut self) -> io::Result<()> {
         while !self.is_ended {
             self.next_chunk()?;

@@ -1,8 +1,7 @@
-//! The snapshot files of a group: one is current, at most one more is being written or received.
+//! The snapshot files of a group: one is current, and at most one more is being written or received.
 //!
-//! Only the newest is kept. An older one could be brought up to date only by log that was dropped when the newer one
-//! became durable, so keeping it would cost disk and save nobody; a replica whose snapshot is damaged is restored from
-//! a peer.
+//! Only the newest is kept. An older one would need the log entries that were purged when the newer one became durable,
+//! so it would cost disk space and allow no recovery. A replica whose snapshot is damaged is restored from a peer.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -23,10 +22,10 @@ use crate::log::lock;
 use crate::machine::{Machine, Snapshot};
 use crate::snapshot_file::{SnapshotReader, SnapshotWriter};
 
-/// Pieces of background work that may run at once; also what shutdown waits for.
+/// The maximum number of concurrent background jobs. Shutdown waits for all of their permits.
 const WORK_MAX: u32 = 4;
 
-/// The files, shared by everybody who needs them.
+/// A group's snapshot files, shared by its tasks.
 pub(crate) struct Snapshots {
     pub(crate) disk: Arc<dyn Disk>,
     directory: PathBuf,
@@ -38,7 +37,7 @@ pub(crate) struct Snapshots {
     unfinished: AtomicU64,
     is_stopped: AtomicBool,
     work: Arc<Semaphore>,
-    /// How many were written from the own state.
+    /// The number of snapshots written from the local state.
     pub(crate) written: Counter,
 }
 
@@ -51,7 +50,7 @@ pub(crate) struct Current {
     pub(crate) bytes: u64,
 }
 
-/// A snapshot on its way between openraft and the files.
+/// The snapshot handle that openraft passes around.
 pub(crate) enum SnapshotData {
     /// The current one.
     Current(Arc<dyn DiskFile>),
@@ -61,7 +60,7 @@ pub(crate) enum SnapshotData {
     Nothing,
 }
 
-/// A file that is not a snapshot yet; removed when it is dropped before it becomes one.
+/// A temporary snapshot file. Dropping it removes the file, unless it has been adopted.
 pub(crate) struct Unfinished {
     disk: Arc<dyn Disk>,
     path: Option<PathBuf>,
@@ -77,14 +76,14 @@ impl Drop for Unfinished {
     }
 }
 
-/// Where a group keeps its snapshots.
+/// The snapshot directory within a group's directory.
 #[must_use]
 pub fn snapshot_directory(group_directory: &Path) -> PathBuf {
     group_directory.join("snapshot")
 }
 
 impl Snapshots {
-    /// Finds the current snapshot, and lets the machine restore it. Blocks.
+    /// Finds the current snapshot and restores the machine from it. Blocks.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         config: &GroupConfig,
@@ -100,7 +99,8 @@ impl Snapshots {
             disk.remove(path).map_err(|error| StartError::disk("remove", path, error))?;
         }
         paths.retain(|path| ending(path).as_deref() == Some("snapshot"));
-        // The names sort like the log ids. Older ones are left from a stop between writing the new and removing them.
+        // The names sort like the log ids. Older files remain from a crash between writing a new snapshot and removing
+        // the old one.
         let newest = paths.pop();
         for path in paths {
             disk.remove(&path).map_err(|error| StartError::disk("remove", &path, error))?;
@@ -162,7 +162,7 @@ impl Snapshots {
         lock(&self.current).clone()
     }
 
-    /// Begins a file that may become a snapshot of about so many bytes, if there is room for it.
+    /// Creates a temporary file for a snapshot of about `bytes`, if the disk has space for it.
     pub(crate) fn begin(&self, bytes: u64) -> io::Result<(Arc<dyn DiskFile>, Unfinished)> {
         self.has_room(bytes)?;
         let number = self.unfinished.fetch_add(1, Ordering::Relaxed);
@@ -171,8 +171,8 @@ impl Snapshots {
         Ok((file, Unfinished { disk: self.disk.clone(), path: Some(path) }))
     }
 
-    /// Refuses when so many bytes more would leave too little room for the log. A snapshot can be tried again, while a log
-    /// that meets a full disk ends the replica, and would do so again after each start.
+    /// Fails when `bytes` more would leave too little disk space for the log. A snapshot can be retried, but a log
+    /// write on a full disk stops the replica, and would do so again after each restart.
     pub(crate) fn has_room(&self, bytes: u64) -> io::Result<()> {
         let (free, needed) = (self.disk.free_bytes(&self.directory)?, self.free_bytes_min.saturating_add(bytes));
         if free < needed {
@@ -182,13 +182,13 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Writes a picture of the state to a file that can be adopted. Blocks.
+    /// Writes a snapshot of the state to a temporary file that can be adopted. Blocks.
     pub(crate) fn write(
         &self,
         meta: &SnapshotMeta,
         picture: &dyn Snapshot,
     ) -> io::Result<(Arc<dyn DiskFile>, Unfinished)> {
-        // The state is about as large as it was.
+        // Estimates the size from the previous snapshot.
         let (file, unfinished) = self.begin(self.current().map_or(0, |current| current.bytes))?;
         let may_go_on = || {
             if self.is_stopped.load(Ordering::Relaxed) {
@@ -204,7 +204,7 @@ impl Snapshots {
         Ok((file, unfinished))
     }
 
-    /// Makes a whole, durable file the current snapshot, unless that is newer already. Blocks.
+    /// Makes a complete, durable file the current snapshot, unless the current one is at least as new. Blocks.
     pub(crate) fn adopt(
         &self,
         meta: &SnapshotMeta,
@@ -225,11 +225,11 @@ impl Snapshots {
         }
         let bytes = file.length()?;
         let previous = current.replace(Current { meta: meta.clone(), file, path, bytes });
-        // Those who still send the previous one have it open.
+        // Uploads that are still sending the previous snapshot keep it open.
         previous.map_or(Ok(()), |previous| self.disk.remove(&previous.path))
     }
 
-    /// Room for a piece of background work, or `None` when the group is stopping.
+    /// A permit for one background job, or `None` when the group is stopping.
     pub(crate) async fn work(&self) -> Option<OwnedSemaphorePermit> {
         self.work.clone().acquire_owned().await.ok()
     }
@@ -243,7 +243,7 @@ impl Snapshots {
     }
 }
 
-/// Lets the machine take a snapshot's state over, checking the whole file. Blocks.
+/// Restores the machine from a snapshot file, and verifies the whole file. Blocks.
 pub(crate) fn restore(file: Arc<dyn DiskFile>, group: &GroupId, machine: &mut dyn Machine) -> io::Result<SnapshotMeta> {
     let (mut reader, meta) = SnapshotReader::of_file(file, group)?;
     if let Err(error) = machine.restore(&mut reader) {
@@ -254,7 +254,7 @@ pub(crate) fn restore(file: Arc<dyn DiskFile>, group: &GroupId, machine: &mut dy
     Ok(meta)
 }
 
-/// Reads a whole snapshot file without using it. Blocks.
+/// Verifies a whole snapshot file without restoring it. Blocks.
 pub(crate) fn check(file: Arc<dyn DiskFile>, group: &GroupId) -> io::Result<SnapshotMeta> {
     let (reader, meta) = SnapshotReader::of_file(file, group)?;
     reader.finish()?;

@@ -17,22 +17,22 @@ use crate::machine::{Machine, Picture, Snapshot};
 use crate::snapshots::{SnapshotData, Snapshots, restore};
 use crate::work::work;
 
-/// Most entries that are applied before their outcomes are published and handed out.
+/// The maximum number of entries that are applied before the state is published and their outcomes are returned.
 const RUN_ENTRIES_MAX: usize = 64;
 
 type SnapshotOf = RaftSnapshot<CommittedLeaderId, crate::consensus::Membership, SnapshotData>;
 
-/// The machine with what Raft keeps about it.
+/// The machine, with Raft's metadata about it.
 pub(crate) struct StateMachine {
     machine: Arc<Mutex<Box<dyn Machine>>>,
     snapshots: Arc<Snapshots>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
-    /// What readers can see: set after every publication.
+    /// The last entry that is visible to readers; updated after every publish.
     published: watch::Sender<Option<LogId>>,
     failure: watch::Sender<Option<Failure>>,
     run: Vec<(Option<ApplyResponder<Kind>>, Outcomes)>,
-    /// Who waits for the picture at which index.
+    /// A pending `picture_at` call: the index that it waits for, and its reply channel.
     pub(crate) wanted: Option<(LogIndex, oneshot::Sender<Picture>)>,
 }
 
@@ -86,14 +86,14 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Gives the state as it is now to whoever waits for it.
+    /// Sends a snapshot of the current state to the waiting caller, if there is one.
     pub(crate) fn give_picture(&mut self) {
         if let Some(((_, waiter), applied)) = self.wanted.take().zip(self.last_applied) {
             drop(waiter.send((LogIndex(applied.index), lock(&self.machine).snapshot())));
         }
     }
 
-    /// Lets readers see what was applied, then tells the callers.
+    /// Publishes the applied state to readers, then sends the outcomes to the callers.
     fn publish(&mut self) -> io::Result<()> {
         let machine = self.machine.clone();
         catch_unwind(AssertUnwindSafe(|| lock(&machine).publish()))
@@ -187,8 +187,8 @@ impl RaftStateMachine<Kind> for StateMachine {
     }
 }
 
-/// Writes one picture of the state to a file. When that fails, for example because the disk is full, the group goes on
-/// with the snapshot that it has: what it answers then names no log id, which changes nothing in openraft.
+/// Writes one snapshot of the state to a file. When that fails, for example because the disk is full, the group keeps
+/// its current snapshot. The builder then returns a snapshot without a log id, which openraft ignores.
 pub(crate) struct Builder {
     snapshots: Arc<Snapshots>,
     meta: SnapshotMeta,

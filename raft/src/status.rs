@@ -1,30 +1,30 @@
-//! What a replica tells about itself.
+//! The status that a replica reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hanse_base::id::{DaemonId, GroupId, LogIndex, Term};
 
-/// Who leads, as far as this replica knows.
+/// The group's leader and term, as far as this replica knows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// The leader of the term, where it is known.
+    /// The leader of the term, if it is known.
     pub leader: Option<DaemonId>,
-    /// The newest term that this replica has heard of.
+    /// The highest term that this replica has seen.
     pub term: Term,
 }
 
-/// How far a log has come. A log never ends before a position that it has had, whatever happens to its machine; kept elsewhere
-/// than beside the log, a position tells whether a log is still the one that a daemon had.
+/// The durable position of a log. A log never ends before a position that it has reported, even after a crash. So a
+/// position that is stored apart from the log shows whether the log has been replaced or rolled back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogPosition {
-    /// Tells this log from others: the number that its checksums are mixed with.
+    /// Identifies the log: the salt of its checksums.
     pub log: u32,
     /// The last record that is durable, counted from the beginning of the log.
     pub record: u64,
 }
 
-/// What a replica does in its group.
+/// A replica's role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// It proposes and replicates.
@@ -39,20 +39,20 @@ pub enum Role {
     Stopped,
 }
 
-/// How the disk of the log does.
+/// The condition of the log's disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum DiskCondition {
-    /// It answers in time.
+    /// It responds in time.
     #[default]
     Working,
-    /// It has been at one job for longer than the bound: this replica does not lead.
+    /// One job has taken longer than the stall bound: this replica does not lead.
     Stalled,
-    /// It has no room: this replica takes no entries.
+    /// It has no space: this replica accepts no entries.
     Full,
 }
 
 impl DiskCondition {
-    /// One word.
+    /// The condition as one lower-case word.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -68,11 +68,11 @@ impl DiskCondition {
 pub struct FollowerStatus {
     /// The last entry that it is known to hold durably.
     pub matched: Option<LogIndex>,
-    /// How many entries it lacks.
+    /// The number of entries that it lacks.
     pub lag: u64,
-    /// How long ago it was heard; never since this replica leads, if there is none.
+    /// The time since its last response; `None` if it has not responded since this replica became leader.
     pub heard: Option<Duration>,
-    /// Whether it was heard within two of the longest election times: one that was not is not counted on.
+    /// Whether it has responded within twice the maximum election timeout. Otherwise it counts as unavailable.
     pub is_live: bool,
 }
 
@@ -83,35 +83,35 @@ pub struct GroupStatus {
     pub group: GroupId,
     /// This replica.
     pub daemon: DaemonId,
-    /// What it does.
+    /// Its role.
     pub role: Role,
-    /// Who leads, or has led last.
+    /// The current or most recent leader.
     pub leader: Option<DaemonId>,
-    /// Whether a majority follows it now, as far as this replica can tell.
+    /// Whether a majority currently follows that leader, as far as this replica knows.
     pub is_led: bool,
-    /// The newest term that it has heard of.
+    /// The highest term that it has seen.
     pub term: Term,
     /// The last entry of its log.
     pub last_log: Option<LogIndex>,
-    /// Up to where it knows the log to be committed.
+    /// The last entry that it knows to be committed.
     pub committed: Option<LogIndex>,
-    /// Up to where readers see the log applied.
+    /// The last applied entry that is visible to readers.
     pub applied: Option<LogIndex>,
-    /// Up to where its snapshot reaches.
+    /// The last entry that its snapshot includes.
     pub snapshot: Option<LogIndex>,
     /// Bytes of its snapshot file.
     pub snapshot_bytes: u64,
     /// The members that vote.
     pub voters: BTreeSet<DaemonId>,
-    /// The sets of voters, each of which must agree by a majority: one, or two while a change is under way.
+    /// The voter sets, each of which must agree by a majority: one, or two during joint consensus.
     pub voter_sets: Vec<BTreeSet<DaemonId>>,
-    /// The members that do not.
+    /// The members that do not vote.
     pub learners: BTreeSet<DaemonId>,
     /// The other members, on the leader; empty elsewhere.
     pub followers: BTreeMap<DaemonId, FollowerStatus>,
     /// Bytes of its log files.
     pub log_bytes: u64,
-    /// How their disk does.
+    /// The condition of the log's disk.
     pub disk: DiskCondition,
     /// Bytes that wait to be written to the log.
     pub log_waiting_bytes: u64,

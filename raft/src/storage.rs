@@ -12,11 +12,11 @@ use openraft::{LogIdOptionExt, OptionalSend};
 use crate::consensus::{Entry, Kind, LogId, Vote};
 use crate::log::Log;
 
-/// What openraft writes to and reads from.
+/// The log storage that openraft writes and reads.
 #[derive(Clone)]
 pub(crate) struct Storage {
     pub(crate) log: Log,
-    /// Most bytes of entries that are read at once for a follower or to be applied.
+    /// The maximum bytes of entries in one read, for a follower or for applying.
     pub(crate) message_bytes_max: usize,
 }
 
@@ -103,7 +103,8 @@ impl RaftLogStorage<Kind> for Storage {
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        // What is committed may be written before the last of its entries is. What is left of them is committed too.
+        // The commit index may reach the disk before the last of its entries does. The entries that survived are
+        // committed, too.
         let last = self.log.extent().last;
         let committed = self.log.committed();
         Ok(if committed.next_index() > last.next_index() { last } else { committed })

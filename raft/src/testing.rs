@@ -1,5 +1,5 @@
-//! What the tests of this room stand on: a disk that can lose and damage what it holds, a net that can be cut, and a
-//! state machine that remembers everything.
+//! Test fixtures for this crate: a disk that can lose and corrupt data, a network that can be partitioned, and a state
+//! machine that records every command.
 
 pub(crate) mod disk;
 pub(crate) mod machine;

@@ -1,11 +1,11 @@
-//! Work that uses the disk, done where it holds nobody up.
+//! Runs disk work without blocking the async runtime.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use hanse_base::disk::Disk;
 
-/// Does work that uses a disk: on a thread of its own, or at once where the disk does not block.
+/// Runs disk work on a blocking thread, or inline if the disk does not block.
 ///
 /// # Errors
 /// The work panicked.

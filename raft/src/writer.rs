@@ -1,6 +1,6 @@
-//! The one thread that writes a group's log: takes everything that waits, writes it with one append, makes it durable
-//! with one sync, then tells those who wait. Where the disk does not block it is a task, which waits for the disk between
-//! writing and telling.
+//! The single thread that writes a group's log, by group commit: it takes all queued jobs, writes them with one append,
+//! makes them durable with one sync, then notifies the callers. For a disk that does not block it is a task, which
+//! awaits the disk between writing and notifying.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,27 +24,27 @@ use crate::record::{Record, RecordKind, encode};
 use crate::recover::{Base, Place, put_base};
 use crate::segment::{HEADER_BYTES, Header, Identity, Segment};
 
-/// How long the queue must be empty before the thread notes what is synced and committed.
+/// The time that the queue must be empty before the thread records the sync position and the commit index.
 const IDLE: Duration = Duration::from_millis(2);
-/// Most bytes that one append takes from the queue, unless a single job is larger.
+/// The maximum bytes that one append takes from the queue, unless a single job is larger.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 
-/// Something to write.
+/// A queued write.
 pub(crate) enum Job {
-    /// Entries, and whom to tell when they are durable.
+    /// Appends entries, and signals `done` when they are durable.
     Append { entries: Vec<NewEntry>, done: IOFlushed<Kind> },
-    /// A vote. One that only turns the stored vote into a committed one need not be synced for itself: see `storage`.
+    /// Writes a vote. One that only marks the stored vote as committed needs no sync of its own: see `Log::save_vote`.
     Vote { vote: Vote, is_synced: bool, done: oneshot::Sender<io::Result<()>> },
-    /// Entries from the index on are gone, and whom to tell when that is durable.
+    /// Removes the entries from the index on, and signals `done` when that is durable.
     Truncate { from: u64, done: oneshot::Sender<io::Result<()>> },
-    /// Entries up to the log id are gone; segments that hold nothing else are removed.
+    /// Removes the entries up to the log id, and deletes segments that hold nothing else.
     Purge { upto: LogId },
 }
 
-/// An encoded entry on its way to the file.
+/// An encoded entry that is queued for the file.
 pub(crate) struct NewEntry {
     pub(crate) index: u64,
-    /// Tells this entry from another at the same index before or after a truncation.
+    /// Distinguishes this entry from another at the same index before or after a truncation.
     pub(crate) stamp: u64,
     pub(crate) form: Vec<u8>,
 }
@@ -57,29 +57,29 @@ impl Job {
         }
     }
 
-    /// Tells the caller that it is done, or why it never will be.
+    /// Reports the job's result to its caller.
     pub(crate) fn finish(self, result: Result<(), &io::Error>) {
         let result = result.map_err(|error| io::Error::new(error.kind(), error.to_string()));
         match self {
             Self::Append { done, .. } => done.io_completed(result),
-            // Nobody waits any more when the group stopped meanwhile.
+            // The receiver is gone if the group has stopped meanwhile.
             Self::Vote { done, .. } | Self::Truncate { done, .. } => drop(done.send(result)),
             Self::Purge { .. } => {}
         }
     }
 }
 
-/// What the queue holds for the thread.
+/// The next piece of work for the writer.
 pub(crate) enum Work {
     /// Jobs, in order, and the newest committed log id.
     Jobs(Vec<Job>, Option<LogId>),
-    /// Nothing waits: time to note what is committed and synced.
+    /// The queue is empty: time to record the commit index and the sync position.
     Idle(Option<LogId>),
-    /// The log is closed, and nothing waits.
+    /// The log is closed, and the queue is empty.
     Close(Option<LogId>),
 }
 
-/// What the thread begins with.
+/// The writer's initial state.
 pub(crate) struct Start {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) directory: PathBuf,
@@ -92,16 +92,16 @@ pub(crate) struct Start {
     pub(crate) segment_bytes_max: u64,
 }
 
-/// Who writes.
+/// The handle of the running writer.
 pub(crate) enum Hand {
-    /// A thread, which disks may block.
+    /// A thread, for disks that block.
     Thread(JoinHandle<()>),
     /// A task, for disks that do not.
     Task(JoinSet<()>),
 }
 
 impl Hand {
-    /// Begins to write. A task is begun within a Tokio runtime.
+    /// Starts the writer. Starting it as a task requires a Tokio runtime.
     pub(crate) fn start(writer: LogWriter) -> io::Result<Self> {
         if writer.start.disk.blocks() {
             let thread = std::thread::Builder::new().name("raft-log".to_owned());
@@ -124,7 +124,7 @@ pub(crate) struct LogWriter {
     synced: u64,
     /// The highest `synced` that a written record states.
     marked: u64,
-    /// The state that the records written so far add up to.
+    /// The log state that results from the records written so far.
     base: Base,
 }
 
@@ -138,7 +138,7 @@ impl LogWriter {
 
     /// Works until the log is closed or the disk fails.
     pub(crate) fn run(mut self) {
-        // Also when this thread panics, nobody may wait for it in vain.
+        // Fails all waiting callers even if this thread panics.
         let _guard = Guard(self.shared.clone());
         loop {
             let work = self.shared.next_work(self.is_marked(), IDLE, BATCH_BYTES_MAX);
@@ -169,7 +169,7 @@ impl LogWriter {
         }
     }
 
-    /// Does the work on the disk. Nobody is told of it yet.
+    /// Performs the work on the disk, without notifying callers yet.
     fn carry_out(&mut self, work: Work) -> Done {
         match work {
             Work::Jobs(jobs, committed) => {
@@ -181,11 +181,11 @@ impl LogWriter {
         }
     }
 
-    /// Tells those who wait for what was done. Whether there can be more work.
+    /// Notifies the callers of finished work. Returns whether the writer should continue.
     fn conclude(&mut self, done: Done) -> bool {
         let Done { jobs, result, is_last } = done;
         if let Err(error) = self.tell(jobs, result) {
-            // What is on disk is unknown now. Trying again could make the kernel report success for lost pages.
+            // The disk's content is now unknown. A retry could make the kernel report success for lost pages.
             self.shared.fail(&format!("cannot write the log: {error}"));
             return false;
         }
@@ -193,7 +193,7 @@ impl LogWriter {
         !is_last
     }
 
-    /// Whether the file itself says that all that was acknowledged is durable.
+    /// Whether the file already records that all acknowledged data is durable, and its last recorded commit index.
     fn is_marked(&self) -> Marked {
         Marked { is_synced_stated: self.marked >= self.synced, committed: self.base.committed }
     }
@@ -203,7 +203,7 @@ impl LogWriter {
         let failed = answer.is_err();
         let bytes: usize = jobs.iter().map(Job::bytes).sum();
         if failed {
-            // First, so that nobody who is told of the failure can queue more.
+            // Fail the log first, so that a caller that learns of the failure cannot queue more.
             self.shared
                 .fail(&format!("cannot write the log: {}", answer.err().map_or_else(String::new, ToString::to_string)));
         }
@@ -259,7 +259,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Appends a job's records to the buffer. Tells whether they must be synced.
+    /// Appends a job's records to the buffer. Returns whether they must be synced.
     fn job(&mut self, buffer: &mut Vec<u8>, job: &Job, place: &mut dyn FnMut(u64, u64, usize, usize)) -> bool {
         match job {
             Job::Append { entries, .. } => {
@@ -312,8 +312,8 @@ impl LogWriter {
         self.marked = self.synced;
     }
 
-    /// States in the file what is committed and synced, so that damage to what was acknowledged is never taken for a
-    /// torn write. Not synced, unless the log is being closed.
+    /// Records the commit index and the sync position in the file, so that recovery never mistakes damage to
+    /// acknowledged data for a torn write. Syncs only when the log is being closed.
     fn note(&mut self, committed: Option<LogId>, is_closing: bool) -> io::Result<()> {
         let Some(segment) = &self.active else { return Ok(()) };
         let file = segment.file.clone();
@@ -337,10 +337,10 @@ impl LogWriter {
         if is_closing { file.sync() } else { Ok(()) }
     }
 
-    /// Begins a new segment when there is none or the last is full. Tells whether it did.
+    /// Starts a new segment when there is none or the last is full. Returns whether it did.
     fn make_room(&mut self) -> io::Result<bool> {
         if let Some(full) = self.active.take_if(|segment| segment.bytes >= self.start.segment_bytes_max) {
-            // Damage in a segment that is not the last is never a torn write: so all of it must be durable first.
+            // Recovery accepts a torn write only in the last segment, so this one must be fully durable first.
             full.file.sync()?;
             self.synced = self.next_sequence - 1;
             self.older.push_back(full);
@@ -363,7 +363,8 @@ impl LogWriter {
             && segment.last_index.is_none_or(|last| last <= upto.index)
         {
             self.start.disk.remove(&segment.path)?;
-            // Each by itself: if a later removal survived a crash and an earlier one did not, a hole would be found.
+            // Sync after each removal: if a later removal survived a crash and an earlier one did not, recovery would
+            // find a gap.
             self.start.disk.sync_directory(&self.start.directory)?;
             self.shared.dropped(segment.first_sequence, segment.bytes);
             self.older.pop_front();
@@ -380,7 +381,7 @@ struct Done {
     is_last: bool,
 }
 
-/// What the file says already.
+/// The sync and commit progress that the file already records.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Marked {
     pub(crate) is_synced_stated: bool,

@@ -1,24 +1,24 @@
-//! How far a change stream has been followed.
+//! A position in a group's change stream.
 //!
-//! A group's changes lie in documents. A document has one writer, and its changes are numbered from zero without a gap.
-//! The writer may begin a document anew, as its next generation, again from zero.
+//! A group's changes are stored in documents. A document has one writer, and its changes are numbered from zero without
+//! a gap. The writer may restart a document as its next generation, again from zero.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-/// The place in one document from which on changes are wanted, or up to which they exist.
+/// A position in one document: the first change to pull, or the end of the existing changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     /// Number of the document in its group.
     pub document: u32,
-    /// How often the document was begun anew.
+    /// The number of times that the document was restarted.
     pub generation: u32,
     /// The first change not yet held.
     pub next_sequence: u64,
 }
 
-/// Changes of one document that follow each other.
+/// Consecutive changes of one document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changes {
     /// Number of the document in its group.
@@ -31,7 +31,7 @@ pub struct Changes {
     pub changes: Vec<Bytes>,
 }
 
-/// Changes do not follow what is held.
+/// The changes do not continue from the cursor's position.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "changes of document {document} begin at {first_sequence} of generation {generation}, \
@@ -50,7 +50,7 @@ pub struct Gap {
     pub held_sequence: u64,
 }
 
-/// One position for each document that anything is held of.
+/// One position for each document of which changes are held.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor {
     documents: BTreeMap<u32, (u32, u64)>,
@@ -85,10 +85,10 @@ impl Cursor {
         })
     }
 
-    /// Moves past the changes, which must be the very next ones of the generation held, or the first of a later one.
+    /// Advances past the changes. They must be the next ones of the current generation, or the first of a later one.
     ///
     /// # Errors
-    /// They are not; the cursor stays as it is.
+    /// The changes are empty or do not continue from the position. The cursor is unchanged.
     pub fn advance(&mut self, changes: &Changes) -> Result<(), Gap> {
         let held = self.position(changes.document);
         let follows = changes.generation == held.generation && changes.first_sequence == held.next_sequence;

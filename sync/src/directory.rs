@@ -1,11 +1,11 @@
-//! The peers of the moment, and the ways to them.
+//! The current peers, and the connections to them.
 //!
-//! Peers come and go while the mesh runs. Whoever needs to know one (the door, openers, the list of links) looks here
-//! at that moment, under a lock that is never held over a wait.
+//! Peers are added and removed while the mesh runs. The acceptor, callers that open streams and the link status all
+//! look a peer up here at the moment of use, under a lock that is never held across an await.
 //!
-//! A guest is a daemon of the own region that nobody has named to us yet. It has a certificate of the region's authority,
-//! and may know more of the region than we do. It is a peer like others, at the address that it has dialed us from, until it
-//! is named: as a peer, or as one who was removed.
+//! A guest is a daemon of our own region that is not in our peer list yet. It has a certificate from the region's
+//! authority, and may have a newer view of the region than we do. It is treated as a peer, at the address from which it
+//! dialed, until it is listed either as a peer or as removed.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use crate::link::Link;
 use crate::peer::{Guests, Peer, PeerId};
 use crate::way::View;
 
-/// The most peers of one mesh. As long as there are so many, no guest comes in beside them.
+/// Maximum number of peers of one mesh. At this limit no further guest is accepted.
 pub(crate) const PEERS_MAX: usize = 255;
 
 /// All peers that may be talked to.
@@ -37,7 +37,7 @@ struct List {
     guests: Guests,
 }
 
-/// A peer, and the ways to it.
+/// A peer, and the connections to it.
 #[derive(Debug)]
 pub(crate) struct Known {
     pub(crate) peer: Peer,
@@ -45,45 +45,45 @@ pub(crate) struct Known {
     pub(crate) bulk: Handle,
 }
 
-/// The outside of a way's supervisor.
+/// Handle of the task that supervises one peer connection.
 #[derive(Debug)]
 pub(crate) struct Handle {
-    /// What openers see.
+    /// The connection's state, for callers that open streams.
     pub(crate) view: watch::Receiver<View>,
     /// Links that the peer has dialed.
     pub(crate) accepted: mpsc::Sender<Link>,
     pub(crate) course: watch::Sender<Course>,
 }
 
-/// What a way is there for.
+/// The target of a peer connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Course {
-    /// To reach the peer at this address.
+    /// Reach the peer at this address.
     To(SocketAddr),
-    /// Nothing any more: the peer has left. Its links end now.
+    /// The peer has left: close its links now.
     Left,
 }
 
-/// Why a guest is not let in.
+/// The reason for rejecting an incoming connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Unwelcome {
-    /// It is no member, with a reason for its log.
+    /// The daemon is not a member. The text is sent to it for its log.
     NotAMember(String),
-    /// Others of its kind were not even looked at yet.
+    /// Earlier links still wait to be processed, or a limit is reached.
     Busy,
 }
 
 impl Directory {
-    /// Knows nobody yet.
+    /// Creates an empty directory.
     pub(crate) fn new(me: PeerId) -> Self {
         Self { me, list: RwLock::default() }
     }
 
-    /// Makes the peers these: `make` gives the ways to a new one. Ways to peers that left end, unless they are let in as
-    /// guests, and those whose address changed go there.
+    /// Replaces the peer list. `make` creates the connections to a new peer. Connections to peers that left are closed,
+    /// unless these qualify as guests. Connections to peers with a new address are redirected.
     ///
     /// # Errors
-    /// A daemon is named twice, is ourselves, or there are too many. Nothing has changed then.
+    /// A daemon is listed twice, the list includes this daemon, or it is too long. The directory is then unchanged.
     pub(crate) fn set(
         &self,
         peers: Vec<Peer>,
@@ -122,18 +122,19 @@ impl Directory {
         Ok(())
     }
 
-    /// Whether the daemon may talk to us.
+    /// Checks that the daemon may connect to us.
     ///
     /// # Errors
-    /// Says why not.
+    /// It is not a member, or it is a guest and the peer limit is reached.
     pub(crate) fn welcome(&self, guest: &PeerId) -> Result<(), Unwelcome> {
         self.admit(&self.list.read().unwrap_or_else(PoisonError::into_inner), guest)
     }
 
-    /// Gives a link to the way that it belongs to; `make` gives the ways to a guest that comes for the first time.
+    /// Hands an accepted link to its peer connection. `make` creates the connections for a new guest.
     ///
     /// # Errors
-    /// The link's connection is still open: the caller closes it with the reason.
+    /// The daemon is not a member, or we are busy. The QUIC connection is still open: the caller closes it with the
+    /// reason.
     pub(crate) fn let_in(
         &self,
         guest: &PeerId,
@@ -156,13 +157,13 @@ impl Directory {
         if given { Ok(()) } else { Err(Unwelcome::Busy) }
     }
 
-    /// What openers see of the way to a peer.
+    /// Subscribes to the state of the connection to a peer.
     pub(crate) fn view(&self, daemon: DaemonId, class: Class) -> Option<watch::Receiver<View>> {
         let list = self.list.read().unwrap_or_else(PoisonError::into_inner);
         list.peers.get(&daemon).map(|known| known.handle(class).view.clone())
     }
 
-    /// What `f` makes of each peer, in the order of their ids.
+    /// Maps each peer with `f`, in the order of their ids.
     pub(crate) fn map<T>(&self, f: impl Fn(&Known) -> T) -> Vec<T> {
         self.list.read().unwrap_or_else(PoisonError::into_inner).peers.values().map(f).collect()
     }
@@ -207,10 +208,10 @@ impl Known {
     }
 }
 
-/// Whether these can be the peers.
+/// Validates a peer list.
 ///
 /// # Errors
-/// A daemon is named twice, is ourselves, or there are too many.
+/// A daemon is listed twice, the list includes this daemon, or it is too long.
 pub(crate) fn check(me: DaemonId, peers: &[Peer]) -> Result<(), MeshError> {
     let ids: BTreeSet<DaemonId> = peers.iter().map(|peer| peer.daemon).chain([me]).collect();
     if ids.len() != peers.len() + 1 {

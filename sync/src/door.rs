@@ -1,4 +1,4 @@
-//! The door: connections from outside, until they are links.
+//! The acceptor: authenticates incoming QUIC connections and turns them into links.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -22,34 +22,34 @@ use crate::tls::{Tls, chain_of, open_up};
 
 static TURNED_AWAY: LogLimit = LogLimit::new(Duration::from_secs(1));
 
-/// Gives the ways to a peer; none while the mesh ends.
+/// Creates the connections to a peer. Returns `None` while the mesh shuts down.
 pub(crate) type MakeWays = Box<dyn Fn(&Peer) -> Option<[Handle; 2]> + Send + Sync>;
 
-/// Accepts connections, a bounded number at a time, and gives each that has proved itself to its way.
+/// Runs a bounded number of handshakes at a time, and hands each authenticated link to its peer connection.
 pub(crate) struct Door {
     pub(crate) endpoint: Endpoint,
-    /// Who we are at the moment.
+    /// Our current TLS identity.
     pub(crate) tls: watch::Receiver<Arc<Tls>>,
     pub(crate) limits: Limits,
-    /// Ours, told in the greeting.
+    /// Our incarnation, sent in the hello.
     pub(crate) incarnation: u64,
     pub(crate) directory: Arc<Directory>,
-    /// Gives the ways to a guest.
+    /// Creates the connections to a guest.
     pub(crate) make_ways: MakeWays,
-    /// Who takes requests to join, if anybody does.
+    /// The handler of join requests, if there is one.
     pub(crate) joins: watch::Receiver<Option<mpsc::Sender<JoinRequest>>>,
 }
 
-/// Who has come through a handshake.
+/// A client that has completed the handshake.
 enum Guest {
     /// A peer, with a link.
     Peer { peer: PeerId, class: Class, link: Link },
-    /// Somebody who wants to become one.
+    /// A client that asks to join.
     Joiner(Connection),
 }
 
 impl Door {
-    /// Stands open until `stop` changes.
+    /// Accepts connections until `stop` becomes true.
     pub(crate) async fn run(self, mut stop: watch::Receiver<bool>) {
         let mut handshakes = JoinSet::new();
         let mut joins = JoinSet::new();
@@ -81,7 +81,7 @@ impl Door {
             return knock.refuse();
         }
         if handshakes.len() >= self.limits.half_open_max / 2 && knock.may_retry() {
-            // Under pressure, a guest must first show that it can be reached where it says it is (RFC 9000 §8.1.2).
+            // Under load, validate the client's address first with a Retry packet (RFC 9000 §8.1.2).
             if let Err(error) = knock.retry() {
                 error.into_incoming().refuse();
             }
@@ -129,7 +129,7 @@ async fn welcome(
     limits: &Limits,
     incarnation: u64,
 ) -> Result<Guest, String> {
-    // Not with the endpoint's own configuration: that is the identity that we began with.
+    // Use the current identity. The endpoint's own configuration holds the one from startup.
     let connecting = knock.accept_with(tls.accepting()).map_err(|error| why_lost(&error))?;
     let connection = connecting.await.map_err(|error| why_lost(&error))?;
     let not_proved = |error: IdentityError| {
@@ -157,7 +157,7 @@ async fn welcome(
     Ok(Guest::Peer { peer, class: greeting.class, link })
 }
 
-/// Tells the guest why it is not let in, and gives the reason for our own log.
+/// Closes the connection with the reason for the rejection, and returns the reason for our own log.
 fn turn_away(connection: &Connection, unwelcome: Unwelcome) -> String {
     let (code, why) = match unwelcome {
         Unwelcome::NotAMember(why) => (CLOSE_NOT_A_MEMBER, why),

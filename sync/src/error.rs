@@ -1,4 +1,4 @@
-//! What can go wrong on a link, and what the caller may do then.
+//! Errors of links and of the mesh, and whether the caller may retry.
 
 use std::io;
 
@@ -18,18 +18,18 @@ pub enum LinkError {
     Unreachable {
         /// The peer.
         daemon: DaemonId,
-        /// What the transport says.
+        /// The transport's error message.
         why: String,
     },
-    /// The peer lets us in no longer: we were removed from the federation, or it has not heard of us yet. Nothing was sent.
+    /// The peer rejects us: we were removed from the federation, or it does not know us yet. Nothing was sent.
     #[error("daemon {daemon} does not know us as a member of the federation: {why}")]
     NotAMember {
         /// The peer.
         daemon: DaemonId,
-        /// What it says.
+        /// The peer's reason.
         why: String,
     },
-    /// The peer did not take the stream, because it has too much to do or does not know the lane. It did nothing.
+    /// The peer rejected the stream, because it is overloaded or does not know the stream kind. It did nothing.
     #[error("daemon {daemon} did not take the stream: {why}")]
     Refused {
         /// The peer.
@@ -37,12 +37,12 @@ pub enum LinkError {
         /// Its reason.
         why: &'static str,
     },
-    /// The request was sent, wholly or in part, and there is no answer: what it did is unknown.
+    /// The request was sent, wholly or in part, and no response came: its outcome is unknown.
     #[error("no answer from daemon {daemon}: {why}")]
     Unanswered {
         /// The peer.
         daemon: DaemonId,
-        /// What the transport says.
+        /// The transport's error message.
         why: String,
     },
     /// A frame is longer than allowed. When writing, nothing of it was sent.
@@ -56,7 +56,7 @@ pub enum LinkError {
     /// The other end finished the stream within a frame.
     #[error("the stream ended within a frame")]
     Truncated,
-    /// The other end gave the stream up, or wants no more of it.
+    /// The other end reset or stopped the stream.
     #[error("the other end hung up (code {code})")]
     HungUp {
         /// See [`crate::stream::code`].
@@ -65,10 +65,10 @@ pub enum LinkError {
     /// The link under the stream is gone.
     #[error("the link was lost: {why}")]
     Lost {
-        /// What the transport says.
+        /// The transport's error message.
         why: String,
     },
-    /// This side has finished or given up the stream before.
+    /// This side has already finished or reset the stream.
     #[error("the stream was ended on this side")]
     Closed,
     /// The mesh is being shut down. Nothing was sent.
@@ -91,7 +91,7 @@ impl LinkError {
         )
     }
 
-    /// The same failure, seen by someone who has sent a request on the stream.
+    /// Converts the error for a caller that has already sent a request on the stream.
     pub(crate) fn after_sending(self, daemon: DaemonId) -> Self {
         match self {
             Self::Refused { .. } | Self::Unanswered { .. } => self,
@@ -99,7 +99,7 @@ impl LinkError {
         }
     }
 
-    /// What Raft's seam makes of the failure.
+    /// Converts the error for the `Net` trait that Raft uses.
     pub(crate) fn for_net(self, daemon: DaemonId) -> NetError {
         let nothing_done = self.nothing_done();
         let why = match self {
@@ -117,7 +117,7 @@ pub enum MeshError {
     /// The configuration contradicts itself.
     #[error("the mesh cannot start: {0}")]
     Config(&'static str),
-    /// Our own certificate does not say who we are.
+    /// Our own certificate has no valid identity.
     #[error("our own certificate: {0}")]
     Identity(#[from] IdentityError),
     /// Our key, certificate or roots cannot be used.

@@ -1,8 +1,9 @@
-//! The first words on a link, once in each direction, each on a stream of its own.
+//! The hello: the first message on a link, sent once in each direction on a stream of its own.
 //!
-//! TLS 1.3 lets the dialing side believe in a connection before the accepting side has looked at its certificate. A
-//! link counts only when the peer's greeting has come, which the peer sends after it has verified us. The greeting also
-//! tells the peer's incarnation, a number drawn at each start, so that links to a dead process are known as such.
+//! In TLS 1.3 the dialing side completes the handshake before the accepting side has verified its certificate. A link
+//! is therefore established only when the peer's hello arrives, which the peer sends after it has verified us. The
+//! hello also carries the peer's incarnation, a random number drawn at each start, which exposes links to a dead
+//! process.
 
 use quinn::Connection;
 
@@ -12,10 +13,10 @@ use crate::link::Why;
 const VERSION: u8 = 1;
 const LENGTH: usize = 10;
 
-/// What each side says first.
+/// The first message from each side of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Greeting {
-    /// What the link is for. The dialing side decides.
+    /// The link's traffic class, chosen by the dialing side.
     pub(crate) class: Class,
     /// Drawn when the process started.
     pub(crate) incarnation: u64,
@@ -35,7 +36,7 @@ impl Greeting {
         Some(Self { class: Class::from_wire(*class)?, incarnation: u64::from_be_bytes(incarnation.try_into().ok()?) })
     }
 
-    /// Says it to the peer.
+    /// Sends the hello to the peer.
     pub(crate) async fn send(self, connection: &Connection) -> Result<(), Why> {
         let lost = |error: &dyn ToString| why(connection, error);
         let mut stream = connection.open_uni().await.map_err(|error| Why::from(&error))?;
@@ -43,7 +44,7 @@ impl Greeting {
         stream.finish().map_err(|error| lost(&error))
     }
 
-    /// Hears it from the peer.
+    /// Receives the peer's hello.
     pub(crate) async fn receive(connection: &Connection) -> Result<Self, Why> {
         let mut stream = connection.accept_uni().await.map_err(|error| Why::from(&error))?;
         let bytes = stream.read_to_end(LENGTH).await;
@@ -52,7 +53,7 @@ impl Greeting {
     }
 }
 
-/// What ended the connection, if that is known to be the reason.
+/// The connection's close reason if it has one, otherwise `error`.
 fn why(connection: &Connection, error: &dyn ToString) -> Why {
     connection.close_reason().as_ref().map_or_else(|| Why::new(error.to_string()), Why::from)
 }

@@ -1,7 +1,7 @@
-//! What a daemon proves itself with, and what certificates say about their holder.
+//! A daemon's credentials, and the identity that a certificate chain asserts.
 //!
-//! The federation's root signs one authority for each region, and an authority signs the daemons of its region. So a
-//! region that falls into wrong hands can pretend to be its own daemons only: see [`peer_of_chain`].
+//! The federation's root signs one authority for each region, and that authority signs the daemons of its region. A
+//! compromised region can therefore impersonate only its own daemons: see [`peer_of_chain`].
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -52,7 +52,7 @@ pub enum IdentityError {
         found_daemon: u64,
         /// The region that the certificate names.
         found_region: String,
-        /// Whom the configuration expects.
+        /// The daemon that the configuration expects.
         expected: String,
     },
     /// The certificates are not those of a daemon and of its region's authority.
@@ -69,7 +69,7 @@ pub enum IdentityError {
     /// The root is not the one that we know.
     #[error("the root that it was signed under is not the root of the federation")]
     Root,
-    /// A certificate is there where none belongs, or the other way round.
+    /// A joiner presented a certificate, or a peer presented none.
     #[error("a peer proves itself with a certificate, and who wants to join has none")]
     Misplaced,
     /// The authority did not sign the daemon's certificate.
@@ -87,20 +87,21 @@ impl IdentityError {
     }
 }
 
-/// The daemon that a certificate names. Says nothing about whether the certificate is to be trusted.
+/// The daemon that a certificate names. Does not verify the certificate.
 ///
 /// # Errors
-/// The certificate names no daemon of this federation.
+/// The certificate cannot be parsed, or names no daemon of this federation.
 pub fn peer_of(certificate: &[u8], federation: &str) -> Result<PeerId, IdentityError> {
     Ok(PeerId::parse(&uri_of(&read(certificate)?)?, federation)?)
 }
 
-/// The daemon that a chain of certificates names: its own, then that of its region's authority, which must have signed
-/// it. Whether the root has signed the authority, and whether all of them are valid at the moment, is not looked at
-/// here; nor can anything else be signed by an authority that the root has signed, without a path through it.
+/// The daemon that a certificate chain names. The chain is the daemon's certificate, then that of its region's
+/// authority, which must have signed it. The TLS verifier checks the rest: that the root signed the authority, that all
+/// certificates are currently valid, and that the path to the root runs through this authority.
 ///
 /// # Errors
-/// The chain has another form, names no daemon of this federation, or the authority is of another region.
+/// The chain has another length, names no daemon of this federation, or its authority is of another region or did not
+/// sign the certificate.
 pub fn peer_of_chain<C: AsRef<[u8]>>(chain: &[C], federation: &str) -> Result<PeerId, IdentityError> {
     let [certificate, authority] = chain else { return Err(IdentityError::Chain(chain.len())) };
     let (certificate, authority) = (read(certificate.as_ref())?, read(authority.as_ref())?);
@@ -109,7 +110,7 @@ pub fn peer_of_chain<C: AsRef<[u8]>>(chain: &[C], federation: &str) -> Result<Pe
     if region != peer.region {
         return Err(IdentityError::Authority { region: peer.region.to_string(), authority: region.to_string() });
     }
-    // A daemon that the root has signed itself comes with an authority that it does not need.
+    // Rejects a certificate that the root signed directly and that comes with an unrelated authority.
     let signed = certificate.verify_signature(Some(authority.public_key()));
     signed.map_err(|_other| IdentityError::Signature)?;
     Ok(peer)
@@ -131,7 +132,7 @@ fn uri_of(certificate: &X509Certificate<'_>) -> Result<String, IdentityError> {
     Ok(uri.to_owned())
 }
 
-/// When the first of these certificates ends.
+/// The earliest expiry time of these certificates.
 ///
 /// # Errors
 /// One of them cannot be read, or there is none.

@@ -1,20 +1,21 @@
-//! How a daemon that has no certificate yet asks to be taken in.
+//! The join protocol, by which a daemon without a certificate asks to become a member.
 //!
-//! It speaks another protocol ([`PROTOCOL`]) to the same socket, without a certificate of its own, and can do one thing
-//! only: send one request and get one answer. Nothing of the mesh is open to it, and nothing of this to the mesh. It
-//! knows the federation's root by its SHA-256 alone, and sends its request, which holds a secret, only after the other
-//! side has proved that it is a daemon below that root: a server shows its root to those who speak this protocol.
+//! The joiner negotiates a separate ALPN protocol ([`PROTOCOL`]) on the mesh's socket, without a client certificate. It
+//! can only send one request and receive one response. A joiner cannot use the mesh protocol, and a mesh peer cannot
+//! use this one. The joiner knows the federation's root only by its SHA-256 fingerprint, so a server includes the root
+//! in its chain for this protocol. The request holds a secret: the joiner sends it only after the server has proved
+//! that it is a daemon under that root.
 //!
 //! ```text
 //!   joiner                                     daemon
 //!   TLS 1.3, no certificate          ────▶
 //!                                    ◀────     its chain, and the root: compared with the fingerprint
 //!   the request, one stream, ended   ────▶     at most REQUEST_BYTES_MAX, within Limits::handshake_timeout
-//!                                    ◀────     the answer, at most ANSWER_BYTES_MAX
+//!                                    ◀────     the response, at most ANSWER_BYTES_MAX
 //! ```
 //!
-//! What request and answer mean is the application's. The answer can be lost after the request was taken; so a request
-//! must be one that may be repeated.
+//! The application defines the content of request and response. The response can be lost after the request was
+//! processed, so a request must be safe to repeat.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -34,38 +35,38 @@ use tokio::time::timeout;
 use crate::link::{CLOSE_BUSY, CLOSE_DONE, CLOSE_NO_GREETING, why_lost};
 use crate::tls::{Judge, SERVER_NAME, Server, chain_of};
 
-/// The protocol and its version, in TLS' negotiation.
+/// The ALPN identifier: the protocol and its version.
 pub const PROTOCOL: &[u8] = b"hanse-join/1";
 /// The longest request.
 pub const REQUEST_BYTES_MAX: usize = 64 << 10;
-/// The longest answer.
+/// The longest response.
 pub const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// Joins that are answered at once. A further one is turned away.
+/// Maximum number of joins served concurrently. Further ones are rejected.
 pub const JOINS_MAX: usize = 8;
-/// Joins that may begin at once, after a while without any.
+/// Burst size of the rate limit on joins.
 const BURST: u32 = 16;
-/// How soon one more may begin after those.
+/// The rate limit allows one more join after each such interval.
 const REFILL: Duration = Duration::from_millis(250);
-/// How long the application may take for an answer.
+/// Timeout for the application's response.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
-/// From the first packet to one address until its daemon has proved itself.
+/// Timeout from the first packet to one address until its daemon is authenticated.
 const DIAL_TIME_MAX: Duration = Duration::from_secs(3);
-/// How long the joiner waits for its answer: longer than the other side takes.
+/// The joiner's response timeout, longer than the server's own.
 const PATIENCE: Duration = Duration::from_secs(35);
-/// How long the last packets may take.
+/// Maximum wait for the closing packets to be sent.
 const GOODBYE_MAX: Duration = Duration::from_secs(1);
 
-/// A request to be taken in. A drop without an answer turns it away.
+/// A request to join. Dropping it without a response rejects it.
 pub struct JoinRequest {
-    /// Where it comes from.
+    /// The joiner's address.
     pub from: SocketAddr,
-    /// What it says. Anyone can have said it.
+    /// The request body. It is unauthenticated.
     pub request: Bytes,
     answer: oneshot::Sender<Bytes>,
 }
 
 impl fmt::Debug for JoinRequest {
-    /// Leaves what it says out: there is a secret in it, which must not reach a log.
+    /// Omits the body, which holds a secret that must not reach a log.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { from, request, answer: _ } = self;
         f.debug_struct("JoinRequest").field("from", from).field("bytes", &request.len()).finish_non_exhaustive()
@@ -73,14 +74,14 @@ impl fmt::Debug for JoinRequest {
 }
 
 impl JoinRequest {
-    /// Answers. What is longer than [`ANSWER_BYTES_MAX`] is not sent, and the request is turned away.
+    /// Sends the response. A response longer than [`ANSWER_BYTES_MAX`] is not sent, and the request is rejected.
     pub fn answer(self, answer: Bytes) {
         // Fails when the joiner has gone meanwhile: it will ask again.
         drop(self.answer.send(answer));
     }
 }
 
-/// Whom a joiner believes.
+/// The servers that a joiner trusts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     /// The federation.
@@ -98,49 +99,49 @@ impl Target {
     }
 }
 
-/// Why there is no answer.
+/// The reason why a join request got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JoinError {
-    /// There is nobody to ask.
+    /// The list of addresses is empty.
     #[error("there is no address to ask")]
     NoAddress,
-    /// No more than [`REQUEST_BYTES_MAX`] can be asked.
+    /// The request exceeds [`REQUEST_BYTES_MAX`].
     #[error("the request is longer than {REQUEST_BYTES_MAX} bytes")]
     TooLong,
     /// No socket can be opened.
     #[error("no socket can be opened: {0}")]
     Socket(String),
-    /// Nobody answers there. Nothing was sent.
+    /// No server responds at the address. Nothing was sent.
     #[error("{address} is out of reach: {why}")]
     Unreachable {
         /// The address asked last.
         address: SocketAddr,
-        /// What the transport says.
+        /// The transport's error message.
         why: String,
     },
-    /// Who answers there is no daemon that the joiner may believe. Nothing was sent.
+    /// The server is not a daemon that the joiner trusts. Nothing was sent.
     #[error("{address} is not to be trusted: {why}")]
     NotTrusted {
         /// The address asked last.
         address: SocketAddr,
-        /// What is wrong with it.
+        /// The reason why verification failed.
         why: String,
     },
-    /// The request was sent, and there is no answer: what it did is unknown. It may be repeated.
+    /// The request was sent and no response came: its outcome is unknown. It may be repeated.
     #[error("no answer from {address}: {why}")]
     Unanswered {
         /// The address asked last.
         address: SocketAddr,
-        /// What the transport says.
+        /// The transport's error message.
         why: String,
     },
 }
 
-/// Sends a request to the first of the addresses where a daemon answers that can be believed, and gives its answer. The
-/// request may arrive at several: it must be one that may be repeated.
+/// Tries the addresses in order, and returns the first response from a trusted daemon. The request may arrive at
+/// several daemons, so it must be safe to repeat.
 ///
 /// # Errors
-/// See [`JoinError`]: what came of the last address, or of one where the request may have arrived.
+/// The [`JoinError`] of the first address at which the request may have arrived, or else that of the last address.
 pub async fn call(addresses: &[SocketAddr], target: &Target, request: Bytes) -> Result<Bytes, JoinError> {
     if request.len() > REQUEST_BYTES_MAX {
         return Err(JoinError::TooLong);
@@ -159,11 +160,10 @@ pub async fn call(addresses: &[SocketAddr], target: &Target, request: Bytes) -> 
     outcome
 }
 
-/// The root's certificate, DER, as the daemon at the address shows it, if that can be believed. Nothing is asked of the
-/// daemon.
+/// Fetches the root's certificate, in DER, from the handshake with a trusted daemon at the address. Sends no request.
 ///
 /// # Errors
-/// See [`JoinError`].
+/// A [`JoinError`]: no socket can be opened, or the daemon is unreachable or not trusted.
 pub async fn root(address: SocketAddr, target: &Target) -> Result<Vec<u8>, JoinError> {
     let config = client_config(target).map_err(|error| JoinError::Socket(error.to_string()))?;
     let endpoint = endpoint(address)?;
@@ -192,11 +192,11 @@ fn endpoint(address: SocketAddr) -> Result<Endpoint, JoinError> {
 
 async fn leave(endpoint: &Endpoint) {
     endpoint.close(CLOSE_DONE, b"done");
-    // A daemon that is gone does not hear it: that must not hold us up.
+    // A daemon that is gone never acknowledges the close, so bound the wait.
     timeout(GOODBYE_MAX, endpoint.wait_idle()).await.unwrap_or_default();
 }
 
-/// Connects, and believes who answers, or not.
+/// Connects, and verifies the server.
 async fn dial(endpoint: &Endpoint, address: SocketAddr, config: quinn::ClientConfig) -> Result<Connection, JoinError> {
     let unreachable = |why: String| JoinError::Unreachable { address, why };
     let connecting = endpoint.connect_with(config, address, SERVER_NAME);
@@ -252,7 +252,7 @@ pub(crate) fn is_join(connection: &Connection) -> bool {
     data.and_then(|data| data.protocol).is_some_and(|protocol| protocol == PROTOCOL)
 }
 
-/// Serves a connection of a joiner, to its end. Says why nothing came of it.
+/// Serves a joiner's connection until it ends. The error says why no response was delivered.
 pub(crate) async fn serve(
     connection: Connection,
     taker: mpsc::Sender<JoinRequest>,
@@ -290,7 +290,7 @@ pub(crate) async fn serve(
     let sent = async {
         send.write_chunk(answer).await.map_err(|error| error.to_string())?;
         send.finish().map_err(|error| error.to_string())?;
-        // Until the joiner has it all.
+        // Wait until the joiner has received everything.
         send.stopped().await.map(drop).map_err(|error| error.to_string())
     };
     let sent = timeout(arrival_max, sent).await.unwrap_or_else(|_elapsed| Err("the answer was not taken".to_owned()));
@@ -298,7 +298,7 @@ pub(crate) async fn serve(
     sent
 }
 
-/// Lets some joins begin at once, and then one after the other.
+/// Token bucket that limits the rate of joins.
 #[derive(Debug)]
 pub(crate) struct Pace {
     left: u32,
@@ -310,7 +310,7 @@ impl Pace {
         Self { left: BURST, since: now }
     }
 
-    /// Whether one more may begin now.
+    /// Takes a token. Returns whether there was one.
     pub(crate) fn allows(&mut self, now: Instant) -> bool {
         let steps = now.saturating_duration_since(self.since).as_millis() / REFILL.as_millis();
         let steps = u32::try_from(steps).unwrap_or(u32::MAX);

@@ -1,40 +1,40 @@
-//! What a stream is for. The first byte of every stream is its lane.
+//! Stream kinds and their traffic classes. The first byte of every stream is its kind.
 
-/// What a stream is for.
+/// The kind of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Lane {
     /// Votes, heartbeats, appends, reads and forwarded proposals of Raft groups: one frame each way.
     Raft,
-    /// Large uploads of Raft groups: a head frame, then raw chunks, then one frame back.
+    /// Large uploads of Raft groups: a header frame, then raw chunks, then one frame back.
     RaftUpload,
-    /// An API request carried to its home, and its answer, which may be an endless watch.
+    /// An API request forwarded to its home, and its response, which may be an endless watch.
     Carry,
     /// The workspace tree's change streams.
     Tree,
     /// Reservations of names at a parent's home: one frame each way.
     Names,
-    /// Questions about a daemon's own state: one frame each way.
+    /// Queries of a daemon's own state: one frame each way.
     Status,
 }
 
-/// Which of the two links of a pair a lane runs on.
+/// The traffic class of a stream kind: selects one of the two links between a pair of daemons.
 ///
-/// Bytes that nobody has read yet count against a limit of the whole QUIC connection. A few carried watches whose
-/// clients do not read would use it up, and Raft's heartbeats behind them would stand still: so lanes whose reader may
-/// be slow have a link of their own.
+/// Unread bytes count against the flow control window of the whole QUIC connection. A few forwarded watches whose
+/// clients do not read would exhaust it and stall Raft's heartbeats. Stream kinds whose reader may be slow therefore
+/// have a link of their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Class {
-    /// Small or promptly read: everything that the group's health hangs on.
+    /// Small or promptly read traffic, including everything that the group's health depends on.
     Control,
     /// Large, or as slow as a client is.
     Bulk,
 }
 
 impl Lane {
-    /// Every lane.
+    /// Every stream kind.
     pub const ALL: [Self; 6] = [Self::Raft, Self::RaftUpload, Self::Carry, Self::Tree, Self::Names, Self::Status];
 
-    /// The lane's byte on the wire.
+    /// The stream kind's byte on the wire.
     #[must_use]
     pub const fn to_wire(self) -> u8 {
         match self {
@@ -47,13 +47,13 @@ impl Lane {
         }
     }
 
-    /// The lane of a byte; none for a byte that this version does not know.
+    /// Decodes a stream kind. Returns `None` for a byte that this version does not know.
     #[must_use]
     pub fn from_wire(byte: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|lane| lane.to_wire() == byte)
     }
 
-    /// The link that the lane runs on.
+    /// The class of the link that this stream kind uses.
     #[must_use]
     pub const fn class(self) -> Class {
         match self {
@@ -79,7 +79,7 @@ impl Class {
     /// Both classes.
     pub const ALL: [Self; 2] = [Self::Control, Self::Bulk];
 
-    /// The class's byte in a greeting.
+    /// The class's byte in a hello.
     #[must_use]
     pub const fn to_wire(self) -> u8 {
         match self {

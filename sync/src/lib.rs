@@ -1,9 +1,13 @@
 //! Peers: the mesh of QUIC links between the daemons of a federation, and the sessions that run on it.
 //!
-//! Promise: a [`mesh::Mesh`] carries frames and streams of bytes between daemons that have proved who they are, with
-//! back pressure, and answers within a bounded time: a peer out of reach is an error that says whether anything can
-//! have arrived ([`error::LinkError`]), never a hang. Every queue, window and wait has a named limit
-//! ([`limit::Limits`]). All tasks belong to the mesh and have ended when [`mesh::Mesh::shutdown`] returns.
+//! Promise: a [`mesh::Mesh`] transports frames and byte streams between mutually authenticated daemons, with back
+//! pressure, and returns within a bounded time. An unreachable peer causes an error that says whether anything can have
+//! arrived ([`error::LinkError`]), never a hang. Every queue, window and wait has a named limit ([`limit::Limits`]).
+//! All tasks belong to the mesh and have ended when [`mesh::Mesh::shutdown`] returns.
+//!
+//! Membership is checked against the current peer list on every connection, so a removed daemon is disconnected at once
+//! and learns why. A link ends when the first of its certificates expires, and is replaced before that without
+//! interruption.
 //!
 //! Must not know: Kubernetes, Raft, automerge, or what the bytes mean.
 //!
@@ -14,16 +18,17 @@
 //!                ▼                                                      │
 //!   way.rs   one supervisor for each peer and class ──── dials, replaces, closes links
 //!                │                                                      ▲
-//!   link.rs  one QUIC connection: serves its streams, notices silence   │
+//!   link.rs  one QUIC connection: serves its streams, detects silence   │
 //!                                                                       │
-//!   door.rs  accepts connections, bounded ──── tls.rs: who is it? ──────┤
+//!   door.rs  accepts connections, bounded ──── tls.rs: authenticates ───┤
 //!                                                                       │
-//!   directory.rs   the peers of the moment: whom may we talk to? ───────┘
+//!   directory.rs   the current peers: checks membership ────────────────┘
 //! ```
 //!
-//! Reading order: [`peer`], [`identity`], [`lane`], [`limit`], [`error`], [`stream`], [`mesh`], [`transport`], [`pipe`], then
-//! what it is made of (`directory`, `tls`, `greeting`, `door`, `link`, `way`), then what runs on it: [`net`], [`cursor`],
-//! [`message`], [`session`]; and beside it [`join`], by which a daemon without a certificate asks for one.
+//! Reading order: [`peer`], [`identity`], [`lane`] (stream kinds), [`limit`], [`error`], [`stream`], [`mesh`],
+//! [`transport`], [`pipe`]. Then the mesh's internals: `directory`, `tls`, `greeting` (hello), `door` (acceptor),
+//! `link`, `way` (peer connection). Then the protocols on top: [`net`], [`cursor`], [`message`], [`session`].
+//! Separately, [`join`] lets a daemon without a certificate request one.
 
 pub mod peer;
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 pub struct Limits {
     /// Streams that a peer may have open on one link. A further one waits at the opener, for at most `open_timeout`.
     pub streams_max: u32,
-    /// Takes the place of `streams_max` once a link has carried many requests. QUIC holds memory for each stream that it allows.
+    /// Replaces `streams_max` once a link has served many forwarded requests. QUIC reserves memory for each stream that
+    /// it allows.
     pub carried_streams_max: u32,
     /// Bytes of one stream that may be under way or unread. A sender beyond it waits.
     pub stream_window_bytes: u32,
@@ -19,28 +20,28 @@ pub struct Limits {
     pub frame_bytes_max: usize,
     /// Streams from peers that wait for the application to take them. A further one is refused.
     pub incoming_streams_max: usize,
-    /// Connections from outside that have not proved who they are yet. A further one is refused.
+    /// Incoming connections that are not yet authenticated. A further one is refused.
     pub half_open_max: usize,
-    /// From the first packet of a dial to a link that the peer has welcomed.
+    /// Timeout from the first packet of a dial until the peer's hello arrives.
     pub dial_timeout: Duration,
-    /// From the first packet of a connection from outside to a link.
+    /// Timeout from the first packet of an incoming connection until it is a link.
     pub handshake_timeout: Duration,
-    /// How long an opener waits for a free stream.
+    /// Timeout of the wait for a free stream.
     pub open_timeout: Duration,
-    /// How often an idle link sends something, so that the peer hears us.
+    /// Interval of keep-alive packets on an idle link.
     pub keep_alive: Duration,
-    /// A link on which nothing was heard for this long is closed. Counted in steps of a fifth, so that a pause of our
-    /// own process is not taken for the peer's silence.
+    /// A link that receives nothing for this long is closed. Silence is counted in five ticks, so that a pause of our
+    /// own process is not mistaken for the peer's silence.
     pub silence_max: Duration,
     /// QUIC's own idle timeout: the backstop behind `silence_max`.
     pub idle_timeout: Duration,
     /// Pause after the first failed dial; doubles with each further one.
     pub redial_min: Duration,
-    /// The longest pause between two dials. Pauses are shortened by up to a half, by chance.
+    /// The longest pause between two dials. Jitter shortens each pause by up to a half.
     pub redial_max: Duration,
-    /// How long streams of a link that was replaced by a newer one may go on. What is open then is cut off.
+    /// Grace period for the streams of a link that a newer one has replaced. Streams still open after it are cut off.
     pub drain_max: Duration,
-    /// How much longer the daemon with the higher id waits before it dials, so that mostly one of a pair dials.
+    /// Extra delay before the daemon with the higher id dials, so that usually only one of a pair dials.
     pub dial_courtesy: Duration,
 }
 

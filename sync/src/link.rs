@@ -1,4 +1,4 @@
-//! One QUIC connection to a peer that has proved who it is.
+//! One QUIC connection to an authenticated peer.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::mesh::Incoming;
 use crate::peer::PeerId;
 use crate::stream::{Stream, code};
 
-/// Why a connection is closed, as the other end sees it.
+/// QUIC close codes, which tell the other end why a connection was closed.
 pub(crate) const CLOSE_SHUT_DOWN: VarInt = VarInt::from_u32(1);
 pub(crate) const CLOSE_REPLACED: VarInt = VarInt::from_u32(2);
 pub(crate) const CLOSE_SILENT: VarInt = VarInt::from_u32(3);
@@ -32,37 +32,36 @@ pub(crate) const CLOSE_NOT_PROVED: VarInt = VarInt::from_u32(8);
 pub(crate) const CLOSE_DONE: VarInt = VarInt::from_u32(9);
 
 const EXPIRED: &str = "a certificate has expired";
-/// How long a stream may be open without telling its lane.
+/// Timeout for a new stream's first byte, which gives its kind.
 const LANE_TIMEOUT: Duration = Duration::from_secs(1);
 const SILENCE_STEPS: u32 = 5;
 const WHY_CHARACTERS_MAX: usize = 200;
-/// A link is replaced when a quarter of the life is left that its certificates gave it, and this long before its end at
-/// the earliest.
+/// A link is replaced when a quarter of its lifetime is left, but at most this long before it expires.
 const RENEW_BEFORE_MAX: Duration = Duration::from_secs(600);
-/// A link is not replaced sooner than this, however soon it ends.
+/// Minimum age of a link before it is replaced, however soon it expires.
 const RENEW_AFTER_MIN: Duration = Duration::from_secs(1);
 
 static REFUSED: LogLimit = LogLimit::new(Duration::from_secs(1));
 
-/// A connection, and how it came about.
+/// An established connection and its metadata.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) connection: Connection,
     /// Whether this side dialed.
     pub(crate) dialed: bool,
-    /// The incarnation that the peer told.
+    /// The incarnation from the peer's hello.
     pub(crate) incarnation: u64,
     pub(crate) since: Instant,
-    /// When the first of both sides' certificates ends, and the link with it.
+    /// The earliest expiry of both sides' certificates. The link is closed then.
     pub(crate) expires: Instant,
 }
 
-/// Why there is no link.
+/// The reason why there is no link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Why {
-    /// In words, fit for one line of a log.
+    /// A description that fits one log line.
     pub(crate) text: Arc<str>,
-    /// Whether the peer says that we are no member of the federation.
+    /// Whether the peer rejected us as not being a member of the federation.
     pub(crate) not_a_member: bool,
 }
 
@@ -85,7 +84,7 @@ impl From<&ConnectionError> for Why {
     }
 }
 
-/// What the tasks of all links share.
+/// State shared by the tasks of all links.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) limits: Limits,
@@ -93,7 +92,7 @@ pub(crate) struct Shared {
 }
 
 impl Link {
-    /// A new stream, of which nothing is sent yet.
+    /// Opens a stream without sending anything on it.
     pub(crate) async fn open(&self, daemon: DaemonId, lane: Lane, limits: &Limits) -> Result<Stream, LinkError> {
         match timeout(limits.open_timeout, self.connection.open_bi()).await {
             Ok(Ok((send, receive))) => {
@@ -110,8 +109,8 @@ impl Link {
         self.connection.close(code, why.as_bytes());
     }
 
-    /// When it is time to put a new link in this one's place. Mostly the side that dialed does: the other has half as
-    /// much time left.
+    /// The time at which to replace this link. Usually the side that dialed does it: the other side waits until half as
+    /// much time is left.
     pub(crate) fn renew_at(&self) -> Instant {
         let life = self.expires.saturating_duration_since(self.since);
         let before = (life / 4).min(RENEW_BEFORE_MAX);
@@ -119,7 +118,8 @@ impl Link {
         (self.since + RENEW_AFTER_MIN).max(self.since + (life - before))
     }
 
-    /// Hands the peer's streams on until the connection ends, at the latest with the certificates; says why it did.
+    /// Passes the peer's streams to the application until the connection ends, at the latest when a certificate
+    /// expires. Returns the reason for the end.
     pub(crate) async fn serve(self: Arc<Self>, peer: PeerId, shared: Arc<Shared>) -> Why {
         let mut carried = 0_u64;
         let mut hand_on = |lane, send, receive| {
@@ -138,7 +138,7 @@ impl Link {
                 accepted = self.connection.accept_bi() => match accepted {
                     Ok((send, mut receive)) => match lane_byte(&mut receive).now_or_never() {
                         Some(lane) => hand_on(lane, send, receive),
-                        // As many as the peer may have streams open: QUIC holds it to that.
+                        // Bounded by the peer's stream limit, which QUIC enforces.
                         None => without_lane.push(late_lane(send, receive)),
                     },
                     Err(lost) => return Why::from(&lost),
@@ -158,7 +158,7 @@ impl Link {
     }
 }
 
-/// Says in words why a connection is gone, fit for one line of a log.
+/// Describes why a connection was lost, in one log line.
 pub(crate) fn why_lost(error: &ConnectionError) -> String {
     let why = match error {
         ConnectionError::ApplicationClosed(close) => {
@@ -169,7 +169,7 @@ pub(crate) fn why_lost(error: &ConnectionError) -> String {
         ConnectionError::LocallyClosed => "closed by this daemon".to_owned(),
         other => other.to_string(),
     };
-    // The reason is the peer's text, and the peer may be anyone.
+    // The reason is untrusted text from the peer.
     why.escape_debug().take(WHY_CHARACTERS_MAX).collect()
 }
 
@@ -186,7 +186,7 @@ async fn late_lane(send: SendStream, mut receive: RecvStream) -> (Option<u8>, Se
 impl Shared {
     /// Gives the stream to the application, or refuses it: never waits, never queues beyond the limit.
     fn hand_on(&self, peer: &PeerId, lane: Option<u8>, send: SendStream, receive: RecvStream) {
-        // The opener hung up before it said what the stream is for.
+        // The peer hung up before it sent the stream kind.
         let Some(byte) = lane else { return refuse(send, receive, code::DROPPED) };
         let Some(lane) = Lane::from_wire(byte) else {
             log_refusal(peer, byte, "unknown lane");
@@ -198,7 +198,7 @@ impl Shared {
                 log_refusal(peer, byte, "too many streams are waiting");
                 return refuse(send, receive, code::BUSY);
             }
-            // The application has stopped to take streams: it is going down.
+            // The application has dropped the receiver: it is shutting down.
             Err(TrySendError::Closed(())) => return refuse(send, receive, code::BUSY),
         };
         // Fails only on a stream that has ended.
@@ -220,7 +220,7 @@ fn log_refusal(peer: &PeerId, lane: u8, why: &str) {
     }
 }
 
-/// Counts the steps in which nothing was heard.
+/// Counts consecutive ticks in which no datagram arrived.
 #[derive(Debug, Default)]
 struct Silence {
     heard: u64,

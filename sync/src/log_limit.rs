@@ -1,4 +1,4 @@
-//! Keeps what outsiders can cause, again and again, from filling the log.
+//! Rate limit for log lines that remote parties can trigger repeatedly.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

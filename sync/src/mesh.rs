@@ -25,23 +25,23 @@ use crate::stream::Stream;
 use crate::tls::Tls;
 use crate::way::{Inside, View, Way};
 
-/// Links that were accepted and wait for their way's supervisor.
+/// Maximum number of accepted links that wait for their supervisor.
 const ACCEPTED_LINKS_MAX: usize = 4;
-/// How long a shutdown waits for peers to hear of it.
+/// Maximum time that a shutdown waits for the close to reach the peers.
 const GOODBYE_MAX: Duration = Duration::from_secs(1);
 
-/// What a mesh needs to know.
+/// The configuration of a mesh.
 #[derive(Debug, Clone)]
 pub struct MeshConfig {
     /// Name of the federation; all certificates carry it.
     pub federation: String,
-    /// Ourselves. The address is what others dial, and is not used here.
+    /// This daemon. Others dial its address; the mesh does not use it.
     pub me: Peer,
-    /// All other daemons that may be talked to, for a start and without guests: see [`Mesh::set_peers`].
+    /// The initial peers, without guests: see [`Mesh::set_peers`].
     pub peers: Vec<Peer>,
-    /// Our keys and the federation's roots, for a start: see [`Mesh::set_identity`].
+    /// Our initial keys and the federation's roots: see [`Mesh::set_identity`].
     pub identity: Identity,
-    /// Where our QUIC socket listens.
+    /// The listen address of our QUIC socket.
     pub listen: SocketAddr,
     /// Limits of queues, windows and waits.
     pub limits: Limits,
@@ -50,11 +50,11 @@ pub struct MeshConfig {
 /// A stream that a peer has opened.
 #[derive(Debug)]
 pub struct Incoming {
-    /// Who opened it, as its certificate says.
+    /// The peer that opened the stream, as authenticated by its certificate.
     pub peer: PeerId,
-    /// What it is for.
+    /// The stream kind.
     pub lane: Lane,
-    /// The stream, past its lane byte.
+    /// The stream, positioned after its kind byte.
     pub stream: Stream,
 }
 
@@ -63,29 +63,29 @@ pub struct Incoming {
 pub struct LinkStatus {
     /// The peer.
     pub peer: Peer,
-    /// The link that Raft, the tree and names use: whether the peer can be reached.
+    /// The control link, which Raft, the tree and name reservations use. It shows whether the peer is reachable.
     pub state: LinkState,
-    /// The link that carried requests and uploads use.
+    /// The bulk link, which forwarded requests and uploads use.
     pub bulk: LinkState,
-    /// Bytes received on the links that stand, all protocol overhead included.
+    /// Bytes received on the current links, including all protocol overhead.
     pub bytes_in: u64,
-    /// Bytes sent on the links that stand, all protocol overhead included.
+    /// Bytes sent on the current links, including all protocol overhead.
     pub bytes_out: u64,
 }
 
-/// Whether there is a link.
+/// The state of the connection to a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkState {
-    /// There is.
+    /// A link is established.
     Connected {
         /// The round trip time measured last.
         rtt: Duration,
-        /// When the link came about.
+        /// The time at which the link was established.
         since: Instant,
     },
     /// The first dial since the start, or since the last link was lost, is under way.
     Dialing,
-    /// The last dial failed; another follows by itself.
+    /// The last dial failed. The mesh redials automatically.
     Down {
         /// Why the last dial failed.
         why: String,
@@ -108,7 +108,7 @@ struct Inner {
     federation: String,
     me: PeerId,
     address: SocketAddr,
-    /// Drawn at the start, told in greetings.
+    /// Drawn at startup, and sent in hellos.
     incarnation: u64,
     shared: Arc<Shared>,
     directory: Arc<Directory>,
@@ -164,7 +164,7 @@ impl Mesh {
         };
         tracing::info!(%address, daemon = %me.daemon, region = %me.region, peers = peers.len(), "mesh listens");
         let inner = Arc::new(inner);
-        // Its task is one of the mesh's own, and must not keep the mesh.
+        // The acceptor is one of the mesh's own tasks, and must not keep the mesh alive.
         let ways = Arc::downgrade(&inner);
         let door = Door {
             endpoint,
@@ -183,32 +183,35 @@ impl Mesh {
         Ok((mesh, streams))
     }
 
-    /// Makes the peers these. Links to new ones are dialed; links of those that left are closed at once, with a reason
-    /// that they see, and nothing of theirs is accepted any more; one whose address changed is dialed there, and its old
-    /// link carries until the new one stands. A peer in another region than before is another peer.
+    /// Replaces the peer list. New peers are dialed. The links of peers that left are closed at once, with a reason
+    /// that they see, and their connections are rejected from then on. A peer whose address changed is dialed there,
+    /// and its old link stays in use until the new one is established. A peer whose region changed counts as another
+    /// peer.
     ///
-    /// Guests, who are daemons of the own region that have proved it, come in by themselves: there are never more than 255
-    /// peers and guests together when one does. The way back is to where they dialed from, which is where they listen. They
-    /// stay until they are named, here as peers or in `guests` as removed; a peer that is not named any more stays as a guest.
+    /// Guests are authenticated daemons of our own region that connect without being listed. A guest is accepted only
+    /// while there are fewer than 255 peers and guests together. It is dialed back at its source address, which is also
+    /// its listen address. It stays a guest until it is listed, in `peers` or as removed in `guests`. A peer that is no
+    /// longer listed stays as a guest if `guests` allows it.
     ///
     /// When this returns, [`Mesh::open`] and [`Mesh::links`] know the new peers and no others. After a shutdown it does
     /// nothing. Must be called within a Tokio runtime.
     ///
-    /// A peer that is closed hears that it is no member. So a daemon that was itself removed keeps its peers: they tell
-    /// it, and it tells nobody.
+    /// Closing a peer's links tells the peer that it is not a member. A daemon that was itself removed must therefore
+    /// keep its peer list: the peers notify it, and it must not notify them.
     ///
     /// # Errors
-    /// A daemon is named twice or is ourselves, or there are more than 255. Nothing has changed then.
+    /// A daemon is listed twice, the list includes this daemon, or it has more than 255 entries. Nothing is changed
+    /// then.
     pub fn set_peers(&self, peers: Vec<Peer>, guests: Guests) -> Result<(), MeshError> {
         let inner = &self.inner;
         inner.directory.set(peers, guests, |peer| inner.start_ways(peer))
     }
 
-    /// Proves ourselves with another certificate from now on, and believes other roots. Links that stand go on, and are
-    /// replaced before one of their certificates ends, while they still carry: nothing fails for it.
+    /// Replaces our certificate and the trusted roots for new connections. Established links continue, and are replaced
+    /// without interruption before one of their certificates expires.
     ///
     /// # Errors
-    /// It is of another daemon than ourselves, or cannot be used. Nothing has changed then.
+    /// The identity is that of another daemon, or cannot be used. Nothing is changed then.
     pub fn set_identity(&self, identity: &Identity) -> Result<(), MeshError> {
         let inner = &self.inner;
         let tls = Tls::new(&inner.federation, &inner.me, identity, &inner.shared.limits)?;
@@ -216,14 +219,14 @@ impl Mesh {
         Ok(())
     }
 
-    /// When the first of our certificates ends.
+    /// The earliest expiry time of our certificates.
     #[must_use]
     pub fn certificate_end(&self) -> SystemTime {
         self.inner.tls.borrow().end()
     }
 
-    /// Takes requests to join from now on, in the place of whoever took them before; without a taker they are turned away.
-    /// At most [`JOINS_MAX`] wait.
+    /// Returns a new receiver of join requests, which replaces any earlier one. Without a receiver, requests are
+    /// rejected. At most [`JOINS_MAX`] are queued.
     #[must_use]
     pub fn take_joins(&self) -> mpsc::Receiver<JoinRequest> {
         let (taker, requests) = mpsc::channel(JOINS_MAX);
@@ -237,13 +240,13 @@ impl Mesh {
         self.inner.me.daemon
     }
 
-    /// Where the socket listens.
+    /// The socket's listen address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.inner.address
     }
 
-    /// The limits that hold.
+    /// The limits in effect.
     #[must_use]
     pub fn limits(&self) -> &Limits {
         &self.inner.shared.limits
@@ -264,7 +267,8 @@ impl Mesh {
     /// Sends one frame on a stream of its own and waits for one frame back, for at most `timeout` in all.
     ///
     /// # Errors
-    /// [`LinkError::nothing_done`] tells whether the request can have been taken.
+    /// The stream cannot be opened, the request is too long, or no response arrives. [`LinkError::nothing_done`] tells
+    /// whether the peer can have processed the request.
     pub async fn call(&self, to: DaemonId, lane: Lane, request: Bytes, timeout: Duration) -> Result<Bytes, LinkError> {
         let mut sent = false;
         let exchange = async {
@@ -301,7 +305,7 @@ impl Mesh {
     }
 
     /// Closes all links with a reason, waits until they are closed, and ends all tasks. Streams that are still held
-    /// fail from then on. Later calls find it done.
+    /// fail from then on. Idempotent.
     pub async fn shutdown(&self) {
         self.inner.stop.send_replace(true);
         let mut tasks = self.inner.tasks.lock().await;
@@ -309,12 +313,12 @@ impl Mesh {
         let endpoint = self.inner.endpoint.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(endpoint) = endpoint {
             endpoint.close(CLOSE_SHUT_DOWN, b"shutting down");
-            // A peer that is gone does not hear it: that must not hold us up.
+            // A peer that is gone never acknowledges the close, so bound the wait.
             timeout(GOODBYE_MAX, endpoint.wait_idle()).await.unwrap_or_default();
         }
     }
 
-    /// A stream of which nothing is sent yet.
+    /// Opens a stream without sending anything on it.
     async fn bare_stream(&self, to: DaemonId, lane: Lane) -> Result<Stream, LinkError> {
         let view = self.inner.directory.view(to, lane.class());
         let mut view = view.ok_or(LinkError::UnknownPeer(to))?;
@@ -327,13 +331,13 @@ impl Mesh {
         if !matches!(opened, Err(LinkError::Unreachable { .. })) {
             return opened;
         }
-        // The links have just ended, and their way's supervisor is about to take notice: what comes next counts.
+        // The links have just ended and their supervisor is about to notice. Wait for its next state.
         timeout(limits.dial_timeout, view.changed()).await.unwrap_or(Ok(())).map_err(|_ended| self.inner.ended(to))?;
         let (newest, _) = self.link(to, &mut view).await?;
         newest.open(to, lane, limits).await
     }
 
-    /// The links that stand, the newest first. Waits for a dial that is under way.
+    /// The established links, newest first. Waits for a dial that is in progress.
     async fn link(
         &self,
         to: DaemonId,
@@ -366,7 +370,7 @@ impl Inner {
     /// Supervisors for a new peer; none once the mesh is being shut down.
     fn start_ways(&self, peer: &Peer) -> Option<[Handle; 2]> {
         let endpoint = self.endpoint.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
-        // Held for long by a shutdown only: ways are made under the directory's lock, one after the other.
+        // Only a shutdown holds this lock for long: supervisors are started one at a time, under the directory's lock.
         let mut tasks = self.tasks.try_lock().ok()?;
         if *self.stop.borrow() {
             return None;
@@ -394,7 +398,7 @@ impl Inner {
         }))
     }
 
-    /// Why there is no way to a daemon any more.
+    /// The error for a daemon whose supervisor has ended.
     fn ended(&self, daemon: DaemonId) -> LinkError {
         if *self.stop.borrow() { LinkError::ShutDown } else { LinkError::UnknownPeer(daemon) }
     }

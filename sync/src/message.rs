@@ -1,11 +1,12 @@
-//! What a session says: one message in each frame, a version byte first.
+//! The messages of a pull session: one in each frame, starting with a version byte.
 //!
-//! All numbers are in network order. Both encoding and decoding hold the limits, so that what is sent can be read.
+//! All numbers are in network order. Encoding and decoding enforce the same limits, so every message that is sent can
+//! be read.
 //!
-//! Version 2 has notices. A session has one version: a puller that speaks another one is refused with
-//! [`Refusal::UnknownVersion`], in the source's version, which the puller in turn takes for a message that it cannot
-//! read. Either way the session ends, and begins again once both are of one version. (A daemon of version 1 does not get
-//! as far: it has no authority of its region to show.)
+//! Version 2 has notices. Both sides of a session must use the same version. A source refuses a puller of another
+//! version with [`Refusal::UnknownVersion`], encoded in the source's version, which the puller in turn cannot decode.
+//! Either way the session ends, and succeeds once both sides have the same version. (A daemon of version 1 does not get
+//! this far: it has no regional authority to present.)
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use hanse_base::id::GroupId;
@@ -38,40 +39,40 @@ const POSITION_BYTES: usize = 16;
 /// One message of a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// The puller's first: which group's changes it wants, and from where on.
+    /// The puller's first message: the group whose changes it wants, and the position to start from.
     Hello {
         /// The group.
         group: GroupId,
-        /// What the puller holds.
+        /// The position up to which the puller holds changes.
         cursor: Cursor,
         /// Version of the source's notice that the puller holds; 0 for none.
         notice: u64,
     },
     /// Changes that follow those sent before.
     Changes(Changes),
-    /// The puller has everything that there was; more follows when there is more.
+    /// The puller has received all existing changes. New ones follow as they occur.
     CaughtUp {
-        /// Up to where changes exist.
+        /// The end position of each document.
         heads: Vec<Position>,
     },
-    /// What the source's region says of itself, later than what the puller holds.
+    /// A notice that is newer than the puller's.
     Notice(Notice),
-    /// I am still here.
+    /// Shows that the sender is alive.
     Heartbeat,
     /// The source will not serve this session.
     Refused(Refusal),
 }
 
-/// What a region says of itself, whole: a later version takes the place of all earlier ones.
+/// A region's complete description of itself. A later version replaces all earlier ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notice {
     /// Grows with each change. Never 0.
     pub version: u64,
-    /// What it says, at most [`NOTICE_BYTES_MAX`]: the application's.
+    /// Content defined by the application, at most [`NOTICE_BYTES_MAX`].
     pub bytes: Bytes,
 }
 
-/// Why a source does not serve a session.
+/// The reason why a source refuses a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
     /// It does not hold the group.
@@ -213,7 +214,7 @@ fn positions(rest: &mut Bytes) -> Result<Vec<Position>, MessageError> {
     }
     let position = |_| Position { document: rest.get_u32(), generation: rest.get_u32(), next_sequence: rest.get_u64() };
     let positions: Vec<Position> = (0..count).map(position).collect();
-    // One spelling only: in the order of the documents, each once.
+    // The encoding is canonical: each document once, in ascending order.
     let ordered = positions.windows(2).all(|pair| pair[0].document < pair[1].document);
     if ordered { Ok(positions) } else { Err(MessageError::Damaged) }
 }

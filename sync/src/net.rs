@@ -1,7 +1,8 @@
-//! Raft's seam to the network, laid on the mesh.
+//! Implements Raft's network trait on the mesh.
 //!
-//! A call is one frame each way on [`Lane::Raft`]. An upload is, on [`Lane::RaftUpload`], a head frame, then raw bytes to
-//! the end of the stream, then one frame back. The serving side may answer an upload early; the rest is then not sent.
+//! A call is one frame each way on [`Lane::Raft`]. An upload uses [`Lane::RaftUpload`]: a header frame, then raw bytes
+//! to the end of the stream, then one frame back. The serving side may respond to an upload early; the rest is then not
+//! sent.
 
 use std::io::Read;
 use std::time::Duration;
@@ -26,7 +27,7 @@ pub struct MeshNet {
 }
 
 impl MeshNet {
-    /// Lays Raft's frames on the mesh.
+    /// Wraps a mesh.
     #[must_use]
     pub const fn new(mesh: Mesh) -> Self {
         Self { mesh }
@@ -40,7 +41,7 @@ impl MeshNet {
         let answer = async {
             match upload.write(&mut send).await {
                 Ok(()) => {}
-                // The other end wants no more: it may have answered early.
+                // The other end stopped reading: it may have responded early.
                 Err(LinkError::HungUp { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -84,13 +85,14 @@ impl Upload {
         let Self { head, mut body, patience } = self;
         within(patience, send.write_frame(head)).await?;
         loop {
-            // Reading a file blocks, so it is done on a thread that may.
+            // Reading a file blocks, so it runs on a blocking thread.
             let read = spawn_blocking(move || {
                 let mut chunk = Vec::with_capacity(CHUNK_BYTES);
                 let count = body.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk);
                 (body, count.map(|_| Bytes::from(chunk)))
             });
-            // The upload is given up, not finished, when its source fails: the other end must not take it for whole.
+            // If the source fails, reset the stream rather than finish it: the other end must not take the upload as
+            // complete.
             let failed = |why: String| LinkError::Lost { why: format!("the upload's source failed: {why}") };
             let (rest, chunk) = read.await.map_err(|error| failed(error.to_string()))?;
             let chunk = chunk.map_err(|error| failed(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! Who a peer is, and how a certificate says it.
+//! Peer identities, and their SPIFFE URIs in certificates.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -12,19 +12,20 @@ pub struct Peer {
     pub daemon: DaemonId,
     /// The region that it belongs to; its certificate must say the same.
     pub region: RegionName,
-    /// Where its QUIC socket listens.
+    /// The listen address of its QUIC socket.
     pub address: SocketAddr,
 }
 
 impl Peer {
-    /// Who the peer is, without where it is.
+    /// The peer's identity, without its address.
     #[must_use]
     pub fn id(&self) -> PeerId {
         PeerId { daemon: self.daemon, region: self.region.clone() }
     }
 }
 
-/// Which daemons of the own region are let in although they are no peers, or not yet: as guests. Of other regions none is.
+/// The daemons of our own region that are accepted as guests, although they are not listed as peers. Daemons of other
+/// regions are never guests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Guests {
     /// None.
@@ -34,7 +35,7 @@ pub enum Guests {
     AllBut(BTreeSet<DaemonId>),
 }
 
-/// Who a peer has proved to be.
+/// The authenticated identity of a peer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct PeerId {
     /// The daemon.

@@ -1,8 +1,8 @@
-//! A stream without a network: what the two halves write and read is handed to whoever stands between the two daemons.
-//! With it a simulation runs everything above links.
+//! A stream without a network: the caller moves the chunks between the two daemons. The simulation uses it to run
+//! everything above links.
 //!
 //! ```text
-//!   Stream of one daemon ─ Outside ─ (whatever carries pieces) ─ Outside ─ Stream of the other
+//!   Stream of one daemon ─ Outside ─ (simulated network) ─ Outside ─ Stream of the other
 //! ```
 
 use bytes::Bytes;
@@ -11,25 +11,25 @@ use tokio::sync::{mpsc, watch};
 
 use crate::stream::{Stream, code};
 
-/// What goes one way.
+/// One chunk or end signal in one direction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Piece {
     /// Bytes.
     Bytes(Bytes),
     /// Nothing more will come.
     End,
-    /// This direction was given up, for this reason (see [`crate::stream::code`]).
+    /// This direction was reset, with this code (see [`crate::stream::code`]).
     Reset(u32),
     /// The link is lost.
     Lost(String),
 }
 
-/// The other side of a stream: for whoever carries its pieces.
+/// The network side of a stream, for the code that moves its chunks.
 #[derive(Debug)]
 pub struct Outside {
-    /// What the stream sends. Ends after the last piece.
+    /// The chunks that the stream sends. Closed after the last one.
     pub sent: mpsc::Receiver<Piece>,
-    /// Where to put what arrives for it. Closed when nobody reads any more.
+    /// Delivers chunks to the stream. Closed when the stream's reader has stopped.
     pub arrived: mpsc::Sender<Piece>,
     /// Becomes `Some` when the stream's reader stops, with its reason.
     pub stopped: watch::Receiver<Option<u32>>,
@@ -41,7 +41,7 @@ pub struct Outside {
 #[derive(Debug)]
 pub(crate) struct Inlet {
     sender: Option<mpsc::Sender<Piece>>,
-    /// Room for the last piece, so that it never waits.
+    /// Capacity reserved for the last chunk, so that sending it never waits.
     last: Option<mpsc::OwnedPermit<Piece>>,
     stopped: watch::Receiver<Option<u32>>,
 }
@@ -50,12 +50,12 @@ pub(crate) struct Inlet {
 #[derive(Debug)]
 pub(crate) struct Outlet {
     receiver: mpsc::Receiver<Piece>,
-    /// The last piece, which is seen for ever.
+    /// The last chunk, which every further read returns again.
     last: Option<Piece>,
     stop: watch::Sender<Option<u32>>,
 }
 
-/// A stream to a peer, and its other side. `pieces_max` pieces wait in each direction; then writing waits.
+/// Creates a stream to a peer, and its network side. Each direction buffers `pieces_max` chunks; then writes wait.
 #[must_use]
 pub fn pipe(peer: DaemonId, frame_bytes_max: usize, pieces_max: usize) -> (Stream, Outside) {
     let (sender, sent) = mpsc::channel(pieces_max.max(1) + 1);
@@ -69,7 +69,7 @@ pub fn pipe(peer: DaemonId, frame_bytes_max: usize, pieces_max: usize) -> (Strea
 }
 
 impl Inlet {
-    /// Waits for room, and writes. The error is the reason for which the other end has stopped.
+    /// Waits for capacity, and writes. The error is the code with which the other end has stopped.
     pub(crate) async fn put(&mut self, bytes: Bytes) -> Result<(), u32> {
         let reason = *self.stopped.borrow();
         if let Some(reason) = reason {
@@ -79,7 +79,7 @@ impl Inlet {
         sender.send(Piece::Bytes(bytes)).await.map_err(|_gone| code::DROPPED)
     }
 
-    /// Writes the last piece.
+    /// Writes the last chunk.
     pub(crate) fn end(&mut self, piece: Piece) {
         self.sender = None;
         if let Some(last) = self.last.take() {
@@ -93,7 +93,7 @@ impl Inlet {
 }
 
 impl Outlet {
-    /// Waits for a piece. May be cancelled: nothing is lost.
+    /// Waits for a chunk. Safe to cancel.
     pub(crate) async fn take(&mut self) -> Piece {
         if let Some(last) = &self.last {
             return last.clone();

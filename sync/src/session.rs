@@ -27,33 +27,33 @@ use crate::error::LinkError;
 use crate::message::{MESSAGE_BYTES_MAX, Message, MessageError, Notice, Refusal};
 use crate::stream::{ReceiveHalf, SendHalf, Stream};
 
-/// Where a source's changes come from.
+/// Provides the changes that a source serves.
 pub trait ChangeSource: Send + Sync {
-    /// What follows the cursor. Changes must be the next ones of one document, at least one, and within
+    /// The changes after the cursor. They must be the next ones of one document, at least one, and within
     /// [`crate::message`]'s limits (`CHANGES_MAX`, `BATCH_BYTES_MAX`, `CHANGE_BYTES_MAX`). Must not block.
     fn changes_after(&self, cursor: &Cursor) -> Batch;
 
-    /// What the source's region says of itself, if its version is later than the one that the puller holds. Must not block.
+    /// The notice of the source's region, if it is newer than `version`. Must not block.
     fn notice_after(&self, version: u64) -> Option<Notice>;
 
-    /// Completes when there is something after the cursor, or a notice after the version; at once when there is already.
-    /// May complete without reason.
+    /// Completes as soon as there is a change after the cursor or a notice newer than `notice`. May complete
+    /// spuriously.
     fn more<'a>(&'a self, cursor: &'a Cursor, notice: u64) -> BoxFuture<'a, ()>;
 }
 
-/// What follows a cursor.
+/// The data that follows a cursor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Batch {
     /// The next changes of one document.
     Changes(Changes),
     /// Nothing.
     CaughtUp {
-        /// Up to where changes exist, in the order of the documents, at most `POSITIONS_MAX`.
+        /// The end position of each document, in document order, at most `POSITIONS_MAX`.
         heads: Vec<Position>,
     },
 }
 
-/// How often each side says that it is there, and how long it waits for the other.
+/// The heartbeat interval and the silence timeout of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Beat {
     /// Between two heartbeats.
@@ -68,28 +68,28 @@ impl Default for Beat {
     }
 }
 
-/// Why a session ended.
+/// The reason why a session ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SessionError {
-    /// The stream failed. Begin again.
+    /// The stream failed. Start a new session.
     #[error(transparent)]
     Link(#[from] LinkError),
-    /// The other side ended the session. Begin again.
+    /// The other side ended the session. Start a new one.
     #[error("the other side ended the session")]
     Ended,
-    /// Nothing was heard from the other side. Begin again.
+    /// The other side was silent for too long. Start a new session.
     #[error("nothing heard for {0:?}")]
     Silent(Duration),
     /// The source does not serve this session. Ask another one, or later.
     #[error("the source refused: {0:?}")]
     Refused(Refusal),
-    /// The other side sent what cannot be read, or our own side gave what cannot be sent: a fault in a program.
+    /// A received message cannot be decoded, or one of ours cannot be encoded: a bug.
     #[error("a message cannot be used: {0}")]
     Message(#[from] MessageError),
-    /// The source's changes do not follow the cursor: a fault in its program.
+    /// The source's changes do not follow the cursor: a bug in the source.
     #[error(transparent)]
     Gap(#[from] Gap),
-    /// The other side sent a message that has no place here: a fault in its program.
+    /// The other side sent an unexpected message: a bug on its side.
     #[error("a message out of place")]
     OutOfPlace,
 }
@@ -104,23 +104,23 @@ pub struct Puller {
     heart: JoinSet<()>,
 }
 
-/// What a puller is given.
+/// One item that a puller receives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Pulled {
     /// The next changes, checked to follow those before.
     Changes(Changes),
-    /// Everything that there was has been given.
+    /// All existing changes have been delivered.
     CaughtUp {
-        /// Up to where changes exist.
+        /// The end position of each document.
         heads: Vec<Position>,
     },
-    /// What the source's region says of itself, later than all before.
+    /// A notice of the source's region, newer than all earlier ones.
     Notice(Notice),
 }
 
 impl Puller {
-    /// Begins a session on a stream just opened: asks for the changes of a group after the cursor, and for its region's
-    /// notice if it is later than this version (0: any).
+    /// Starts a session on a newly opened stream. Requests the group's changes after the cursor, and its region's
+    /// notice if that is newer than version `notice` (0 for any).
     ///
     /// # Errors
     /// The stream failed, or the cursor has too many positions.
@@ -136,7 +136,7 @@ impl Puller {
         send.write_frame(hello.encode()?).await?;
         let mut heart = JoinSet::new();
         heart.spawn(async move {
-            // How it ends does not matter: the reading half meets the same fate.
+            // Ignore the error: the reading half fails too.
             drop(heartbeats(&mut send, beat.interval).await);
         });
         Ok(Self { inbox: Inbox { receive, silence_max: beat.silence_max }, cursor, notice, heart })
@@ -166,7 +166,7 @@ impl Puller {
         }
     }
 
-    /// The place after everything that [`Puller::next`] has given.
+    /// The position after everything that [`Puller::next`] has returned.
     #[must_use]
     pub const fn cursor(&self) -> &Cursor {
         &self.cursor
@@ -178,11 +178,11 @@ impl Puller {
     }
 }
 
-/// The source's side: serves a session on a stream that a peer has opened, until it ends. `open` gives the source for a
-/// group, if this daemon holds it; the puller waits for it no longer than for anything else.
+/// The source's side: serves a session on a stream that a peer has opened, until it ends. `open` returns the source for
+/// a group, if this daemon holds it. It must finish within the puller's silence timeout.
 ///
 /// # Errors
-/// Always, sooner or later: says why the session ended.
+/// Always, eventually: the reason why the session ended.
 pub async fn serve<Opening>(
     stream: Stream,
     beat: Beat,
@@ -202,7 +202,7 @@ where
         Err(SessionError::Message(MessageError::Version(_))) => return refuse(send, Refusal::UnknownVersion).await,
         Err(error) => return Err(error),
     };
-    // The puller's heartbeats are heard also while a write waits for it.
+    // Keep reading the puller's heartbeats while a write is blocked.
     tokio::select! {
         ended = listen(&mut inbox) => ended,
         ended = feed(&mut send, source.as_ref(), held, beat) => ended,
@@ -232,7 +232,7 @@ async fn feed(
 ) -> Result<Infallible, SessionError> {
     let mut said_caught_up = false;
     loop {
-        // First, so that a long history does not keep a puller from knowing who is there.
+        // Send the notice first, so that a long history does not delay the puller's knowledge of the region's members.
         if let Some(notice) = source.notice_after(known).filter(|notice| notice.version > known) {
             known = notice.version;
             send.write_frame(Message::Notice(notice).encode()?).await?;
@@ -242,7 +242,7 @@ async fn feed(
                 cursor.advance(&changes)?;
                 send.write_frame(Message::Changes(changes).encode()?).await?;
                 said_caught_up = false;
-                // A long history must not keep a thread from others while the windows are open.
+                // Yield, so that a long history does not starve other tasks while the flow control windows are open.
                 tokio::task::yield_now().await;
             }
             Batch::CaughtUp { heads } => {
@@ -256,7 +256,7 @@ async fn feed(
     }
 }
 
-/// Waits until there is more, or says that we are there.
+/// Waits until there is more to send, and sends heartbeats meanwhile.
 async fn more_or_beat(
     send: &mut SendHalf,
     source: &dyn ChangeSource,

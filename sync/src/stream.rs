@@ -17,22 +17,23 @@ use crate::link::why_lost;
 use crate::log_limit::LogLimit;
 use crate::pipe::{Inlet, Outlet, Piece};
 
-/// Why a stream was given up, as the other end sees it in [`LinkError::HungUp`].
+/// Codes for resetting or stopping a stream. The other end sees them in [`LinkError::HungUp`].
 pub mod code {
     /// The other end dropped the stream.
     pub const DROPPED: u32 = 0;
     /// The other end has too many streams waiting, and did nothing with this one.
     pub const BUSY: u32 = 1;
-    /// The other end does not know the lane, and did nothing with this stream.
+    /// The other end does not know the stream kind, and did nothing with this stream.
     pub const UNKNOWN_LANE: u32 = 2;
-    /// The other end met a frame longer than it takes.
+    /// The other end received a frame that exceeds its limit.
     pub const FRAME_TOO_LARGE: u32 = 3;
-    /// The other end gave the stream up before it read anything of it, and did nothing with it.
+    /// The other end dropped the stream before it read anything, and did nothing with it.
     pub const UNREAD: u32 = 4;
 }
 
 const CHUNK_BYTES_MAX: usize = 256 << 10;
-/// How much is set aside for a frame before its bytes are here. A length alone must not cost memory.
+/// Maximum memory reserved for a frame before its bytes arrive, so that a length prefix alone cannot cause a large
+/// allocation.
 const RESERVE_BYTES_MAX: usize = 64 << 10;
 const HEAD_BYTES: usize = 4;
 
@@ -71,8 +72,8 @@ impl Stream {
         }
     }
 
-    /// Marks a stream that the peer has opened: if it is dropped before it was used, the peer learns that nothing came of
-    /// it.
+    /// Marks a stream that the peer has opened: if it is dropped unused, the peer learns that its request was not
+    /// processed.
     #[must_use]
     pub(crate) const fn unread(mut self) -> Self {
         self.part_with(code::UNREAD);
@@ -94,53 +95,53 @@ impl Stream {
         self.send.peer
     }
 
-    /// See [`ReceiveHalf::read_frame`].
+    /// Reads the next frame, like [`ReceiveHalf::read_frame`].
     ///
     /// # Errors
-    /// See there.
+    /// The frame is too long, the stream ended within a frame, the other end hung up, or the link is lost.
     pub async fn read_frame(&mut self, bytes_max: usize) -> Result<Option<Bytes>, LinkError> {
         self.part_with(code::DROPPED);
         self.receive.read_frame(bytes_max).await
     }
 
-    /// See [`ReceiveHalf::read_chunk`].
+    /// Reads the next raw bytes, like [`ReceiveHalf::read_chunk`].
     ///
     /// # Errors
-    /// See there.
+    /// A frame is only partly read, the other end hung up, or the link is lost.
     pub async fn read_chunk(&mut self) -> Result<Option<Bytes>, LinkError> {
         self.part_with(code::DROPPED);
         self.receive.read_chunk().await
     }
 
-    /// See [`SendHalf::write_frame`].
+    /// Writes a frame, like [`SendHalf::write_frame`].
     ///
     /// # Errors
-    /// See there.
+    /// The frame is longer than the mesh's limit, the other end hung up, or the link is lost.
     pub async fn write_frame(&mut self, frame: Bytes) -> Result<(), LinkError> {
         self.part_with(code::DROPPED);
         self.send.write_frame(frame).await
     }
 
-    /// See [`SendHalf::write_chunk`].
+    /// Writes raw bytes, like [`SendHalf::write_chunk`].
     ///
     /// # Errors
-    /// See there.
+    /// The other end hung up, or the link is lost.
     pub async fn write_chunk(&mut self, chunk: Bytes) -> Result<(), LinkError> {
         self.part_with(code::DROPPED);
         self.send.write_chunk(chunk).await
     }
 
-    /// See [`SendHalf::finish`].
+    /// Ends the sending direction, like [`SendHalf::finish`].
     ///
     /// # Errors
-    /// See there.
+    /// An earlier write was cancelled or failed, or the direction has already ended.
     pub fn finish(&mut self) -> Result<(), LinkError> {
         self.part_with(code::DROPPED);
         self.send.finish()
     }
 
-    /// Writes one frame as the answer, ends the stream, and returns when all of it has arrived, or the other end wants no
-    /// more of it: closing the mesh before that would lose it.
+    /// Writes one frame as the response and ends the stream. Returns when the frame has arrived or the other end has
+    /// stopped reading, because closing the mesh earlier would lose it.
     ///
     /// # Errors
     /// The other end is gone, or the frame is too long.
@@ -150,13 +151,13 @@ impl Stream {
         let (mut send, mut receive) = self.split();
         send.finish()?;
         receive.settle();
-        // What the other end still sends is not wanted, and it may learn that now.
+        // Stop the other end's remaining data now.
         drop(receive);
         arrived.await;
         Ok(())
     }
 
-    /// Gives both directions up; the other end's reads and writes fail with [`LinkError::HungUp`]. So does a drop.
+    /// Resets both directions, as a drop does. The other end's reads and writes fail with [`LinkError::HungUp`].
     pub fn reset(self) {
         drop(self);
     }
@@ -174,7 +175,7 @@ impl Stream {
     }
 }
 
-/// What carries the direction to the peer.
+/// The transport of the sending direction.
 #[derive(Debug)]
 enum Outward {
     /// A QUIC stream.
@@ -183,7 +184,7 @@ enum Outward {
     Pipe(Inlet),
 }
 
-/// What carries the direction from the peer.
+/// The transport of the receiving direction.
 #[derive(Debug)]
 enum Inward {
     /// A QUIC stream.
@@ -224,7 +225,7 @@ pub struct SendHalf {
     peer: DaemonId,
     frame_bytes_max: usize,
     state: Sending,
-    /// The reason that the peer is given when this half is given up.
+    /// The code that the peer receives when this half is reset.
     farewell: u32,
 }
 
@@ -232,15 +233,16 @@ pub struct SendHalf {
 enum Sending {
     /// Everything written so far was written whole.
     Whole,
-    /// A write has begun. Stands after a write that was cancelled or failed: what the peer has is then unknown.
+    /// A write is in progress. The state persists after a cancelled or failed write, when it is unknown how much the
+    /// peer has.
     Within,
     /// Finished or reset.
     Ended,
 }
 
 impl SendHalf {
-    /// Writes a frame, waiting while the peer takes no more. Must not be cancelled, unless the stream is then given up:
-    /// after a cancelled write every further one fails.
+    /// Writes a frame, waiting under back pressure. Not safe to cancel: after a cancelled write every further one
+    /// fails.
     ///
     /// # Errors
     /// The frame is longer than the mesh's limit, the other end hung up, or the link is lost.
@@ -249,7 +251,7 @@ impl SendHalf {
         self.write_all([Bytes::copy_from_slice(&head), frame]).await
     }
 
-    /// Writes raw bytes, waiting while the peer takes no more. Must not be cancelled either.
+    /// Writes raw bytes, waiting under back pressure. Not safe to cancel.
     ///
     /// # Errors
     /// The other end hung up, or the link is lost.
@@ -257,7 +259,7 @@ impl SendHalf {
         self.write_all([chunk]).await
     }
 
-    /// Says that nothing more will come. Returns at once; what was written is still on its way.
+    /// Ends this direction. Returns at once; written data may still be in flight.
     ///
     /// # Errors
     /// A write was cancelled or failed before; the stream is reset then.
@@ -276,7 +278,7 @@ impl SendHalf {
         }
     }
 
-    /// Gives this direction up: the other end's reads fail with [`LinkError::HungUp`].
+    /// Resets this direction: the other end's reads fail with [`LinkError::HungUp`].
     pub fn reset(&mut self) {
         if self.state != Sending::Ended {
             self.state = Sending::Ended;
@@ -306,12 +308,12 @@ impl SendHalf {
         }
     }
 
-    /// Writes the lane alone.
+    /// Writes only the stream kind.
     pub(crate) async fn write_lane(&mut self, lane: Lane) -> Result<(), LinkError> {
         self.write_all([Bytes::copy_from_slice(&[lane.to_wire()])]).await
     }
 
-    /// Writes the lane and the first frame together, so that a small call is one packet.
+    /// Writes the stream kind and the first frame together, so that a small call is one packet.
     pub(crate) async fn write_lane_and_frame(&mut self, lane: Lane, frame: Bytes) -> Result<(), LinkError> {
         let mut head = [lane.to_wire(), 0, 0, 0, 0];
         head[1..].copy_from_slice(&self.head_of(&frame)?);
@@ -355,7 +357,7 @@ impl Drop for SendHalf {
 #[derive(Debug)]
 pub struct ReceiveHalf {
     stream: Inward,
-    /// The reason that the peer is given when this half is given up.
+    /// The code that the peer receives when this half is dropped.
     farewell: u32,
     peer: DaemonId,
     frame_bytes_max: usize,
@@ -368,13 +370,13 @@ pub struct ReceiveHalf {
 }
 
 impl ReceiveHalf {
-    /// The next frame; none when the peer finished. May be cancelled: nothing is lost.
+    /// Reads the next frame. Returns `None` when the peer has finished. Safe to cancel.
     ///
-    /// `bytes_max` is the longest frame taken, cut to the mesh's limit.
+    /// `bytes_max` is the longest frame accepted, capped at the mesh's limit.
     ///
     /// # Errors
-    /// The frame is longer (the peer is told, and nothing more can be read), the stream ended within a frame, the other
-    /// end hung up, or the link is lost.
+    /// The frame is longer (the stream is then stopped, and nothing more can be read), the stream ended within a frame,
+    /// the other end hung up, or the link is lost.
     pub async fn read_frame(&mut self, bytes_max: usize) -> Result<Option<Bytes>, LinkError> {
         let bytes_max = bytes_max.min(self.frame_bytes_max);
         loop {
@@ -406,13 +408,13 @@ impl ReceiveHalf {
         Ok(chunk)
     }
 
-    /// How many bytes have come so far. Tells a slow sender from a silent one.
+    /// The number of bytes received so far. Distinguishes a slow sender from a silent one.
     #[must_use]
     pub const fn received(&self) -> u64 {
         self.received
     }
 
-    /// Takes note of the end of the stream if it is already here, which spares the peer a needless order to stop.
+    /// Consumes the end of the stream if it has already arrived, which avoids a needless `STOP_SENDING` frame.
     pub(crate) fn settle(&mut self) {
         if self.rest.is_empty()
             && let Some(Ok(Some(bytes))) = self.stream.read(self.peer).now_or_never()
@@ -458,7 +460,7 @@ impl ReceiveHalf {
 
 impl Drop for ReceiveHalf {
     fn drop(&mut self) {
-        // What reads to the end needs no order to stop, and any other is given one with `DROPPED` by the transport.
+        // For `DROPPED` the transport itself stops the stream, and only if it was not read to the end.
         if self.farewell != code::DROPPED {
             self.stream.stop(self.farewell);
         }

@@ -1,9 +1,9 @@
-//! Who is on the other end: TLS 1.3 with certificates both ways, checked against the federation's roots before the first
-//! byte of ours is sent to an accepted peer or believed from a dialed one. Whether a daemon that has proved its name may
-//! talk to us is looked up behind the handshake, so that one that may not hears why.
+//! Peer authentication: mutual TLS 1.3, verified against the federation's roots before we send any byte to an accepted
+//! peer or trust any from a dialed one. Membership is checked after the handshake, so that a rejected daemon learns the
+//! reason.
 //!
-//! Who speaks [`crate::join`]'s protocol has no certificate. Until a connection has proved itself, whatever it speaks, it
-//! may send no more than [`HALF_OPEN_BYTES_MAX`] and open one stream.
+//! A client of the [`crate::join`] protocol has no certificate. Until a connection is authenticated, whichever protocol
+//! it uses, it may send at most [`HALF_OPEN_BYTES_MAX`] and open one stream.
 
 use std::fmt;
 use std::sync::Arc;
@@ -34,20 +34,21 @@ use crate::peer::PeerId;
 const PROTOCOL: &[u8] = b"hanse/1";
 /// TLS wants a name; daemons are known by their certificate's URI, so the name is the same for all and not sent.
 pub(crate) const SERVER_NAME: &str = "daemon.hanse.invalid";
-/// What a round trip is taken for until one is measured. QUIC's 333 ms would make a lost first packet cost a second.
+/// The assumed round trip time until one is measured. With QUIC's default of 333 ms, a lost first packet would cost a
+/// second.
 const INITIAL_ROUND_TRIP: Duration = Duration::from_millis(100);
-/// What one connection may send before it is accepted, and once more before it has proved itself. (A request to join fits
-/// in, and no more.)
+/// Bytes that one connection may send before it is accepted, and again before it is authenticated. Just enough for a
+/// join request.
 const HALF_OPEN_BYTES_MAX: u32 = 80 << 10;
-/// No link is older, whatever its certificates say.
+/// Maximum age of a link, regardless of its certificates.
 const LINK_AGE_MAX: Duration = Duration::from_secs(400 * 24 * 3600);
 
-/// Everything that dialing and accepting need to know about identities, for as long as ours stays the same.
+/// The TLS configuration for dialing and accepting with one identity of ours.
 pub(crate) struct Tls {
     federation: String,
     certificates: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
-    /// When the first of our certificates ends.
+    /// The earliest expiry time of our certificates.
     end: SystemTime,
     roots: Arc<RootCertStore>,
     root_certificates: Vec<CertificateDer<'static>>,
@@ -64,7 +65,7 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Checks that the identity can be used and says that we are `me`.
+    /// Builds the configuration, and checks that the identity is usable and names `me`.
     pub(crate) fn new(federation: &str, me: &PeerId, identity: &Identity, limits: &Limits) -> Result<Self, MeshError> {
         let mut roots = RootCertStore::empty();
         for root in &identity.roots {
@@ -91,29 +92,29 @@ impl Tls {
         Ok(tls)
     }
 
-    /// How to accept with this identity.
+    /// The server configuration for this identity.
     ///
     /// # Panics
-    /// Never: [`Tls::new`] made it.
+    /// Never: [`Tls::new`] creates it.
     pub(crate) fn accepting(&self) -> Arc<quinn::ServerConfig> {
         Arc::clone(self.accepting.as_ref().expect("it was made with the rest"))
     }
 
-    /// When the first of our certificates ends.
+    /// The earliest expiry time of our certificates.
     pub(crate) const fn end(&self) -> SystemTime {
         self.end
     }
 
-    /// When a link on this connection must end: with the first certificate, ours or the peer's, that does.
+    /// The deadline of a link on this connection: the earliest expiry among our and the peer's certificates.
     pub(crate) fn end_of(&self, connection: &quinn::Connection) -> Instant {
         let chain = chain_of(connection);
-        // An unreadable end is none: the handshake has checked that there is one.
+        // An unreadable expiry counts as expired. The handshake has already checked that there is one.
         let theirs = end_of(chain.iter().map(|certificate| certificate.as_ref())).unwrap_or(SystemTime::UNIX_EPOCH);
         let left = self.end.min(theirs).duration_since(SystemTime::now()).unwrap_or_default();
         Instant::now() + left.min(LINK_AGE_MAX)
     }
 
-    /// How to dial one peer: nobody else is believed.
+    /// The client configuration for dialing one peer. It trusts no other daemon.
     pub(crate) fn dial_config(&self, expected: PeerId) -> Result<quinn::ClientConfig, MeshError> {
         let judge = Judge::One { federation: self.federation.clone(), expected, roots: Arc::clone(&self.roots) };
         let verifier = Server { provider: Arc::clone(&self.provider), judge };
@@ -158,7 +159,7 @@ impl Tls {
         Ok(config)
     }
 
-    /// What we show, by whom we show it to.
+    /// The certificate chains that we present to peers and to joiners.
     fn shown(&self) -> Result<Shown, MeshError> {
         // Refuses a key that is not the certificate's.
         let to_peers = CertifiedKey::from_der(self.certificates.clone(), self.key.clone_key(), &self.provider);
@@ -170,9 +171,9 @@ impl Tls {
 
     /// The endpoint's own settings.
     ///
-    /// Packets of a link that we do not know are answered by a QUIC stateless reset (RFC 9000 §10.3), made with a key
-    /// that follows from our private key. So, when this process has crashed and is started again, a peer that still
-    /// believes in a link to the crashed one learns better with its next packet.
+    /// Packets of an unknown connection get a QUIC stateless reset (RFC 9000 §10.3), made with a key derived from our
+    /// private key. After this process crashes and restarts, a peer therefore learns with its next packet that the old
+    /// link is dead.
     pub(crate) fn endpoint_config(&self) -> EndpointConfig {
         let root = ::ring::hmac::Key::new(::ring::hmac::HMAC_SHA256, self.key.secret_der());
         let derived = ::ring::hmac::sign(&root, b"hanse stateless reset v1");
@@ -188,13 +189,13 @@ impl Tls {
     }
 }
 
-/// Lets a peer that has proved itself send and open as much as the limits say.
+/// Raises the receive window and the stream limit of an authenticated peer to the configured values.
 pub(crate) fn open_up(connection: &quinn::Connection, limits: &Limits) {
     connection.set_receive_window(VarInt::from_u32(limits.link_window_bytes));
     connection.set_max_concurrent_bi_streams(VarInt::from_u32(limits.streams_max));
 }
 
-/// The certificates that the other side has shown.
+/// The certificates that the other side presented.
 pub(crate) fn chain_of(connection: &quinn::Connection) -> Vec<CertificateDer<'static>> {
     let identity = connection.peer_identity();
     identity.and_then(|identity| identity.downcast().ok()).map_or_else(Vec::new, |chain| *chain)
@@ -207,7 +208,7 @@ fn transport(limits: &Limits) -> Result<TransportConfig, MeshError> {
     let mut transport = TransportConfig::default();
     transport
         .max_concurrent_bidi_streams(VarInt::from_u32(limits.streams_max))
-        // For greetings only.
+        // For hellos only.
         .max_concurrent_uni_streams(VarInt::from_u32(1))
         .stream_receive_window(VarInt::from_u32(limits.stream_window_bytes))
         .receive_window(VarInt::from_u32(limits.link_window_bytes))
@@ -244,7 +245,7 @@ impl fmt::Display for NotWelcome {
 
 impl std::error::Error for NotWelcome {}
 
-/// Our certificates. A joiner knows the root by its fingerprint alone, so it is shown the root, too.
+/// Our certificate chains. The one for joiners includes the roots, because a joiner knows only the root's fingerprint.
 #[derive(Debug)]
 struct Shown {
     to_peers: Arc<CertifiedKey>,
@@ -258,25 +259,25 @@ impl ResolvesServerCert for Shown {
     }
 }
 
-/// Judges whoever answers a dial.
+/// Verifies the server's certificate when we dial.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) provider: Arc<CryptoProvider>,
     pub(crate) judge: Judge,
 }
 
-/// Whom to believe.
+/// The servers to trust.
 #[derive(Debug)]
 pub(crate) enum Judge {
     /// One daemon only.
     One { federation: String, expected: PeerId, roots: Arc<RootCertStore> },
-    /// Every daemon below a root that is known by its fingerprint, and shown with the rest.
+    /// Any daemon under a root that is known by its fingerprint and presented with the chain.
     Below(Target),
 }
 
 impl Judge {
-    /// `check` verifies the first certificate by way of the given ones that are shown behind it. These must be the ones whose
-    /// names are read: by way of another one, a region's authority could vouch for a daemon of a region that it is not of.
+    /// `check` verifies the first certificate through the given intermediates. These must be the same certificates
+    /// whose names are read. Otherwise a region's authority could vouch for a daemon of another region.
     fn judge(
         &self,
         shown: &[CertificateDer<'_>],
@@ -350,7 +351,7 @@ impl ServerCertVerifier for Server {
     }
 }
 
-/// Believes every daemon of the federation.
+/// Client certificate verifier that accepts every daemon of the federation.
 #[derive(Debug)]
 struct Accepted {
     federation: String,
@@ -374,7 +375,7 @@ impl ClientCertVerifier for Accepted {
         Ok(verified)
     }
 
-    /// Joiners have none. Whoever speaks the mesh's protocol without one is turned away at the door.
+    /// Joiners have no certificate. The acceptor rejects a mesh connection without one.
     fn client_auth_mandatory(&self) -> bool {
         false
     }
@@ -402,8 +403,8 @@ impl ClientCertVerifier for Accepted {
     }
 }
 
-/// Connection ids that say nothing. (quinn's own carry a tag made with a key drawn at each start, and packets without
-/// the right tag are dropped instead of answered with a stateless reset.)
+/// Generates purely random connection ids. quinn's default ids carry a tag made with a key drawn at each start, and
+/// quinn drops packets with a wrong tag instead of sending a stateless reset.
 struct RandomConnectionIds;
 
 const CONNECTION_ID_BYTES: usize = 8;

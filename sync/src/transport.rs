@@ -1,4 +1,5 @@
-//! The seam to links: streams to other daemons by id. The mesh lays them on QUIC; a simulation gives its own.
+//! The trait for opening streams to other daemons by id. The mesh implements it with QUIC; the simulation has its own
+//! implementation.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,16 +14,17 @@ use crate::stream::Stream;
 
 /// Opens streams to other daemons.
 pub trait Transport: Send + Sync + 'static {
-    /// See [`Mesh::open`].
+    /// Opens a stream, like [`Mesh::open`].
     ///
     /// # Errors
-    /// See there.
+    /// The peer is unknown, unreachable or has too many streams. Nothing was sent.
     fn open(&self, to: DaemonId, lane: Lane) -> BoxFuture<'_, Result<Stream, LinkError>>;
 
-    /// See [`Mesh::call`].
+    /// Sends one frame and waits for one frame back, like [`Mesh::call`].
     ///
     /// # Errors
-    /// See there.
+    /// The stream cannot be opened, the request is too long, or no response arrives. `LinkError::nothing_done` tells
+    /// whether the peer can have processed the request.
     fn call(
         &self,
         to: DaemonId,

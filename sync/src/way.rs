@@ -1,12 +1,12 @@
-//! The way to one peer for one class of lanes: a supervisor that keeps a link alive.
+//! The connection to one peer for one traffic class: a supervisor that keeps a link alive.
 //!
-//! At most one link dialed by each side stands. A newer one of the same side takes the older one's place, and what is
-//! open on the older goes on there for a while; links to an older incarnation of the peer end at once. Both sides of a
-//! pair may dial at once: both links are kept, and each side opens its streams on the one that came last. A link is
-//! dialed anew before a certificate under it ends, and when the peer's address changes, while the old one still carries.
+//! At most one link dialed by each side is current. A newer link from the same side replaces the older one, whose open
+//! streams drain for a while. Links to an older incarnation of the peer are closed at once. If both sides dial at the
+//! same time, both links are kept, and each side opens its streams on the newer one. The supervisor redials before a
+//! certificate of the link expires, and when the peer's address changes. The old link stays in use meanwhile.
 //!
 //! ```text
-//!   Dialing ──link──▶ Up ──last link lost──▶ Dialing        openers wait in Dialing only,
+//!   Dialing ──link──▶ Up ──last link lost──▶ Dialing        callers wait in Dialing only,
 //!      └──failed──▶ Down ──link (dialed again, or accepted)──▶ Up      and fail at once in Down
 //! ```
 
@@ -29,30 +29,30 @@ use crate::link::{CLOSE_NOT_A_MEMBER, CLOSE_REPLACED, CLOSE_SHUT_DOWN, Link, Sha
 use crate::peer::PeerId;
 use crate::tls::{SERVER_NAME, Tls};
 
-/// What openers see.
+/// The connection's state, as seen by callers that open streams.
 #[derive(Debug, Clone)]
 pub(crate) enum View {
     /// There is a link; the newest first.
     Up { newest: Arc<Link>, other: Option<Arc<Link>> },
     /// There was none yet, or it was just lost: the first dial since is under way.
     Dialing,
-    /// The last dial failed; another will follow by itself.
+    /// The last dial failed. The supervisor redials automatically.
     Down { why: Why, since: Instant },
 }
 
-/// A link that ends sooner was of no use.
+/// A link that ends sooner than this counts as flapping.
 const SHORT_LIFE: Duration = Duration::from_secs(5);
-/// Replaced links whose streams may go on. With one more, the oldest ends.
+/// Maximum number of replaced links that drain. Beyond it, the oldest is closed.
 const DRAINING_LINKS_MAX: usize = 3;
 const REPLACED: &str = "replaced by a newer link";
 
 type Dial = Pin<Box<dyn Future<Output = Result<Link, Why>> + Send>>;
 
-/// What the supervisor is made of.
+/// The supervisor of the connection to one peer for one traffic class.
 pub(crate) struct Way {
     pub(crate) peer: PeerId,
     pub(crate) class: Class,
-    /// Ours, told in the greeting.
+    /// Our incarnation, sent in the hello.
     pub(crate) incarnation: u64,
     pub(crate) endpoint: Endpoint,
     /// How long to wait before a dial that follows the loss of a link; zero on the side that should dial.
@@ -62,7 +62,7 @@ pub(crate) struct Way {
     pub(crate) reached: watch::Sender<()>,
 }
 
-/// The supervisor's side of a [`crate::directory::Handle`], and who we are at the moment.
+/// The supervisor's side of a [`crate::directory::Handle`], and our current TLS identity.
 pub(crate) struct Inside {
     pub(crate) accepted: mpsc::Receiver<Link>,
     pub(crate) course: watch::Receiver<Course>,
@@ -168,7 +168,7 @@ impl Way {
             peer = %self.peer.daemon, region = %self.peer.region, class = ?self.class, dialed = link.dialed,
             address = %link.connection.remote_address(), "link up"
         );
-        // A connection that was just made is to the peer's living process: another incarnation is a dead one.
+        // A new connection leads to the peer's live process, so any other incarnation is dead.
         let dead = |entry: &mut Entry| entry.link.incarnation != link.incarnation;
         let mut ended: Vec<Entry> = state.links.extract_if(.., dead).collect();
         ended.extend(state.draining.extract_if(.., dead));
@@ -185,13 +185,13 @@ impl Way {
         state.links.insert(0, Entry { link, task, until: now });
         state.publish();
         self.reached.send_replace(());
-        // Only now, so that openers never find nothing but a closed link.
+        // Close only after publishing, so that callers never see a closed link as the only one.
         for entry in ended {
             entry.link.close(CLOSE_REPLACED, REPLACED);
         }
     }
 
-    /// Takes ended links out; if the last one was among them, sees to the next dial.
+    /// Removes ended links, and schedules the next dial if none is left.
     fn ended(&self, state: &mut State, why: &Why) {
         let mut lived = None;
         let finished = |entry: &mut Entry| entry.task.is_finished();
@@ -205,14 +205,14 @@ impl Way {
         // None when a link ended that was replaced before.
         let Some(lived) = lived else { return };
         if !state.links.is_empty() {
-            // Openers must not be shown the one that ended.
+            // Callers must not see the link that ended.
             return state.publish();
         }
         tracing::info!(peer = %self.peer.daemon, region = %self.peer.region, class = ?self.class, %why, "link lost");
         state.failures = 0;
         state.publish();
-        // Links that end again and again as soon as they stand (two processes with one identity replace each other's)
-        // must not be dialed as fast as the network allows.
+        // Back off when links keep ending right after they are established, as when two processes with one identity
+        // replace each other's links.
         state.short_lives = if lived < SHORT_LIFE { state.short_lives.saturating_add(1) } else { 0 };
         let limits = &self.shared.limits;
         state.dial_from = Instant::now()
@@ -222,7 +222,7 @@ impl Way {
             };
     }
 
-    /// Takes note of a failed dial, and sees to the next.
+    /// Records a failed dial, and schedules the next.
     fn dial_failed(&self, state: &mut State, why: Why) {
         let now = Instant::now();
         if !state.links.is_empty() && state.dial_at() > now {
@@ -244,7 +244,7 @@ impl Way {
     }
 }
 
-/// The pause after so many failed dials, between a half of it and the whole.
+/// The back-off after this many failed dials, with jitter between half and the full value.
 fn pause(failures: u32, redial_min: Duration, redial_max: Duration, chance: u64) -> Duration {
     let doublings = failures.saturating_sub(1).min(16);
     let whole = redial_min.saturating_mul(1 << doublings).min(redial_max);
@@ -256,7 +256,7 @@ fn pause(failures: u32, redial_min: Duration, redial_max: Duration, chance: u64)
 struct Entry {
     link: Arc<Link>,
     task: AbortHandle,
-    /// When it ends although it stands, once it has been replaced.
+    /// The deadline for draining, once the link has been replaced.
     until: Instant,
 }
 
@@ -276,13 +276,13 @@ struct State {
     draining: Vec<Entry>,
     tasks: JoinSet<Why>,
     dial: Option<Dial>,
-    /// No dial begins before.
+    /// The earliest time for the next dial.
     dial_from: Instant,
     /// Whether the peer has another address than the one that we dialed last.
     moved: bool,
     /// Failed dials since the last link.
     failures: u32,
-    /// Links, one after the other, that ended soon.
+    /// The number of consecutive short-lived links.
     short_lives: u32,
     why: Why,
     down_since: Instant,
@@ -319,7 +319,7 @@ impl State {
         self.draining.iter().map(|entry| entry.until).min()
     }
 
-    /// The peer is elsewhere: what is known of the old address counts no more.
+    /// The peer's address has changed: forgets the failures at the old one and dials at once.
     fn begin_anew(&mut self) {
         self.moved = true;
         self.dial = None;
@@ -328,7 +328,7 @@ impl State {
         self.publish();
     }
 
-    /// Our identity has changed, which may help where a peer did not believe the old one.
+    /// Redials at once if there is no link. A peer that rejected our old identity may accept the new one.
     fn try_again(&mut self) {
         if self.links.is_empty() {
             self.dial = None;
@@ -336,7 +336,7 @@ impl State {
         }
     }
 
-    /// The other class has a link: openers wait for a new dial, and are not refused for one that failed before.
+    /// The other class has a link, so redial. Callers then wait for that dial instead of failing on an earlier one.
     fn peer_is_back(&mut self) {
         if self.links.is_empty() && self.failures > 0 {
             self.failures = 0;

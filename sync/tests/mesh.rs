@@ -1,4 +1,4 @@
-//! The mesh between real sockets: what it carries, whom it lets in, and how it behaves when peers go and come.
+//! Tests of the mesh on real sockets: transport, authentication, and peers that leave and return.
 
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
@@ -141,7 +141,7 @@ async fn unread_carried_streams_do_not_stop_raft() {
     assert_eq!(unread.lane, Lane::Carry);
 }
 
-/// What a member hears of a peer at `two` when it starts as `one`, and what the peer says about the member.
+/// Starts two meshes, `one` and `two`, with the given credentials and expectations of each other.
 async fn meeting(one: (Authority, u64, &str, &str), two: (Authority, u64, &str), known: (u64, &str)) -> (Mesh, Member) {
     let (authority, daemon, region, expected_region) = one;
     let (socket_one, address_one) = socket();

@@ -1,4 +1,4 @@
-//! What tenancy costs: RBAC for a GET, and the end of many workspaces with their bindings.
+//! Measures the cost of tenancy: RBAC for a GET, and the deletion of many workspaces with their bindings.
 
 use std::io::Write;
 use std::time::{Duration, Instant};

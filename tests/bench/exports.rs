@@ -1,4 +1,5 @@
-//! What exports cost: many consumers of one export, and a provider who reads them all, beside the same in one workspace.
+//! Measures the cost of exports: many consumers of one export, and a provider that reads them all, compared with the
+//! same in one workspace.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! What happens to a daemon's files and disks over the years.
+//! Tests of accidents that happen to a daemon's files and disks in operation.
 
 use std::fs;
 use std::process::Command;

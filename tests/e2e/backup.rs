@@ -36,7 +36,7 @@ fn done(program: &str, arguments: &[&str]) -> Result<String> {
     Ok(printed)
 }
 
-/// What `hanse` answers for programs, which must go well.
+/// Runs `hanse`, which must succeed, and parses its JSON output.
 fn answered(arguments: &[&str]) -> Result<Value> {
     let output = run("hanse", arguments)?;
     ensure!(output.status.success(), "hanse {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
@@ -109,7 +109,7 @@ impl Load {
     }
 }
 
-/// What was known of the region before it was lost.
+/// The observed state of the region before it was lost.
 struct Before {
     file: PathBuf,
     /// Everything that was acknowledged before the backup was asked for.
@@ -119,7 +119,7 @@ struct Before {
     revision: u64,
     /// The highest revision that anybody has seen.
     seen: u64,
-    /// Where the next page of a list begins.
+    /// The `continue` token of a list's next page.
     page: String,
 }
 

@@ -1,5 +1,5 @@
-//! Definitions that the world uses, as their projects publish them: served at once, explained, enforced, and gone with all
-//! their instances. And a definition is served by every daemon as soon as its creation is answered.
+//! Tests real CRDs as their projects publish them: they are served at once, explained, enforced, and deleted with all
+//! their instances. Every daemon serves a CRD as soon as its creation is acknowledged.
 
 mod samples;
 
@@ -154,7 +154,7 @@ fn definition(plural: &str) -> Value {
     })
 }
 
-/// What a daemon answers, asked once, right after the creation was answered somewhere else.
+/// Checks, without retries, that a daemon serves a CRD right after another daemon acknowledged its creation.
 async fn served(client: &Client, daemon: &str, plural: &str) -> Result<()> {
     let group = format!("{plural}.example.com");
     let groups = client.get("/clusters/root/apis").await?.ok()?;

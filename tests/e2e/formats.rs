@@ -1,4 +1,4 @@
-//! What a released version has stored opens whole: see `tests/formats`.
+//! Tests that data stored by released versions can be read completely: see `tests/formats`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,8 @@ fn released() -> Result<Vec<PathBuf>> {
     Ok(folders)
 }
 
-/// What objects say of addresses is of the machine that they are read on, and with it the version of those that show one.
+/// Removes the URLs from an object, because they depend on the machine that reads it. So does the `resourceVersion` of
+/// an object that has one.
 fn without_addresses(mut object: Value) -> Value {
     let shows_address = ["spec", "status"].iter().any(|part| !object[part]["URL"].is_null());
     for part in ["spec", "status"] {

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use crate::{CONFIGMAPS, configmap, runtime};
 
 const DEFINITIONS: &str = "/clusters/root/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-/// What the daemon may have grown by, at any time between two requests. The build under test is not optimized, and its
-/// allocator keeps what it had for a while.
+/// Maximum growth of the daemon's memory, at any time between two requests. The build under test is not optimized, and
+/// its allocator keeps freed memory for a while.
 const GROWTH_MAX: u64 = 256 << 20;
 
 struct Case {

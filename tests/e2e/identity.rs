@@ -1,4 +1,4 @@
-//! Who a client is, in every region, while the operator changes the files of credentials.
+//! Tests authentication in every region, while the operator changes the credential files.
 
 mod agent;
 
@@ -98,7 +98,7 @@ pub(crate) fn reconfigure(federation: &mut Federation, from: &str, to: &str) -> 
     federation.up_again()
 }
 
-/// Who the client is at the home of `root`.
+/// The client's identity, as seen by the home of `root`.
 async fn whoami(client: &Client) -> Result<Value> {
     let review = client.post("/clusters/root/apis/authentication.k8s.io/v1/selfsubjectreviews", &json!({})).await?;
     Ok(review.ok()?["status"]["userInfo"].take())

@@ -1,5 +1,5 @@
-//! A region that begins anew, from a backup or from the disk of one daemon, hears nobody who belongs to the region that it was;
-//! who does says so, and does no harm.
+//! A region that restarts from a backup or from the disk of one daemon rejects the daemons of its former lineage. Such
+//! a daemon reports that, and does no harm.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -162,7 +162,7 @@ async fn swapped(federation: &mut Federation, name: &str) -> Result<()> {
     federation.ready(name).await
 }
 
-/// What `hansed recover` shows of a daemon's disk: term and index of its last entry.
+/// The term and index of the last log entry on a daemon's disk, as `hansed recover` shows them.
 fn last_entry(federation: &Federation, name: &str) -> Result<(u64, u64)> {
     let shown = hansed(federation, &format!("recover --config {name}/hansed.toml"))?;
     ensure!(shown.contains("nothing was changed"), "{shown}");

@@ -44,7 +44,7 @@ use anyhow::{Result, bail};
 use hanse_tests::client::Client;
 use serde_json::{Value, json};
 
-/// Where the tests write: the namespace `default` of `root`.
+/// The URL path at which the tests write: ConfigMaps in the namespace `default` of `root`.
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 const WORKSPACES: &str = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces";
 

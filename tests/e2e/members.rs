@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::load::{Load, all_there};
 use crate::{CONFIGMAPS, WORKSPACES, configmap, eventually, names, runtime, workspace};
 
-/// What a command prints on both ends, and whether it went well.
+/// Runs a command. Returns whether it succeeded, its stdout and its stderr.
 pub(crate) fn typed(program: &str, federation: &Federation, line: &str) -> Result<(bool, String, String)> {
     let output = Command::new("timeout")
         .arg("150")

@@ -170,7 +170,7 @@ fn the_watches_of_a_mounted_cluster_end_in_every_region_when_its_workspace_is_in
     })
 }
 
-/// kcp contract §9. `ws tree` shows a workspace with `spec.mount` as a leaf, and asks it nothing.
+/// kcp's `kubectl ws tree` shows a workspace with `spec.mount` as a leaf, and sends it no request.
 #[test]
 fn what_kubectl_ws_asks_about_a_mount_is_answered_in_every_region() -> Result<()> {
     let federation = Federation::up("eu,us,ap", 1)?;

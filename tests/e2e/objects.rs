@@ -112,7 +112,7 @@ const DEFINITION: &[Step] = &[
     ),
 ];
 
-/// What upstream adds where rules in CEL were left out, because the schema alone refuses the object.
+/// The error that upstream adds when it skips the CEL rules because the schema alone rejects the object.
 const UNCHECKED: &str = "* <nil>: Invalid value: null: some validation rules were not checked because the object was invalid; \
     correct the existing errors to complete validation";
 

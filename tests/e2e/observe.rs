@@ -1,5 +1,5 @@
-//! What an operator sees: numbers that are described and bounded, one id for a request on all its ways, a status and a debug
-//! page that say what is the case.
+//! Tests of observability: documented metrics with bounded labels, one id for a request across daemons, and an accurate
+//! status and debug page.
 
 use std::collections::BTreeSet;
 use std::fs;

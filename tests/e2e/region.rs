@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::{WORKSPACES, configmap, eventually, names, runtime, workspace};
 
-/// What the platform promises of a region that is out of reach.
+/// The promised bound on response time while a region is unreachable.
 const PROMISED: Duration = Duration::from_secs(2);
 
 fn child_path(parent: &str) -> String {
@@ -23,7 +23,7 @@ async fn within(client: &Client, what: &str, path: &str) -> Result<Value> {
     Ok(value)
 }
 
-/// What `hanse tree` lists at a daemon, byte for byte.
+/// The exact JSON output of `hanse tree` at a daemon.
 fn tree(federation: &Federation, daemon: &str) -> Result<String> {
     Ok(federation.hanse(daemon, &["tree", "-o", "json"])?.to_string())
 }

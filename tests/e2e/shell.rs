@@ -57,7 +57,7 @@ impl Shell {
         Self { first, ..self }
     }
 
-    /// What bash makes of the line, for at most 30 seconds.
+    /// The command that runs the line in bash, with a timeout of 30 seconds.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new("timeout");
         command

@@ -126,7 +126,7 @@ fn walk_three_regions(page: &str, places: &[(String, String)]) -> Result<()> {
     Ok(())
 }
 
-/// What the command of cargo would build, by the names of the executables.
+/// The names of the executables that a cargo command would build.
 fn executables(command: &str) -> Result<BTreeSet<String>> {
     let words: Vec<&str> = command.split_whitespace().skip(1).collect();
     let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))

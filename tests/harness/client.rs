@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio_rustls::TlsConnector;
 
-/// Who speaks to which server.
+/// A server's address, and the credentials for it.
 #[derive(Clone)]
 pub struct Access {
     /// Host and port.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 
-/// Where `root` has kcp's kinds for APIs.
+/// The URL path of `apis.kcp.io/v1alpha1` in `root`.
 pub const PROVIDER: &str = "/clusters/root/apis/apis.kcp.io/v1alpha1";
 /// The bindings, below a workspace.
 pub const BINDINGS: &str = "/apis/apis.kcp.io/v1alpha2/apibindings";
@@ -54,7 +54,7 @@ pub fn object(kind: &str, name: &str) -> Value {
     json!({"apiVersion": "sea.example.com/v1", "kind": kind, "metadata": {"name": name}, "spec": {"port": "Riga"}})
 }
 
-/// Where a workspace below `root` has its objects of a kind.
+/// The URL path of a kind's objects in a workspace below `root`.
 #[must_use]
 pub fn collection(workspace: &str, kind: &str) -> String {
     format!("/clusters/root:{workspace}/apis/sea.example.com/v1/namespaces/default/{}s", kind.to_lowercase())

@@ -26,7 +26,7 @@ pub struct Federation {
     up: Option<Child>,
     daemons: BTreeMap<String, Child>,
     links: BTreeMap<String, Link>,
-    /// What the daemons log, as `HANSE_LOG` has it; nothing: their default.
+    /// The daemons' `HANSE_LOG` filter; `None` for their default.
     logging: Option<&'static str>,
     ports: Ports,
     next_steps: String,
@@ -360,7 +360,7 @@ impl Federation {
         Ok(found)
     }
 
-    /// What `hanse status -o json` says, asked of one daemon.
+    /// Runs `hanse status -o json` against one daemon.
     ///
     /// # Errors
     /// The command prints no JSON.
@@ -368,7 +368,7 @@ impl Federation {
         self.hanse(name, &["status", "-o", "json"])
     }
 
-    /// What a `hanse` command prints as JSON, asked of one daemon.
+    /// Runs a `hanse` command against one daemon, and parses its JSON output.
     ///
     /// # Errors
     /// The command prints no JSON.

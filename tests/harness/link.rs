@@ -15,7 +15,7 @@ const DATAGRAM_BYTES_MAX: usize = 65_536;
 /// Datagrams that arrive at [`Link::address`] go to the target, answers go back. A daemon dials from the socket that it listens
 /// on, so whom a datagram is from is known by its address.
 pub struct Link {
-    /// Where dialling daemons send to.
+    /// The address that other daemons dial.
     pub address: SocketAddr,
     cut: Cut,
     _tasks: JoinSet<()>,

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 /// Leads each connection to the next target.
 pub struct Relay {
-    /// Where it listens.
+    /// The URL at which it listens.
     pub url: String,
     /// Connections that are open while this is true pass nothing ever after, and are not closed.
     pub cut: watch::Sender<bool>,

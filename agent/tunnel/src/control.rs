@@ -11,26 +11,27 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader
 use tokio::time::timeout;
 
 const HEARTBEAT: Duration = Duration::from_millis(250);
-/// Silence is counted in heartbeats, so that a pause of the own process is not taken for the other's.
+/// Silence is counted in missed heartbeats, not in elapsed time, so that a pause of this process is not blamed on the
+/// peer.
 const SILENT_BEATS_MAX: u32 = 6;
 const LINE_BYTES_MAX: usize = 4 << 20;
 
-/// Why a control connection has ended.
+/// The reason why a control connection ended.
 #[derive(Debug, thiserror::Error)]
 pub enum Ended {
-    /// In order.
+    /// An orderly close.
     #[error("the connection was closed")]
     Closed,
-    /// The other side is frozen or cut off.
+    /// The peer is frozen or partitioned.
     #[error("no heartbeat for {:?}", HEARTBEAT * SILENT_BEATS_MAX)]
     Silent,
-    /// The socket.
+    /// An I/O error on the socket.
     #[error("the connection broke: {0}")]
     Broken(#[from] io::Error),
-    /// The other side breaks the protocol.
+    /// Protocol violation by the peer.
     #[error("a message is longer than {LINE_BYTES_MAX} bytes")]
     TooLong,
-    /// The other side breaks the protocol.
+    /// Protocol violation by the peer.
     #[error("a message cannot be read: {0}")]
     Malformed(#[from] serde_json::Error),
 }

@@ -1,28 +1,30 @@
-//! The headers of the tunnel, and what of a client's or a cluster's may pass it. Daemon and agent both filter.
+//! The tunnel's own headers, and the filter for the headers of clients and clusters. Both daemon and agent apply the
+//! filter.
 
 use http::header::{CONNECTION, SEC_WEBSOCKET_PROTOCOL, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-/// Names one process of an agent, so that its connections find each other.
+/// Identifies one agent process, so that the daemon can match its control and data connections.
 pub const INSTANCE: HeaderName = HeaderName::from_static("hanse-instance");
-/// Which of the agent's clusters a request is for.
+/// The agent's cluster that a request is for.
 pub const CLUSTER: HeaderName = HeaderName::from_static("hanse-cluster");
-/// Who sends it.
+/// The user who sends the request.
 pub const USER: HeaderName = HeaderName::from_static("hanse-user");
-/// The highest of [`ROLES`] that the sender has; absent where he has none.
+/// The highest of [`ROLES`] that the user has; absent if the user has none.
 pub const ROLE: HeaderName = HeaderName::from_static("hanse-role");
-/// Each includes those before it.
+/// Each role includes those before it.
 pub const ROLES: [&str; 4] = ["view", "edit", "admin", "cluster-admin"];
 
 /// RFC 9110, section 7.6.1.
 const HOP_BY_HOP: [&str; 7] = ["connection", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade", "expect"];
-/// How the names of headers begin that say who sends a request, or from where.
+/// Name prefixes of the headers that state a request's user or origin.
 const IDENTITY: [&str; 8] =
     ["authorization", "proxy-", "impersonate-", "x-remote-", "hanse-", "x-forwarded-", "x-real-ip", "forwarded"];
 /// A token as a subprotocol (k8s.io/apiserver/pkg/authentication/request/websocket).
 const BEARER_PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";
 
-/// The headers that go on to the next hop. Of upgrades only Kubernetes' two pass: `h2c` would carry requests past every check.
+/// Returns the headers to forward to the next hop. Only Kubernetes' two upgrade protocols pass: `h2c` would smuggle
+/// requests past every check.
 #[must_use]
 pub fn passing(headers: &HeaderMap) -> HeaderMap {
     let words = |name| {
@@ -48,13 +50,13 @@ pub fn passing(headers: &HeaderMap) -> HeaderMap {
     passing
 }
 
-/// Asks for an upgrade, or confirms it.
+/// Sets the headers that request or confirm an upgrade.
 pub fn upgrade(headers: &mut HeaderMap, protocol: &'static str) {
     headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static(protocol));
 }
 
-/// Whether a path, with or without a query, stays below any prefix that is put before it.
+/// Whether a path, with or without a query, is free of path traversal: it cannot escape a prefix that is put before it.
 #[must_use]
 pub fn stays_below(target: &str) -> bool {
     let path = target.split(['?', '#']).next().unwrap_or_default().to_ascii_lowercase();

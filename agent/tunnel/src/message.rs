@@ -1,4 +1,4 @@
-//! The sent forms, as JSON. A reader ignores fields that it does not know.
+//! The wire messages, encoded as JSON. A reader ignores unknown fields.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,25 +7,26 @@ use serde::{Deserialize, Serialize};
 
 /// The value of `Upgrade` for control and data connections.
 pub const PROTOCOL: &str = "hanse-tunnel.v1";
-/// An agent's user name is this and its name.
+/// An agent's user name is this prefix followed by its name.
 pub const USER_PREFIX: &str = "system:hanse:agent:";
-/// Clusters of one agent. A registration of more is refused.
+/// Limit of clusters per agent. A registration with more is refused.
 pub const CLUSTERS_MAX: usize = 1_000;
-/// Characters of each text in a [`Health`]. The rest is cut.
+/// Limit of characters for each string in a [`Health`]. Longer strings are truncated.
 pub const TEXT_CHARS_MAX: usize = 400;
-/// The daemon uses no data connection that was idle for longer: a firewall may have forgotten it. The agent closes it later.
+/// The daemon does not reuse a data connection that was idle for longer: a firewall may have dropped it. The agent
+/// closes it later.
 pub const IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// Joins, renews the certificate, and offers clusters.
+/// The request with which an agent joins, renews its certificate, and offers clusters.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Registration {
-    /// A signing request, PEM, whose subject is the agent's user name alone.
+    /// A certificate signing request, PEM, whose subject is only the agent's user name.
     pub request: String,
-    /// The names of their workspaces.
+    /// The workspace names of the offered clusters.
     pub clusters: Vec<String>,
 }
 
-/// The answer to a [`Registration`].
+/// The response to a [`Registration`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Registered {
     /// PEM.
@@ -39,19 +40,19 @@ pub struct Registered {
 /// From the daemon: open this many data connections.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Dial {
-    /// How many.
+    /// The number of connections to open.
     pub connections: usize,
 }
 
-/// From the agent: all its clusters, whenever one changes.
+/// From the agent: the health of all its clusters, sent whenever one changes.
 pub type Report = BTreeMap<String, Health>;
 
-/// What the agent last saw of a cluster.
+/// The last observed health of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Health {
-    /// Its `gitVersion`; empty before the first answer.
+    /// The cluster's `gitVersion`; empty before its first response.
     pub version: String,
-    /// Why it takes no requests, and since when.
+    /// The reason why the cluster cannot serve requests, with the time at which that began.
     pub problem: Option<String>,
 }

@@ -25,9 +25,10 @@ pub(super) struct Bind {
 }
 
 impl Bind {
-    /// Makes the binding, or changes the decisions of the one that is there.
+    /// Creates the binding, or updates the claim decisions of an existing one.
     ///
-    /// A binding stays with the logical cluster that it was made for, whatever has its path later. So it is found by that id.
+    /// A binding stays with the logical cluster that it was created for, even if another one takes the path later. So
+    /// the lookup goes by the logical cluster's id.
     pub(super) fn run(&self, kube: &Kube, workspace: &str) -> Result<(String, Value), ClientError> {
         let (path, name) = catalog::reference(workspace, &self.export)?;
         let collection = format!("/clusters/{workspace}{APIS}/v1alpha2/apibindings");
@@ -44,7 +45,7 @@ impl Bind {
         let by_path = bindings.iter().find(|binding| reference(binding)["path"] == *path);
         let binding = match (own, by_path, &export) {
             (Some(stored), ..) => self.change(kube, &collection, stored)?,
-            // A rejection opens nothing, so it needs no proof of who has the path.
+            // Rejecting a claim grants nothing, so it is safe without knowing which workspace has the path.
             (None, Some(stored), _) if provider.is_none() && self.accept.is_empty() && !self.reject.is_empty() => {
                 self.change(kube, &collection, stored)?
             }
@@ -75,7 +76,8 @@ impl Bind {
         kube.store(collection, &binding)
     }
 
-    /// The workspace's home resolves the path itself, and may know better than the catalog. Claims are accepted only where both agree.
+    /// The workspace's home resolves the path itself, and may be more current than the catalog. Accepts claims only if
+    /// both agree.
     fn create(&self, kube: &Kube, collection: &str, path: &str, export: &Value) -> Result<Value, ClientError> {
         let name = self.name.as_deref().unwrap_or(text(&export["name"]));
         let spec = json!({
@@ -131,7 +133,8 @@ fn entered_cluster(kube: &Kube, path: &str) -> Result<Option<String>, ClientErro
     Ok(items(&all["items"]).iter().find(|entry| entry["path"] == path).map(|entry| text(&entry["cluster"]).to_owned()))
 }
 
-/// Refuses to take a binding by the path that it was made with. `is_taken`: another workspace is known to have that path.
+/// Builds the error for a binding that matches only by the path that it was created with. `is_taken`: another workspace
+/// is known to have that path.
 fn not_the_same(binding: &Value, path: &str, is_taken: bool) -> ClientError {
     let (name, export, id) =
         (text(&binding["metadata"]["name"]), text(&reference(binding)["name"]), provider_of(binding));
@@ -146,8 +149,8 @@ fn not_the_same(binding: &Value, path: &str, is_taken: bool) -> ClientError {
     ))
 }
 
-/// The claims that a word of `--accept` or `--reject` stands for. A word that is accepted opens one resource, so a provider cannot hide
-/// a second claim behind the name of a harmless one. Events are one resource in two groups.
+/// Resolves a word of `--accept` or `--reject` to claims. An accepted word opens only one resource, so a provider
+/// cannot hide a second claim behind the name of a harmless one. Events count as one resource in two groups.
 fn meant<'a>(claims: &'a [Value], typed: &str, state: &str) -> Result<Vec<&'a Value>, ClientError> {
     let is_named = |claim: &&Value| ["all", &resource_name(claim), text(&claim["resource"])].contains(&typed);
     let mut meant: Vec<&Value> = claims.iter().filter(|claim| is_well_named(claim)).filter(is_named).collect();
@@ -176,12 +179,12 @@ fn is_same(one: &Value, other: &Value) -> bool {
     ["group", "resource"].iter().all(|field| text(&one[field]) == text(&other[field]))
 }
 
-/// The entry of a list that is about the same resource as a claim.
+/// Finds the list entry for the same resource as a claim.
 fn about<'a>(list: &'a [Value], claim: &Value) -> Option<&'a Value> {
     list.iter().find(|other| is_same(other, claim))
 }
 
-/// What a binding serves, and how each claim is decided.
+/// Describes the resources that a binding serves, and the decision on each permission claim.
 fn described(binding: &Value) -> Vec<String> {
     let status = &binding["status"];
     let mut lines: Vec<String> = items(&status["boundResources"])

@@ -31,13 +31,14 @@ pub(super) fn list(kube: &Kube) -> Result<(String, Value), ClientError> {
     Ok((output::lines(&lines), json!({"items": offered, "incomplete": all["incomplete"]})))
 }
 
-/// The workspace and the name of an export that is typed as `PATH:NAME`, or as a name in this workspace.
+/// Splits an export reference, `PATH:NAME` or a name in this workspace, into workspace and name.
 pub(super) fn reference<'a>(workspace: &str, typed: &'a str) -> Result<(String, &'a str), ClientError> {
     let (path, name) = typed.rsplit_once(':').unwrap_or((".", typed));
     Ok((join(Some(workspace), path).map_err(ClientError::Refused)?, name))
 }
 
-/// The entry of an export that the user `binds` or `serves`. One that was published a moment ago may still be on its way to this region.
+/// Finds the catalog entry of an export that the user `binds` or `serves`. Retries, because a newly published export
+/// may not have reached this region yet.
 pub(super) fn find(kube: &Kube, (path, name): (&str, &str), right: &str) -> Result<Option<Value>, ClientError> {
     let is_meant = |export: &&Value| {
         (export["path"] == path || export["cluster"] == path) && export["name"] == name && export[right] == true
@@ -51,7 +52,7 @@ pub(super) fn find(kube: &Kube, (path, name): (&str, &str), right: &str) -> Resu
     Ok(None)
 }
 
-/// What a claim, or a decision about one, lets the provider do.
+/// Describes the access that a permission claim, or a decision about one, gives the provider.
 pub(super) fn explained(claim: &Value) -> String {
     if !is_well_named(claim) {
         return format!("use {:?}, which is no resource", resource_name(claim));
@@ -81,7 +82,7 @@ pub(super) fn explained(claim: &Value) -> String {
     }
 }
 
-/// Whether a claim's resource and group are names that can be shown in a command. Older daemons store any text.
+/// Whether a claim's resource and group are safe to show in a command line. Older daemons store any text.
 pub(super) fn is_well_named(claim: &Value) -> bool {
     let is_label = |label: &str| {
         label.starts_with(|first: char| first != '-')
@@ -97,7 +98,7 @@ pub(super) fn resource_name(entry: &Value) -> String {
     format!("{plural}.{}", text(&entry["group"])).trim_end_matches('.').to_owned()
 }
 
-/// The messages of the conditions that are false, each once.
+/// The deduplicated messages of the conditions with severity `Error`.
 pub(super) fn problems(object: &Value) -> Vec<String> {
     let wrong = items(&object["status"]["conditions"]).iter().filter(|condition| condition["severity"] == "Error");
     std::collections::BTreeSet::from_iter(wrong.map(|condition| format!("problem: {}", text(&condition["message"]))))

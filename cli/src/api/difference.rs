@@ -1,11 +1,12 @@
-//! The difference between two schemas, as lines for people.
+//! A human-readable diff of two schemas.
 
 use hanse_schema::value::{items, text};
 use serde_json::{Map, Value};
 
 const LINES_MAX: usize = 20;
 
-/// One line for each place that is added (`+`), removed (`-`) or changed (`~`) in the `spec` of an APIResourceSchema.
+/// Returns one line for each field that is added (`+`), removed (`-`) or changed (`~`) in the `spec` of an
+/// APIResourceSchema.
 pub(super) fn lines(old: &Value, new: &Value) -> Vec<String> {
     let [old, new] = [old, new].map(|spec| {
         let versions =

@@ -1,4 +1,5 @@
-//! The files of `hanse api publish`: their definitions and conversions, checked for unknown fields, and what else is in them.
+//! The input files of `hanse api publish`: reads their CRDs and APIConversions, rejects unknown fields, and lists
+//! everything else as skipped.
 
 use std::fs::{self, File};
 use std::io;
@@ -31,7 +32,7 @@ impl Manifests {
     /// Reads files, directories, URLs, and `-` for the standard input.
     pub(super) fn read(sources: &[String]) -> Result<Self, ClientError> {
         let mut all = Self::default();
-        // As kubectl, it takes several names with commas between.
+        // Accepts comma-separated names, as kubectl does.
         let names = sources
             .iter()
             .flat_map(|source| if Path::new(source).exists() { vec![&**source] } else { source.split(',').collect() });
@@ -115,7 +116,8 @@ fn name_of(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
-/// Sorts keys, and writes whole numbers without a fraction. Schemas are named by their content, whatever tool has written the file.
+/// Sorts keys, and writes whole numbers without a fraction. A schema's name is a hash of its content, and must not
+/// depend on the tool that wrote the file.
 fn canonicalize(value: &mut Value) {
     match value {
         Value::Object(fields) => {
@@ -132,7 +134,7 @@ fn canonicalize(value: &mut Value) {
     }
 }
 
-/// Refuses what would be dropped in silence: an APIResourceSchema takes any fields in its schemas.
+/// Rejects fields that would be dropped silently: an APIResourceSchema accepts any field in its schemas.
 fn check(kind: Kind, object: &Value) -> Result<(), String> {
     let (group, version, _) = kind;
     if object["apiVersion"] != format!("{group}/{version}") {
@@ -161,7 +163,8 @@ fn decode_strictly((group, version, kind): Kind, object: &Value) -> Result<(), S
         .map_err(|error| error.why().to_string())
 }
 
-/// Kubernetes does not report unknown fields below `items` and `additionalProperties`. So each of these is decoded as a schema of its own.
+/// Decodes each `items` and `additionalProperties` as a schema of its own, because Kubernetes does not report unknown
+/// fields below them.
 fn check_inner_schemas(schema: &Value, path: &str) -> Result<(), String> {
     for field in ["items", "additionalProperties"].into_iter().filter(|field| schema[field].is_object()) {
         let alone = json!({"spec": {"versions": [{"schema": {"openAPIV3Schema": schema[field]}}]}});

@@ -1,4 +1,5 @@
-//! The process of one consumer: started with a kubeconfig of its own, restarted with a back-off, ended with its process group.
+//! The controller process of one consumer: started with its own kubeconfig, restarted with a back-off, stopped with its
+//! process group.
 
 use std::io::{self, Write};
 use std::process::{ExitStatus, Stdio};
@@ -15,18 +16,19 @@ use tokio::time::timeout;
 
 use crate::output::{lines, show};
 
-/// The pause before a restart doubles from the first to the second. A process that has run for the second begins at the first again.
+/// The minimum and maximum back-off before a restart. It doubles each time, and resets after a process has run for
+/// longer than the maximum.
 const BACK_OFF: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
 /// Between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(10);
-/// A longer line of a log is broken.
+/// Longer log lines are split.
 const LINE_BYTES_MAX: u64 = 64 << 10;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Consumer {
-    /// Of its workspace, or the id in its place.
+    /// The path of the consumer's workspace, or its logical cluster id if the path is unknown or ambiguous.
     pub(super) path: String,
-    /// Where the provider sees it as a cluster.
+    /// The URL at which the provider sees the consumer as a cluster.
     pub(super) url: String,
 }
 
@@ -39,7 +41,7 @@ pub(super) struct Program {
 }
 
 impl Program {
-    /// Keeps a process for the consumer until `stopped`.
+    /// Keeps a process running for the consumer until `stopped` fires.
     pub(super) async fn keep(self: Arc<Self>, consumer: Consumer, mut stopped: oneshot::Receiver<()>) {
         if self.places.available_permits() == 0 {
             log(&consumer.path, "waits: raise --max-processes");
@@ -67,9 +69,9 @@ impl Program {
         log(&consumer.path, "stopped");
     }
 
-    /// `None` when it was told to end.
+    /// Runs the process once. Returns `None` if `stopped` ended it.
     async fn once(&self, consumer: &Consumer, stopped: &mut oneshot::Receiver<()>) -> io::Result<Option<ExitStatus>> {
-        // tempfile makes it for its owner only, and removes it with this value.
+        // tempfile creates the file with mode 0600, and removes it on drop.
         let (mut file, mut config) = (tempfile::NamedTempFile::new()?, self.config.clone());
         config
             .pointer_mut("/clusters/0/cluster/server")
@@ -120,7 +122,7 @@ async fn copy(workspace: String, pipe: Option<impl AsyncRead + Unpin>) {
     }
 }
 
-/// A line of the supervisor's own. Controllers go on where it cannot be written.
+/// Logs a line of the supervisor. Ignores write errors, so that the controllers keep running.
 pub(super) fn log(about: &str, what: &str) {
     drop(show(&lines(&[format!("{about}: {what}")])));
 }

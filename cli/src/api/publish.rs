@@ -41,7 +41,7 @@ pub(super) struct Publish {
 }
 
 impl Publish {
-    /// Reads the files, and names what is skipped.
+    /// Reads the files, and reports skipped objects and files.
     pub(super) fn read(&self) -> Result<Manifests, ClientError> {
         let manifests = Manifests::read(&self.files)?;
         let skipped: Vec<String> = manifests.skipped.iter().map(|what| format!("skipped {what}")).collect();
@@ -106,7 +106,8 @@ impl Publish {
         Ok((output::lines(&lines), export))
     }
 
-    /// The resources of the export: those that it had, in their order, then the new ones. Adds a line for each that the files lack.
+    /// Merges the export's resources: the existing ones in their order, then the new ones. Adds a line for each that
+    /// the files lack.
     fn merged(&self, before: &[Value], mut given: Vec<Value>, lines: &mut Vec<String>) -> Vec<Value> {
         let mut all = Vec::new();
         for old in before {
@@ -145,7 +146,7 @@ impl Publish {
     }
 }
 
-/// Lets the server check a schema, and says how it differs from that of the export's `old` resource.
+/// Validates a schema by a dry run, and returns its diff against the schema of the export's `old` resource.
 fn checked(
     kube: &Kube,
     schemas: &str,
@@ -166,13 +167,13 @@ fn checked(
     })
 }
 
-/// An object of a collection, or an empty one of that name.
+/// Gets an object of a collection, or returns an empty one of that name.
 fn stored(kube: &Kube, collection: &str, name: &str) -> Result<Value, ClientError> {
     Ok(unless("NotFound", kube.get(&format!("{collection}/{}", escaped(name))))?
         .unwrap_or_else(|| json!({"metadata": {"name": name}})))
 }
 
-/// An export keeps the identity that it began with.
+/// Gives `export` the identity of `other`. Fails if `export` already has a different one: an identity is immutable.
 fn share_identity(export: &mut Value, other: &Value) -> Result<(), ClientError> {
     let (name, from) = (text(&export["metadata"]["name"]), text(&other["metadata"]["name"]));
     let (own, wanted) = (text(&export["status"]["identityHash"]), text(&other["status"]["identityHash"]));
@@ -190,7 +191,8 @@ fn share_identity(export: &mut Value, other: &Value) -> Result<(), ClientError> 
     Ok(())
 }
 
-/// It is named by its content, so that the same files give the same schema, also for another export.
+/// Builds the APIResourceSchema of a CRD. Its name is a hash of its content, so the same files give the same schema,
+/// also for another export.
 fn schema_of(definition: &Value, conversion: Option<&Value>) -> Value {
     let from = &definition["spec"];
     let mut versions = items(&from["versions"]).to_vec();
@@ -208,7 +210,8 @@ fn schema_of(definition: &Value, conversion: Option<&Value>) -> Value {
     schema
 }
 
-/// A resource without a group is looked up as kubectl would: `leases` are those of coordination.k8s.io.
+/// Builds the permission claims. A resource without a group is resolved as kubectl does: `leases` are those of
+/// coordination.k8s.io.
 fn claims_of(kube: &Kube, workspace: &str, typed: &[String]) -> Result<Value, ClientError> {
     let served = discovery::resources(kube, workspace)?;
     let served: Vec<String> =
@@ -235,7 +238,7 @@ fn claims_of(kube: &Kube, workspace: &str, typed: &[String]) -> Result<Value, Cl
     Ok(with_both_events(claims).into())
 }
 
-/// Events are served in two groups, and a controller's library chooses one.
+/// Extends a claim on core events to events.k8s.io: a controller's library may use either group.
 fn with_both_events(mut claims: Vec<Value>) -> Vec<Value> {
     let has = |group: &str| claims.iter().any(|claim| claim["group"] == group && claim["resource"] == "events");
     if has("") && !has("events.k8s.io") {

@@ -1,4 +1,4 @@
-//! `hanse api run`: follows the consumers of an export in each region, and keeps one process for each.
+//! `hanse api run`: polls the consumers of an export in each region, and runs one process for each.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::num::NonZeroU16;
@@ -42,7 +42,7 @@ pub(super) struct Run {
 type Seen = (String, BTreeMap<String, Consumer>);
 
 impl Run {
-    /// Runs until SIGINT, SIGTERM or SIGHUP, and then ends all processes.
+    /// Runs until SIGINT, SIGTERM or SIGHUP, and then stops all processes.
     pub(super) fn run(&self, kube: &Kube, workspace: &str) -> Result<(), ClientError> {
         let (path, name) = catalog::reference(workspace, &self.export)?;
         let missing = || {
@@ -79,7 +79,7 @@ async fn supervise(program: Arc<Program>, mut news: mpsc::Receiver<Seen>) -> std
     let (mut interrupt, mut terminate, mut hangup) =
         (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
     let (mut seen, mut tasks) = (BTreeMap::new(), JoinSet::new());
-    // A process ends when its sender is dropped, and stays here until it has ended.
+    // Dropping a sender stops its process. The entry stays until the process has exited.
     let mut running = HashMap::<task::Id, (Consumer, Option<oneshot::Sender<()>>)>::new();
     loop {
         tokio::select! {
@@ -93,7 +93,7 @@ async fn supervise(program: Arc<Program>, mut news: mpsc::Receiver<Seen>) -> std
         for (consumer, stop) in running.values_mut() {
             stop.take_if(|_| !wanted.contains(consumer));
         }
-        // No two processes have the same consumer or the same name, not even while one of them ends.
+        // No two processes have the same consumer or the same name, not even while one of them is stopping.
         let taken: BTreeSet<String> =
             running.values().flat_map(|(own, _)| [own.url.clone(), own.path.clone()]).collect();
         for consumer in wanted.into_iter().filter(|new| !taken.contains(&new.url) && !taken.contains(&new.path)) {
@@ -107,7 +107,8 @@ async fn supervise(program: Arc<Program>, mut news: mpsc::Receiver<Seen>) -> std
     Ok(())
 }
 
-/// The consumers, each under a name of its own. Two have the same path while a region has not yet shown a rename: those get their ids.
+/// Gives each consumer a unique name. Two can share a path while a region has not yet seen a rename: those are named by
+/// their ids.
 fn named<'a>(seen: impl Iterator<Item = (&'a String, &'a Consumer)> + Clone) -> BTreeSet<Consumer> {
     let mut holders = BTreeMap::<&str, usize>::new();
     seen.clone().for_each(|(_, consumer)| *holders.entry(&consumer.path).or_default() += 1);
@@ -117,7 +118,7 @@ fn named<'a>(seen: impl Iterator<Item = (&'a String, &'a Consumer)> + Clone) -> 
     seen.map(|(id, consumer)| Consumer { path: name(id, &consumer.path), url: consumer.url.clone() }).collect()
 }
 
-/// Lists the bindings of one region again and again. While it does not answer, its processes stay.
+/// Polls the bindings of one region. While the region does not respond, its processes keep running.
 fn follow(kube: &Kube, endpoint: &str, news: &mpsc::Sender<Seen>) {
     let (host, path) = endpoint.split_at(endpoint.find("/services/").unwrap_or_default());
     let (bindings, mut said) = (format!("{path}/clusters/*{APIS}/v1alpha2/apibindings"), String::new());

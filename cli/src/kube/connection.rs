@@ -1,4 +1,5 @@
-//! From the cluster of a kubeconfig to a client: URL, authorities and proxy, and the runtime that drives the connections.
+//! Builds a client from a kubeconfig's cluster (URL, CA bundle, proxy), and owns the runtime that drives the
+//! connections.
 
 use std::net::IpAddr;
 use std::sync::LazyLock;
@@ -13,7 +14,7 @@ use tokio::runtime::{Builder, Runtime};
 use super::credentials::Credentials;
 use crate::kubeconfig::{Context, decoded};
 
-/// How a server is reached with the settings of a context's cluster.
+/// Builds the client configuration for a server from the settings of a context's cluster.
 pub(super) fn config(context: &Context, server: &str) -> Result<Config, String> {
     let cluster = &context.cluster;
     let (bundle, is_insecure) =
@@ -34,7 +35,8 @@ pub(super) fn config(context: &Context, server: &str) -> Result<Config, String> 
     Ok(config)
 }
 
-/// How a URL is reached with the system's authorities, through this proxy or that of the environment.
+/// Builds the client configuration for a URL, with the system's roots, and with the given proxy or that of the
+/// environment.
 pub(super) fn of_url(server: Uri, proxy: Option<&str>) -> Result<Config, String> {
     let variable = |name: &str| {
         [name.to_owned(), name.to_lowercase()]
@@ -56,7 +58,7 @@ pub(super) fn client(mut config: Config, credentials: Credentials) -> Result<Cli
     block_on(async { transport::client(&config, credentials.identity.as_ref()).map_err(|error| explained(&*error)) })
 }
 
-/// Runs a future to its end. It may be called inside another runtime, as `hanse agent` does.
+/// Runs a future to completion. Safe to call inside another runtime, as `hanse agent` does.
 pub(super) fn block_on<T: Send>(work: impl Future<Output = Result<T, String>> + Send) -> Result<T, String> {
     static RUNTIME: LazyLock<std::io::Result<Runtime>> =
         LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build());
@@ -70,7 +72,7 @@ fn url(text: &str, scheme: &str) -> Option<Uri> {
     url.host().is_some().then_some(url)
 }
 
-/// Whether Go goes around the environment's proxy: to this machine, and to what `NO_PROXY` names.
+/// Whether Go would bypass the environment's proxy: for loopback, and for hosts that match `NO_PROXY`.
 fn is_direct(server: &Uri, no_proxy: &str) -> bool {
     let host = server.host().unwrap_or_default().trim_matches(['[', ']']).to_lowercase();
     let port = format!(":{}", server.port_u16().unwrap_or(if server.scheme_str() == Some("http") { 80 } else { 443 }));

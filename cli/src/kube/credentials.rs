@@ -22,7 +22,7 @@ use crate::yaml;
 
 /// A token file is read again after this time.
 const TOKEN_FILE_AGE_MAX: Duration = Duration::from_secs(60);
-/// A login in a browser takes its time.
+/// Long enough for a login in a browser.
 const PLUGIN_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const PLUGIN_OUTPUT_BYTES_MAX: u64 = 1 << 20;
 /// The fields of a user that kube-client turns into headers.
@@ -61,7 +61,7 @@ impl Credentials {
             expires = text("expirationTimestamp").and_then(|moment| moment.parse::<Timestamp>().ok());
         }
         if let Some(token) = user["token"].as_str().map(str::trim) {
-            // kube-client panics at a token that is no header value.
+            // kube-client panics on a token that is not a valid header value.
             http::HeaderValue::from_str(token).or(Err("its token has a line break or another control character"))?;
             user["token"] = token.into();
         }
@@ -83,7 +83,8 @@ fn key_pair(certificates: Option<Vec<u8>>, key: Option<Vec<u8>>) -> Result<Optio
     }
 }
 
-/// The `status` of the ExecCredential that a plugin prints. The plugin has the terminal for its prompts.
+/// Runs a credential plugin, and returns the `status` of the ExecCredential that it prints. The plugin inherits the
+/// terminal for its prompts.
 async fn run_plugin(exec: &Value, cluster: &Value) -> Result<Value, String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let list = |field: &str| exec[field].as_array().into_iter().flatten();

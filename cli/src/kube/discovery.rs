@@ -8,7 +8,7 @@ use super::exchange::Request;
 use super::{Kube, escaped};
 use crate::client::ClientError;
 
-/// A server without aggregated discovery, such as an old mounted cluster, answers in the second form.
+/// A server without aggregated discovery, such as an old mounted cluster, responds with the second media type.
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json";
 
 pub(crate) struct Resource {

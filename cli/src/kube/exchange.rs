@@ -17,7 +17,7 @@ use crate::output::one_line;
 
 /// For a request with all its retries.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// As client-go, after a response with `Retry-After`.
+/// Limit of retries after a response with `Retry-After`, as in client-go.
 const RETRIES_MAX: usize = 10;
 const REDIRECTS_MAX: usize = 10;
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
@@ -57,7 +57,8 @@ pub(super) fn send(client: &Client, request: &Request<'_>) -> Result<Response<Ve
     Ok(response)
 }
 
-/// The body of a response, or its error. Only a `Status` has a reason: the 404 of a proxy does not say that an object is absent.
+/// Returns the body of a response, or its error. Only a `Status` yields a reason: a proxy's 404 does not mean that an
+/// object is absent.
 pub(super) fn decode(request: &Request<'_>, response: &Response<Vec<u8>>) -> Result<Value, ClientError> {
     let (code, body) = (response.status(), serde_json::from_slice::<Value>(response.body()));
     match body {
@@ -67,7 +68,8 @@ pub(super) fn decode(request: &Request<'_>, response: &Response<Vec<u8>>) -> Res
         )),
         Ok(status) if status["kind"] == "Status" => {
             let text = |field: &str| status[field].as_str().unwrap_or(code.as_str());
-            // A tenant's webhook writes messages, too. No line of one may look like a line of this program.
+            // The message can come from a tenant's webhook. Its lines are marked, so that none looks like this
+            // program's output.
             Err(ClientError::Status {
                 reason: text("reason").to_owned(),
                 message: text("message").trim().replace('\n', "\n  | "),
@@ -80,7 +82,7 @@ pub(super) fn decode(request: &Request<'_>, response: &Response<Vec<u8>>) -> Res
     }
 }
 
-/// The content of a URL, without the kubeconfig's credentials.
+/// Downloads a URL, without the kubeconfig's credentials.
 pub(crate) fn download(url: &str) -> Result<Vec<u8>, ClientError> {
     let (mut next, wrong) = (url.to_owned(), |why: String| ClientError::Refused(format!("{url}: {why}")));
     for _ in 0..=REDIRECTS_MAX {
@@ -120,7 +122,7 @@ async fn once(client: &Client, request: &Request<'_>) -> Result<Response<Vec<u8>
     Ok(Response::from_parts(head, body.to_bytes().into()))
 }
 
-/// The pause that a busy server asks for. One that would not end in time is not waited for.
+/// The delay that a busy server requests by `Retry-After`. `None` if it does not fit into the timeout.
 fn retry_after(response: &Response<Vec<u8>>) -> Option<Duration> {
     let is_busy = response.status() == StatusCode::TOO_MANY_REQUESTS || response.status().is_server_error();
     let seconds = response.headers().get(RETRY_AFTER).filter(|_| is_busy)?.to_str().ok()?.parse().ok()?;

@@ -13,9 +13,10 @@ use crate::output::json_text;
 use crate::yaml;
 
 impl Kubeconfig {
-    /// Stores contexts, each with a cluster of the same name, and makes one the current one.
+    /// Stores contexts, each with a cluster of the same name, and sets the current context.
     ///
-    /// All goes into the first file, where kubectl keeps the current context. It hides entries of these names in later files.
+    /// Writes everything to the first file, where kubectl keeps the current context. The entries shadow those of the
+    /// same names in later files.
     pub(crate) fn switch(&self, contexts: &[(&str, &Context)], current: &str) -> Result<(), ClientError> {
         let path = self.files.iter().map(|(path, _)| path).find(|path| path.is_file());
         let path =
@@ -36,7 +37,7 @@ impl Kubeconfig {
     }
 }
 
-/// The fields of a `cluster` or a `context`, made where there is none of this name.
+/// Returns the fields of a `cluster` or a `context`. Creates the entry if there is none of this name.
 fn entry<'a>(content: &'a mut Value, kind: &str, name: &str) -> &'a mut Value {
     let list = &mut content[format!("{kind}s")];
     let mut entries = list.as_array().cloned().unwrap_or_default();
@@ -52,13 +53,14 @@ fn entry<'a>(content: &'a mut Value, kind: &str, name: &str) -> &'a mut Value {
     fields
 }
 
-/// Replaces the file that a path leads to, and keeps its mode and its owner.
+/// Replaces a file, following symlinks, and keeps its mode and its owner.
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let path = fs::canonicalize(path)?;
-    // A rename would also replace a file that is read-only.
+    // Opening for writing checks the permission: a rename would also replace a read-only file.
     let mut file = OpenOptions::new().write(true).open(&path)?;
     match rename_onto(&path, &file, text) {
-        // The file is a mount point, as in a container, or its directory or its owner is somebody else's.
+        // Falls back to writing in place: the file is a mount point, as in a container, or it or its directory belongs
+        // to another user.
         Err(error)
             if matches!(
                 error.kind(),

@@ -1,4 +1,5 @@
-//! What the command lines of `hanse` and `hansed` share: the version, safe suggestions, and the manual that is made of their help.
+//! Code shared by the command lines of `hanse` and `hansed`: the version, safe suggestions, and the manual generated
+//! from their help.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,7 +11,7 @@ use clap::{Arg, Args, Command, Error};
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("HANSE_SUFFIX"));
 /// The commit and its time; empty where they are not known.
 pub const COMMIT: (&str, &str) = (env!("HANSE_COMMIT"), env!("HANSE_DATE"));
-/// Where an installed daemon keeps its data and its admin socket.
+/// The directory in which an installed daemon keeps its data and its admin socket.
 pub const STATE_DIRECTORY: &str = "/var/lib/hanse";
 
 /// A path as one word of a command that is printed to be typed.
@@ -92,7 +93,7 @@ pub struct Manual {
 }
 
 impl Manual {
-    /// What is to be printed.
+    /// Returns the manual as Markdown. With `--man`, writes man pages instead and returns an empty string.
     ///
     /// # Errors
     /// A man page cannot be written.

@@ -1,11 +1,11 @@
-//! What a backup says of itself, before its body.
+//! The header of a backup file.
 
 use serde::{Deserialize, Serialize};
 
-/// The head of a backup file. A field that this version does not know is passed over.
+/// The header of a backup file. Unknown fields are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// What it is a backup of.
+    /// The scope of the backup.
     #[serde(flatten)]
     pub subject: Subject,
     /// Id of the federation.
@@ -14,16 +14,16 @@ pub struct Head {
     pub region: String,
     /// Id of the group.
     pub group: String,
-    /// The group's revision at the point that the backup shows.
+    /// The group's revision at the time of the snapshot.
     pub revision: u64,
-    /// When that was, in milliseconds since 1970.
+    /// The time of the snapshot, in milliseconds since 1970.
     pub time_ms: u64,
-    /// Version of the daemon that wrote it.
+    /// Version of the daemon that wrote the backup.
     pub daemon_version: String,
-    /// Raft's term then: a restored group begins in a later one.
+    /// The Raft term at the time of the snapshot. A restored group starts in a later one.
     #[serde(default)]
     pub term: u64,
-    /// Index of the last entry of Raft's log that may be part of it.
+    /// Index of the last Raft log entry that the backup may include.
     #[serde(default)]
     pub index: u64,
     /// Logical clusters in the body.
@@ -32,24 +32,24 @@ pub struct Head {
     pub objects: u64,
 }
 
-/// What a backup is of.
+/// The scope of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 pub enum Subject {
     /// Everything that a region's group holds.
     Region,
-    /// One logical cluster, or one and those below it.
+    /// One logical cluster, optionally with its descendants.
     Workspace {
         /// Path of the workspace when the backup was taken.
         path: String,
         /// Id of its logical cluster.
         cluster: String,
-        /// Whether the workspaces below it that are at home in the same group are part of it.
+        /// Whether the backup includes the descendants whose home is the same group.
         recursive: bool,
     },
 }
 
-/// What is known of a body that was read or written to its end.
+/// The size and checksum of a completely read or written backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Whole {
     /// Bytes of the body.

@@ -1,15 +1,15 @@
-//! The form of a backup file, which the daemon writes and reads, and the admin CLI verifies and shows.
+//! The backup file format. The daemon writes and reads it; the admin CLI verifies and shows it.
 //!
-//! Promise: what [`reader::Reader`] gives and [`reader::Reader::finish`] has confirmed is, bit for bit, what was written;
-//! a file that was cut, damaged or continued is never taken for a whole one, and no file, however hostile, makes a reader
-//! take more memory than a head and a piece.
+//! Promise: the bytes that [`reader::Reader`] returns are exactly those written, once [`reader::Reader::finish`] has
+//! succeeded. A truncated, corrupt or extended file is never accepted. No file, however hostile, makes a reader
+//! allocate more than one header and one chunk.
 //!
-//! It must not know what a body holds, nor anything of disks, groups or Kubernetes.
+//! The crate must not know what a body holds, nor anything about disks, groups or Kubernetes.
 //!
 //! ```text
 //! "hanse backup" 1
-//! length (4)  head                      JSON: what it is a backup of, and when it was taken
-//! length (4)  piece of the body         as many as there are, none of length 0
+//! length (4)  header                    JSON: the backup's subject, and when it was taken
+//! length (4)  chunk of the body         repeated; never of length 0
 //! ...
 //! 0 (4)  bytes of the body (8)  SHA-256 of all bytes before it (32)
 //! ```
@@ -22,13 +22,13 @@ pub mod head;
 pub mod reader;
 pub mod writer;
 
-/// What a file begins with.
+/// The first bytes of every backup file.
 const MAGIC: &[u8; 12] = b"hanse backup";
-/// The version that is written, and the only one that there has been.
+/// The only version of the file format.
 const VERSION: u8 = 1;
-/// The longest head.
+/// Size limit of the header.
 pub const HEAD_BYTES_MAX: usize = 64 * 1024;
-/// The longest piece of a body.
+/// Size limit of one chunk of the body.
 pub const PIECE_BYTES_MAX: usize = 1 << 20;
-/// Pieces are written when they have this size.
+/// The writer emits a chunk when it reaches this size.
 const PIECE_BYTES: usize = 256 * 1024;

@@ -1,4 +1,4 @@
-//! Reads a backup file, and trusts nothing in it.
+//! Reads a backup file as untrusted input.
 
 use std::io::{self, Read};
 
@@ -7,22 +7,22 @@ use sha2::{Digest, Sha256};
 use crate::head::{Head, Whole};
 use crate::{HEAD_BYTES_MAX, MAGIC, PIECE_BYTES_MAX, VERSION};
 
-/// Why a file is not a backup that can be used.
+/// The reason why a file is not a usable backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// It cannot be read.
+    /// Reading the input failed.
     #[error("the backup cannot be read: {0}")]
     Io(#[from] io::Error),
-    /// It does not begin as a backup does.
+    /// The file does not start with the magic bytes.
     #[error("this is not a backup: give a file that `hanse backup` has written")]
     Foreign,
-    /// It was written by a newer program.
+    /// The file has an unknown format version: a newer program wrote it.
     #[error("the backup has the unknown version {0}, and this program reads version {VERSION}: use a newer program")]
     Version(u8),
-    /// It ends before its end.
+    /// The file is truncated.
     #[error("the backup was cut: use another copy of it, or another backup")]
     Cut,
-    /// Something in it is not what was written.
+    /// The file is corrupt.
     #[error("the backup is damaged: {0}: use another copy of it, or another backup")]
     Damaged(&'static str),
 }
@@ -36,23 +36,24 @@ impl From<BackupError> for io::Error {
     }
 }
 
-/// Reads the body, and checks the whole file on the way. What was read may be used only when [`Reader::finish`] has
-/// confirmed it.
+/// Streams the body, and verifies the whole file while doing so. The bytes read may be used only after
+/// [`Reader::finish`] has succeeded.
 pub struct Reader<R> {
     input: R,
     hash: Sha256,
     piece: Vec<u8>,
-    /// How much of the piece was given.
+    /// Bytes of the current chunk that were already returned.
     given: usize,
     body_bytes: u64,
     whole: Option<Whole>,
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads the head.
+    /// Reads the header.
     ///
     /// # Errors
-    /// See [`BackupError`].
+    /// A [`BackupError`]: reading fails, the input is not a backup or has an unknown version, or the header is
+    /// truncated or corrupt.
     pub fn new(input: R) -> Result<(Self, Head), BackupError> {
         let mut reader = Self { input, hash: Sha256::new(), piece: Vec::new(), given: 0, body_bytes: 0, whole: None };
         let mut start = [0; MAGIC.len() + 1];
@@ -77,10 +78,10 @@ impl<R: Read> Reader<R> {
         Ok((reader, head))
     }
 
-    /// Reads to the end, so that everything was checked.
+    /// Reads to the end, and verifies the length and the checksum.
     ///
     /// # Errors
-    /// See [`BackupError`]: nothing that was read may be used then.
+    /// A [`BackupError`]: reading fails, or the file is truncated or corrupt. Nothing that was read may then be used.
     pub fn finish(mut self) -> Result<Whole, BackupError> {
         loop {
             if let Some(whole) = self.whole {
@@ -90,7 +91,7 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// Reads the next piece, or the end.
+    /// Reads the next chunk, or the trailer.
     fn next(&mut self) -> Result<(), BackupError> {
         let length = self.length()?;
         if length == 0 {
@@ -157,10 +158,10 @@ impl<R: Read> Read for Reader<R> {
     }
 }
 
-/// Reads a whole file without using it.
+/// Verifies a whole file, and discards its body.
 ///
 /// # Errors
-/// See [`BackupError`].
+/// A [`BackupError`]: reading fails, or the input is not a backup, has an unknown version, or is truncated or corrupt.
 pub fn verify(input: impl Read) -> Result<(Head, Whole), BackupError> {
     let (reader, head) = Reader::new(input)?;
     Ok((head, reader.finish()?))

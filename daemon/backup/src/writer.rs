@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use crate::head::{Head, Whole};
 use crate::{HEAD_BYTES_MAX, MAGIC, PIECE_BYTES, VERSION};
 
-/// Writes a body, piece by piece. The file is whole only after [`Writer::finish`].
+/// Writes a body in chunks. The file is complete only after [`Writer::finish`].
 pub struct Writer<W> {
     output: W,
     hash: Sha256,
@@ -16,10 +16,10 @@ pub struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes the head.
+    /// Writes the header.
     ///
     /// # Errors
-    /// The output refuses, or the head is longer than [`HEAD_BYTES_MAX`].
+    /// Writing fails, or the header is longer than [`HEAD_BYTES_MAX`].
     pub fn new(output: W, head: &Head) -> io::Result<Self> {
         let mut writer = Self { output, hash: Sha256::new(), piece: Vec::new(), body_bytes: 0 };
         let head = serde_json::to_vec(head).map_err(io::Error::other)?;
@@ -33,10 +33,10 @@ impl<W: Write> Writer<W> {
         Ok(writer)
     }
 
-    /// Writes the end, and gives the output back.
+    /// Writes the trailer, and returns the output.
     ///
     /// # Errors
-    /// The output refuses.
+    /// Writing fails.
     pub fn finish(mut self) -> io::Result<(W, Whole)> {
         self.flush()?;
         self.put(&length(0)?)?;

@@ -1,10 +1,10 @@
-//! The seam to time.
+//! The trait for clocks.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Where a room gets the time from.
+/// A source of wall clock time and monotonic time.
 pub trait Clock: Send + Sync + 'static {
-    /// Wall clock in milliseconds since 1970. May jump; never decides about safety.
+    /// Wall clock in milliseconds since 1970. May jump, so safety must never depend on it.
     fn wall_ms(&self) -> u64;
     /// Time since some fixed moment of this process; never goes back.
     fn monotonic(&self) -> Duration;
@@ -24,7 +24,7 @@ impl Default for SystemClock {
 
 impl Clock for SystemClock {
     fn wall_ms(&self) -> u64 {
-        // A clock before 1970 is shown as 1970; a clock after the year 500 million as that year.
+        // Saturates: at 1970 below, and at `u64::MAX` milliseconds (over 500 million years) above.
         SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))

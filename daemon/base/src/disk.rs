@@ -1,7 +1,7 @@
-//! The seam to files: the few operations that a log and its snapshots need, each with its durability stated.
+//! The traits for files: the few operations that a log and its snapshots need, each with its durability stated.
 //!
-//! All calls block, unless the disk says otherwise (see [`Disk::blocks`]). A caller on an asynchronous runtime makes them
-//! on a thread of its own.
+//! All calls block, unless [`Disk::blocks`] returns false. A caller on an asynchronous runtime makes them on a
+//! dedicated thread.
 
 use std::fs;
 use std::io::{self, Write};
@@ -15,17 +15,17 @@ pub trait Disk: Send + Sync + 'static {
     /// Creates a new, empty file. Its name is durable after [`Disk::sync_directory`].
     ///
     /// # Errors
-    /// The file exists, or the disk refuses.
+    /// The file exists, or an I/O error occurs.
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
     /// Opens an existing file for reading and appending.
     ///
     /// # Errors
-    /// The file does not exist, or the disk refuses.
+    /// The file does not exist, or an I/O error occurs.
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
     /// Creates a directory and its parents.
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
     /// The paths of the files in a directory, sorted.
     ///
@@ -35,62 +35,62 @@ pub trait Disk: Send + Sync + 'static {
     /// Renames a file over another, atomically. Durable after [`Disk::sync_directory`].
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file.
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in the directory durable.
     ///
     /// # Errors
-    /// The disk refuses; what is durable is then unknown, and the daemon must stop.
+    /// An I/O error. Durability is then unknown, and the daemon must stop.
     fn sync_directory(&self, path: &Path) -> io::Result<()>;
     /// Bytes that can still be written below a directory.
     ///
     /// # Errors
-    /// The directory does not exist, or the disk refuses.
+    /// The directory does not exist, or an I/O error occurs.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
 
-    /// Whether calls block until they are done, as those of real disks do. Those of a simulated disk return at once, so
-    /// they need no thread, and nothing that they did may be relied on before [`Disk::settled`] completes.
+    /// Whether calls block until they are done, as on a real disk. A simulated disk returns at once, so its calls need
+    /// no thread, and their effects may be relied on only after [`Disk::settled`] completes.
     fn blocks(&self) -> bool {
         true
     }
 
-    /// Completes when a disk that does not block has done everything that it was asked for so far.
+    /// Completes when a non-blocking disk has finished all operations issued so far.
     fn settled(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
     }
 }
 
-/// An open file. Reading is positioned and may run beside appending.
+/// An open file. Reads are positional and may run concurrently with appends.
 pub trait DiskFile: Send + Sync {
     /// Appends all bytes; durable after [`DiskFile::sync`].
     ///
     /// # Errors
-    /// The disk refuses; how much was written is then unknown.
+    /// An I/O error. The number of bytes written is then unknown.
     fn append(&self, bytes: &[u8]) -> io::Result<()>;
     /// Reads exactly the buffer's length from the position.
     ///
     /// # Errors
-    /// The file is shorter, or the disk refuses.
+    /// The file is too short, or an I/O error occurs.
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<()>;
     /// Length in bytes.
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     fn length(&self) -> io::Result<u64>;
-    /// Cuts the file; durable after [`DiskFile::sync`].
+    /// Truncates the file; durable after [`DiskFile::sync`].
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     fn truncate(&self, length: u64) -> io::Result<()>;
     /// Makes everything appended before durable (fdatasync).
     ///
     /// # Errors
-    /// What is durable is then unknown: never try again on the same file, stop the daemon.
+    /// An I/O error. Durability is then unknown: never retry on the same file, stop the daemon.
     fn sync(&self) -> io::Result<()>;
 }
 

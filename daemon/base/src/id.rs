@@ -1,4 +1,4 @@
-//! Ids, epochs and counters. Each is a newtype, so that two numbers in one signature cannot change places.
+//! Ids, epochs and counters. Each is a newtype, so that two numbers in one signature cannot be swapped.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -6,13 +6,13 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// A text is not a valid id; says which rule it breaks.
+/// A text is not a valid id. Names the rule that it breaks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{kind} {text:?} is not valid: {rule}")]
 pub struct IdError {
-    /// What the text was meant to be, for example `region`.
+    /// The kind of id that was expected, for example `region`.
     pub kind: &'static str,
-    /// The text as it came, cut to 80 characters.
+    /// The rejected text, truncated to 80 characters.
     pub text: String,
     /// The rule in words.
     pub rule: &'static str,
@@ -72,7 +72,7 @@ macro_rules! text_id {
             }
         }
 
-        // Equal, ordered and hashed as its text is, so that a map by id is asked with a text.
+        // Equality, order and hash are those of the text, so a map keyed by id can be queried with a `&str`.
         impl Borrow<str> for $name {
             fn borrow(&self) -> &str {
                 &self.0
@@ -102,7 +102,7 @@ macro_rules! number_id {
 }
 
 text_id!(
-    /// Id of a logical cluster: what stands behind `/clusters/` in a URL and in the annotation `kcp.io/cluster`.
+    /// Id of a logical cluster, as it appears after `/clusters/` in a URL and in the annotation `kcp.io/cluster`.
     /// `root`, or 16 generated characters, or a `system:` name. Never a path.
     ClusterId,
     "logical cluster",
@@ -127,7 +127,7 @@ text_id!(
 );
 
 number_id!(
-    /// One replica for ever: minted when a daemon's data directory is made, never configured twice, never used again.
+    /// Permanent id of one replica: generated with a daemon's data directory, never configured twice, never reused.
     DaemonId
 );
 number_id!(
@@ -135,7 +135,7 @@ number_id!(
     Revision
 );
 number_id!(
-    /// How often a logical cluster has changed its owner: the fencing number.
+    /// The fencing number of a logical cluster: counts the changes of its owner.
     Epoch
 );
 number_id!(

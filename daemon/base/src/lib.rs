@@ -1,11 +1,11 @@
-//! Small ground: the names that more than one room speaks, and the seams to the world.
+//! The base crate: the ids that several crates share, and the traits through which they reach the outside world.
 //!
-//! Promise: everything here is plain data or a trait; nothing here knows Kubernetes, Raft, QUIC or automerge. The
-//! real implementations of the seams ([`clock::SystemClock`], [`random::SystemRandom`], [`disk::RealDisk`]) are the
-//! only places of the product, outside `main`, that ask the operating system for time, randomness and files on behalf
-//! of `raft`, `store` and `sync`; a simulation gives its own.
+//! Promise: everything here is plain data or a trait; nothing here knows Kubernetes, Raft, QUIC or automerge. Outside
+//! `main`, only the real implementations ([`clock::SystemClock`], [`random::SystemRandom`], [`disk::RealDisk`]) call
+//! the operating system for time, randomness and files on behalf of `raft`, `store` and `sync`. The simulation supplies
+//! its own implementations.
 //!
-//! Reading order: [`id`], then the seams [`clock`], [`random`], [`disk`], [`net`], [`pulse`].
+//! Reading order: [`id`], then the interfaces [`clock`], [`random`], [`disk`], [`net`], [`pulse`].
 
 pub mod id;
 

@@ -1,5 +1,5 @@
-//! The seam to the network, as Raft sees it: calls and uploads to a daemon by id. `sync` lays them on QUIC, a
-//! simulation on a queue.
+//! The trait for the network, as Raft sees it: calls and uploads to a daemon by id. `sync` implements them over QUIC,
+//! the simulation over a queue.
 
 use std::future::Future;
 use std::io::Read;
@@ -13,40 +13,40 @@ use crate::id::DaemonId;
 /// A future that may move between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Why a call has no answer.
+/// The reason why a call got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetError {
-    /// No link to the daemon: nothing was sent, so the call can be made again elsewhere.
+    /// No link to the daemon: nothing was sent, so the call can be retried elsewhere.
     #[error("daemon {daemon} is out of reach: {why}")]
     Unreachable {
         /// The daemon that was called.
         daemon: DaemonId,
-        /// What the transport says.
+        /// The transport's error message.
         why: String,
     },
-    /// The request may have arrived: what it did is unknown.
+    /// The request may have arrived: its outcome is unknown.
     #[error("no answer from daemon {daemon}: {why}")]
     Unanswered {
         /// The daemon that was called.
         daemon: DaemonId,
-        /// What the transport says.
+        /// The transport's error message.
         why: String,
     },
 }
 
-/// Carries Raft's bytes between daemons.
+/// Transports Raft's messages between daemons.
 pub trait Net: Send + Sync + 'static {
-    /// Sends a request and waits for its answer, for at most `timeout`.
+    /// Sends a request and waits for its response, for at most `timeout`.
     ///
     /// # Errors
-    /// See [`NetError`].
+    /// A [`NetError`]: the request was not sent, or its outcome is unknown.
     fn call(&self, to: DaemonId, request: Bytes, timeout: Duration) -> BoxFuture<'_, Result<Bytes, NetError>>;
 
-    /// Sends a head and then everything that `body` reads, in chunks and with back pressure, and waits for the answer.
-    /// `timeout` is the longest time without progress.
+    /// Sends a header, then streams `body` in chunks with back pressure, and waits for the response. `timeout` is the
+    /// longest time without progress.
     ///
     /// # Errors
-    /// See [`NetError`].
+    /// A [`NetError`]: the upload was not sent, or its outcome is unknown.
     fn upload(
         &self,
         to: DaemonId,

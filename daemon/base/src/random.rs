@@ -1,8 +1,8 @@
-//! The seam to randomness, and the ids that are drawn from it.
+//! The trait for randomness: random bytes, numbers and strings.
 
-/// Where a room gets random bytes from.
+/// A source of random bytes.
 pub trait Random: Send + Sync + 'static {
-    /// Fills the buffer with bytes that nobody can predict (or, in a simulation, that the seed decides).
+    /// Fills the buffer with unpredictable bytes (in a simulation, with bytes determined by the seed).
     fn fill(&self, buffer: &mut [u8]);
 
     /// A random number.

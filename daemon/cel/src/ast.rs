@@ -1,18 +1,18 @@
-//! Expressions after parsing and macro expansion: what the checker types and the interpreter walks.
+//! The syntax tree after parsing and macro expansion: the input of the type checker and the interpreter.
 
-/// One node. `id` is unique within its expression and at most a few times the number of nodes, so that facts about nodes live
-/// in arrays.
+/// One node. `id` is unique within its expression and at most a small multiple of the node count, so per-node data can
+/// be kept in arrays.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expr {
     /// Number of the node.
     pub id: u32,
     /// Byte offset in the source where the node begins, for messages.
     pub at: u32,
-    /// What it is.
+    /// The node's kind and operands.
     pub node: Node,
 }
 
-/// What a node is.
+/// The kinds of expression nodes.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Node {
     /// A literal.
@@ -30,7 +30,7 @@ pub enum Node {
     Map(Vec<Entry>),
     /// `Type{field: value, ?field: value}`
     Struct(Box<Struct>),
-    /// What `all`, `exists`, `exists_one`, `map`, `filter`, and the two-variable macros become.
+    /// The expansion of `all`, `exists`, `exists_one`, `map`, `filter`, and the two-variable macros.
     Comprehension(Box<Comprehension>),
 }
 
@@ -130,14 +130,14 @@ pub struct Comprehension {
     pub variable: Box<str>,
     /// Name of the variable that holds the element or value, in two-variable macros.
     pub second: Option<Box<str>>,
-    /// Name of the variable that holds the result so far. User's names cannot begin with `@`; this one does.
+    /// Name of the accumulator variable. It begins with `@`, which users' names cannot.
     pub accumulator: Box<str>,
     /// The result before the first step.
     pub init: Expr,
-    /// Goes on while this is true.
+    /// The loop continues while this is true.
     pub condition: Expr,
     /// The result after a step.
     pub step: Expr,
-    /// The value of the whole, from the last result.
+    /// The comprehension's value, computed from the final accumulator.
     pub result: Expr,
 }

@@ -1,20 +1,20 @@
-//! What an evaluation may use, and how it ends when it may not go on.
+//! The cost, work and memory limits of an evaluation, and the errors that end it.
 
-/// Elementary steps (a comparison of two values, 64 bytes copied) that one unit of cost pays for. The cost of
-/// Kubernetes counts neither what is nested below the operands of `==` nor what `replace` builds; this does.
+/// Elementary steps (a comparison of two values, 64 bytes copied) that one unit of cost pays for. Kubernetes' cost
+/// model counts neither the values nested in the operands of `==` nor the output of `replace`; the work meter does.
 const WORK_PER_COST: u64 = 4;
-/// Steps that every evaluation has, however small its budget.
+/// Steps granted to every evaluation, however small its budget.
 const WORK_MIN: u64 = 2_000_000;
-/// Bytes that the values made by one evaluation may take together, whether or not they are still in use.
+/// Limit of the bytes that one evaluation allocates in total, including values that are no longer in use.
 const MEMORY_BYTES_MAX: u64 = 64 << 20;
 
-/// Why an evaluation has no value.
+/// The error of an evaluation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvalError {
-    /// The budget is used up. Nothing absorbs this error, not even `||`.
+    /// The budget is exhausted. Nothing absorbs this error, not even `||`.
     #[error("operation cancelled: actual cost limit exceeded")]
     Cost,
-    /// The expression has no value for these variables; the message is for the user.
+    /// The expression fails for these variables; the message is for the user.
     #[error("{0}")]
     Other(Box<str>),
 }
@@ -25,14 +25,14 @@ impl EvalError {
         Self::Other(message.into().into_boxed_str())
     }
 
-    /// What a function says to values that it does not take.
+    /// The error for arguments that a function does not accept.
     pub(crate) fn no_such_overload() -> Self {
         Self::other("no such overload")
     }
 }
 
-/// How much cost evaluations may still have, in the units of Kubernetes' cost estimates. One budget can serve several
-/// evaluations, one after the other.
+/// The remaining cost that evaluations may spend, in the units of Kubernetes' cost estimates. Consecutive evaluations
+/// can share one budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     left: u64,
@@ -44,15 +44,15 @@ impl Budget {
         Self { left: cost }
     }
 
-    /// What is left; 0 after an evaluation was cut off.
+    /// The remaining cost; 0 after an evaluation was cut off.
     pub const fn left(&self) -> u64 {
         self.left
     }
 
-    /// Takes `cost` away, for work that was done elsewhere on behalf of an expression.
+    /// Deducts `cost`, for work that was done elsewhere on behalf of an expression.
     ///
     /// # Errors
-    /// [`EvalError::Cost`] when less was left; then nothing is left.
+    /// [`EvalError::Cost`] if less than `cost` remains. The budget is then zero.
     pub const fn charge(&mut self, cost: u64) -> Result<(), EvalError> {
         match self.left.checked_sub(cost) {
             Some(left) => {
@@ -67,7 +67,7 @@ impl Budget {
     }
 }
 
-/// The meters of one evaluation: its cost, and the work and memory that the cost does not show.
+/// The meters of one evaluation: its cost, and the work and memory that the cost model does not count.
 pub(crate) struct Meter<'b> {
     budget: &'b mut Budget,
     work_left: u64,
@@ -85,7 +85,7 @@ impl<'b> Meter<'b> {
         self.budget.charge(cost)
     }
 
-    /// Ends the evaluation if `cost` could not be paid, without paying it.
+    /// Aborts the evaluation if `cost` exceeds the remaining budget. Deducts nothing otherwise.
     pub(crate) const fn afford(&mut self, cost: u64) -> Result<(), EvalError> {
         if cost > self.budget.left { self.give_up() } else { Ok(()) }
     }
@@ -117,7 +117,7 @@ impl<'b> Meter<'b> {
         Err(EvalError::Cost)
     }
 
-    /// Counts a list of `length` values that is about to be made.
+    /// Counts a list of `length` values that is about to be allocated.
     pub(crate) const fn allocate_values(&mut self, length: usize) -> Result<(), EvalError> {
         self.allocate(length.saturating_mul(size_of::<crate::value::Value<'static>>()))
     }

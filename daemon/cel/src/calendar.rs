@@ -12,7 +12,7 @@ const EPOCH: Date = Date::constant(1970, 1, 1);
 const CYCLE_YEARS: i64 = 400;
 const CYCLE_SECONDS: i64 = 146_097 * 86_400;
 
-/// A point in time as calendars and clocks of one zone show it.
+/// The civil date and time of a timestamp in one time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Civil {
     /// Year.

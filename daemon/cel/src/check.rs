@@ -1,7 +1,7 @@
-//! The types of an expression: every name is declared, every call has an overload, every field is there.
+//! The type checker: every name must be declared, every call must match an overload, and every field must exist.
 //!
-//! The rules, the order in which they are tried and the messages are those of cel-go's checker/checker.go with homogeneous
-//! literals and comparisons across numeric types, as Kubernetes switches them on.
+//! The rules, their order and the messages are those of cel-go's checker/checker.go, with homogeneous literals and
+//! cross-type numeric comparisons enabled, as in Kubernetes.
 
 mod call;
 mod format;
@@ -21,16 +21,16 @@ use crate::ty::Type;
 
 use unify::Unifier;
 
-/// What is known of an expression after its types were checked.
+/// A type-checked expression.
 #[derive(Debug)]
 pub(crate) struct Checked {
-    /// The tree, with the qualified names of variables and functions put in.
+    /// The tree, with the names of variables and functions resolved to qualified names.
     pub(crate) root: Expr,
-    /// The type of each node by its number.
+    /// The type of each node, by node id.
     pub(crate) types: Vec<Type>,
-    /// The overloads that a call may come to, by the number of its node.
+    /// The candidate overloads of each call, by node id.
     pub(crate) overloads: HashMap<u32, Vec<&'static str>>,
-    /// The names of variables that occur.
+    /// The names of the variables that the expression references.
     pub(crate) names: BTreeSet<Box<str>>,
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct Checked {
 ///
 /// # Errors
 ///
-/// All that is wrong with its types, unordered.
+/// All type errors, unordered.
 pub(crate) fn check(parsed: Parsed, environment: &Environment) -> Result<Checked, Vec<Problem>> {
     let mut checker = Checker {
         environment,
@@ -69,14 +69,14 @@ pub(crate) fn check(parsed: Parsed, environment: &Environment) -> Result<Checked
     if problems.is_empty() { Ok(checked) } else { Err(problems) }
 }
 
-/// A check under way.
+/// The state of one type check.
 struct Checker<'a> {
     environment: &'a Environment,
     unifier: Unifier,
     types: Vec<Type>,
     overloads: HashMap<u32, Vec<&'static str>>,
     names: BTreeSet<Box<str>>,
-    /// The variables of the comprehensions around, innermost last.
+    /// The variables of the enclosing comprehensions, innermost last.
     scopes: HashMap<Box<str>, Vec<Type>>,
     problems: Vec<Problem>,
 }
@@ -116,7 +116,7 @@ impl Checker<'_> {
         self.problem(expr.at, format!("undeclared reference to '{name}' (in container '')"));
     }
 
-    /// The name without the dot that asks for the outermost container, and its type.
+    /// Looks up a name. Returns it without a leading dot (which selects the root container), and its type.
     fn find(&self, name: &str) -> Option<(Box<str>, Type)> {
         let name = name.strip_prefix('.').unwrap_or(name);
         let ty = match self.scopes.get(name).and_then(|types| types.last()) {
@@ -231,7 +231,7 @@ impl Checker<'_> {
         self.set(expr.id, ty);
     }
 
-    /// The types of the two variables of a comprehension; the second means nothing where there is one.
+    /// The types of the two variables of a comprehension. The second is meaningless for a one-variable comprehension.
     fn variables(&mut self, fold: &Comprehension) -> (Type, Type) {
         let range = self.get(&fold.range);
         let two = fold.second.is_some();
@@ -266,7 +266,7 @@ impl Checker<'_> {
         self.problem(at, format!("expected type '{wanted}' but found '{found}'"));
     }
 
-    /// A type for a message. Types can be larger than the text, so what is shown counts as work.
+    /// Formats a type for a message. A type can be larger than the source text, so formatting counts as work.
     fn shown(&mut self, ty: &Type) -> String {
         self.unifier.measure(ty);
         if self.unifier.exhausted() { String::new() } else { ty.to_string() }
@@ -295,7 +295,7 @@ fn literal_type(literal: &Literal) -> Type {
     }
 }
 
-/// `a.b.c` as one name, if it can be one.
+/// Returns `a.b.c` as one qualified name, if the expression has that shape.
 fn qualified(expr: &Expr) -> Option<String> {
     match &expr.node {
         Node::Ident(name) => Some(name.to_string()),

@@ -10,14 +10,14 @@ use std::sync::{Arc, LazyLock};
 
 use crate::ty::Type;
 
-/// Name, overload, signature. A signature is `(string, int) -> bool`, or `string.(int) -> bool` for a method. Capital letters
-/// stand for any type, the same wherever they are the same.
+/// Function name, overload id, signature. A signature is `(string, int) -> bool`, or `string.(int) -> bool` for a
+/// method. A capital letter is a type parameter.
 pub(crate) type Row = (&'static str, &'static str, &'static str);
 
-/// One way to call a function.
+/// One overload of a function.
 #[derive(Debug)]
 pub(crate) struct Overload {
-    /// Its identifier in cel-go, by which costs are told apart.
+    /// The overload's id in cel-go, which selects its cost rule.
     pub(crate) id: &'static str,
     /// Called as a method: the first argument is the receiver.
     pub(crate) method: bool,
@@ -29,7 +29,7 @@ pub(crate) struct Overload {
     pub(crate) result: Type,
 }
 
-/// The function of that name and all ways to call it.
+/// Looks up a function, and returns its name and overloads.
 pub(crate) fn function(name: &str) -> Option<(&'static str, &'static [Overload])> {
     FUNCTIONS.get_key_value(name).map(|(name, overloads)| (*name, overloads.as_slice()))
 }
@@ -85,7 +85,7 @@ fn signed(id: &'static str, signature: &'static str) -> Option<Overload> {
     Some(Overload { id, method, parameters, args, result })
 }
 
-/// The parts between commas that are in no parentheses.
+/// Splits at the commas that are outside parentheses.
 fn split(text: &'static str) -> Vec<&'static str> {
     let (mut parts, mut depth, mut from) = (Vec::new(), 0, 0);
     for (at, c) in text.char_indices() {

@@ -1,4 +1,4 @@
-//! What an expression can name.
+//! The variables and types that an expression can refer to.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,21 +20,22 @@ impl Environment {
         Self::default()
     }
 
-    /// Adds a variable, with the sizes of its values for the estimate of costs.
+    /// Adds a variable, with the size bounds of its values for cost estimation.
     #[must_use]
     pub fn variable(mut self, name: &str, ty: FieldType) -> Self {
         self.variables.insert(name.into(), ty);
         self
     }
 
-    /// Adds an object type that literals can name: `Type{field: value}`. What variables and fields hold needs no adding.
+    /// Adds an object type that literals can name: `Type{field: value}`. The types of variables and fields need not be
+    /// added.
     #[must_use]
     pub fn object_type(mut self, ty: Arc<ObjectType>) -> Self {
         self.types.insert(ty.name.clone(), ty);
         self
     }
 
-    /// Adds what mutating admission policies have besides: the types `Object`, `Object.<path>` and `JSONPatch`, and the
+    /// Adds the extras of mutating admission policies: the types `Object`, `Object.<path>` and `JSONPatch`, and the
     /// function `jsonpatch.escapeKey`.
     #[must_use]
     pub fn mutation(mut self) -> Self {
@@ -71,7 +72,7 @@ impl Environment {
         None
     }
 
-    /// Whether there is a function of that name.
+    /// Whether this environment enables the function. Only `jsonpatch.escapeKey` is ever disabled.
     pub(crate) fn has_function(&self, name: &str) -> bool {
         self.mutation || name != "jsonpatch.escapeKey"
     }

@@ -1,7 +1,7 @@
-//! What an expression costs at least and at most, before it runs: the rules of cel-go's checker/cost.go.
+//! Static estimate of an expression's minimum and maximum cost, by the rules of cel-go's checker/cost.go.
 //!
-//! The numbers decide which rules a custom resource definition may have, so they are upstream's in every detail, also where
-//! they surprise.
+//! The numbers decide which validation rules a CRD may have, so they match upstream's in every detail, even where they
+//! are surprising.
 
 mod function;
 mod kubernetes;
@@ -31,7 +31,7 @@ pub(crate) fn estimate(checked: &Checked, environment: &Environment) -> CostEsti
     .cost(&checked.root)
 }
 
-/// An estimate under way.
+/// The state of one cost estimation.
 pub(crate) struct Estimator<'a> {
     checked: &'a Checked,
     environment: &'a Environment,
@@ -42,7 +42,7 @@ pub(crate) struct Estimator<'a> {
     entries: HashMap<u32, EntrySize>,
 }
 
-/// What is known of an argument when a call is estimated.
+/// An argument of a call, with the type, path and size that the estimate uses.
 pub(crate) struct Argument<'a> {
     pub(crate) expr: &'a Expr,
     pub(crate) ty: &'a Type,
@@ -84,7 +84,7 @@ impl<'a> Estimator<'a> {
             return operand;
         }
         if select.optional {
-            // A call with the field's name as an argument, in cel-go.
+            // cel-go treats this as a call with the field's name as an argument.
             self.remember_size(expr);
             return operand.plus(CostEstimate::fixed(1));
         }
@@ -225,7 +225,7 @@ impl<'a> Estimator<'a> {
         before.plus(after).plus(count.times_cost(each))
     }
 
-    /// A comprehension over nothing: a name for a value.
+    /// Estimates a comprehension over an empty range, which only binds a name to a value.
     fn bind(&mut self, expr: &'a Expr, fold: &'a Comprehension) -> CostEstimate {
         let sum = self.cost(&fold.range).plus(self.cost(&fold.init));
         self.enter(&fold.accumulator, &fold.init);
@@ -274,7 +274,7 @@ impl<'a> Estimator<'a> {
         self.size(expr).unwrap_or(SizeEstimate::UNKNOWN)
     }
 
-    /// The size of a node's value, where anything tells it.
+    /// The size of a node's value, if it is known.
     fn size(&mut self, expr: &'a Expr) -> Option<SizeEstimate> {
         if let Some(size) = self.sizes.get(&expr.id) {
             return Some(*size);
@@ -305,8 +305,8 @@ impl<'a> Estimator<'a> {
         }
     }
 
-    /// The size that the schema of a variable gives for what lies at `path`. Kubernetes takes the first step for `self`,
-    /// whatever it is.
+    /// The size that a variable's schema declares for the value at `path`. Falls back to `self` if the first step names
+    /// no variable: Kubernetes always treats the first step as `self`.
     pub(crate) fn declared_size(&self, path: &Path) -> Option<SizeEstimate> {
         let steps = path.steps();
         let root = match steps.first()? {
@@ -335,14 +335,14 @@ impl<'a> Estimator<'a> {
     }
 }
 
-/// Whether a comprehension goes over nothing, to give a value a name.
+/// Whether a comprehension has an empty range and only binds a name to a value.
 fn is_bind(fold: &Comprehension) -> bool {
     matches!(&fold.range.node, Node::List(elements) if elements.is_empty())
         && matches!(fold.condition.node, Node::Literal(Literal::Bool(false)))
         && &*fold.accumulator != "__result__"
 }
 
-/// The size of what is written out.
+/// The size of a literal.
 fn written_size(expr: &Expr) -> Option<SizeEstimate> {
     let size = match &expr.node {
         Node::Literal(Literal::String(text)) => text.chars().count(),

@@ -6,11 +6,11 @@ use crate::program::Program;
 use crate::value::Value;
 
 impl Program {
-    /// The value of the expression. Takes its cost from the budget, also when it fails.
+    /// Evaluates the expression. Deducts its cost from the budget, even if it fails.
     ///
     /// # Errors
-    /// [`EvalError::Cost`] when the budget does not suffice: nothing is left of it then. [`EvalError::Other`] when the
-    /// expression has no value for these variables.
+    /// [`EvalError::Cost`] if the budget does not suffice; the budget is then zero. [`EvalError::Other`] if the
+    /// expression fails for these variables.
     pub fn evaluate<'a>(&self, variables: &dyn Variables<'a>, budget: &mut Budget) -> Result<Value<'a>, EvalError> {
         interpret::run(self.plan(), variables, &mut Meter::new(budget))
     }

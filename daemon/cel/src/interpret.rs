@@ -1,8 +1,8 @@
-//! Evaluates plans.
+//! The interpreter: evaluates plans.
 //!
-//! Costs are counted where cel-go's tracker counts them, but before the work is done wherever they can be known, so that a
-//! budget bounds time and memory too. Errors are values until nobody absorbs them: `&&`, `||` and folds go on after
-//! errors, as the specification says; being out of budget ends everything at once.
+//! It charges costs at the same points as cel-go's tracker, but before the work wherever they are known in advance, so
+//! a budget also bounds time and memory. Errors are values that `&&`, `||` and folds may absorb, as the specification
+//! requires. An exhausted budget aborts the evaluation at once.
 
 mod fold;
 mod path;
@@ -17,17 +17,16 @@ use crate::value::list::List;
 use crate::value::map::{self, Key, Map};
 use crate::value::{Value, compare};
 
-/// What a value is, or why there is none.
+/// A value, or the error that prevented it.
 pub(crate) type Outcome<'a> = Result<Value<'a>, EvalError>;
 
-/// Where the variables of an expression come from.
+/// Provides the values of an expression's variables.
 pub trait Variables<'a> {
-    /// The value of a variable, by its name; of a field of a [`Value::Scope`], by the scope's name, a dot, and the
-    /// field's. None if there is no such variable. Asked at most once for each name in an evaluation, and only for what
-    /// is used.
+    /// Returns the value of a variable, or `None` if there is no such variable. A field of a [`Value::Scope`] is named
+    /// `scope.field`. An evaluation calls this lazily, and at most once for each name.
     ///
     /// # Errors
-    /// Why the variable has no value.
+    /// The variable's value cannot be computed.
     fn get(&self, name: &str) -> Result<Option<Value<'a>>, EvalError>;
 }
 
@@ -52,7 +51,7 @@ struct Run<'r, 'b, 'a> {
     meter: &'r mut Meter<'b>,
     locals: Vec<Local<'r, 'a>>,
     globals: Vec<Option<Outcome<'a>>>,
-    /// Variables below scopes that were asked for.
+    /// Cache of the scope fields that were looked up.
     scoped: BTreeMap<String, Option<Outcome<'a>>>,
 }
 
@@ -97,7 +96,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         }
     }
 
-    /// A step whose error may be absorbed. Being out of budget may not.
+    /// Evaluates a step whose error may be absorbed. An exhausted budget is never absorbed: it is the outer error.
     fn attempt(&mut self, step: &'r Step) -> Result<Outcome<'a>, EvalError> {
         match self.step(step) {
             Err(EvalError::Cost) => Err(EvalError::Cost),
@@ -105,7 +104,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         }
     }
 
-    /// `&&` and `||`: the first term that decides wins, even after errors.
+    /// Evaluates `&&` and `||`: the first decisive term short-circuits, even after errors.
     fn connect(&mut self, terms: &'r [Step], decisive: bool) -> Outcome<'a> {
         let mut error = None;
         for term in terms {
@@ -132,8 +131,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         }
     }
 
-    /// The arguments of a call that takes its arguments one by one: an error ends it, and then it costs nothing, unless
-    /// it is in the last argument.
+    /// Evaluates arguments one by one. An error before the last argument aborts the call, which then costs nothing.
     fn args_in_turn(&mut self, steps: &'r [Step]) -> Result<Vec<Outcome<'a>>, EvalError> {
         let mut args = Vec::with_capacity(steps.len());
         for (place, step) in steps.iter().enumerate() {
@@ -146,7 +144,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         Ok(args)
     }
 
-    /// The arguments of a call. Of one or two, all are calculated before the error of one is looked at.
+    /// Evaluates the arguments of a call. With one or two arguments, all are evaluated before any error is checked.
     fn args(&mut self, steps: &'r [Step]) -> Result<Vec<Outcome<'a>>, EvalError> {
         if steps.len() > 2 {
             return self.args_in_turn(steps);
@@ -187,7 +185,8 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         }
     }
 
-    /// Adds to an accumulator in place: nobody else holds it while the step runs. The accumulator costs as a variable does.
+    /// Appends to an accumulator in place: it has no other reference while the step runs. Reading the accumulator costs
+    /// the same as reading a variable.
     fn append(&mut self, append: &'r Append) -> Outcome<'a> {
         match &append.what {
             Appended::Sum(added) | Appended::Entries(added) => {
@@ -227,7 +226,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         }
     }
 
-    /// The accumulator, away from its slot, which gets the result of the step.
+    /// Moves the accumulator out of its slot, which later receives the result of the step.
     fn take(&mut self, slot: usize) -> Result<Outcome<'a>, EvalError> {
         let current = match self.local(slot) {
             Err(EvalError::Cost) => return Err(EvalError::Cost),
@@ -321,7 +320,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
     }
 }
 
-/// What an entry of a literal is set to: nothing when an optional entry has no value.
+/// The value of an entry of a literal. `None` for an optional entry without a value.
 fn present<'a>(name: &Value<'_>, value: Value<'a>, optional: bool) -> Result<Option<Value<'a>>, EvalError> {
     match (value, optional) {
         (value, false) => Ok(Some(value)),

@@ -1,8 +1,8 @@
-//! The functions of Kubernetes' CEL environment (`k8s.io/apiserver/pkg/cel/environment/base.go`, version 1.36), and of the
-//! environment of mutating policies: CEL's standard library, cel-go's extensions for strings, sets and lists, optional
-//! values, and Kubernetes' own libraries.
+//! The functions of Kubernetes' CEL environment (`k8s.io/apiserver/pkg/cel/environment/base.go`, version 1.36), and of
+//! the environment of mutating policies: CEL's standard library, cel-go's extensions for strings, sets and lists,
+//! optional values, and Kubernetes' own libraries.
 //!
-//! Functions are found by name and look at what kinds of values they get.
+//! Functions are looked up by name, and dispatch on the run-time types of their arguments.
 
 pub mod amount;
 pub mod authorizer;
@@ -31,7 +31,7 @@ use crate::value::opaque::Opaque;
 /// A function: values in, a value out. The receiver of a call is the first value.
 pub(crate) type Function = for<'a> fn(&[Value<'a>], &mut Meter<'_>) -> Outcome<'a>;
 
-/// The function of a name. `args` counts the receiver.
+/// Looks up a function by name. `args` includes the receiver.
 pub(crate) fn find(name: &str, member: bool, args: usize) -> Option<Function> {
     standard(name).or_else(|| extension(name, member)).or_else(|| kubernetes(name)).or_else(|| named_format(name, args))
 }
@@ -189,7 +189,7 @@ fn authorization(name: &str) -> Option<Function> {
     })
 }
 
-/// `format.dns1123Label()` and its like.
+/// Looks up a format constant such as `format.dns1123Label()`.
 fn named_format(name: &str, args: usize) -> Option<Function> {
     macro_rules! formats {
         ($($format:literal)*) => {

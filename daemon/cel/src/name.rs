@@ -1,14 +1,14 @@
-//! The syntax of names and labels, with the messages of apimachinery's `util/validation`: for expressions, and for whoever
-//! checks objects.
+//! The syntax of names and labels, with the messages of apimachinery's `util/validation`. Used by expressions and by
+//! object validation.
 //!
-//! Each check returns what is wrong, in upstream's order; nothing means that the text is fine. The checks are byte loops:
-//! they run for every label of every write.
+//! Each check returns its violations in upstream's order; an empty list means that the text is valid. The checks are
+//! byte loops, because they run for every label of every write.
 
 use std::borrow::Cow;
 
 use crate::value::escape;
 
-/// Why a text is refused. Most messages are fixed, a few carry a limit.
+/// A validation message. Most are static; a few include a limit.
 pub type Complaint = Cow<'static, str>;
 
 /// RFC 1123 label: the names of namespaces.
@@ -105,14 +105,14 @@ pub fn dns_1035_label(text: &str) -> Vec<Complaint> {
     complaints
 }
 
-/// Whether the text can stand in an expression as it is.
+/// Whether the text is a CEL identifier that needs no escaping.
 #[must_use]
 pub fn is_cel_identifier(text: &str) -> bool {
     let first = text.bytes().next().is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'_');
     first && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') && escape::reserved(text).is_none()
 }
 
-/// Whether the text is an RFC 1123 label; its length is not looked at.
+/// Whether the text has the syntax of an RFC 1123 label. Does not check the length.
 #[must_use]
 pub fn is_dns_label(text: &str) -> bool {
     let bytes = text.as_bytes();
@@ -122,8 +122,8 @@ pub fn is_dns_label(text: &str) -> bool {
         && bytes.iter().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || *byte == b'-')
 }
 
-/// A prefix of a name, as it is checked: it may end with a dash, since more comes after it. Upstream takes the last two
-/// characters for one letter.
+/// Masks the trailing dash of a name prefix before validation: a prefix may end with a dash, since a suffix follows.
+/// Like upstream, replaces the last two characters by one letter.
 #[must_use]
 pub fn masked(prefix: &str) -> Cow<'_, str> {
     match prefix.strip_suffix('-') {
@@ -153,7 +153,7 @@ fn too_long(bytes_max: usize, unit: &str) -> Complaint {
 }
 
 const DNS_LABEL_BYTES_MAX: usize = 63;
-/// What a DNS name may have.
+/// The maximum length of a DNS name.
 pub const SUBDOMAIN_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 const DNS_LABEL: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";

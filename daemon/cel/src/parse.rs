@@ -1,8 +1,8 @@
-//! Text to tree: the grammar of the CEL specification with optional syntax, and macros expanded as cel-go expands them.
+//! The parser: the grammar of the CEL specification with optional syntax, and macros expanded as cel-go expands them.
 //!
-//! Errors are found, worded and located as cel-go's generated parser does, because the API server shows them to users and
-//! people search for them. So the rules below mirror the grammar rule by rule, and [`recover`] mirrors the strategy that
-//! the generated parser follows after an error.
+//! It detects, words and locates errors as cel-go's generated parser does, because the API server shows them to users,
+//! who search for them. So the functions below mirror the grammar rule by rule, and [`recover`] mirrors the generated
+//! parser's error recovery.
 
 mod escape;
 mod lexer;
@@ -18,12 +18,12 @@ use crate::problem::Problem;
 use recover::{Abort, Nesting, Parser};
 use token::{FIRST, Kind, Set};
 
-/// An expression and what is needed to speak about it.
+/// A parsed expression.
 #[derive(Debug)]
 pub(crate) struct Parsed {
     /// The tree.
     pub(crate) root: Expr,
-    /// All node numbers are less.
+    /// An exclusive upper bound of the node ids.
     pub(crate) nodes: u32,
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct Parsed {
 ///
 /// # Errors
 ///
-/// All that is wrong with the text, unordered.
+/// All syntax errors, unordered.
 pub(crate) fn parse(source: &str) -> Result<Parsed, Vec<Problem>> {
     let size = source.chars().count();
     if size > CODE_POINTS_MAX {
@@ -54,13 +54,13 @@ pub(crate) fn parse(source: &str) -> Result<Parsed, Vec<Problem>> {
     }
 }
 
-/// A tree under construction, and how many operators, selections and calls nest in it: what cel-go counts against its limit.
+/// A subtree with its nesting depth of operators, selections and calls, which cel-go counts against its limit.
 pub(crate) struct Built {
     pub(crate) expr: Expr,
     pub(crate) depth: u16,
 }
 
-/// The result of a rule: a tree, or the end of parsing.
+/// The result of a grammar rule: a subtree, or an abort of the parse.
 type Rule = Result<Built, Abort>;
 
 impl Parser<'_> {
@@ -131,7 +131,7 @@ impl Parser<'_> {
         self.call(operators[middle], function, None, vec![left, right])
     }
 
-    /// `relation : calc | relation op relation`, to the left.
+    /// `relation : calc | relation op relation`, left-associative.
     fn relation(&mut self, precedence: u8) -> Rule {
         let follow = Set::RELATION.or_end();
         let mut left = self.within(follow, |p| p.calc(0))?;
@@ -145,7 +145,7 @@ impl Parser<'_> {
         Ok(left)
     }
 
-    /// `calc : unary | calc op=('*'|'/'|'%') calc | calc op=('+'|'-') calc`, to the left.
+    /// `calc : unary | calc op=('*'|'/'|'%') calc | calc op=('+'|'-') calc`, left-associative.
     fn calc(&mut self, precedence: u8) -> Rule {
         self.enter(Nesting::Calc)?;
         let result = self.calcs(precedence);
@@ -217,7 +217,7 @@ impl Parser<'_> {
         Ok(Built { expr, depth: member.depth })
     }
 
-    /// `member : primary | member '.' ... | member '[' ... ']'`. After an error, what there is so far.
+    /// `member : primary | member '.' ... | member '[' ... ']'`. After an error, returns the tree parsed so far.
     fn member(&mut self) -> Rule {
         let mut left = self.within(Set::MEMBER.or_end(), Self::primary)?;
         loop {
@@ -332,7 +332,7 @@ impl Parser<'_> {
         self.node(at, Node::Call(Box::new(Call { function: function.into(), target, args })))
     }
 
-    /// Gives a node its number. Copies in macros multiply nodes, so their number has a limit of its own.
+    /// Creates a node with a fresh id. Macros that copy subtrees multiply nodes, so the node count has its own limit.
     pub(crate) fn node(&mut self, at: u32, node: Node) -> Result<Expr, Abort> {
         let id = self.nodes;
         if id >= NODES_MAX {
@@ -350,13 +350,13 @@ impl Parser<'_> {
         Ok(Built { expr, depth: depth + 1 })
     }
 
-    /// What stands in the tree where the text is in error. Only texts with errors have it.
+    /// A placeholder node for text with a syntax error. Only trees of erroneous texts contain it.
     pub(crate) fn broken(&self, at: u32) -> Built {
         Built { expr: Expr { id: 0, at, node: Node::Literal(Literal::Null) }, depth: 0 }
     }
 }
 
-/// What a step along `a.b[c].d()` led to.
+/// The result of parsing one step of `a.b[c].d()`.
 enum Step {
     On(Built),
     /// After an error that ends the rule.
@@ -367,7 +367,7 @@ enum Step {
 pub(crate) struct Arguments {
     pub(crate) list: Vec<Expr>,
     pub(crate) depth: u16,
-    /// Their parenthesis was closed.
+    /// Whether the closing parenthesis was found.
     pub(crate) closed: bool,
 }
 
@@ -383,12 +383,12 @@ impl Logical {
     const AND: Self = Self { operator: Kind::And, function: "_&&_" };
 }
 
-/// How many rules of one kind, or operators, nest at most.
+/// Limit of the nesting depth of operators, and of each kind of rule.
 pub(crate) const DEPTH_MAX: u16 = 250;
-/// How long an expression is at most, in code points.
+/// Limit of an expression's length, in code points.
 const CODE_POINTS_MAX: usize = 100_000;
-/// How many nodes a tree has at most: more than any text of the greatest length has without `optMap`, which doubles its
-/// target.
+/// Limit of nodes in a tree. Even an expression of maximum length reaches it only through `optMap`, which duplicates
+/// its target.
 const NODES_MAX: u32 = 200_000;
 
 #[cfg(test)]

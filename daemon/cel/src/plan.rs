@@ -1,9 +1,9 @@
-//! An expression made ready for evaluation: names resolved, constants calculated, patterns compiled, and the rule by which
-//! each step costs.
+//! The evaluation plan of an expression: names resolved, constants folded, patterns compiled, and a cost rule chosen
+//! for each step.
 //!
-//! What costs how much is decided here as cel-go's planner and its cost tracker do it together (`interpreter/planner.go`,
-//! `attributes.go`, `decorators.go`, `runtimecost.go`): a path `a.b[c]` is one step whose parts cost 1 each, the branches
-//! of `?:` that are variables cost nothing, constants and what is calculated from constants cost nothing.
+//! Costs are assigned as cel-go's planner and cost tracker assign them (`interpreter/planner.go`, `attributes.go`,
+//! `decorators.go`, `runtimecost.go`). A path `a.b[c]` is one step whose parts cost 1 each. Branches of `?:` that are
+//! variables cost nothing. Constants and folded constants cost nothing.
 
 mod attribute;
 mod build;
@@ -23,7 +23,7 @@ use crate::library::cost::Rule;
 use crate::ty::Type;
 use crate::value::Value;
 
-/// How deep a plan may be nested. The interpreter recurses as deep.
+/// Limit of a plan's nesting depth, which is also the interpreter's recursion depth.
 const DEPTH_MAX: usize = 250;
 
 /// An expression that is ready to be evaluated, any number of times, by any number of threads.
@@ -32,7 +32,7 @@ pub(crate) struct Plan {
     pub(crate) root: Step,
     /// How many local variables are alive at once.
     pub(crate) slots: usize,
-    /// Names of the variables that come from outside.
+    /// Names of the variables that the caller supplies.
     pub(crate) globals: Vec<Box<str>>,
 }
 
@@ -41,16 +41,16 @@ pub(crate) struct Plan {
 pub(crate) enum Step {
     Constant(Value<'static>),
     Attribute(Box<Attribute>),
-    /// `has(operand.field)`: the last qualifier is only looked for.
+    /// `has(operand.field)`: the last qualifier is only tested for presence.
     Has(Box<Attribute>),
     And(Vec<Self>),
     Or(Vec<Self>),
     Equal(Box<(Self, Self)>, Equality),
     Call(Box<Call>),
-    /// `accumulator + element`, where the accumulator is held by nobody else.
+    /// `accumulator + element`, in place: the accumulator has no other reference.
     Append(Box<Append>),
     Match(Box<Match>),
-    /// `@not_strictly_false`, which macros ask before they take a step: false for `false` only, even after errors.
+    /// `@not_strictly_false`, the loop condition of macros: false only for `false`, and true for errors.
     NotFalse(Box<Self>),
     /// `element in [constants]`
     InConstants(Box<(Self, Constants)>),
@@ -134,12 +134,11 @@ pub(crate) struct Fold {
 }
 
 impl Plan {
-    /// Makes a checked expression ready. `types` gives the type that the checker found for a node; where it gives none,
-    /// costs go by the values.
+    /// Plans a checked expression. `types` returns the checked type of a node; where it returns `None`, costs depend on
+    /// the run-time values.
     ///
     /// # Errors
-    /// When a constant part of the expression has no value (`int('x')`, a pattern that is not one), or when the
-    /// expression is nested too deeply.
+    /// A constant subexpression fails (`int('x')`, an invalid pattern), or the expression is nested too deeply.
     pub(crate) fn new(expr: &Expr, types: &dyn Fn(u32) -> Option<Type>) -> Result<Self, EvalError> {
         build::plan(expr, types, DEPTH_MAX)
     }

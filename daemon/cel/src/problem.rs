@@ -1,13 +1,13 @@
-//! What is wrong with an expression, as the API server prints it.
+//! Compile errors of an expression, formatted as the API server prints them.
 
 use std::fmt;
 
-/// One thing that is wrong.
+/// One compile error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Byte offset in the source; `None` where no place is to blame.
+    /// Byte offset in the source; `None` if the error has no location.
     pub at: Option<u32>,
-    /// What is wrong.
+    /// The error message.
     pub message: String,
 }
 
@@ -21,11 +21,11 @@ impl Problem {
     }
 }
 
-/// All that is wrong with an expression. Its display is what cel-go's `Issues.String()` gives: for each problem a line
-/// `ERROR: <input>:1:5: ...`, the line of the source, and a line that points into it.
+/// All compile errors of an expression. `Display` matches cel-go's `Issues.String()`: for each error a line
+/// `ERROR: <input>:1:5: ...`, the source line, and a line with a caret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problems {
-    /// What is wrong, in the order of the source.
+    /// The errors, in source order.
     pub list: Vec<Problem>,
     rendered: String,
 }
@@ -51,7 +51,7 @@ impl fmt::Display for Problems {
     }
 }
 
-/// Turns byte offsets into lines and columns. Asked in ascending order, it reads the source once.
+/// Converts byte offsets to lines and columns. Offsets must come in ascending order, so that it scans the source once.
 struct Places<'a> {
     source: &'a str,
     line: usize,
@@ -93,7 +93,7 @@ impl<'a> Places<'a> {
     }
 }
 
-/// How many problems are told at most.
+/// Limit of reported errors.
 const PROBLEMS_MAX: usize = 100;
 /// The longest line of source that is shown.
 const SNIPPET_BYTES_MAX: usize = 16_384;

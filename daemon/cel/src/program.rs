@@ -18,7 +18,7 @@ use crate::ty::Type;
 
 pub use crate::estimate::size::CostEstimate;
 
-/// An expression whose types are right and whose cost is known within bounds. Cheap to clone, and shared between threads.
+/// A type-checked expression with estimated cost bounds. Cheap to clone, and shared between threads.
 #[derive(Clone, Debug)]
 pub struct Program {
     compiled: Arc<Compiled>,
@@ -33,25 +33,25 @@ struct Compiled {
     plan: Plan,
 }
 
-/// Why there is no program.
+/// The reason why compilation failed.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum CompileError {
-    /// The text is no expression, or its types are wrong. The display is what cel-go's `Issues.String()` gives, which the API
-    /// server puts after `compilation failed: `.
+    /// Syntax or type errors. `Display` matches cel-go's `Issues.String()`, which the API server puts after
+    /// `compilation failed: `.
     #[error("{0}")]
     Problems(Problems),
-    /// The result is of a type that is not asked for.
+    /// The result type is not one of the expected types.
     #[error("{0}")]
     Result(ResultMismatch),
-    /// A constant part of the expression has no value: `int('x')`.
+    /// A constant subexpression fails: `int('x')`.
     #[error("program instantiation failed: {0}")]
     Constant(EvalError),
 }
 
-/// The type of a result, and those that were asked for. The display is what validating admission policies say.
+/// The actual and the expected result types. `Display` matches the message of validating admission policies.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ResultMismatch {
-    /// The types that were asked for.
+    /// The expected types.
     pub wanted: Vec<Type>,
     /// The type of the expression.
     pub found: Type,
@@ -68,17 +68,18 @@ impl fmt::Display for ResultMismatch {
 }
 
 impl Program {
-    /// Compiles `source`. Its result must be of one of the types in `result`, exactly; if they are none, any will do.
+    /// Compiles `source`. Its result type must be exactly one of `result`; an empty `result` allows any type.
     ///
-    /// Bounded: at most 100,000 code points, nested 250 deep, with 200,000 nodes after macro expansion.
+    /// Limits: 100,000 code points, a nesting depth of 250, and 200,000 nodes after macro expansion.
     ///
     /// # Errors
     ///
-    /// The author's mistakes, as the API server words them.
+    /// The expression has syntax or type errors, has the wrong result type, or has a constant subexpression that fails.
+    /// The messages are the API server's.
     ///
     /// # Panics
     ///
-    /// If the system starts no thread: expressions that may nest deeply are compiled on a stack of their own.
+    /// If no thread can be spawned: expressions that may nest deeply are compiled on a thread with a large stack.
     pub fn compile(environment: &Environment, source: &str, result: &[Type]) -> Result<Self, CompileError> {
         if levels_at_most(source) <= SHALLOW_LEVELS_MAX {
             return Self::compile_here(environment, source, result);
@@ -110,19 +111,19 @@ impl Program {
         &self.compiled.ty
     }
 
-    /// What an evaluation costs at least and at most, as the API server estimates it for the rules of custom resources.
+    /// The minimum and maximum cost of an evaluation, as the API server estimates it for the rules of custom resources.
     #[must_use]
     pub fn cost(&self) -> CostEstimate {
         self.compiled.cost
     }
 
-    /// Whether the name of a variable or type occurs, e.g. `oldSelf`.
+    /// Whether the expression references a variable or type of this name, e.g. `oldSelf`.
     #[must_use]
     pub fn uses(&self, name: &str) -> bool {
         self.compiled.names.contains(name)
     }
 
-    /// What is evaluated.
+    /// The plan that the interpreter evaluates.
     pub(crate) fn plan(&self) -> &Plan {
         &self.compiled.plan
     }
@@ -134,13 +135,16 @@ impl Program {
     }
 }
 
-/// Each level of an expression begins with a bracket or an operator, and `in` is the only operator that is a word.
+/// An upper bound of the nesting depth: each level begins with a bracket or an operator, and `in` is the only operator
+/// that is a word.
 fn levels_at_most(source: &str) -> usize {
     let signs = source.bytes().filter(|byte| byte.is_ascii_punctuation() && !b")]}'\"_".contains(byte));
     signs.count() + source.matches("in").count()
 }
 
-/// What nests no deeper is compiled on the caller's stack: a thread costs ten times as much as compiling an ordinary rule.
+/// Expressions that nest no deeper than this are compiled on the caller's stack: a thread costs ten times as much as
+/// compiling an ordinary rule.
 const SHALLOW_LEVELS_MAX: usize = 64;
-/// Enough for what nests as deeply as the limits let it, also in builds without optimization. Memory is taken as it is used.
+/// Stack size for the deepest nesting that the limits allow, even in unoptimized builds. Pages are committed only when
+/// used.
 const STACK_BYTES: usize = 64 << 20;

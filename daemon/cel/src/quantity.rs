@@ -1,22 +1,22 @@
-//! Amounts with a unit: `500m`, `1Gi`, `2e3`, as apimachinery's `api/resource` reads and writes them.
+//! Resource quantities (`500m`, `1Gi`, `2e3`), parsed and formatted as apimachinery's `api/resource` does.
 //!
-//! An amount is a whole number of billionths. Upstream knows larger ones than fit into 128 bits (beyond 10^29), which are
-//! refused here.
+//! A quantity is stored as a whole number of billionths. Upstream also supports quantities that do not fit into 128
+//! bits (beyond 10^29); they are rejected here.
 
 use std::cmp::Ordering;
 use std::fmt;
 
-/// An amount. Two amounts are equal when they are the same number, whatever their units.
+/// A resource quantity. Equality is numeric, regardless of the units.
 #[derive(Clone, Copy, Debug)]
 pub struct Quantity {
     nanos: i128,
     format: Format,
-    /// The power of ten that upstream's 64-bit form counts in; none where it has none. Only such amounts count as whole, and
-    /// their approximate value depends on it.
+    /// The decimal scale of upstream's 64-bit representation; `None` if the quantity has no such representation. Only
+    /// quantities with a scale can count as integers, and the approximate value depends on it.
     scale: Option<i32>,
 }
 
-/// In which units an amount is written.
+/// The suffix family in which a quantity is formatted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Format {
     /// Powers of ten by letter: `m`, `k`, `M`.
@@ -29,10 +29,10 @@ enum Format {
 }
 
 impl Quantity {
-    /// Reads an amount.
+    /// Parses a quantity.
     ///
     /// # Errors
-    /// Upstream's message.
+    /// The text is not a quantity, or is out of range. The message is upstream's.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         Written::read(text)?.amount()
     }
@@ -43,7 +43,7 @@ impl Quantity {
         Self { nanos: i128::from(number) * UNIT, format: Format::Decimal, scale: Some(0) }
     }
 
-    /// The sum, in the units of the first unless that is zero; nothing when it is out of range.
+    /// The sum, in the format of `self` unless that is zero; `None` on overflow.
     #[must_use]
     pub fn plus(self, other: Self) -> Option<Self> {
         let format = if self.nanos == 0 { other.format } else { self.format };
@@ -51,7 +51,7 @@ impl Quantity {
         Some(Self { nanos, format, scale: self.joint_scale(other, nanos) })
     }
 
-    /// The difference, in the units of the first unless that is zero; nothing when it is out of range.
+    /// The difference, in the format of `self` unless that is zero; `None` on overflow.
     #[must_use]
     pub fn minus(self, other: Self) -> Option<Self> {
         let format = if self.nanos == 0 { other.format } else { self.format };
@@ -77,23 +77,23 @@ impl Quantity {
         self.nanos < 0
     }
 
-    /// The amount as a whole number, if upstream holds it as one: `1000m` is not, nor what does not fit into 64 bits.
+    /// The quantity as an integer, if upstream represents it as one. `None` for `1000m`, and for values beyond 64 bits.
     #[must_use]
     pub fn as_integer(self) -> Option<i64> {
         self.scale.filter(|scale| *scale >= 0).and_then(|_| i64::try_from(self.nanos / UNIT).ok())
     }
 
-    /// About the amount, as upstream rounds it.
+    /// An approximate float, rounded as upstream rounds it.
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "it is approximate")]
     pub fn approximate(self) -> f64 {
         let scale = self.scale.unwrap_or(-9);
         let base = power(scale + 9).map_or(0, |power| self.nanos / power) as f64;
-        // A literal is the nearest number to a power of ten; a product would not be.
+        // Parsing gives the float nearest to the power of ten; repeated multiplication would not.
         if scale == 0 { base } else { base * format!("1e{scale}").parse::<f64>().unwrap_or(0.0) }
     }
 
-    /// Whether it is a whole number once it is rounded up to thousandths, which is how upstream looks at it.
+    /// Whether the quantity is a whole number after rounding up to thousandths, which is upstream's test.
     #[must_use]
     pub const fn is_whole(self) -> bool {
         const MILLI: i128 = UNIT / 1000;
@@ -101,7 +101,7 @@ impl Quantity {
         millis % 1000 == 0
     }
 
-    /// The amount without its fraction.
+    /// The quantity without its fraction.
     #[must_use]
     pub const fn whole_units(self) -> i128 {
         self.nanos / UNIT
@@ -114,7 +114,7 @@ impl Quantity {
         self.nanos as f64 / UNIT as f64
     }
 
-    /// The amount, rounded up to thousandths.
+    /// The quantity, rounded away from zero to thousandths.
     #[must_use]
     pub fn rounded_to_millis(self) -> Self {
         const MILLI: i128 = UNIT / 1000;
@@ -129,7 +129,7 @@ impl Quantity {
         Self { nanos: self.nanos + up, format: self.format, scale: self.scale.map(|scale| scale.max(-3)) }
     }
 
-    /// In which power of ten upstream counts a sum, if it fits into 64 bits there.
+    /// The scale that upstream gives a sum, if the operands and the sum fit into 64 bits at that scale.
     fn joint_scale(self, other: Self, nanos: i128) -> Option<i32> {
         let (mine, others) = (self.scale?, other.scale?);
         let scale = match (self.nanos, other.nanos) {
@@ -164,7 +164,7 @@ impl Ord for Quantity {
 }
 
 impl fmt::Display for Quantity {
-    /// The canonical form: the largest unit in which the amount is a whole number.
+    /// The canonical form: the largest unit in which the quantity is a whole number.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.nanos == 0 {
             return f.write_str("0");
@@ -190,11 +190,11 @@ impl fmt::Display for Quantity {
     }
 }
 
-/// The form in which upstream writes an amount that it has read: most are brought into canonical form, and what is nearly
-/// canonical stays as it is.
+/// Reformats a quantity as upstream does after parsing it: most become canonical, and nearly canonical ones stay
+/// unchanged.
 ///
 /// # Errors
-/// Upstream's message.
+/// The text is not a quantity, or is out of range. The message is upstream's.
 pub fn canonical(text: &str) -> Result<String, &'static str> {
     let text = text.trim();
     let written = Written::read(text)?;
@@ -202,15 +202,15 @@ pub fn canonical(text: &str) -> Result<String, &'static str> {
     Ok(if written.stays() { text.to_owned() } else { amount.to_string() })
 }
 
-/// The parts of an amount as text.
+/// The lexical parts of a quantity.
 struct Written<'a> {
     negative: bool,
-    /// Digits before the point, without zeros in front; `0` when there are none.
+    /// Digits before the point, without leading zeros; `0` when there are none.
     whole: &'a str,
     /// Digits after the point.
     fraction: &'a str,
     format: Format,
-    /// Of ten, or of two.
+    /// The suffix's exponent: to base two for binary suffixes, otherwise to base ten.
     exponent: i32,
 }
 
@@ -230,7 +230,7 @@ impl<'a> Written<'a> {
         Ok(Self { negative, whole: if whole.is_empty() { "0" } else { whole }, fraction, format, exponent })
     }
 
-    /// The power of ten in which upstream's 64-bit form counts, if the amount has one.
+    /// The scale of upstream's 64-bit representation, if the quantity has one.
     fn scale(&self) -> Option<i32> {
         let whole_bytes = i32::try_from(self.whole.len()).ok()?;
         let fraction_bytes = i32::try_from(self.fraction.len()).ok()?;
@@ -242,7 +242,7 @@ impl<'a> Written<'a> {
         (whole_bytes.checked_add(fraction_bytes)? <= 18 && scale >= -9).then_some(scale)
     }
 
-    /// Whether upstream writes the text as it was read.
+    /// Whether upstream keeps the original text instead of canonicalizing it.
     fn stays(&self) -> bool {
         let whole_bytes = i32::try_from(self.whole.len()).unwrap_or(i32::MAX);
         let fraction_bytes = i32::try_from(self.fraction.len()).unwrap_or(i32::MAX);
@@ -292,7 +292,7 @@ impl<'a> Written<'a> {
     }
 }
 
-/// The number times a power of ten, rounded up; nothing when it is out of range.
+/// The number times a power of ten, rounded up; `None` on overflow.
 fn shifted(number: i128, exponent: i64, inexact: bool) -> Option<i128> {
     if number == 0 {
         return Some(i128::from(inexact));
@@ -316,7 +316,7 @@ fn digits(text: &str) -> (&str, &str) {
     text.split_at_checked(end).unwrap_or((text, ""))
 }
 
-/// Letters of units, then an optional sign and digits.
+/// Checks the syntax of a suffix: unit letters, then an optional sign and digits.
 fn check_suffix(suffix: &str) -> Result<(), &'static str> {
     let rest = suffix.trim_start_matches(|letter: char| "eEinumkKMGTP".contains(letter));
     let rest = rest.strip_prefix(['-', '+']).unwrap_or(rest);
@@ -337,7 +337,7 @@ fn unit(suffix: &str) -> Option<(Format, i32)> {
     Some((Format::Exponent, exponent))
 }
 
-/// The number without a factor as often as it goes in, and how often that is.
+/// Divides by `factor` as often as possible. Returns the quotient and the number of divisions.
 const fn without_factors(mut number: i128, factor: i128) -> (i128, i32) {
     let mut times = 0;
     while number != 0 && number % factor == 0 {
@@ -348,7 +348,7 @@ const fn without_factors(mut number: i128, factor: i128) -> (i128, i32) {
 }
 
 const UNIT: i128 = 1_000_000_000;
-/// Amounts in binary units are cut here, as upstream does.
+/// Quantities with binary suffixes are capped at this value, as upstream does.
 const BINARY_MAX: i128 = 9_223_372_036_854_775_807 * UNIT;
 const DECIMAL: [(&str, i32); 9] =
     [("n", -9), ("u", -6), ("m", -3), ("k", 3), ("M", 6), ("G", 9), ("T", 12), ("P", 15), ("E", 18)];

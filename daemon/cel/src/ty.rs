@@ -9,12 +9,12 @@ use crate::value::escape::reserved;
 /// A type. Cheap to clone.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Type {
-    /// The type of an expression that is in error: it agrees with everything, so that one mistake is told once. No program
-    /// that compiled has it.
+    /// The type of an erroneous expression. It unifies with every type, so that one mistake is reported once. Never
+    /// occurs in a compiled program.
     Error,
-    /// A type that the checker has yet to find. No program that compiled has it.
+    /// A type variable that the checker has yet to infer. Never occurs in a compiled program.
     Variable(u32),
-    /// Nothing is known before evaluation.
+    /// `dyn`: the type is known only at run time.
     Dyn,
     /// `null_type`
     Null,
@@ -57,13 +57,13 @@ pub struct ObjectType {
     pub name: Box<str>,
     /// Fields by the name that expressions use (escaped where CEL needs it).
     pub fields: BTreeMap<Box<str>, FieldType>,
-    /// Any other field is there too, as `dyn`: the types of apply configurations, whose fields are looked at when the
-    /// result is applied.
+    /// Whether undeclared fields are allowed, with the type `dyn`. True for apply configurations, whose fields are
+    /// validated when the result is applied.
     pub open: bool,
 }
 
 impl ObjectType {
-    /// The field of a name. A field that is a word of the grammar can be named as it is, too: `self.namespace`.
+    /// Looks up a field. A field named by a reserved word is also found without escaping: `self.namespace`.
     pub(crate) fn field(&self, name: &str) -> Option<&FieldType> {
         self.fields.get(name).or_else(|| self.fields.get(&*reserved(name)?))
     }
@@ -81,58 +81,58 @@ impl PartialEq for ObjectType {
 pub struct FieldType {
     /// Its type.
     pub ty: Type,
-    /// How large its values are at most: how the cost estimator learns sizes.
+    /// The size bounds of the field's values, for the cost estimator.
     pub size: Size,
 }
 
 impl FieldType {
-    /// A field or variable whose sizes nobody knows.
+    /// A field or variable without size bounds.
     #[must_use]
     pub const fn unbounded(ty: Type) -> Self {
         Self { ty, size: Size { max: None, inside: None } }
     }
 }
 
-/// How large the values of a field or variable are at most, level by level, as its schema bounds them.
+/// The size bounds of a field or variable at each level of nesting, from its schema.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Size {
-    /// The most characters, bytes, elements or entries; `None` where nothing is known. Kubernetes counts 0 for what has no
-    /// length (numbers, booleans, objects).
+    /// The maximum number of characters, bytes, elements or entries; `None` if unknown. Kubernetes uses 0 for values
+    /// without a length (numbers, booleans, objects).
     pub max: Option<u64>,
-    /// What lists and maps hold. The fields of an object carry their sizes themselves.
+    /// The sizes of the content of a list or map. The fields of an object have their own sizes.
     pub inside: Option<Arc<Inside>>,
 }
 
-/// Sizes of what a list or map holds.
+/// The size bounds of the contents of a list or map.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Inside {
-    /// Of the keys of a map.
+    /// Bounds of the keys of a map.
     pub key: Size,
-    /// Of the elements of a list or the values of a map.
+    /// Bounds of the elements of a list or the values of a map.
     pub value: Size,
 }
 
 impl Size {
-    /// Of a value with a length of at most `max`, which holds nothing.
+    /// The bounds of a scalar with a length of at most `max`.
     #[must_use]
     pub const fn of(max: u64) -> Self {
         Self { max: Some(max), inside: None }
     }
 
-    /// Of a list with at most `max` elements.
+    /// The bounds of a list with at most `max` elements.
     #[must_use]
     pub fn list(max: u64, value: Self) -> Self {
         Self { max: Some(max), inside: Some(Arc::new(Inside { key: Self::default(), value })) }
     }
 
-    /// Of a map with at most `max` entries.
+    /// The bounds of a map with at most `max` entries.
     #[must_use]
     pub fn map(max: u64, key: Self, value: Self) -> Self {
         Self { max: Some(max), inside: Some(Arc::new(Inside { key, value })) }
     }
 }
 
-/// As cel-go writes types in messages.
+/// Formats a type as cel-go does in messages.
 impl fmt::Display for Type {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,8 +1,8 @@
-//! Values at run time. Cheap to clone; values read from JSON borrow it and are converted piece by piece, when an
-//! expression reaches them.
+//! Run-time values. They are cheap to clone. Values from JSON borrow it, and are converted lazily when an expression
+//! accesses them.
 //!
-//! Reading order: [`shape`] (how JSON is read), [`json`], [`list`], [`map`], [`time`], [`compare`] (equality and order),
-//! [`mod@print`] (how values look in messages), [`escape`] (names of fields).
+//! Reading order: [`shape`] (how JSON is read), [`json`], [`list`], [`map`], [`time`], [`compare`] (equality and
+//! order), [`mod@print`] (formatting for messages), [`escape`] (field names).
 
 pub mod compare;
 pub mod escape;
@@ -23,7 +23,7 @@ use self::opaque::Opaque;
 use self::time::{Duration, Timestamp};
 use crate::ast::Literal;
 
-/// A value of an expression. `'a` is the life of the JSON that it may borrow.
+/// A value of an expression. `'a` is the lifetime of the JSON that it may borrow.
 #[derive(Clone, Debug)]
 pub enum Value<'a> {
     /// `null`
@@ -54,8 +54,8 @@ pub enum Value<'a> {
     Type(Text<'a>),
     /// A value of Kubernetes' libraries.
     Opaque(Opaque),
-    /// A name whose fields are variables of their own: selecting `f` from the scope `variables` looks the variable
-    /// `variables.f` up, and so evaluates only those that are used.
+    /// A namespace of lazily evaluated variables: selecting `f` from the scope `variables` looks up the variable
+    /// `variables.f`, so only the used ones are evaluated.
     Scope(&'static str),
 }
 
@@ -64,7 +64,7 @@ pub enum Value<'a> {
 pub enum Text<'a> {
     /// From the JSON that is evaluated.
     Borrowed(&'a str),
-    /// Made by the expression.
+    /// Created by the expression.
     Shared(Arc<str>),
 }
 
@@ -128,7 +128,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The size as cost is counted: characters, bytes, elements, entries; 1 for what has no size.
+    /// The size for cost accounting: characters, bytes, elements or entries; 1 for values without a size.
     pub fn size(&self) -> u64 {
         match self {
             Self::String(text) => characters(text),
@@ -140,7 +140,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Whether it is the value that an unset field would have, for `optional.ofNonZeroValue`.
+    /// Whether this is its type's zero value, for `optional.ofNonZeroValue`.
     pub fn is_zero(&self) -> bool {
         match self {
             Self::Null => true,

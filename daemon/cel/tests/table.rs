@@ -215,7 +215,7 @@ fn variable<'a>(name: &str, data: &'a Json, shape: &'a Shape) -> Option<Value<'a
     }
 }
 
-/// What an expression gives, and at what cost.
+/// Evaluates an expression, and returns its result and cost.
 fn run(environment: &Environment, expression: &str, data: &Json, shape: &Shape) -> (String, Option<u64>) {
     let program = match Program::compile(environment, expression, &[]) {
         Ok(program) => program,

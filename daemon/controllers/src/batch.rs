@@ -5,12 +5,12 @@ use hanse_store::key::Key;
 use hanse_store::object::{Draft, Object};
 use hanse_store::txn::{Operation, Precondition, Txn};
 
-/// Operations of one transaction, at most. The rest is for the next one.
+/// Maximum number of operations in one transaction. The rest go into the next one.
 pub(crate) const BATCH_OPERATIONS_MAX: usize = 500;
-/// Bytes of the objects in one transaction, at most, unless a single one is larger.
+/// A transaction takes no further operation once its objects have this many bytes.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
-/// Operations and what they were decided on.
+/// Operations, and the preconditions under which they were planned.
 #[derive(Debug)]
 pub(crate) struct Batch {
     preconditions: Vec<Precondition>,
@@ -34,26 +34,26 @@ impl Batch {
         self.operations.is_empty()
     }
 
-    /// Removes an object, if it is still as it was seen.
+    /// Deletes an object, provided that its revision is still that of `seen`.
     pub(crate) fn delete(&mut self, key: &Key, seen: &Object) {
         self.expect(key, seen.revision());
         self.push(Operation::Delete(key.clone()), key.as_bytes().len());
     }
 
-    /// Replaces an object, if it is still as it was seen.
+    /// Replaces an object, provided that its revision is still that of `seen`.
     pub(crate) fn replace(&mut self, key: &Key, seen: &Object, draft: Draft) {
         self.expect(key, seen.revision());
         let bytes = draft.bytes.len() + key.as_bytes().len();
         self.push(Operation::Put(key.clone(), draft), bytes);
     }
 
-    /// Any other operation; what it depends on is part of it.
+    /// Adds an operation without adding a precondition.
     pub(crate) fn push(&mut self, operation: Operation, bytes: usize) {
         self.operations.push(operation);
         self.bytes += bytes;
     }
 
-    /// Any other condition.
+    /// Adds a precondition.
     pub(crate) fn require(&mut self, precondition: Precondition) {
         self.preconditions.push(precondition);
     }

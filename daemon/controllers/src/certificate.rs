@@ -58,9 +58,9 @@ fn sign(signer: &dyn Signer, key: &Key, spec: &Value, now_s: u64) -> Result<Stri
 
 const SIGNER: &str = "kubernetes.io/kube-apiserver-client";
 const USAGES: [&str; 3] = ["client auth", "digital signature", "key encipherment"];
-/// The certificate must fit into a handshake, and into the head of a forwarded request.
+/// The certificate must fit into a TLS handshake, and into the header of a forwarded request.
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
-/// Also the life of a certificate whose request names none.
+/// Maximum lifetime of a certificate, and the default when the request names none.
 const LIFE_S_MAX: u64 = 365 * 24 * 3_600;
-/// For daemons whose clocks are behind.
+/// Certificates are backdated by this much, for daemons whose clocks are behind.
 const BACKDATE_S: u64 = 300;

@@ -1,7 +1,8 @@
-//! The garbage collector: objects whose owners are gone go, and owners that wait for their dependents are let go.
+//! The garbage collector: deletes objects whose owners are gone, and releases owners that wait for their dependents.
 //!
-//! The rules are upstream's (k8s.io/kubernetes/pkg/controller/garbagecollector). There is no graph here: the store knows
-//! who names which owner, and an owner is looked up where a reference says that it is.
+//! The rules are upstream's (k8s.io/kubernetes/pkg/controller/garbagecollector). The collector keeps no graph: the
+//! store indexes dependents by owner uid (`daemon/store/src/owned.rs`), and an owner is looked up at the key that its
+//! reference names.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,14 +21,14 @@ use crate::reference::{Definitions, Owner, Reference, is_elsewhere, look, refere
 use crate::removal::{Propagation, release, remove};
 use crate::task::{Now, Step, Task, Walk};
 
-/// Dependents that a step looks at, at most, before others have their turn.
+/// Maximum number of dependents that one step examines before it yields to other items.
 const SLICE_DEPENDENTS_MAX: usize = 500;
-/// Dependents of a dependent that are looked at for a circle, at most.
+/// Maximum number of a dependent's own dependents that are examined for a cycle.
 const CIRCLE_DEPENDENTS_MAX: usize = 100_000;
-/// Objects that wait for each other that are followed to find a circle, at most.
+/// Maximum number of objects in foreground deletion that are followed in search of a cycle.
 const CIRCLE_WAITING_MAX: usize = 1_000;
 
-/// What the decisions about one object are made from and written to.
+/// Context of one garbage collection step: the state that it reads and the batch that it writes.
 pub(crate) struct Bench<'a> {
     pub(crate) state: &'a State,
     pub(crate) definitions: &'a mut Definitions,
@@ -38,37 +39,39 @@ pub(crate) struct Bench<'a> {
 /// An owner that is known to have been deleted.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Gone<'a> {
-    /// Empty when it was in none.
+    /// Empty for a cluster-scoped owner.
     pub(crate) namespace: &'a str,
     pub(crate) uid: &'a str,
 }
 
 impl Gone<'_> {
-    /// Whether the reference of an object in the namespace meant this owner: one in a namespace owns nothing outside it.
+    /// Whether a reference held by an object in `namespace` points to this owner. A namespaced owner owns nothing
+    /// outside its namespace.
     fn is_meant(&self, namespace: &str, reference: &Reference<'_>) -> bool {
         self.uid == reference.uid && (self.namespace.is_empty() || self.namespace == namespace)
     }
 }
 
-/// What was decided about an object with owners.
+/// The collector's decision about an object with owners.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// It stays as it is.
+    /// The object is left unchanged.
     Stays,
-    /// It keeps the owner that is gone or waits from nothing any more.
+    /// The object no longer blocks the owner that is gone or waiting.
     Freed,
-    /// It goes with this transaction.
+    /// This transaction removes the object.
     Goes,
-    /// Its deletion begins, and it waits for finalizers.
+    /// The object is marked for deletion and waits for its finalizers.
     Ends,
     /// The kind of an owner is not known.
     Unresolved,
 }
 
 impl Bench<'_> {
-    /// Decides about one object by its owners. `gone` is an owner that has been deleted, and maybe its kind with it.
+    /// Decides about one object from the state of its owners. `gone` is an owner known to be deleted, possibly with its
+    /// CRD.
     pub(crate) fn judge(&mut self, key: &Key, gone: Option<Gone<'_>>) -> Verdict {
-        // A deletion that has begun comes to its end without this.
+        // An object that is already being deleted needs no decision.
         let Some(object) = self.state.get(key).filter(|object| !object.deleting()) else { return Verdict::Stays };
         let value = parse(&object.bytes());
         let references = references(&value);
@@ -122,8 +125,8 @@ impl Bench<'_> {
         if gone { Verdict::Goes } else { Verdict::Ends }
     }
 
-    /// Its own dependents go before it. If one of them waits for its dependents already, that might be a circle: then the
-    /// object keeps its owners from nothing.
+    /// Deletes an object after its own dependents. If one of them is already in foreground deletion, there may be a
+    /// cycle: the object then stops blocking its owners.
     fn delete_in_foreground(&mut self, key: &Key, object: &Arc<Object>, mut value: Value) -> Verdict {
         let cluster = key.cluster();
         let dependents = self.state.dependents(&cluster, metadata::uid(&value), None).take(CIRCLE_DEPENDENTS_MAX);
@@ -150,7 +153,7 @@ impl Bench<'_> {
         }
     }
 
-    /// What is needed to tell of a misplaced reference.
+    /// The arguments needed to report a misplaced owner reference.
     fn misplaced(&mut self) -> (&State, &mut Batch, u64) {
         (self.state, &mut self.batch, self.wall_ms)
     }
@@ -160,7 +163,7 @@ impl Bench<'_> {
     }
 }
 
-/// An owner is gone: its dependents are looked at, one after the other.
+/// The next step for a deleted owner: examines its dependents in order.
 pub(crate) fn abandoned(
     (state, definitions): (&State, &mut Definitions),
     cluster: &ClusterId,
@@ -180,7 +183,8 @@ pub(crate) fn abandoned(
     }
 }
 
-/// One object with owners that has come or has been given other owners. Whether the kind of one of them is not known.
+/// The next step for an object that was created with owners or whose owners changed. Also returns whether the kind of
+/// one owner is unknown.
 pub(crate) fn dependent(
     (state, definitions): (&State, &mut Definitions),
     key: &Key,
@@ -193,7 +197,7 @@ pub(crate) fn dependent(
     (step, verdict == Verdict::Unresolved)
 }
 
-/// An owner that waits for the collector.
+/// The next step for an owner with the `orphan` or `foregroundDeletion` finalizer.
 pub(crate) fn waiting(state: &State, definitions: &mut Definitions, key: &Key, task: &mut Task, now: Now) -> Step {
     let Some(object) = state.get(key).filter(|object| object.awaits_collection()) else { return Step::Gone };
     let value = parse(&object.bytes());
@@ -217,7 +221,7 @@ pub(crate) fn waiting(state: &State, definitions: &mut Definitions, key: &Key, t
 }
 
 impl Bench<'_> {
-    /// Lets a dependent stay without its owner. It blocks nothing then.
+    /// Orphans a dependent by removing its reference to the owner. Returns false: the dependent no longer blocks.
     fn free(&mut self, key: &Key, uid: &str) -> bool {
         if let Some(object) = self.state.get(key) {
             let left = without(object, |other| other == uid);
@@ -226,12 +230,13 @@ impl Bench<'_> {
         false
     }
 
-    /// Decides about a dependent of an owner that waits; whether the owner goes on waiting for it.
+    /// Decides about a dependent of an owner in foreground deletion. Returns whether the dependent still blocks the
+    /// owner.
     fn blocks(&mut self, key: &Key, (owner, uid): (&Key, &str)) -> bool {
         let Some(object) = self.state.get(key) else { return false };
         let value = parse(&object.bytes());
         let blocks = references(&value).iter().any(|reference| reference.uid == uid && reference.blocks);
-        // One that is its own owner would wait for itself for ever.
+        // An object that owns itself would wait for itself forever.
         if key == owner {
             return false;
         }
@@ -248,8 +253,8 @@ impl Bench<'_> {
         true
     }
 
-    /// Whether an object waits for dependents which wait, one for the other, for the target. Two whose users have asked
-    /// for the deletion of both would never go.
+    /// Whether `from` waits for `target` through a chain of blocking dependents in foreground deletion. Without this
+    /// check, two objects that own each other and were both deleted by users would never be removed.
     fn waits_for(&self, from: &Key, target: &Key) -> bool {
         let cluster = from.cluster();
         let (mut next, mut seen) = (vec![from.clone()], BTreeSet::from([from.clone()]));
@@ -275,7 +280,7 @@ impl Bench<'_> {
     }
 }
 
-/// Lets an object keep these of its owners from nothing.
+/// Clears `blockOwnerDeletion` in the owner references that `which` selects.
 fn unblock(value: &mut Value, which: impl Fn(&Value) -> bool) {
     let list = value.pointer_mut("/metadata/ownerReferences").and_then(Value::as_array_mut);
     for entry in list.into_iter().flatten() {
@@ -285,7 +290,7 @@ fn unblock(value: &mut Value, which: impl Fn(&Value) -> bool) {
     }
 }
 
-/// Looks at the next dependents, until the batch is full or the slice is long enough.
+/// Examines the next dependents, until the batch is full or the slice limit is reached.
 fn walk<'a>(
     bench: &mut Bench<'a>,
     cluster: &ClusterId,

@@ -1,4 +1,5 @@
-//! A CustomResourceDefinition whose deletion has begun: its instances go first, then the finalizer that stands for them.
+//! Finalizes a CustomResourceDefinition that is being deleted: deletes its instances, then removes its cleanup
+//! finalizer.
 //!
 //! Conditions and wording are upstream's (k8s.io/apiextensions-apiserver/pkg/controller/finalizer).
 
@@ -13,7 +14,7 @@ use crate::reference::instances;
 use crate::removal::{release, terminating};
 use crate::task::{Now, Step, Task};
 
-/// The next step for a definition.
+/// The next step for a CRD.
 pub(crate) fn step(state: &State, key: &Key, task: &mut Task, now: Now) -> Step {
     let Some(object) = state.get(key).filter(|object| object.deleting()) else { return Step::Gone };
     let mut value = parse(&object.bytes());

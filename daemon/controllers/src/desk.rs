@@ -1,8 +1,8 @@
-//! What is to be done, and what has been tried: the decisions of one term as leader. Pure: states, times and answers go
-//! in, transactions come out.
+//! The work queue of one leadership term: tracks pending work and past attempts, and plans transactions. Pure: states,
+//! times and transaction results go in, transactions come out.
 //!
-//! Everything that the desk remembers may be lost at any time. A new desk finds the same work in the state; it only
-//! does not know what is in vain until something changes.
+//! The queue's memory may be lost at any time. A new queue finds the same work in the state. It only forgets which
+//! items cannot make progress until something changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,35 +28,36 @@ use crate::task::{Item, Now, Stage, Step, Task};
 use crate::workspace;
 use crate::{definition, essentials, place, quota, rival, role, staged};
 
-/// A transaction, and what it is for. Two of them are for different items, and can be submitted together.
+/// A transaction and its work item. The entries of one plan are for different items and can be submitted concurrently.
 #[derive(Debug, Clone)]
 pub struct Work {
-    /// What it is for: goes into [`Desk::answered`].
+    /// The work item, to be passed to [`Desk::answered`].
     pub item: Item,
     /// The transaction.
     pub txn: Txn,
 }
 
-/// What came of a transaction.
+/// The result of submitting a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// It was applied, or refused.
     Outcome(Outcome),
-    /// It is larger than the group takes.
+    /// The transaction exceeds the group's size limit.
     TooLarge,
-    /// Nobody knows: it may still happen.
+    /// The outcome is unknown: the transaction may still be applied.
     None,
 }
 
-/// The desk of one group.
+/// The work queue of one group.
 #[derive(Debug, Default)]
 pub struct Desk {
-    /// Everything up to this revision has been looked at.
+    /// All events up to this revision have been processed.
     seen: Option<Revision>,
     tasks: BTreeMap<Item, Task>,
-    /// Those that have something to do, and when: exactly the tasks at [`Stage::Ready`].
+    /// Runnable items, ordered by due time: exactly the tasks at [`Stage::Ready`].
     ready: BTreeSet<(Duration, Item)>,
-    /// Revisions of own transactions that are not looked at yet: they are no news to their own item.
+    /// Revision ranges of this queue's transactions whose events are not processed yet. These events do not requeue the
+    /// item that caused them.
     own: Vec<(Revision, Revision, Item)>,
     expiry: Expiry,
     signing: Signing,
@@ -65,19 +66,20 @@ pub struct Desk {
 }
 
 impl Desk {
-    /// The desk of a new term.
+    /// Creates the work queue for a new term.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self { noticing: Noticing::new(settings), ..Self::default() }
     }
 
-    /// How many items have something that is to be done or waited for.
+    /// The number of items that are runnable or waiting.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.tasks.len()
     }
 
-    /// Takes in what has changed. Costs a look at the events since the last time, and no object is parsed for it.
+    /// Enqueues work for the events since the last call. Visits each event once, and parses objects only to check
+    /// namespace defaults and cluster paths.
     pub fn observe(&mut self, state: &State, now: Now) {
         let mut calls = BTreeSet::new();
         let ending = state.ending_namespaces().next().is_some() || state.ending_clusters().next().is_some();
@@ -92,7 +94,7 @@ impl Desk {
                     calls.extend(noticed.into_iter().filter(not_own));
                 }
             }
-            // The first look, or one so late that the window has moved past what was between.
+            // The first call, or one so late that the history window no longer holds the events in between.
             _ => {
                 calls.extend(all(state));
                 self.survey = Survey::default();
@@ -100,7 +102,7 @@ impl Desk {
             }
         }
         if !ending {
-            // Those that were waited for have gone.
+            // No namespace or logical cluster is being deleted any more: drop their tasks.
             let stays = |item: &Item| !matches!(item, Item::Cluster(_) | Item::Namespace(_));
             self.tasks.retain(|item, _| stays(item));
             self.ready.retain(|(_, item)| stays(item));
@@ -125,7 +127,8 @@ impl Desk {
         }
     }
 
-    /// The next transactions, at most [`PARALLEL_MAX`]. None: nothing to do now; see [`Desk::due`].
+    /// Plans the next transactions, at most [`PARALLEL_MAX`]. If the result is empty, [`Desk::due`] says when to plan
+    /// again.
     pub fn plan(&mut self, state: &State, now: Now) -> Vec<Work> {
         let mut work = Vec::new();
         for _ in 0..TURNS_MAX {
@@ -166,7 +169,7 @@ impl Desk {
             };
             if let Step::Found(items) = step {
                 items.into_iter().for_each(|found| self.call(state, found, now));
-                // Others have their turn before it goes on, those outside this task, too.
+                // Pause the initial scan, so that other items and other async tasks can run.
                 self.ready.insert((now.monotonic + SURVEY_PAUSE, item));
                 continue;
             }
@@ -177,13 +180,13 @@ impl Desk {
         work
     }
 
-    /// When to plan again, should nothing change before. `None`: not before something changes.
+    /// The time at which to plan again if nothing changes before. `None` means not before the state changes.
     #[must_use]
     pub fn due(&self) -> Option<Duration> {
         self.ready.first().map(|(due, _)| *due)
     }
 
-    /// Takes in what came of a transaction.
+    /// Records the result of a transaction and requeues its item, with back-off after a refusal.
     pub fn answered(&mut self, item: Item, answer: &Answer, now: Now) {
         let Some(task) = self.tasks.get_mut(&item) else { return };
         let events = task.stage == Stage::Submitted { events: true };
@@ -212,12 +215,12 @@ impl Desk {
         self.ready.insert((now.monotonic + wait, item));
     }
 
-    /// Whether the event is one of the item's own making.
+    /// Whether the item's own transaction caused the event at this revision.
     fn is_own(&self, revision: Revision, item: &Item) -> bool {
         self.own.iter().any(|(first, last, own)| (*first..=*last).contains(&revision) && own == item)
     }
 
-    /// Something has changed in an item.
+    /// Enqueues an item because something relevant to it has changed.
     fn call(&mut self, state: &State, item: Item, now: Now) {
         let Some(task) = self.tasks.get_mut(&item) else { return self.open(item, now.monotonic) };
         match task.stage {
@@ -237,7 +240,7 @@ impl Desk {
         self.ready.insert((due, item));
     }
 
-    /// Notes what a step has come to. The transaction, when there is one.
+    /// Records the result of a step, and returns its transaction if it has one.
     fn settle(&mut self, item: &Item, step: Step, now: Now) -> Option<Txn> {
         let task = self.tasks.get_mut(item)?;
         match step {
@@ -259,7 +262,7 @@ impl Desk {
                     task.stage = Stage::Resting { until };
                 }
             }
-            // What has changed since it was decided that there is nothing to do may be something to do.
+            // A change since the step found nothing to do may have created new work.
             Step::Gone if std::mem::take(&mut task.changed) => {
                 task.restart();
                 self.ready.insert((now.monotonic, item.clone()));
@@ -272,10 +275,10 @@ impl Desk {
         None
     }
 
-    /// The relations between the parts.
+    /// Checks the invariants between `tasks` and `ready`.
     ///
     /// # Panics
-    /// One does not hold.
+    /// An invariant does not hold.
     pub fn check(&self) {
         let ready: BTreeSet<&Item> = self.ready.iter().map(|(_, item)| item).collect();
         assert_eq!(ready.len(), self.ready.len(), "an item waits once");
@@ -286,13 +289,13 @@ impl Desk {
     }
 }
 
-/// Everything that is being deleted.
+/// The items of all namespaces and logical clusters that are being deleted.
 fn all(state: &State) -> impl Iterator<Item = Item> {
     let namespaces = state.ending_namespaces().cloned().map(Item::Namespace);
     namespaces.chain(state.ending_clusters().cloned().map(Item::Cluster))
 }
 
-/// The items that an event is news for.
+/// Maps a store event to the items of the terminating namespaces and logical clusters that it affects.
 fn touched(state: &State, event: &Event) -> impl Iterator<Item = Item> {
     let key = &event.key;
     let cluster = key.cluster();
@@ -312,7 +315,7 @@ fn touched(state: &State, event: &Event) -> impl Iterator<Item = Item> {
     namespace.map(Item::Namespace).into_iter().chain(clusters)
 }
 
-/// Whether there is nothing left in an item, so that it can be ended at once.
+/// Whether an item has no content left, so that it can be finalized at once.
 fn is_empty(state: &State, item: &Item) -> bool {
     match item {
         Item::Namespace(key) => state.namespace_content(&key.cluster(), key.name(), None).next().is_none(),
@@ -323,26 +326,26 @@ fn is_empty(state: &State, item: &Item) -> bool {
     }
 }
 
-/// Transactions that are under way at once, for different items.
+/// Maximum number of transactions in flight, each for a different item.
 pub const PARALLEL_MAX: usize = 16;
-/// Steps of one plan, so that a plan with little to submit comes to an end.
+/// Maximum number of steps in one plan, so that planning ends even when few steps submit anything.
 const TURNS_MAX: usize = 64;
-/// Items that wait for their turn before the first look of a term goes on.
+/// The initial scan pauses while more items than this are runnable.
 const READY_MAX: usize = 4_096;
-/// Between two steps of that look.
+/// Pause between two steps of the initial scan.
 const SURVEY_PAUSE: Duration = Duration::from_millis(1);
-/// How long it waits for its turn then.
+/// Pause of the initial scan while more than `READY_MAX` items are runnable.
 const CROWDED_PAUSE: Duration = Duration::from_millis(20);
-/// A sweep that found only what stays is not repeated before it was at rest for a millisecond for each object that it
-/// looked at, within these bounds: so it never costs more than a small part of a processor.
+/// After a sweep that could remove nothing, the item rests one millisecond for each object examined, but at least this
+/// long. Repeated sweeps therefore use only a small share of a core.
 const REST_MIN: Duration = Duration::from_millis(100);
-/// The status of quotas is written as often as this, at most, while objects come and go.
+/// Minimum rest of a quota item: limits how often quota status is written while objects are created and deleted.
 const QUOTA_REST_MIN: Duration = Duration::from_secs(1);
-/// As above.
+/// Maximum rest after a sweep.
 const REST_MAX: Duration = Duration::from_secs(60);
-/// After a refusal; doubled by each further one.
+/// Base of the back-off after a refused transaction. Each consecutive refusal doubles it.
 const REFUSAL_PAUSE_MIN: Duration = Duration::from_millis(10);
-/// As above.
+/// Maximum back-off after a refused transaction.
 const REFUSAL_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 #[cfg(test)]

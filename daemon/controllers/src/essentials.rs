@@ -1,7 +1,9 @@
-//! What every namespace has: its service account `default`, and the config map with the API server's certificates. Both
-//! come with the namespace; here they are brought back when somebody removes or alters them.
+//! Namespace defaults: the service account `default`, and the config map with the API server's CA certificates. Both
+//! are created with the namespace. This controller recreates them when they are deleted, and repairs the config map
+//! when it is altered.
 //!
-//! Names and wording are upstream's (k8s.io/kubernetes/pkg/controller/serviceaccount and certificates/rootcacertpublisher).
+//! Names and wording are upstream's (k8s.io/kubernetes/pkg/controller/serviceaccount and
+//! certificates/rootcacertpublisher).
 
 use hanse_schema::kind::Part;
 use hanse_schema::metadata;
@@ -31,7 +33,7 @@ const DESCRIPTION: &str = "Contains a CA bundle that can be used to verify the k
     endpoints such as the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions \
     of Kubernetes clusters.";
 
-/// The namespace that an event may have taken something from.
+/// Maps a store event to the item of its namespace, if that namespace now lacks a default object.
 pub(crate) fn noticed(state: &State, event: &Event, settings: &Settings) -> Option<Item> {
     let key = &event.key;
     let namespace = match (key.resource(), key.name(), event.kind) {
@@ -45,7 +47,7 @@ pub(crate) fn noticed(state: &State, event: &Event, settings: &Settings) -> Opti
     misses(state, &namespace, settings).then_some(Item::Essentials(namespace))
 }
 
-/// Whether a namespace that stays misses something.
+/// Whether a namespace that is not being deleted lacks a default object or has an altered one.
 pub(crate) fn misses(state: &State, namespace: &Key, settings: &Settings) -> bool {
     let lives = state.get(namespace).is_some_and(|namespace| !namespace.deleting())
         && state.cluster(&namespace.cluster()).is_none_or(|cluster| !cluster.deleting);
@@ -78,7 +80,7 @@ pub(crate) fn step(state: &State, namespace: &Key, settings: &Settings, task: &T
     Step::Submit(batch.into_txn(now.wall_ms))
 }
 
-/// Where the service account is missing.
+/// The key of the default service account, if it is missing.
 fn account(state: &State, namespace: &Key, settings: &Settings) -> Option<Key> {
     if !settings.service_accounts {
         return None;
@@ -87,7 +89,7 @@ fn account(state: &State, namespace: &Key, settings: &Settings) -> Option<Key> {
     state.get(&key).is_none().then_some(key)
 }
 
-/// Where the config map with the certificates is missing or not as it should be, and what stands there.
+/// The key of the CA config map if it is missing or altered, with the stored object if there is one.
 fn certificates<'a>(state: &'a State, namespace: &Key, settings: &Settings) -> Option<(Key, Option<&'a Object>)> {
     let wanted = settings.root_ca.as_deref()?;
     let key = Key::new(CONFIG_MAPS, &namespace.cluster(), namespace.name(), ROOT_CA).ok()?;
@@ -103,8 +105,8 @@ fn certificates<'a>(state: &'a State, namespace: &Key, settings: &Settings) -> O
     (!described || !same).then_some((key, Some(&**object)))
 }
 
-/// Whether the config map is as it comes with a namespace: described, and with these certificates and no other data at its end. Parses
-/// nothing. No text can stand in for the fields, because its quotes are escaped.
+/// Fast check, without parsing, that the config map is as it was created: it has the description, and it ends with
+/// exactly these certificates as its data. A string value cannot imitate the fields, because its quotes are escaped.
 fn is_as_made(bytes: &[u8], cluster: &str, root_ca: &str) -> bool {
     let described = format!(r#""annotations":{{"{CLUSTER_ANNOTATION}":"{cluster}","{DESCRIPTION_ANNOTATION}":""#);
     let data = format!(r#","data":{{"{ROOT_CA_KEY}":{}}}}}"#, serde_json::to_string(root_ca).unwrap_or_default());
@@ -152,7 +154,7 @@ fn write(key: &Key, now: Now) -> Write<'_> {
     Write { resource: ("", key.resource()), part: Part::Object, manager: CONTROLLER_MANAGER, wall_ms: now.wall_ms }
 }
 
-/// A uid that no other object has: at one revision of a group, a key comes to stand once.
+/// Derives a unique uid from key, revision and time. A key is created at most once at one revision of a group.
 fn fresh_uid(state: &State, key: &Key, now: Now) -> String {
     let (revision, time) = (state.revision().to_string(), now.wall_ms.to_string());
     let parts = [key.resource(), key.cluster_str(), key.namespace(), key.name(), &revision, &time];

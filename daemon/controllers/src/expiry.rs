@@ -1,9 +1,9 @@
-//! Events are kept for an hour after they were last written, as upstream keeps them (there, each write renews the lease of
-//! the event's key). When that was, the times in the object say.
+//! Deletes Events an hour after their last write, as upstream does (there, each write renews the lease of the event's
+//! key). The time of the last write is taken from the timestamps in the object.
 //!
-//! Not every event is parsed each time. An object's revision tells whether it has changed since the last look, so that a
-//! look compares one number for each event, and parses only the new ones; when each is to go stands in a list in order
-//! of time. A look comes at most once a minute, and not before the next event is due.
+//! A scan compares each event's revision with that of the previous scan, and parses only new and changed events. Their
+//! deadlines are kept in time order. A scan runs when the next event is due, but at most once a minute and at least
+//! once in ten minutes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,19 +20,19 @@ use crate::task::{Now, Step, Task};
 
 /// How long an event is kept after it was last written.
 pub(crate) const EVENT_KEPT_MS: u64 = 3_600_000;
-/// Between two looks, at least.
+/// Minimum interval between two scans.
 pub(crate) const LOOK_INTERVAL: Duration = Duration::from_secs(60);
-/// Between two looks, at most, while there are events: an event may come with an old time.
+/// Maximum interval between two scans while there are events: a new event may carry an old timestamp.
 const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(600);
-/// Events that are compared before others have their turn.
+/// Maximum number of events that one step compares before it yields to other items.
 const SLICE_EVENTS_MAX: usize = 10_000;
 
 /// Group-resource of events; those of `events.k8s.io` are the same objects.
 const EVENTS: &str = "events";
 
-/// When which event is to go.
+/// The deletion deadlines of events.
 ///
-/// Holds: `deadlines` has exactly the entries of `by_key`, in another order.
+/// Invariant: `deadlines` has exactly the entries of `by_key`, ordered by time.
 #[derive(Debug, Default)]
 pub(crate) struct Expiry {
     by_key: BTreeMap<Key, u64>,
@@ -42,17 +42,17 @@ pub(crate) struct Expiry {
     look: Option<Look>,
 }
 
-/// A look under way.
+/// A scan in progress.
 #[derive(Debug)]
 struct Look {
     after: Option<Key>,
-    /// The revision when it began: what changes meanwhile is for the next look.
+    /// The revision at the start of the scan. Later changes are left to the next scan.
     up_to: Revision,
     ended: bool,
 }
 
 impl Expiry {
-    /// Whether there is anything to look at.
+    /// Whether the group has any events.
     pub(crate) fn is_needed(state: &State) -> bool {
         state.count(&events()) > 0
     }
@@ -81,7 +81,8 @@ impl Expiry {
         self.reap(state, task, now)
     }
 
-    /// Deletes what is due. An entry stays until its event is seen to be gone, so that nothing is lost by a refusal.
+    /// Deletes the events that are due. An entry stays until its event is seen to be gone, so a refused transaction
+    /// loses nothing.
     fn reap(&mut self, state: &State, task: &Task, now: Now) -> Step {
         let mut batch = task.batch();
         let mut gone = Vec::new();
@@ -90,7 +91,7 @@ impl Expiry {
                 break;
             }
             match state.get(key) {
-                // Changed since it was parsed: the next look sees to it.
+                // The event changed after it was parsed: the next scan handles it.
                 Some(event) if event.revision() > self.parsed => {}
                 Some(event) => batch.delete(key, event),
                 None => gone.push(key.clone()),
@@ -126,7 +127,8 @@ fn events() -> Scope {
     Scope { resource: EVENTS.to_owned(), cluster: None, namespace: None }
 }
 
-/// When an event goes: an hour after the last of its times, those of its writers among them. A time in the future counts as now, and so does none.
+/// An event's deadline: an hour after its latest timestamp, including those in `managedFields`. A future or missing
+/// time counts as now.
 fn deadline(event: &Object, now_ms: u64) -> u64 {
     let event = parse(&event.bytes());
     let times = [

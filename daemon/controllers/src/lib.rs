@@ -1,28 +1,30 @@
-//! What must happen later: what is being deleted goes with all that belongs to it, what has become old goes, and what
-//! follows from other objects is kept up to date.
+//! The background controllers: cascading deletion, garbage collection, expiry of old objects, and reconciliation of
+//! derived state.
 //!
-//! Promise: whatever a request has begun (a namespace or a workspace whose deletion was answered) is brought to its end
-//! by whichever daemon leads the group, whatever crashes in between. Every transaction names the revisions that it was
-//! decided on, so that it does nothing when it comes twice or late. An idle group costs nothing: there is one task for
-//! a group, it sleeps until the group's state changes, and nothing runs for a single namespace or workspace. Work is found
-//! by the group's events and by the store's indexes; a new leader looks through the indexes once.
+//! Promise: the daemon that leads the group completes every operation that a request has started (such as the
+//! acknowledged deletion of a namespace or workspace), across any crashes. Every transaction has the revisions that it
+//! was planned on as preconditions, so a duplicate or late one has no effect. An idle group costs nothing: each group
+//! has one task, which sleeps until the group's state changes, and no task runs per namespace or workspace. The group's
+//! events enqueue work, and a new leader scans the store's indexes once.
 //!
-//! It must not know HTTP, Raft, tokio or links: a group is reached through [`hanse_store::home::Home`] only, and time
-//! and leadership through [`run::Duty`].
+//! The crate must not know HTTP, Raft, tokio or links. It reaches a group only through [`hanse_store::home::Home`], and
+//! time and leadership only through [`run::Duty`].
 //!
 //! ```text
 //!            state, time                       transactions
-//! hub ──► run ─────────► desk (decides) ─────────────────► run ──► Home::submit
-//!                         ├─ notice, survey: what is to do           │
+//! hub ──► run ─────────► desk (plans) ───────────────────► run ──► Home::submit
+//!                         ├─ notice, survey: find work               │
 //!                         ├─ namespace, workspace, definition        │
 //!                         ├─ collector (owners and dependents)       │
 //!                         ├─ quota, role, essentials, place          │
 //!                         └─ expiry, signing, staged ◄─ outcomes ────┘
 //! ```
 //!
-//! Deciding ([`desk`]) is pure: the same states and times give the same transactions. Acting ([`run`]) is a loop.
+//! The work queue ([`desk`]) is pure: the same states and times give the same transactions. The loop in [`run`] does
+//! the I/O.
 //!
-//! Reading order: [`run`], [`desk`], [`task`], `notice`, `survey`, `sweep`, `namespace`, `workspace`, `collector`, then the others.
+//! Reading order: [`run`], [`desk`], [`task`], `notice` (event triggers), `survey` (initial scan), `sweep`,
+//! `namespace`, `workspace`, `collector`, then the others.
 
 pub mod run;
 pub mod settings;

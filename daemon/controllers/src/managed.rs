@@ -1,5 +1,5 @@
-//! Writes down in `metadata.managedFields` what controllers write for users to see, under upstream's names, so that a user
-//! who applies such a field hears whose it is.
+//! Records controllers' writes in `metadata.managedFields` under upstream's manager names, so that a server-side apply
+//! conflict on such a field names the expected manager.
 
 use hanse_schema::apply::{Force, OneVersion, Set, Shape, Writer, ignored};
 use hanse_schema::kind::{self, Kind, Part, Shape as KindShape};
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::object::written_time;
 
-/// The name of upstream's controllers.
+/// The field manager name of upstream's controllers.
 pub(crate) const CONTROLLER_MANAGER: &str = "kube-controller-manager";
 
 /// One write of a controller to an object of a built-in kind.
@@ -20,8 +20,8 @@ pub(crate) struct Write<'a> {
 }
 
 impl Write<'_> {
-    /// Sets `managedFields` of an object that is to be stored; `live` is the stored one, nothing on creation. Where the
-    /// owners cannot be computed, they stay as they are.
+    /// Updates `managedFields` of an object that is about to be stored. `live` is the stored object, or `None` on
+    /// creation. If ownership cannot be computed, the object is left unchanged.
     pub(crate) fn update(&self, live: Option<&Value>, new: &mut Value) {
         let before = new.clone();
         let done = self.with_writer(|writer| writer.update(live, new));
@@ -30,7 +30,7 @@ impl Write<'_> {
         }
     }
 
-    /// The stored object with the applied one laid over it by force. `None` when it cannot be.
+    /// Force-applies `applied` to the stored object with server-side apply. Returns `None` if that fails.
     pub(crate) fn apply(&self, live: &Value, applied: &Value) -> Option<Value> {
         self.with_writer(|writer| writer.apply(Some(live), applied, Force::Yes))?.ok()
     }

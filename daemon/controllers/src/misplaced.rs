@@ -1,4 +1,5 @@
-//! Tells the user that an object names an owner in a namespace where there is none, as upstream's garbage collector does.
+//! Records an `OwnerRefInvalidNamespace` Event when an owner reference crosses a namespace boundary, as upstream's
+//! garbage collector does.
 
 use hanse_schema::metadata;
 use hanse_store::key::Key;
@@ -11,7 +12,7 @@ use crate::namespace::NAMESPACES;
 use crate::object::{CLUSTER_ANNOTATION, draft, written_time};
 use crate::reference::Reference;
 
-/// Puts an event beside the decision, once for each object and owner.
+/// Adds the Event to the batch, once for each pair of object and owner.
 pub(crate) fn report(
     (state, batch, wall_ms): (&State, &mut Batch, u64),
     key: &Key,
@@ -21,7 +22,7 @@ pub(crate) fn report(
     let cluster = key.cluster();
     let namespace = if key.namespace().is_empty() { "default" } else { key.namespace() };
     let uid = metadata::uid(object);
-    // The same words give the same name: what was told is not told again.
+    // The name is a hash of object and owner, so the same Event is not recorded twice.
     let mark = hash(&[uid, owner.uid, owner.name]);
     let short: String = key.name().chars().take(NAME_BYTES_MAX).collect();
     let name = format!("{short}.{mark:016x}");
@@ -79,20 +80,20 @@ pub(crate) fn report(
     batch.push(Operation::Put(event, draft), bytes);
 }
 
-/// Sixty-four bits of any text (FNV-1a): for names that are the same each time.
+/// The 64-bit FNV-1a hash of the texts, for deterministic names.
 pub(crate) fn hash(texts: &[&str]) -> u64 {
     let bytes = texts.iter().flat_map(|text| text.bytes().chain([0]));
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// A uid made of two numbers, in the form of a random one (RFC 9562, version 8: by a rule of one's own).
+/// Formats two numbers as a UUID (RFC 9562, version 8: custom).
 pub(crate) fn uid_of(high: u64, low: u64) -> String {
     let (a, b, c) = (high >> 32, (high >> 16) & 0xffff, high & 0x0fff);
     let (d, e) = (((low >> 48) & 0x3fff) | 0x8000, low & 0xffff_ffff_ffff);
     format!("{a:08x}-{b:04x}-8{c:03x}-{d:04x}-{e:012x}")
 }
 
-/// Who tells it.
+/// The reporting component of the Event.
 const COMPONENT: &str = "garbage-collector-controller";
-/// Of an object's name, as much stands in the name of its event; a name has 253 bytes at most.
+/// Length of the prefix of the object's name that is used in the Event's name. A name has at most 253 bytes.
 const NAME_BYTES_MAX: usize = 236;

@@ -1,4 +1,5 @@
-//! A namespace whose deletion has begun: its content goes first, then the finalizer that stands for it, then itself.
+//! Finalizes a namespace that is being deleted: deletes its content, removes the `kubernetes` finalizer, then removes
+//! the namespace.
 //!
 //! Order, conditions and wording are upstream's (k8s.io/kubernetes/pkg/controller/namespace/deletion).
 
@@ -18,7 +19,7 @@ use crate::task::{Now, Step, Task};
 
 /// Group-resource of namespaces.
 pub(crate) const NAMESPACES: &str = "namespaces";
-/// The finalizer in a namespace's spec that stands for its content.
+/// The finalizer in a namespace's spec that keeps it until its content is deleted.
 pub(crate) const KUBERNETES: &str = "kubernetes";
 
 /// The next step for a namespace.
@@ -44,7 +45,8 @@ pub(crate) fn step(state: &State, key: &Key, task: &mut Task, now: Now) -> Step 
     if changed { Step::Submit(batch.into_txn(now.wall_ms)) } else { Step::Rest }
 }
 
-/// Takes the finalizer out of an empty namespace, and with the last finalizer the namespace.
+/// Removes the finalizer from an empty namespace, or deletes the namespace if it has no other. Returns whether anything
+/// changed.
 fn finalize(key: &Key, namespace: &Arc<Object>, (batch, wall_ms): (&mut Batch, u64)) -> bool {
     let mut value = parse(&namespace.bytes());
     let mut others = spec_finalizers(&value);
@@ -65,7 +67,7 @@ fn finalize(key: &Key, namespace: &Arc<Object>, (batch, wall_ms): (&mut Batch, u
     changed
 }
 
-/// Says in the status what remains.
+/// Reports the remaining content in the status. Returns whether anything changed.
 fn report(key: &Key, namespace: &Arc<Object>, remaining: &Remaining, batch: &mut Batch, wall_ms: u64) -> bool {
     let mut value = parse(&namespace.bytes());
     let changed = set_conditions(&mut value, remaining, wall_ms) | mark_terminating(&mut value);
@@ -75,7 +77,7 @@ fn report(key: &Key, namespace: &Arc<Object>, remaining: &Remaining, batch: &mut
     changed
 }
 
-/// Sets the phase; whether it was another.
+/// Sets the phase to `Terminating`. Returns whether it changed.
 pub(crate) fn mark_terminating(value: &mut Value) -> bool {
     let old = fields_of(value, "status").insert("phase".to_owned(), "Terminating".into());
     old.as_ref().and_then(Value::as_str) != Some("Terminating")
@@ -96,7 +98,7 @@ fn set_spec_finalizers(value: &mut Value, finalizers: Vec<String>) {
     }
 }
 
-/// Sets all five conditions; whether any changed.
+/// Sets all five conditions. Returns whether any changed.
 fn set_conditions(value: &mut Value, remaining: &Remaining, wall_ms: u64) -> bool {
     let condition = |kind, failed: Option<(&'static str, String)>, reason, message: &str| match failed {
         Some((reason, message)) => Condition { kind, status: "True", severity: None, reason, message },

@@ -1,4 +1,5 @@
-//! Which items an event is news for, apart from what is being deleted with its namespace or logical cluster.
+//! Maps store events to the work items that they enqueue. The work queue itself handles terminating namespaces and
+//! logical clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,19 +17,20 @@ use crate::signing::SIGNING_REQUESTS;
 use crate::task::Item;
 use crate::{essentials, place, quota, rival};
 
-/// What is remembered to find the items by. All of it can be lost: a term's first look makes it anew.
+/// Indexes for mapping events to items. They may be lost: the initial scan of a term rebuilds them.
 #[derive(Debug, Default)]
 pub(crate) struct Noticing {
     pub(crate) settings: Settings,
     pub(crate) definitions: Definitions,
     /// The owners that wait for their dependents, by uid.
     waiting: BTreeMap<(ClusterId, String), Key>,
-    /// Objects with an owner of an unknown kind: looked at again when a definition comes.
+    /// Objects with an owner of an unknown kind. They are requeued when a CRD or an APIBinding of their logical cluster
+    /// changes.
     unresolved: BTreeMap<ClusterId, BTreeSet<Key>>,
     unresolved_count: usize,
-    /// Definitions whose instances go.
+    /// CRDs whose instances are being deleted.
     ending: BTreeSet<Key>,
-    /// Definitions that seem to wait for a name.
+    /// CRDs that appear to have a naming conflict.
     refused: BTreeSet<Key>,
 }
 
@@ -37,7 +39,7 @@ impl Noticing {
         Self { settings, ..Self::default() }
     }
 
-    /// The items that have to do something because of an event.
+    /// The work items that an event enqueues.
     pub(crate) fn items(&mut self, state: &State, event: &Event) -> Vec<Item> {
         let mut items = Vec::new();
         self.collector(state, event, &mut items);
@@ -100,7 +102,7 @@ impl Noticing {
         }
     }
 
-    /// Those that wait for a name look again when a definition of their logical cluster has given one up, or may have.
+    /// Requeues the CRDs with a naming conflict when a CRD of their logical cluster may have released a name.
     fn rivals(&mut self, state: &State, event: &Event, items: &mut Vec<Item>) {
         let key = &event.key;
         self.refused(state, key);
@@ -110,7 +112,7 @@ impl Noticing {
         }
     }
 
-    /// Takes down whether the definition at the key seems to wait for a name.
+    /// Records and returns whether the CRD at the key appears to have a naming conflict.
     pub(crate) fn refused(&mut self, state: &State, key: &Key) -> bool {
         let refused = state.get(key).is_some_and(|definition| rival::seems_refused(definition));
         if refused && self.refused.len() < UNRESOLVED_MAX {
@@ -121,7 +123,7 @@ impl Noticing {
         refused
     }
 
-    /// An owner of this object is of an unknown kind.
+    /// Records that an owner of this object has an unknown kind.
     pub(crate) fn unresolved(&mut self, key: &Key) {
         if self.unresolved_count < UNRESOLVED_MAX {
             let new = self.unresolved.entry(key.cluster()).or_default().insert(key.clone());
@@ -131,7 +133,7 @@ impl Noticing {
         }
     }
 
-    /// An item is seen to from here on.
+    /// Indexes an item that enters the work queue.
     pub(crate) fn opened(&mut self, item: &Item) {
         match item {
             Item::Waiting { key, uid } => {
@@ -142,7 +144,7 @@ impl Noticing {
         }
     }
 
-    /// An item is seen to no more.
+    /// Forgets an item that leaves the work queue.
     pub(crate) fn closed(&mut self, item: &Item) {
         match item {
             Item::Waiting { key, uid } => drop(self.waiting.remove(&(key.cluster(), uid.clone()))),
@@ -152,7 +154,8 @@ impl Noticing {
     }
 }
 
-/// The dependents of what an event says is gone, when there are any. A logical cluster that goes takes all with it.
+/// The item for the dependents of a deleted object, if it has any. A terminating logical cluster needs none, because
+/// all its content is deleted.
 fn abandoned(state: &State, event: &Event) -> Option<Item> {
     state.owned(None).next()?;
     let cluster = event.key.cluster();
@@ -163,16 +166,17 @@ fn abandoned(state: &State, event: &Event) -> Option<Item> {
     (!goes).then_some(Item::Abandoned { cluster, namespace, uid })
 }
 
-/// The object at the key, when it waits for its dependents.
+/// The item for the object at the key, if it waits for the garbage collector.
 pub(crate) fn waiting(state: &State, key: &Key) -> Option<Item> {
     let object = state.get(key).filter(|object| object.awaits_collection())?;
     Some(Item::Waiting { key: key.clone(), uid: object.uid()? })
 }
 
-/// The definition at the key, when its deletion has begun.
+/// The item for the CRD at the key, if it is being deleted.
 pub(crate) fn ending(state: &State, key: &Key) -> Option<Item> {
     state.get(key).filter(|definition| definition.deleting()).map(|_| Item::Definition(key.clone()))
 }
 
-/// Objects with an owner of an unknown kind that are remembered, at most. The next term's first look finds the others.
+/// Maximum number of remembered objects with an owner of an unknown kind, and of CRDs with a naming conflict. The next
+/// term's initial scan finds the others.
 const UNRESOLVED_MAX: usize = 16_384;

@@ -1,4 +1,4 @@
-//! Reading and changing stored objects: the few fields that deletion is about.
+//! Reads and edits the few fields of stored objects that deletion involves.
 
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
@@ -8,10 +8,10 @@ use serde_json::{Map, Value};
 /// Annotation of every object: the logical cluster that it is in.
 pub(crate) const CLUSTER_ANNOTATION: &str = "kcp.io/cluster";
 
-/// The object as JSON. A stored object is JSON with metadata; should it not be, it counts as one without finalizers, so
-/// that nothing damaged keeps a namespace from going.
+/// Parses a stored object. Anything but a JSON object counts as an object without finalizers, so that damaged data
+/// cannot block the deletion of a namespace.
 ///
-/// It may be written again, and controllers do not know definitions: it is marked as taken over.
+/// Marks the result with `take_over`, because a controller may write it back without knowing its CRD's schema.
 pub(crate) fn parse(bytes: &[u8]) -> Value {
     match hanse_schema::json::parse(bytes) {
         Ok(mut value @ Value::Object(_)) => {
@@ -22,7 +22,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Value {
     }
 }
 
-/// The object's finalizers. Most objects have none, which is seen without parsing.
+/// The object's finalizers. A byte search avoids parsing in the common case that there are none.
 pub(crate) fn finalizers(object: &Object) -> Vec<String> {
     if contains(&object.bytes(), b"\"finalizers\"") {
         metadata::finalizers(&parse(&object.bytes())).map(str::to_owned).collect()
@@ -35,12 +35,12 @@ pub(crate) fn contains(bytes: &[u8], word: &[u8]) -> bool {
     memchr::memmem::find(bytes, word).is_some()
 }
 
-/// A time as metadata hold it.
+/// Formats a time as a metadata timestamp.
 pub(crate) fn written_time(wall_ms: u64) -> String {
     Moment::from_unix_ms(wall_ms).format(Precision::Seconds)
 }
 
-/// Sets what says that an object's deletion has begun, as upstream does when finalizers keep the object.
+/// Marks an object as being deleted, as upstream does when finalizers keep the object.
 pub(crate) fn begin_deletion(object: &mut Value, wall_ms: u64) {
     metadata::begin_deletion(object, &written_time(wall_ms));
 }
@@ -55,7 +55,7 @@ pub(crate) fn set_list(object: &mut Value, field: &str, list: Vec<Value>) {
     }
 }
 
-/// The fields of an object inside the object; makes it when it is not there.
+/// The map under `field`, created if it is missing.
 pub(crate) fn fields_of<'a>(object: &'a mut Value, field: &str) -> &'a mut Map<String, Value> {
     if !object.is_object() {
         *object = Value::Object(Map::new());
@@ -78,7 +78,7 @@ pub(crate) struct Condition {
     pub(crate) message: String,
 }
 
-/// Sets a condition; the time of its last transition changes only with its status. Whether anything changed.
+/// Sets a condition. `lastTransitionTime` changes only with the status. Returns whether anything changed.
 pub(crate) fn set_condition(object: &mut Value, condition: &Condition, wall_ms: u64) -> bool {
     let status = fields_of(object, "status");
     let list = status.entry("conditions").or_insert_with(|| Value::Array(Vec::new()));
@@ -112,7 +112,7 @@ pub(crate) fn set_condition(object: &mut Value, condition: &Condition, wall_ms: 
     true
 }
 
-/// The object as a transaction brings it. One without metadata has no place for a revision, and `apply` refuses it.
+/// Encodes an object for a transaction. An object without metadata has no place for a revision, and `apply` rejects it.
 pub(crate) fn draft(object: &Value) -> Draft {
     Draft::of(object).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! A Workspace shows the phase, the initializers and the terminators of its LogicalCluster.
+//! Mirrors the phase, initializers and terminators of a LogicalCluster into its Workspace.
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
@@ -11,11 +11,11 @@ use crate::object::{Condition, contains, fields_of, parse, set_condition};
 
 const LISTS: [&str; 2] = ["initializers", "terminators"];
 
-/// The change of the row that makes it show the LogicalCluster; `None` where it does.
+/// The operation that makes the row mirror the LogicalCluster, or `None` if it already does.
 pub(crate) fn mirrored(state: &State, id: &ClusterId, description: &Value, wall_ms: u64) -> Option<Operation> {
     let (row, status) = (&state.tree().get(id)?.row, &description["status"]);
     let phase = status["phase"].as_str()?;
-    // Most workspaces have no controllers, which is seen without parsing the row.
+    // Most workspaces have no initializers or terminators. For them the row need not be parsed.
     let is_plain = phase == "Ready" && LISTS.iter().all(|list| description["spec"][list].is_null());
     if is_plain && !contains(&row.content, b"Inactive") {
         return None;
@@ -57,7 +57,7 @@ pub(crate) fn set_phase(object: &mut Value, phase: &str) {
     }
 }
 
-/// Gives a Workspace the initializers and terminators that its LogicalCluster still has.
+/// Copies the LogicalCluster's remaining initializers and terminators to a Workspace.
 pub(crate) fn copy_lists(workspace: &mut Value, description: &Value) {
     let status = fields_of(workspace, "status");
     for list in LISTS {
@@ -68,7 +68,7 @@ pub(crate) fn copy_lists(workspace: &mut Value, description: &Value) {
     }
 }
 
-/// The texts of a list, divided by spaces.
+/// Joins the strings of a list with spaces.
 pub(crate) fn names(list: &Value) -> String {
     list.as_array().into_iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>().join(" ")
 }

@@ -1,6 +1,6 @@
-//! Where a logical cluster says that it stands: its path, and the Workspace that leads to it. Both are written when it is made; here
-//! they follow when it, or a workspace above it, gets another name or another parent. The same look lets its Workspace show its
-//! phase ([`crate::phase`]).
+//! Keeps the path annotation and `spec.owner` of a LogicalCluster up to date. Both are written at creation. This
+//! controller updates them when the workspace or one of its ancestors is renamed or moved. The same step mirrors the
+//! phase into the Workspace ([`crate::phase`]).
 
 use std::sync::Arc;
 
@@ -19,16 +19,17 @@ use crate::phase;
 use crate::task::{Item, Now, Step, Task};
 use crate::workspace::LOGICAL_CLUSTERS;
 
-/// Where the path stands in a LogicalCluster.
+/// JSON pointer to the path annotation of a LogicalCluster.
 const PATH: &str = "/metadata/annotations/kcp.io~1path";
 
-/// The logical cluster that an event may have moved. Every Workspace has an event when its path changes: it shows it.
+/// Maps a store event to the logical cluster that it may have moved. A Workspace object contains its path, so every
+/// change of path causes an event.
 pub(crate) fn noticed(state: &State, event: &Event) -> Option<Item> {
     let key = &event.key;
     let id = match key.resource() {
         _ if event.kind == EventKind::Deleted => return None,
         WORKSPACES => state.workspace_row(key)?.0,
-        // A new one comes in one commit with its Workspace.
+        // A new LogicalCluster is created in the same commit as its Workspace.
         LOGICAL_CLUSTERS if event.kind == EventKind::Modified => key.cluster(),
         _ => return None,
     };
@@ -64,7 +65,7 @@ fn description<'s>(state: &'s State, id: &ClusterId) -> Option<(Key, &'s Arc<Obj
     Some((key, object, parse(&object.bytes())))
 }
 
-/// The LogicalCluster as it should be; `None` when nothing is wrong with it. What it does not say is not added.
+/// The LogicalCluster with corrected path and owner, or `None` if they are correct. Absent fields are not added.
 fn corrected(state: &State, id: &ClusterId, mut value: Value) -> Option<Value> {
     let (node, path) = (state.tree().get(id)?, state.tree().path(id)?);
     let parent = node.parent.as_ref()?;

@@ -1,8 +1,8 @@
-//! The status of resource quotas: what they allow, and how much of it is used.
+//! Writes the status of ResourceQuotas: the hard limits and the current use.
 //!
-//! Whether an object fits is decided where it is created, by the store's own numbers; the status only tells. The numbers
-//! are those that the store counts with, so that nothing is listed. What belongs to pods, and is not a number of objects,
-//! is never used: there are no pods.
+//! The status is informational: the store enforces a quota in the transaction that creates an object. The numbers come
+//! from the store's own counters, so nothing is listed. Compute resources such as cpu and memory always show zero use,
+//! because there are no pods.
 
 use hanse_base::id::ClusterId;
 use hanse_schema::export::shown_name;
@@ -19,12 +19,12 @@ use crate::task::{Item, Now, Step, Task};
 
 /// Group-resource of quotas.
 pub(crate) const RESOURCE_QUOTAS: &str = "resourcequotas";
-/// What begins the name of a number of objects: `count/deployments.apps`.
+/// Prefix of an object count quota, as in `count/deployments.apps`.
 const COUNT: &str = "count/";
 /// Resources that can be named without `count/` (k8s.io/kubernetes/pkg/quota/v1/evaluator/core).
 const PLAIN: [&str; 7] =
     ["configmaps", "persistentvolumeclaims", "pods", "replicationcontrollers", RESOURCE_QUOTAS, "secrets", "services"];
-/// What upstream always says a number of, and what nothing uses here.
+/// Resources for which upstream always reports usage. Nothing here uses them, so they are reported as zero.
 const UNUSED: [&str; 11] = [
     "cpu",
     "ephemeral-storage",
@@ -39,7 +39,7 @@ const UNUSED: [&str; 11] = [
     "services.nodeports",
 ];
 
-/// The namespace whose quotas an event may have changed the use of.
+/// Maps a store event to the item of the namespace whose quota usage it may have changed.
 pub(crate) fn noticed(state: &State, event: &Event) -> Option<Item> {
     let key = &event.key;
     let counts = event.kind != EventKind::Modified || key.resource() == RESOURCE_QUOTAS;
@@ -78,11 +78,11 @@ pub(crate) fn step(state: &State, place: (&ClusterId, &str), task: &Task, now: N
     }
 }
 
-/// What a quota's status says.
+/// Computes a quota's `status.hard` and `status.used`.
 fn status(state: &State, place: &(ClusterId, &str), quota: &Value) -> Map<String, Value> {
     let hard = quota["spec"]["hard"].as_object().cloned().unwrap_or_default();
     let list = |path: &str| quota.pointer(path).and_then(Value::as_array).is_some_and(|list| !list.is_empty());
-    // Scopes choose among pods: nothing else is in one.
+    // Scopes select pods only, so a scoped quota counts nothing.
     let scoped = list("/spec/scopes") || list("/spec/scopeSelector/matchExpressions");
     let mut used = Map::new();
     for item in hard.keys() {
@@ -106,10 +106,10 @@ fn status(state: &State, place: &(ClusterId, &str), quota: &Value) -> Map<String
     status
 }
 
-/// The group-resource that an entry of a quota counts the objects of.
+/// The group-resource whose objects a quota entry counts.
 fn resource_of(item: &str) -> Option<&str> {
     match item.strip_prefix(COUNT) {
-        // Both names are those of the same objects.
+        // Both API groups serve the same objects.
         Some("events.events.k8s.io") => Some("events"),
         Some(resource) => Some(resource),
         None => PLAIN.contains(&item).then_some(item),
@@ -121,7 +121,7 @@ fn quotas(place: Option<&(ClusterId, &str)>) -> Scope {
     Scope { resource: RESOURCE_QUOTAS.to_owned(), cluster, namespace }
 }
 
-/// The namespace of a quota.
+/// The work item for a quota's namespace.
 pub(crate) fn item(key: &Key) -> Item {
     Item::Quotas(key.cluster(), key.namespace().to_owned())
 }

@@ -1,7 +1,7 @@
-//! Whom an object's `metadata.ownerReferences` name, and what is to be thought of them.
+//! Resolves the owners that an object names in `metadata.ownerReferences`.
 //!
-//! A reference names its owner by API version, kind, name and uid. Which resource that is, the table of built-in kinds
-//! says, or the definitions of custom resources that the same logical cluster has or binds.
+//! A reference names its owner by API version, kind, name and uid. The resource is looked up in the table of built-in
+//! kinds, then in the CRDs that the same logical cluster has or binds.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +17,10 @@ use serde_json::Value;
 
 use crate::object::{finalizers, parse, set_list};
 
-/// Group-resource of definitions. The name of one is the group-resource of its instances.
+/// Group-resource of CRDs. A CRD's name is the group-resource of its instances.
 pub(crate) const CUSTOM_RESOURCE_DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
-/// Where the instances of a definition stand.
+/// The scope that holds the instances of a CRD.
 pub(crate) fn instances(key: &Key) -> Scope {
     Scope { resource: key.name().to_owned(), cluster: Some(key.cluster()), namespace: None }
 }
@@ -36,7 +36,7 @@ pub(crate) struct Reference<'a> {
     pub(crate) blocks: bool,
 }
 
-/// The references of an object; entries without a uid are none.
+/// The owner references of an object. Entries without a uid are skipped.
 pub(crate) fn references(object: &Value) -> Vec<Reference<'_>> {
     let entries = metadata::owner_references(object).iter().filter(|entry| entry["uid"].is_string());
     let read = |entry| Reference {
@@ -53,22 +53,22 @@ fn text_of<'a>(entry: &'a Value, field: &str) -> &'a str {
     entry.get(field).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// What a reference's owner is.
+/// The state of the owner that a reference names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Owner {
-    /// It is there, and does not wait for its dependents to go.
+    /// The owner exists and does not wait for its dependents.
     Solid,
-    /// It is not there.
+    /// The owner does not exist.
     Dangling,
-    /// It is there, and its foreground deletion waits for its dependents.
+    /// The owner exists, and its foreground deletion waits for its dependents.
     Waiting,
-    /// Nobody knows its kind: maybe its definition is on its way.
+    /// The owner's kind is unknown. Its CRD may not have been created yet.
     Unresolved,
-    /// It lives in a namespace, and the object does not: such a reference means nothing.
+    /// The owner's kind is namespaced and the object is cluster-scoped, so the reference is invalid.
     Misplaced,
 }
 
-/// Looks at a reference of an object in the namespace.
+/// Resolves a reference held by an object in `namespace`.
 pub(crate) fn look(
     state: &State,
     (cluster, namespace): (&ClusterId, &str),
@@ -94,13 +94,14 @@ pub(crate) fn look(
     }
 }
 
-/// Whether an object's deletion waits for its dependents to go.
+/// Whether an object is in foreground deletion.
 pub(crate) fn waits_in_foreground(object: &Object) -> bool {
     object.awaits_collection() && finalizers(object).iter().any(|finalizer| finalizer == FINALIZER_FOREGROUND)
 }
 
-/// Whether the owner that a reference means is in another namespace, where it cannot be found. Nothing finds an object by its
-/// uid alone: where kind or name are wrong, too, other dependents are asked that name the same uid.
+/// Whether the owner exists in another namespace, where the reference cannot reach it. No index finds an object by uid
+/// alone. In case kind or name are wrong too, this also checks the references of other dependents with the same owner
+/// uid.
 pub(crate) fn is_elsewhere(
     state: &State,
     (cluster, namespace): (&ClusterId, &str),
@@ -139,7 +140,7 @@ fn is_named_elsewhere(
     owners.filter_map(|key| state.get(&key)).any(|owner| owner.uid().as_deref() == Some(reference.uid))
 }
 
-/// What is remembered of definitions, so that a large one is not parsed for each object that it defines.
+/// Cache of parsed CRDs, so that a large CRD is not parsed once for each of its instances.
 #[derive(Debug, Default)]
 pub(crate) struct Definitions {
     known: BTreeMap<Key, (Revision, Option<Definition>)>,
@@ -192,7 +193,7 @@ impl Definitions {
         })
     }
 
-    /// What a definition says, when it serves the kind.
+    /// The group-resource of the CRD at the key and whether it is namespaced, if the CRD serves this version and kind.
     fn of(&mut self, state: &State, key: &Key, version: &str, kind: &str) -> Option<(String, bool)> {
         let object = state.get(key)?;
         if self.known.get(key).is_none_or(|(revision, _)| *revision != object.revision()) {
@@ -215,7 +216,7 @@ struct Definition {
     spec: Spec,
 }
 
-/// As above.
+/// The needed fields of a CRD's `spec`.
 #[derive(Debug, Deserialize)]
 struct Spec {
     names: Names,
@@ -224,13 +225,13 @@ struct Spec {
     versions: Vec<Version>,
 }
 
-/// As above.
+/// The needed field of a CRD's `spec.names`.
 #[derive(Debug, Deserialize)]
 struct Names {
     kind: String,
 }
 
-/// As above.
+/// The needed fields of an entry of a CRD's `spec.versions`.
 #[derive(Debug, Deserialize)]
 struct Version {
     name: String,
@@ -238,7 +239,7 @@ struct Version {
     served: bool,
 }
 
-/// The object without the references that `goes` takes.
+/// The object without the owner references whose uid `goes` selects.
 pub(crate) fn without(object: &Object, mut goes: impl FnMut(&str) -> bool) -> Value {
     let mut value = parse(&object.bytes());
     let kept = metadata::owner_references(&value).iter().filter(|entry| !goes(text_of(entry, "uid"))).cloned();
@@ -247,10 +248,10 @@ pub(crate) fn without(object: &Object, mut goes: impl FnMut(&str) -> bool) -> Va
     value
 }
 
-/// Definitions that are remembered, at most; then all are forgotten.
+/// Maximum number of cached CRDs. The cache is cleared when it is full.
 const DEFINITIONS_KNOWN_MAX: usize = 4_096;
-/// Dependents in other namespaces that are asked for an owner that is not where it should be, at most.
+/// Maximum number of dependents in other namespaces that are checked in search of a misplaced owner.
 const DEPENDENTS_ASKED_MAX: usize = 16;
-/// Namespaces in which an owner is looked for that is not where it should be, at most. Only an event for the user comes
-/// of it.
+/// Maximum number of namespaces that are searched for a misplaced owner. The result only decides whether an Event is
+/// recorded.
 const NAMESPACES_LOOKED_AT_MAX: usize = 1_000;

@@ -1,10 +1,10 @@
-//! What a deletion still waits for, in upstream's words.
+//! Counts the objects and finalizers that block a deletion, and formats them as upstream does.
 
 use std::collections::BTreeMap;
 
 use hanse_schema::export::shown_name;
 
-/// Numbers of objects that stay, by group-resource and by the finalizer that keeps them.
+/// Numbers of remaining objects, by group-resource and by finalizer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Remaining {
     resources: BTreeMap<String, u64>,
@@ -12,20 +12,20 @@ pub(crate) struct Remaining {
 }
 
 impl Remaining {
-    /// An object stays, kept by these finalizers.
+    /// Counts one remaining object with its finalizers.
     pub(crate) fn add(&mut self, resource: &str, finalizers: &[String]) {
         self.add_many(resource, 1);
         self.add_finalizers(finalizers);
     }
 
-    /// Finalizers keep something that is counted elsewhere, or nowhere.
+    /// Counts finalizers without counting their object.
     pub(crate) fn add_finalizers(&mut self, finalizers: &[String]) {
         for finalizer in finalizers {
             *self.finalizers.entry(finalizer.clone()).or_default() += 1;
         }
     }
 
-    /// As many objects stay, for another reason than finalizers.
+    /// Counts objects that remain for a reason other than finalizers.
     pub(crate) fn add_many(&mut self, resource: &str, number: u64) {
         *self.resources.entry(shown_name(resource).to_owned()).or_default() += number;
     }
@@ -49,7 +49,7 @@ impl Remaining {
     }
 }
 
-/// Entries of a message, at most. Finalizers are the users' words: they must not make a status of any length.
+/// Maximum number of entries in a message. Users choose finalizer names, so the status would otherwise be unbounded.
 const ENTRIES_MAX: usize = 20;
 
 fn listed(entries: impl Iterator<Item = String>) -> Option<String> {

@@ -1,4 +1,4 @@
-//! Deleting an object as the API server does: at once, or by a time and finalizers that keep it until others are done.
+//! Deletes an object as the API server does: at once, or by setting `deletionTimestamp` if it has finalizers.
 
 use std::sync::Arc;
 
@@ -13,19 +13,19 @@ use crate::namespace::{NAMESPACES, mark_terminating, spec_finalizers};
 use crate::object::{Condition, begin_deletion, draft, set_list, written_time};
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
 
-/// What becomes of the dependents of an object that is deleted (`propagationPolicy`).
+/// The `propagationPolicy` of a deletion: its effect on the object's dependents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Propagation {
     /// They are deleted after it.
     Background,
     /// They are deleted before it.
     Foreground,
-    /// They stay.
+    /// They are kept.
     Orphan,
 }
 
-/// Deletes an object, if it is still as it was seen. `value` is the object, maybe with changes that are written along.
-/// Whether it is gone with that; otherwise it waits for finalizers.
+/// Deletes an object, provided that it is unchanged since `seen`. `value` is the object, possibly with changes to write
+/// as well. Returns true if the object is removed, and false if it waits for finalizers.
 pub(crate) fn remove(
     (key, seen): (&Key, &Arc<Object>),
     mut value: Value,
@@ -57,7 +57,8 @@ pub(crate) fn remove(
     false
 }
 
-/// Takes a finalizer away, and with the last finalizer the object, when its deletion has begun. Whether it had it.
+/// Removes a finalizer, and deletes the object if it is being deleted and this was the last one. Returns whether the
+/// object had the finalizer.
 pub(crate) fn release(key: &Key, seen: &Arc<Object>, mut value: Value, finalizer: &str, batch: &mut Batch) -> bool {
     let mut finalizers: Vec<String> = metadata::finalizers(&value).map(str::to_owned).collect();
     let listed = finalizers.len();
@@ -75,7 +76,7 @@ pub(crate) fn release(key: &Key, seen: &Arc<Object>, mut value: Value, finalizer
     true
 }
 
-/// What a definition whose deletion has begun says of itself.
+/// The `Terminating` condition of a CRD.
 pub(crate) fn terminating(status: &'static str, reason: &'static str, message: &str) -> Condition {
     Condition { kind: "Terminating", status, severity: None, reason, message: message.to_owned() }
 }

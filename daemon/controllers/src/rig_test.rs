@@ -1,4 +1,4 @@
-//! A group in memory with a desk, and makers of what the tests put into it.
+//! Test fixture: an in-memory group with a work queue, and constructors for test objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -171,7 +171,7 @@ impl Group {
     }
 }
 
-/// What becomes of a transaction.
+/// The simulated fate of a submitted transaction.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Fate {
     Answered,

@@ -1,7 +1,7 @@
-//! A CustomResourceDefinition that was refused a name because another one holds it: it is given the name when that goes, or
-//! wants another.
+//! CRD naming: a CustomResourceDefinition with a name conflict gets the name once the other CRD is deleted or changes
+//! its names.
 //!
-//! What is granted to whom is decided by [`hanse_schema::definition::status`], as in the transaction that wrote it.
+//! [`hanse_schema::definition::status`] assigns the names, as it does in the transaction that writes a CRD.
 
 use hanse_schema::definition::status;
 use hanse_schema::time::{Moment, Precision};
@@ -15,12 +15,12 @@ use crate::object::{contains, draft, parse};
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
 use crate::task::{Now, Step, Task};
 
-/// Whether a definition seems to wait for a name; most do not, which is seen without parsing.
+/// Whether a CRD appears to have a name conflict. A byte search avoids parsing.
 pub(crate) fn seems_refused(definition: &Object) -> bool {
     contains(&definition.bytes(), br#"Conflict","message":""#)
 }
 
-/// The next step for a definition that waits for a name.
+/// The next step for a CRD with a name conflict.
 pub(crate) fn step(state: &State, key: &Key, task: &Task, now: Now) -> Step {
     let Some(object) = state.get(key).filter(|object| !object.deleting()) else { return Step::Gone };
     let mut definition = parse(&object.bytes());

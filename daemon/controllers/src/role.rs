@@ -1,5 +1,5 @@
-//! Cluster roles that are made of others: `aggregationRule` selects cluster roles by their labels, whose rules become the
-//! role's own.
+//! ClusterRole aggregation: `aggregationRule` selects other ClusterRoles by label, and their rules become the role's
+//! own.
 //!
 //! The rules and their order are upstream's (k8s.io/kubernetes/pkg/controller/clusterroleaggregation).
 
@@ -21,14 +21,14 @@ use crate::task::{Item, Now, Step, Task};
 
 /// Group-resource of cluster roles.
 pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
-/// Upstream's name for who aggregates.
+/// The field manager name of upstream's aggregation controller.
 const MANAGER: &str = "clusterrole-aggregation-controller";
 /// Fields of a rule, in the order in which they are written. Only the first is written when it is empty.
 const RULE_FIELDS: [&str; 5] = ["verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs"];
-/// Bytes of the rules of one role, at most: a role that would become larger stays as it is.
+/// Maximum size of the rules of one role. A role that would become larger is left unchanged.
 const RULES_BYTES_MAX: usize = 1 << 20;
 
-/// Whether a role is made of others; most are not, which is seen without parsing.
+/// Whether a role has an `aggregationRule`. A byte search avoids parsing.
 pub(crate) fn aggregates(role: &Object) -> bool {
     contains(&role.bytes(), b"\"aggregationRule\"")
 }
@@ -61,13 +61,14 @@ pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task
         let Some(rules) = rules(role, &roles) else { continue };
         let changed = with_rules(role, rules, now.wall_ms);
         batch.replace(key, object, draft(&changed));
-        // One after the other, or two that are made of each other would change places for ever.
+        // Later roles see this update. Otherwise two roles that aggregate each other would swap rules forever.
         roles.insert(key.name().to_owned(), changed);
     }
     if batch.is_empty() { Step::Gone } else { Step::Submit(batch.into_txn(now.wall_ms)) }
 }
 
-/// The rules that a role is to have; nothing for one that is not made of others, or has them already.
+/// The desired rules of a role. `None` if it is not aggregated, already has them, has an invalid selector, or would
+/// become too large.
 fn rules(role: &Value, all: &BTreeMap<String, Value>) -> Option<Vec<Value>> {
     let selectors = role["aggregationRule"]["clusterRoleSelectors"].as_array();
     role["aggregationRule"].as_object()?;

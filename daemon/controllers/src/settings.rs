@@ -1,4 +1,4 @@
-//! What the daemon tells the controllers.
+//! The configuration that the daemon passes to the controllers.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,27 +8,29 @@ use serde_json::Value;
 
 use crate::tally::Tally;
 
-/// The controllers' configuration. By default they bring nothing back into a namespace that was taken out of it.
+/// The controllers' configuration. By default they do not recreate the default objects of a namespace.
 #[derive(Debug, Clone, Default)]
 pub struct Settings {
-    /// The certificates, in PEM, by which a client inside a namespace knows this API server: what `kube-root-ca.crt` holds.
-    /// `None`: such config maps are nobody's care.
+    /// The CA certificates, in PEM, with which clients verify this API server: the content of `kube-root-ca.crt`. With
+    /// `None`, these config maps are not maintained.
     pub root_ca: Option<Arc<str>>,
     /// Whether every namespace is to have its service account `default`.
     pub service_accounts: bool,
-    /// Makes the ClusterRoles that every logical cluster has without storing them, each behind those that it is made of.
+    /// Returns the ClusterRoles that every logical cluster has without storing them. An aggregated role comes after the
+    /// roles that it aggregates.
     pub default_roles: Option<fn() -> Vec<Value>>,
     /// `None`: approved signing requests wait for a signer outside the daemon.
     pub signer: Option<Arc<dyn Signer>>,
-    /// Where the controllers write down what they have done and have to do.
+    /// The controllers' metrics.
     pub tally: Arc<Tally>,
 }
 
 /// Issues client certificates.
 pub trait Signer: std::fmt::Debug + Send + Sync {
-    /// A certificate for a signing request, both PEM, that counts in this logical cluster and in these seconds since 1970.
+    /// Signs a certificate request. Both are PEM. The certificate is valid in this logical cluster, for the range
+    /// `valid_s` of Unix seconds.
     ///
     /// # Errors
-    /// What the requester must change.
+    /// A message that tells the requester what to change.
     fn sign(&self, cluster: &ClusterId, request: &[u8], valid_s: Range<u64>) -> Result<String, String>;
 }

@@ -1,7 +1,7 @@
-//! Certificate signing requests that nobody needs any more: answered ones go after an hour, others after a day.
+//! Deletes old CertificateSigningRequests: issued, denied and failed ones after an hour, pending ones after a day.
 //!
-//! Ages and rules are upstream's (k8s.io/kubernetes/pkg/controller/certificates/cleaner): as there, all requests are looked
-//! at once an hour, and nothing is while there are none.
+//! Ages and rules are upstream's (k8s.io/kubernetes/pkg/controller/certificates/cleaner). As there, all requests are
+//! scanned once an hour. No scan runs while there are none.
 
 use std::time::Duration;
 
@@ -17,23 +17,23 @@ use crate::object::parse;
 use crate::task::{Now, Step, Task};
 
 pub(crate) const SIGNING_REQUESTS: &str = "certificatesigningrequests.certificates.k8s.io";
-/// Between two looks.
+/// Interval between two scans.
 const LOOK_INTERVAL: Duration = Duration::from_secs(3_600);
-/// How long an answered request is kept after its answer.
+/// Retention of a request after it was issued, denied or failed.
 const ANSWERED_KEPT_MS: u64 = 3_600_000;
-/// How long a request waits for its answer, or an approved one for its certificate.
+/// Retention of a request that waits for a decision or, once approved, for its certificate.
 const PENDING_KEPT_MS: u64 = 24 * 3_600_000;
-/// Requests that a step looks at, at most, before others have their turn.
+/// Maximum number of requests that one step examines before it yields to other items.
 const SLICE_REQUESTS_MAX: usize = 500;
 
-/// Where a look stands.
+/// The position of the current scan.
 #[derive(Debug, Default)]
 pub(crate) struct Signing {
     after: Option<Key>,
 }
 
 impl Signing {
-    /// Whether there is anything to look at.
+    /// Whether the group has any signing requests.
     pub(crate) fn is_needed(state: &State) -> bool {
         state.count(&requests()) > 0
     }
@@ -65,7 +65,7 @@ impl Signing {
     }
 }
 
-/// Whether a request has been kept for as long as it should be.
+/// Whether a request's retention has ended.
 fn is_over(request: &Value, now_ms: u64) -> bool {
     let conditions = request["status"]["conditions"].as_array().map(Vec::as_slice).unwrap_or_default();
     let certificate = request["status"]["certificate"].as_str().filter(|text| !text.is_empty());
@@ -75,7 +75,7 @@ fn is_over(request: &Value, now_ms: u64) -> bool {
         moment
             .is_some_and(|moment| u64::try_from(moment.unix_ms()).unwrap_or_default().saturating_add(kept_ms) < now_ms)
     };
-    // A request without an answer has no condition.
+    // A pending request has no conditions.
     if conditions.is_empty() {
         return older(&request["metadata"]["creationTimestamp"], PENDING_KEPT_MS);
     }
@@ -90,7 +90,7 @@ fn is_over(request: &Value, now_ms: u64) -> bool {
     })
 }
 
-/// Whether the first certificate of a PEM in base64 has ended. What cannot be read has not.
+/// Whether the first certificate of a base64-encoded PEM has expired. False if it cannot be parsed.
 fn is_expired(text: &str, now_ms: u64) -> bool {
     let Ok(bytes) = STANDARD.decode(text) else { return false };
     let Ok((_, pem)) = parse_x509_pem(&bytes) else { return false };

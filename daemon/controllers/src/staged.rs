@@ -1,5 +1,5 @@
-//! Objects that wait for a workspace which nobody goes on restoring: they take memory and disk on every daemon of the
-//! region, and go when their time is over.
+//! Drops the staged objects of an abandoned workspace restore once their deadline has passed. They occupy memory and
+//! disk on every daemon of the region.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use hanse_store::txn::{Operation, Precondition, Txn};
 
 use crate::task::{Now, Step};
 
-/// Between two looks, at most: a clock may have been set.
+/// Maximum interval between two checks, because the wall clock may be changed.
 const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 
-/// Whether any objects wait.
+/// Whether any objects are staged.
 pub(crate) fn is_needed(state: &State) -> bool {
     state.stages().next().is_some()
 }
@@ -22,7 +22,7 @@ pub(crate) fn step(state: &State, now: Now) -> Step {
     if ends_ms > now.wall_ms {
         return Step::Later(Duration::from_millis(ends_ms - now.wall_ms).min(LOOK_INTERVAL_MAX));
     }
-    // Not when somebody has just gone on.
+    // The precondition fails if the restore has just continued.
     let preconditions = vec![Precondition::Staged(id.clone(), state.staged(id))];
     Step::Submit(Txn { time_ms: now.wall_ms, preconditions, operations: vec![Operation::Unstage { id: id.clone() }] })
 }

@@ -1,7 +1,7 @@
-//! The first look of a term at what has to be done: what happened before this daemon led is nobody's event any more.
+//! The initial scan of a term. It finds the work that arose before this daemon became leader, for which it will see no
+//! events.
 //!
-//! Only indexes are gone through, in slices; an object is parsed only where an index says that there may be something to
-//! do with it.
+//! The scan walks indexes, in slices. It parses an object only if an index suggests that the object needs work.
 
 use hanse_store::key::{Key, Scope};
 use hanse_store::owned::Dependent;
@@ -20,10 +20,10 @@ use crate::signing::SIGNING_REQUESTS;
 use crate::task::{Item, Now, Step};
 use crate::workspace::LOGICAL_CLUSTERS;
 
-/// Entries that a step looks at, at most, before others have their turn.
+/// Maximum number of entries that one step examines before it yields to other items.
 const SLICE_ENTRIES_MAX: usize = 500;
 
-/// Where the first look stands.
+/// The position of the initial scan.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
     part: Part,
@@ -31,7 +31,7 @@ pub(crate) struct Survey {
     after_dependent: Option<Dependent>,
 }
 
-/// What is looked at, in this order.
+/// The phases of the scan, in order.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Part {
     /// Owners that wait for their dependents.
@@ -39,7 +39,7 @@ enum Part {
     Waiting,
     /// Objects with owners.
     Owned,
-    /// Definitions.
+    /// CRDs.
     Definitions,
     /// Quotas.
     Quotas,
@@ -105,7 +105,7 @@ impl Survey {
         Step::Found(found)
     }
 
-    /// Looks at the next objects with owners; whether those were the last.
+    /// Examines the next objects with owners. Returns whether they were the last.
     fn owned(&mut self, state: &State, noticing: &mut Noticing, found: &mut Vec<Item>, now: Now) -> bool {
         let after = self.after_dependent.clone();
         for (number, dependent) in state.owned(after.as_ref()).enumerate() {
@@ -126,7 +126,7 @@ impl Survey {
         true
     }
 
-    /// Looks at the next objects of a resource in all logical clusters; whether those were the last.
+    /// Examines the next objects of a resource across all logical clusters. Returns whether they were the last.
     fn listed(&mut self, state: &State, resource: &str, mut look: impl FnMut(&Key)) -> bool {
         let scope = Scope { resource: resource.to_owned(), cluster: None, namespace: None };
         let after = self.after.clone();

@@ -1,7 +1,7 @@
-//! One look through all objects of a namespace or a logical cluster: each is deleted, or told that it is to go.
+//! One pass over all objects of a namespace or a logical cluster, which deletes each or marks it for deletion.
 //!
-//! A sweep is done in slices, each of which makes one transaction, and remembers where it stands. What it remembers may
-//! be lost at any time: a new sweep from the beginning finds what is left.
+//! A sweep runs in slices, one transaction each, and remembers its position. The position may be lost at any time: a
+//! new sweep from the start finds the remaining objects.
 
 use hanse_schema::definition::status;
 use hanse_store::key::Key;
@@ -13,10 +13,10 @@ use crate::object::{begin_deletion, draft, finalizers, parse, written_time};
 use crate::reference::{CUSTOM_RESOURCE_DEFINITIONS, instances};
 use crate::remaining::Remaining;
 
-/// Objects that a slice looks at, at most, before others have their turn.
+/// Maximum number of objects that one slice examines before it yields to other items.
 const SLICE_OBJECTS_MAX: usize = 2_000;
 
-/// Where a sweep stands, and what it has found that stays.
+/// The position of a sweep, and the objects that it could not remove.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sweep {
     /// The last key that was looked at.
@@ -27,7 +27,7 @@ pub(crate) struct Sweep {
 }
 
 impl Sweep {
-    /// Behind which key the next slice begins.
+    /// The key after which the next slice starts.
     pub(crate) fn after(&self) -> Option<Key> {
         self.after.clone()
     }
@@ -42,13 +42,13 @@ impl Sweep {
         self.looked_at
     }
 
-    /// What stays.
+    /// The objects that could not be removed.
     pub(crate) fn remaining(&self) -> &Remaining {
         &self.remaining
     }
 
-    /// Looks at the next objects, until the batch is full or the slice is long enough. `passes_over` names resources
-    /// that are somebody else's.
+    /// Examines the next objects, until the batch is full or the slice limit is reached. Skips the resources in
+    /// `passes_over`, which the caller deletes itself.
     pub(crate) fn slice<'a>(
         &mut self,
         state: &State,
@@ -86,8 +86,8 @@ impl Sweep {
     }
 }
 
-/// Whether the object is a definition with instances. They are reached through it, also by those who have to take their finalizers
-/// away: it goes after them.
+/// Whether the object is a CRD that still has instances. It must outlive them, because clients need it to reach the
+/// instances and remove their finalizers.
 fn is_needed(state: &State, key: &Key, object: &Object) -> bool {
     key.resource() == CUSTOM_RESOURCE_DEFINITIONS && !object.deleting() && state.count(&instances(key)) > 0
 }

@@ -1,8 +1,8 @@
-//! What the controllers of a group have done and have to do, for whoever watches over the daemon.
+//! Metrics of a group's controllers.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Numbers of one term as leader, and of the terms before it. On a daemon that does not lead, nothing waits.
+/// Counters over all terms as leader, and the current queue length, which is zero on a daemon that does not lead.
 #[derive(Debug, Default)]
 pub struct Tally {
     waiting: AtomicU64,
@@ -11,19 +11,19 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Items that wait: for their time, for a change, or for an answer.
+    /// Items in the work queue: waiting for their due time, a change, or a transaction's outcome.
     #[must_use]
     pub fn waiting(&self) -> u64 {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// Transactions that were answered.
+    /// Transactions that got an outcome, whether applied or refused.
     #[must_use]
     pub fn done(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
     }
 
-    /// Transactions that the group gave no answer to, or did not take.
+    /// Transactions whose submission failed or whose outcome is unknown.
     #[must_use]
     pub fn failed(&self) -> u64 {
         self.failed.load(Ordering::Relaxed)

@@ -1,4 +1,4 @@
-//! What there is to do: an item, what is known of it, and what one step at it comes to.
+//! Work items, the progress kept for each, and the result of one step.
 
 use std::time::Duration;
 
@@ -12,16 +12,16 @@ use crate::sweep::Sweep;
 /// The time at one moment, on both clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// Milliseconds since 1970: what is written into objects.
+    /// Milliseconds since 1970, for timestamps in objects.
     pub wall_ms: u64,
-    /// Never goes back: what waits are measured by.
+    /// Monotonic time, for waits.
     pub monotonic: Duration,
 }
 
-/// One thing that there is to do.
+/// One item of the work queue.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Item {
-    /// Workspaces whose parent goes.
+    /// Workspaces to be deleted in cascade with their parent.
     Doomed,
     /// A logical cluster whose deletion has begun.
     Cluster(ClusterId),
@@ -29,7 +29,7 @@ pub enum Item {
     Namespace(Key),
     /// Old events.
     Expiry,
-    /// The first look of a term at what is not found by what is being deleted.
+    /// The initial scan of a term, for all work other than terminating namespaces and logical clusters.
     Survey,
     /// The dependents of an owner that is gone.
     Abandoned {
@@ -55,80 +55,80 @@ pub enum Item {
     Rival(Key),
     /// The quotas of a namespace.
     Quotas(ClusterId, String),
-    /// What a namespace must have.
+    /// A namespace whose default objects are missing or altered.
     Essentials(Key),
-    /// A logical cluster that does not know where it stands.
+    /// A logical cluster whose path, owner or phase disagrees with its Workspace.
     Place(ClusterId),
-    /// Cluster roles that are made of others.
+    /// The aggregated ClusterRoles of a logical cluster.
     Roles(ClusterId),
     /// A signing request that may be due for its certificate.
     Certificate(Key),
     /// Old certificate signing requests.
     Signing,
-    /// Objects of workspaces that nobody goes on restoring.
+    /// Staged objects of abandoned workspace restores.
     Staged,
 }
 
-/// What an item needs next.
+/// The result of one step: the item's next need.
 #[derive(Debug)]
 pub(crate) enum Step {
     /// A transaction.
     Submit(Txn),
     /// Another step at once, without a transaction.
     Again,
-    /// As [`Step::Again`], and these items need a look.
+    /// As [`Step::Again`], and these items are enqueued.
     Found(Vec<Item>),
-    /// Nothing until something changes in it.
+    /// Nothing to do until the item changes.
     Rest,
     /// Another step after a while.
     Later(Duration),
-    /// It is no more.
+    /// The item is finished and leaves the queue.
     Gone,
 }
 
-/// What is known of an item.
+/// The progress of one item.
 #[derive(Debug, Default)]
 pub(crate) struct Task {
     pub(crate) sweep: Sweep,
     pub(crate) walk: Walk,
-    /// Halved by each refusal: of many operations, one was decided on something that has changed since.
+    /// Batch size. Each refusal halves it, because one stale operation fails the whole transaction.
     pub(crate) operations_max: usize,
     pub(crate) refusals: u32,
     pub(crate) stage: Stage,
-    /// Something has changed in it since the sweep began.
+    /// The item has changed since the sweep started.
     pub(crate) changed: bool,
 }
 
 impl Task {
-    /// A task at its beginning.
+    /// Creates a task with no progress.
     pub(crate) fn new() -> Self {
         Self { operations_max: BATCH_OPERATIONS_MAX, ..Self::default() }
     }
 
-    /// An empty transaction of the size that has a chance.
+    /// An empty batch with the current size limit.
     pub(crate) fn batch(&self) -> Batch {
         Batch::new(self.operations_max)
     }
 
-    /// How often in a row a transaction was refused.
+    /// The number of consecutive refused transactions.
     pub(crate) fn refusals(&self) -> usize {
         usize::try_from(self.refusals).unwrap_or(usize::MAX)
     }
 
-    /// Begins from the beginning.
+    /// Resets the sweep and the walk.
     pub(crate) fn restart(&mut self) {
         self.sweep = Sweep::default();
         self.walk = Walk::default();
     }
 }
 
-/// Where a walk through the dependents of an owner stands.
+/// The position of a walk through the dependents of an owner.
 #[derive(Debug, Default)]
 pub(crate) struct Walk {
     pub(crate) after: Option<Key>,
     pub(crate) ended: bool,
     pub(crate) looked_at: u64,
-    /// Dependents that the owner's deletion goes on waiting for.
+    /// Dependents that still block the owner's deletion.
     pub(crate) blocking: u64,
 }
 
@@ -139,13 +139,13 @@ impl Walk {
     }
 }
 
-/// Where an item stands.
+/// The scheduling state of an item.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// Waits for its turn.
     #[default]
     Ready,
-    /// Waits for the answer to a transaction; whether that makes events for certain.
+    /// Waits for the outcome of a transaction. `events` is true if the transaction is certain to produce events.
     Submitted { events: bool },
     /// Waits for a change. Another sweep is not worth its cost before the given moment.
     Resting { until: Duration },

@@ -1,8 +1,9 @@
-//! Workspaces whose deletion has begun: they wait for their terminators, their logical cluster is emptied, then they end. And
-//! workspaces below such ones, whose deletion begins.
+//! Finalizes workspaces that are being deleted: waits for their terminators, empties their logical cluster, then
+//! removes them. Also starts the cascading deletion of their descendants.
 //!
-//! Each group does this for the logical clusters at home in it. A workspace with a child elsewhere waits until the
-//! child's home, which sees the same order ([`hanse_store::deletion`]), has deleted it. Wording is kcp's (pkg/reconciler/core/logicalclusterdeletion).
+//! Each group does this for the logical clusters whose home it is. A workspace with a child in another region waits
+//! until the child's home, which sees the same deletion order ([`hanse_store::deletion`]), has deleted the child.
+//! Wording is kcp's (pkg/reconciler/core/logicalclusterdeletion).
 
 use std::sync::Arc;
 
@@ -24,23 +25,23 @@ use crate::remaining::Remaining;
 use crate::role::CLUSTER_ROLES;
 use crate::task::{Now, Step, Task};
 
-/// Group-resource of the object that a logical cluster describes itself with.
+/// Group-resource of LogicalCluster objects.
 pub(crate) const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
-/// The finalizer of a LogicalCluster that stands for the cluster's content.
+/// The finalizer that keeps a LogicalCluster until its content is deleted.
 const LOGICAL_CLUSTER_DELETION: &str = "core.kcp.io/logicalcluster-deletion";
-/// The finalizer of a Workspace that stands for its logical cluster.
+/// The finalizer that keeps a Workspace until its logical cluster is deleted.
 const LOGICAL_CLUSTER: &str = "core.kcp.io/logicalcluster";
-/// A row's content that is larger is not made larger still: the tree has a limit of 256 KiB for a row.
+/// Row content above this size is shortened before an update, because the tree limits a row to 256 KiB.
 const CONTENT_BYTES_MAX: usize = 192 * 1024;
 
-/// Begins the deletion of workspaces that go with their parent.
+/// Starts the deletion of workspaces whose parent is being deleted.
 pub(crate) fn begin(state: &State, task: &Task, now: Now) -> Step {
     let mut batch = task.batch();
     let doomed = state.doomed().count();
     if doomed == 0 {
         return Step::Gone;
     }
-    // One that is refused must not keep the others from their turn.
+    // Rotate the start after each refusal, so that one refused workspace does not starve the others.
     for id in state.doomed().skip(task.refusals() % doomed) {
         if batch.is_full() {
             break;
@@ -85,7 +86,7 @@ pub(crate) fn step(state: &State, id: &ClusterId, task: &mut Task, now: Now) -> 
     if batch.is_empty() { Step::Rest } else { Step::Submit(batch.into_txn(now.wall_ms)) }
 }
 
-/// What holds a logical cluster together, and goes last: users can look into it until the end.
+/// The resources that are deleted last, so that users can inspect the logical cluster until the end.
 const FRAME: [&str; 5] = [NAMESPACES, WORKSPACES, LOGICAL_CLUSTERS, CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS];
 const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
 
@@ -127,7 +128,7 @@ impl<'a> Frame<'a> {
         Self { id, namespaces: parts(state, id, NAMESPACES), descriptions, access, children }
     }
 
-    /// What keeps the workspace: content that stays, children, and finalizers that are not this controller's own.
+    /// Everything that blocks the workspace's removal: remaining content, children, and other controllers' finalizers.
     fn remaining(&self, state: &State, content: &Remaining) -> Remaining {
         let mut remaining = content.clone();
         if self.children > 0 {
@@ -156,7 +157,7 @@ impl<'a> Frame<'a> {
         remaining
     }
 
-    /// Removes the frame and ends the workspace, as far as the batch reaches.
+    /// Deletes the `FRAME` objects and finishes the workspace, as far as the batch has room.
     fn end(&self, batch: &mut Batch) {
         let parts = self.namespaces.iter().chain(&self.descriptions).map(|part| (&part.key, &part.object));
         for (key, object) in self.access.iter().map(|(key, object, _)| (key, object)).chain(parts) {
@@ -170,7 +171,8 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Lets the namespaces go by themselves, and says on the workspace what remains.
+    /// Marks the namespaces, and the roles and bindings with finalizers, for deletion. Reports the remaining content on
+    /// the workspace.
     fn report(&self, state: &State, remaining: &Remaining, batch: &mut Batch, wall_ms: u64) {
         for namespace in self.namespaces.iter().filter(|namespace| !namespace.object.deleting()) {
             if batch.is_full() {
@@ -195,7 +197,7 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Says on the LogicalCluster and on the Workspace what the deletion waits for.
+/// Sets the condition that explains the wait on both the LogicalCluster and the Workspace.
 fn tell(state: &State, id: &ClusterId, descriptions: &[Part], condition: &Condition, batch: &mut Batch, wall_ms: u64) {
     for description in descriptions {
         let mut value = description.value.clone();
@@ -237,12 +239,12 @@ fn mark_deleting(value: &mut Value) {
     set_phase(value, if value["status"]["terminators"][0].is_null() { "Deleting" } else { "Terminating" });
 }
 
-/// The operation that changes what a workspace's row says, and its size; `None` when that is the same as before and the
-/// deletion has begun.
+/// The operation that updates a workspace's row, and its size. `None` if the deletion has already started and the
+/// content is unchanged.
 fn update(state: &State, id: &ClusterId, wall_ms: u64, change: impl FnOnce(&mut Value)) -> Option<(Operation, usize)> {
     let node = state.tree().get(id)?;
     let old = parse(&node.row.content);
-    // Near the limit of a row only what must be said is left, so that the row can say it.
+    // Near the size limit of a row, keep only the essential fields, so that the update fits.
     let mut new = if node.row.content.len() > CONTENT_BYTES_MAX { shortened(&old) } else { old.clone() };
     begin_deletion(&mut new, wall_ms);
     change(&mut new);
@@ -256,7 +258,7 @@ fn update(state: &State, id: &ClusterId, wall_ms: u64, change: impl FnOnce(&mut 
     Some((Operation::UpdateWorkspace { id: id.clone(), version: node.row.version, content, deleting: true }, bytes))
 }
 
-/// A Workspace with what its deletion needs.
+/// A Workspace reduced to the metadata that its deletion needs.
 fn shortened(content: &Value) -> Value {
     let mut short = Value::Object(Map::new());
     let fields = fields_of(&mut short, "metadata");

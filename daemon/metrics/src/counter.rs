@@ -1,8 +1,8 @@
-//! A number that only grows, and rows of such numbers.
+//! Monotonic counters, single and in arrays.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A number that only grows.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
@@ -17,31 +17,32 @@ impl Counter {
         self.0.fetch_add(number, Ordering::Relaxed);
     }
 
-    /// The number now.
+    /// The current value.
     #[must_use]
     pub fn value(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// One counter for each value of an enum, or for each combination of several: addressed by number.
+/// An array of counters: one for each value of an enum, or for each combination of several.
 #[derive(Debug)]
 pub struct Counters(Box<[Counter]>);
 
 impl Counters {
-    /// So many counters.
+    /// Creates `count` counters.
     #[must_use]
     pub fn new(count: usize) -> Self {
         Self((0..count).map(|_| Counter::default()).collect())
     }
 
-    /// The counter of a number. Numbers beyond the last share the last, so that a mistake costs a series and no panic.
+    /// The counter at an index. An index out of bounds maps to the last counter, so that a mistake spoils a series
+    /// instead of panicking.
     #[must_use]
     pub fn at(&self, number: usize) -> &Counter {
         &self.0[number.min(self.0.len() - 1)]
     }
 
-    /// All that have counted something, with their numbers.
+    /// The indexes and values of the non-zero counters.
     pub fn used(&self) -> impl Iterator<Item = (usize, u64)> + '_ {
         self.0.iter().map(Counter::value).enumerate().filter(|(_, value)| *value > 0)
     }

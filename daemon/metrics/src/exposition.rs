@@ -1,4 +1,4 @@
-//! The text in which metrics are read: Prometheus' text format, version 0.0.4, which every collector takes.
+//! Writes metrics in Prometheus' text exposition format, version 0.0.4, which every collector accepts.
 
 use std::fmt::Write;
 
@@ -8,31 +8,32 @@ use crate::metric::Metric;
 /// The media type of the text.
 pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// A text under way. In it all samples of a metric stand together, as the format asks for, in whatever order they are given.
+/// Builds the response to a scrape. Groups the samples by metric, as the format requires, in whatever order they are
+/// added.
 #[derive(Debug, Default)]
 pub struct Exposition {
-    /// Each metric's name and lines, in the order in which the metrics came first.
+    /// Each metric's name and lines, in order of first appearance.
     families: Vec<(&'static str, String)>,
 }
 
 impl Exposition {
-    /// Nothing yet.
+    /// Creates an empty exposition.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A whole number.
+    /// Adds an integer sample.
     pub fn sample(&mut self, metric: &Metric, labels: &[&str], value: u64) {
         line(self.family(metric), metric, "", labels, None, format_args!("{value}"));
     }
 
-    /// A number with a fraction: a gauge in seconds.
+    /// Adds a floating-point sample, such as a gauge in seconds.
     pub fn fraction(&mut self, metric: &Metric, labels: &[&str], value: f64) {
         line(self.family(metric), metric, "", labels, None, format_args!("{value}"));
     }
 
-    /// A histogram, its buckets added up as the format has them.
+    /// Adds a histogram, with cumulative buckets as the format requires.
     pub fn histogram(&mut self, metric: &Metric, labels: &[&str], observed: &Observed) {
         let family = self.family(metric);
         let units = observed.scale.units_per_shown;
@@ -47,14 +48,14 @@ impl Exposition {
         line(family, metric, "_count", labels, None, format_args!("{below}"));
     }
 
-    /// The text.
+    /// Returns the finished text.
     #[must_use]
     pub fn into_text(self) -> String {
         self.families.into_iter().map(|(_, lines)| lines).collect()
     }
 
     fn family(&mut self, metric: &Metric) -> &mut String {
-        // Mostly it is the last.
+        // Searches from the end: the metric is usually the last one added.
         let at = self.families.iter().rposition(|(name, _)| *name == metric.name).unwrap_or_else(|| {
             let (name, help, kind) = (metric.name, metric.help, metric.kind.as_str());
             self.families.push((name, format!("# HELP {name} {help}\n# TYPE {name} {kind}\n")));
@@ -91,7 +92,7 @@ fn line(
     writeln!(text, " {value}").unwrap_or_default();
 }
 
-/// A number of units, in the unit that is shown, without digits that say nothing.
+/// Formats a value in the exposed unit, without trailing zeros.
 fn shown(value: u64, units: u64) -> String {
     if units == 1 {
         return value.to_string();

@@ -1,27 +1,27 @@
-//! Observations, counted by size.
+//! Lock-free histograms.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Counts observations by size. Durations are observed in microseconds and shown in seconds.
+/// A histogram with fixed buckets. Durations are observed in microseconds and exposed in seconds.
 #[derive(Debug)]
 pub struct Histogram {
     scale: Scale,
-    /// One for each bound, and one for what is larger.
+    /// One bucket for each bound, and one for `+Inf`.
     buckets: Box<[AtomicU64]>,
     sum: AtomicU64,
 }
 
-/// The sizes that are told apart.
+/// The bucket bounds and the unit of a histogram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Scale {
     /// Upper bounds, ascending, in the unit of observations.
     pub bounds: &'static [u64],
-    /// How many units of observation make one of those shown.
+    /// The number of observed units in one exposed unit.
     pub units_per_shown: u64,
 }
 
-/// From a tenth of a millisecond to 20 seconds: requests, and what the disk does.
+/// Buckets from 0.1 milliseconds to 20 seconds, for requests and disk operations.
 pub const DURATIONS: Scale = Scale {
     bounds: &[
         100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
@@ -29,32 +29,32 @@ pub const DURATIONS: Scale = Scale {
     ],
     units_per_shown: 1_000_000,
 };
-/// From a quarter of a KiB to 16 MiB.
+/// Buckets from 256 bytes to 16 MiB.
 pub const SIZES: Scale = Scale {
     bounds: &[256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20, 16 << 20],
     units_per_shown: 1,
 };
 
-/// What a histogram holds at one moment. Observations that come meanwhile may be in one part and not yet in another.
+/// A snapshot of a histogram. It is not atomic: a concurrent observation may be in one field and not yet in another.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observed {
-    /// The sizes that are told apart.
+    /// The bucket bounds and the unit.
     pub scale: Scale,
-    /// Observations in each bucket alone, the last without a bound.
+    /// The non-cumulative count of each bucket; the last is `+Inf`.
     pub buckets: Vec<u64>,
-    /// All observations added up.
+    /// The sum of all observations.
     pub sum: u64,
 }
 
 impl Histogram {
-    /// An empty one.
+    /// Creates an empty histogram.
     #[must_use]
     pub fn new(scale: Scale) -> Self {
         let buckets = (0..=scale.bounds.len()).map(|_| AtomicU64::new(0)).collect();
         Self { scale, buckets, sum: AtomicU64::new(0) }
     }
 
-    /// An empty one for durations.
+    /// Creates an empty histogram for durations.
     #[must_use]
     pub fn of_durations() -> Self {
         Self::new(DURATIONS)
@@ -72,7 +72,7 @@ impl Histogram {
         self.observe(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX));
     }
 
-    /// What was observed so far.
+    /// Takes a snapshot of the observations so far.
     #[must_use]
     pub fn observed(&self) -> Observed {
         let buckets = self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
@@ -81,7 +81,7 @@ impl Histogram {
 }
 
 impl Observed {
-    /// How many observations there are.
+    /// The number of observations.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()

@@ -1,16 +1,17 @@
-//! Numbers that a daemon tells of itself: counters and histograms, and the text in which they are read.
+//! A daemon's metrics: counters, histograms, and their Prometheus text exposition.
 //!
-//! Promise: to count costs one atomic addition, to observe a duration three: no lock, no allocation, no look-up by text.
-//! What the series of a metric are is fixed when the program is built, by enums and tables: nothing that a user names
-//! ever becomes a label, so the number of series has a bound that does not depend on what is stored.
+//! Promise: incrementing a counter costs one atomic addition, and an observation two. Neither locks, allocates or looks
+//! up a string. The series of a metric are fixed at compile time by enums and tables. No user-chosen name ever becomes
+//! a label, so the cardinality has a bound that does not depend on the stored data.
 //!
-//! It must not know: what is counted, and how the text travels.
+//! The crate must not know what is counted, or how the text is served.
 //!
 //! ```text
-//! rooms ──► Counter, Histogram (atomics)      scrape ──► Exposition ──► Prometheus' text format, version 0.0.4
+//! crates ──► Counter, Histogram (atomics)      scrape ──► Exposition ──► Prometheus' text format, version 0.0.4
 //! ```
 //!
-//! `prometheus-client` is not used: its histograms take a lock for each observation, and its families one for each look-up.
+//! `prometheus-client` is not used: its histograms take a lock for each observation, and its families one for each
+//! look-up.
 //!
 //! Reading order: [`metric`], [`counter`], [`histogram`], [`exposition`].
 

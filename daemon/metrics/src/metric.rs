@@ -1,31 +1,31 @@
-//! What a metric is called, and what it means: the row of the reference page.
+//! The description of a metric, which is also its row in the reference page.
 
-/// One metric: a name, its series' labels, and its meaning.
+/// The description of one metric: its name, type, labels and help text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Metric {
-    /// Its name, with its unit, as Prometheus' conventions have it.
+    /// The name, with a unit suffix by Prometheus' conventions.
     pub name: &'static str,
-    /// How its values behave.
+    /// The Prometheus metric type.
     pub kind: MetricKind,
     /// The labels' names, in the order in which values are given.
     pub labels: &'static [&'static str],
-    /// What it means, in one sentence without a full stop.
+    /// The help text: one sentence without a full stop.
     pub help: &'static str,
 }
 
-/// How the values of a metric behave.
+/// A Prometheus metric type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetricKind {
-    /// Only ever grows, until the process starts again.
+    /// Only increases, until the process restarts.
     Counter,
     /// Goes up and down.
     Gauge,
-    /// Counts observations by size.
+    /// Counts observations in buckets.
     Histogram,
 }
 
 impl MetricKind {
-    /// The word of the text format.
+    /// The type's name in the text format.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -37,19 +37,19 @@ impl MetricKind {
 }
 
 impl Metric {
-    /// A metric that only grows.
+    /// Describes a counter.
     #[must_use]
     pub const fn counter(name: &'static str, labels: &'static [&'static str], help: &'static str) -> Self {
         Self { name, kind: MetricKind::Counter, labels, help }
     }
 
-    /// A metric that goes up and down.
+    /// Describes a gauge.
     #[must_use]
     pub const fn gauge(name: &'static str, labels: &'static [&'static str], help: &'static str) -> Self {
         Self { name, kind: MetricKind::Gauge, labels, help }
     }
 
-    /// A metric that counts observations by size.
+    /// Describes a histogram.
     #[must_use]
     pub const fn histogram(name: &'static str, labels: &'static [&'static str], help: &'static str) -> Self {
         Self { name, kind: MetricKind::Histogram, labels, help }

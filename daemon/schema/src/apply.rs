@@ -1,24 +1,27 @@
-//! Server-side apply (KEP-555): who owns which fields, and what an applied object makes of a stored one.
+//! Server-side apply (KEP-555): field ownership, and the merge of an applied object into a stored one.
 //!
-//! Every write goes through here, since every object says in `metadata.managedFields` who has set what. The semantics are
-//! those of structured-merge-diff, version 6, and of apimachinery's `util/managedfields`, which a differential test compares.
+//! Every write goes through this module, because every object records its field managers in `metadata.managedFields`.
+//! The semantics are those of structured-merge-diff, version 6, and of apimachinery's `util/managedfields`. A
+//! differential test compares the results with theirs.
 //!
 //! ```text
-//! live ─┐                        ┌─▶ compare ──▶ who loses what ─┐
-//!       ├─▶ Writer::update ──────┤                               ├─▶ managedFields of new
-//! new  ─┘                        └─▶ what the writer owns ───────┘
+//! live ─┐                        ┌─▶ compare ──▶ fields that others lose ─┐
+//!       ├─▶ Writer::update ──────┤                                        ├─▶ managedFields of new
+//! new  ─┘                        └─▶ fields that the writer owns ─────────┘
 //! live ─┐
 //!       ├─▶ Writer::apply ─▶ merge ─▶ prune ─▶ compare ─▶ conflicts, or the new object
 //! applied
 //! ```
 //!
-//! Reading order: [`path`] and [`set`] (fields), [`fields`] (their stored form), [`shape`] (what must be known of types),
-//! `typed`, `field_set`, `compare`, `merge`, `remove` (one walk over values each), [`update`], then [`managed`].
+//! Reading order: [`path`] and [`set`] (field sets), [`fields`] (their stored encoding), [`shape`] (the type
+//! information that merging needs), `typed`, `field_set`, `compare`, `merge`, `remove` (one traversal each),
+//! [`update`], then [`managed`].
 //!
-//! Deliberately absent: defaults, admission, validation by the kind's own rules, conversion between versions: the caller's. Also
-//! the extraction of what a manager owns, which clients do for themselves.
-//! Bounds: all walks are as deep as the value or set they are given. Values are bounded by whoever decodes them, sets by
-//! [`fields::DEPTH_MAX`].
+//! The caller handles defaulting, admission, kind-specific validation and version conversion. Clients extract the
+//! fields that a manager owns for themselves.
+//!
+//! Bounds: each traversal recurses as deep as its value or set. The decoder limits the depth of values, and
+//! [`fields::DEPTH_MAX`] that of sets.
 
 pub mod fields;
 pub mod path;

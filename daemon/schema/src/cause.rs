@@ -1,4 +1,4 @@
-//! Causes: what is wrong with a field, in the words of Kubernetes.
+//! Causes: field validation errors with Kubernetes' messages.
 //!
 //! The wording is that of apimachinery's `util/validation/field`; clients match on it, and kubectl prints it.
 
@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-/// One thing that is wrong with an object: an entry of `status.details.causes` of an `Invalid` answer.
+/// One validation error: an entry of `status.details.causes` in an `Invalid` response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
     /// Machine readable reason.
@@ -24,11 +24,11 @@ pub enum CauseReason {
     Invalid,
     /// A value is missing.
     Required,
-    /// A value that must be unique is there twice.
+    /// A value that must be unique is repeated.
     Duplicate,
-    /// The value is fine by itself and not permitted here.
+    /// The value is well-formed but not permitted here.
     Forbidden,
-    /// The value is not one of those that are known.
+    /// The value is not one of the supported values.
     NotSupported,
     /// The value is too long.
     TooLong,
@@ -36,12 +36,12 @@ pub enum CauseReason {
     TooMany,
     /// The value has the wrong type.
     TypeInvalid,
-    /// Nothing that the user did.
+    /// An internal error that the user did not cause.
     Internal,
 }
 
 impl CauseReason {
-    /// The word in `causes[].reason`.
+    /// The value of `causes[].reason`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -59,13 +59,13 @@ impl CauseReason {
 }
 
 impl Cause {
-    /// A text breaks a rule.
+    /// A string breaks a rule.
     #[must_use]
     pub fn invalid(field: impl Into<String>, bad: &str, detail: impl AsRef<str>) -> Self {
         Self::with_bad(CauseReason::Invalid, "Invalid value", field.into(), &quote(bad), detail.as_ref())
     }
 
-    /// A value that is not a text breaks a rule. Absent values show as null.
+    /// A value of any JSON type breaks a rule. An absent value prints as null.
     #[must_use]
     pub fn invalid_value(field: impl Into<String>, bad: Option<&Value>, detail: impl AsRef<str>) -> Self {
         let bad = match bad {
@@ -88,13 +88,13 @@ impl Cause {
         Self::plain(CauseReason::Forbidden, "Forbidden", field.into(), detail.as_ref())
     }
 
-    /// A value that must be unique is there twice.
+    /// A value that must be unique is repeated.
     #[must_use]
     pub fn duplicate(field: impl Into<String>, bad: &str) -> Self {
         Self::with_bad(CauseReason::Duplicate, "Duplicate value", field.into(), &quote(bad), "")
     }
 
-    /// A text is not one of those that are known.
+    /// A string is not one of the supported values.
     #[must_use]
     pub fn not_supported(field: impl Into<String>, bad: &str, supported: &[&str]) -> Self {
         let mut detail = String::from("supported values: ");
@@ -107,14 +107,14 @@ impl Cause {
         Self::with_bad(CauseReason::NotSupported, "Unsupported value", field.into(), &quote(bad), &detail)
     }
 
-    /// A value has more than `bytes_max` bytes; it is not repeated.
+    /// A value has more than `bytes_max` bytes. The message omits the value.
     #[must_use]
     pub fn too_long(field: impl Into<String>, bytes_max: usize) -> Self {
         let detail = format!("may not be more than {bytes_max} byte{}", if bytes_max == 1 { "" } else { "s" });
         Self::plain(CauseReason::TooLong, "Too long", field.into(), &detail)
     }
 
-    /// A list has more than `items_max` items; it is not repeated.
+    /// A list has more than `items_max` items. The message omits the list.
     #[must_use]
     pub fn too_many(field: impl Into<String>, items: usize, items_max: usize) -> Self {
         let detail = format!("must have at most {items_max} item{}", if items_max == 1 { "" } else { "s" });
@@ -138,7 +138,7 @@ impl fmt::Display for Cause {
     }
 }
 
-/// All causes in one text, each once: the end of `ConfigMap "x" is invalid: …`. Several stand in brackets.
+/// Joins the distinct causes into the end of `ConfigMap "x" is invalid: …`. Two or more are put in brackets.
 #[must_use]
 pub fn aggregate(causes: &[Cause]) -> String {
     let mut texts: Vec<String> = Vec::with_capacity(causes.len());
@@ -151,7 +151,7 @@ pub fn aggregate(causes: &[Cause]) -> String {
     if texts.len() == 1 { texts.remove(0) } else { format!("[{}]", texts.join(", ")) }
 }
 
-/// A text in double quotes with the escapes of Go's `%q`, as messages of Kubernetes show values.
+/// Quotes a string like Go's `%q`, as Kubernetes does for values in messages.
 #[must_use]
 pub fn quote(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
@@ -197,7 +197,8 @@ fn push_non_ascii(out: &mut String, c: char) {
     }
 }
 
-/// Whether a character shows as itself. Close to Go's `unicode.IsPrint`; both leave out controls, separators and unassigned.
+/// Whether a character is printable. Approximates Go's `unicode.IsPrint`: both exclude control characters, separators
+/// and unassigned code points.
 pub(crate) fn is_printable(c: char) -> bool {
     let mut escaped = c.escape_debug();
     c == '\'' || c == '"' || c == '\\' || escaped.len() == 1 && escaped.next() == Some(c)

@@ -1,6 +1,8 @@
-//! Built-in kinds with two forms: events (`v1` and `events.k8s.io/v1`), and exports and bindings (`v1alpha2` and `v1alpha1`).
+//! Converts built-in kinds that have two versions: Events (`v1` and `events.k8s.io/v1`), and APIExports and APIBindings
+//! (`v1alpha2` and `v1alpha1`).
 //!
-//! Everything behind the decoder (defaults, validation, selectors, tables, storage) sees the stored form, which is the first.
+//! The first of each pair is the storage version. Everything after the decoder (defaulting, validation, selectors,
+//! tables, storage) sees that version.
 
 use serde_json::{Map, Value};
 
@@ -10,7 +12,7 @@ use crate::field::TypeDescriptor;
 use crate::kind::Kind;
 use crate::types::{core, events};
 
-/// From the form in which a kind is served to the form in which it is stored.
+/// Converts an object from the served version to the storage version.
 #[must_use]
 pub fn to_stored(kind: &Kind, object: Value) -> Value {
     if is_older_version(kind) {
@@ -19,7 +21,7 @@ pub fn to_stored(kind: &Kind, object: Value) -> Value {
     if is_events_form(kind) { translate(object, &events::EVENT, &core::EVENT, "v1") } else { object }
 }
 
-/// From the form in which a kind is stored to the form in which it is served.
+/// Converts an object from the storage version to the served version.
 #[must_use]
 pub fn from_stored(kind: &Kind, object: Value) -> Value {
     if is_older_version(kind) {
@@ -28,8 +30,8 @@ pub fn from_stored(kind: &Kind, object: Value) -> Value {
     if is_events_form(kind) { translate(object, &core::EVENT, &events::EVENT, "events.k8s.io/v1") } else { object }
 }
 
-/// What a manager applies, from the form in which a kind is served to the form in which it is stored: the fields that it
-/// names and no others, as a field that it does not name is not its wish.
+/// Converts an applied object from the served version to the stored version. Only the fields that it names are
+/// converted, because a manager does not ask for fields that it omits.
 #[must_use]
 pub fn applied_to_stored(kind: &Kind, applied: Value) -> Value {
     if !is_events_form(kind) {
@@ -44,7 +46,7 @@ pub fn applied_to_stored(kind: &Kind, applied: Value) -> Value {
     Value::Object(renamed.collect())
 }
 
-/// Whether the forms differ, so that stored bytes are not what is answered.
+/// Whether the served version differs from the storage version, so that a response cannot use the stored bytes.
 #[must_use]
 pub fn is_converted(kind: &Kind) -> bool {
     is_events_form(kind) || is_older_version(kind)
@@ -67,7 +69,7 @@ fn translate(object: Value, from: &TypeDescriptor, to: &TypeDescriptor, api_vers
             "apiVersion" => Some(Value::from(api_version)),
             _ => fields.shift_remove(other),
         };
-        // What one form leaves out and the other writes, and the other way round.
+        // The versions differ in which zero values they omit.
         if let Some(value) = written_field(field, value) {
             out.insert(field.name.to_owned(), value);
         }
@@ -75,7 +77,7 @@ fn translate(object: Value, from: &TypeDescriptor, to: &TypeDescriptor, api_vers
     Value::Object(out)
 }
 
-/// The name of a field in the other form.
+/// The name of a field in the other version.
 fn other_name(name: &'static str, other: &TypeDescriptor) -> &'static str {
     let pair = NAMES.iter().find(|(core, events)| *core == name || *events == name);
     match pair {

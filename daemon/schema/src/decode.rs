@@ -1,11 +1,11 @@
-//! From a request's body to an object in canonical form.
+//! Decodes a request body into an object in canonical form.
 //!
-//! One pass over the text, driven by the descriptors of the kind: types are checked, unknown fields dropped, and what comes
-//! out has the fields in the order of the tables, keys of maps sorted, and zero values left out or written as upstream does.
-//! So equal objects have equal bytes. Messages are those of Kubernetes' decoders (`sigs.k8s.io/json` and the API server's
-//! `transformDecodeError`), because kubectl prints them.
+//! One pass over the text, driven by the kind's descriptors, checks types and drops unknown fields. The result has its
+//! fields in descriptor order, its map keys sorted, and zero values omitted or written as upstream does. Equal objects
+//! therefore have equal bytes. Error messages are those of Kubernetes' decoders (`sigs.k8s.io/json` and the API
+//! server's `transformDecodeError`), because kubectl prints them.
 //!
-//! A field that is given twice is taken from its last occurrence.
+//! If a scalar or list field occurs twice, the last occurrence wins. Repeated objects and maps are merged, as in Go.
 
 mod base64;
 mod decoder;
@@ -29,19 +29,19 @@ pub(crate) use number::canonical_json;
 pub use number::canonical_number;
 pub(crate) use zero::{build, written_field, zero};
 
-/// What is done about fields that the kind does not have, and about fields that are given twice (KEP-2885).
+/// The handling of unknown and duplicate fields (KEP-2885).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum FieldValidation {
-    /// Nothing is said.
+    /// Reports nothing.
     Ignore,
-    /// A warning for each. What the server does when the client says nothing.
+    /// Returns a warning for each. The default.
     #[default]
     Warn,
-    /// The object is refused.
+    /// Rejects the object.
     Strict,
 }
 
-/// What a body holds.
+/// A decoded request body.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decoded {
     /// The object, in canonical form, with its `kind` and `apiVersion`.
@@ -50,8 +50,8 @@ pub struct Decoded {
     pub warnings: Vec<String>,
 }
 
-/// Why a body is refused; always the client's fault and answered with 400 `BadRequest`, or with 422 `Invalid` where a patch has
-/// made the object. The text is the whole message.
+/// The reason that a body is rejected, always a client error. The response is 400 `BadRequest`, or 422 `Invalid` if the
+/// object results from a patch. `Display` gives the complete message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// Not a JSON object, or nested too deep.
@@ -60,7 +60,7 @@ pub enum DecodeError {
     /// A value has the wrong type.
     #[error("{what}: {why}")]
     Mistyped {
-        /// What was sent, and cannot be handled.
+        /// The start of the message, which names the kind that was sent.
         what: String,
         /// Go's message about the value.
         why: String,
@@ -71,15 +71,15 @@ pub enum DecodeError {
     /// Unknown or duplicate fields, in a strict request.
     #[error("{what}: {why}")]
     Strict {
-        /// What was sent, and cannot be handled.
+        /// The start of the message, which names the kind that was sent.
         what: String,
-        /// All of these fields.
+        /// The list of these fields.
         why: String,
     },
 }
 
 impl DecodeError {
-    /// What is wrong, without a word on what was sent: of an object that a patch has made nothing was sent.
+    /// The message without the prefix about the sent object, for objects that result from a patch.
     #[must_use]
     pub fn why(&self) -> &str {
         match self {
@@ -88,10 +88,11 @@ impl DecodeError {
     }
 }
 
-/// Reads an object that was sent to an endpoint of this kind.
+/// Decodes an object that was sent to an endpoint of this kind.
 ///
 /// # Errors
-/// See [`DecodeError`].
+/// The body is malformed, has a value of the wrong type, is of another kind or version, or fails strict field
+/// validation.
 pub fn decode(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<Decoded, DecodeError> {
     match &kind.shape {
         Shape::Typed(descriptor) => decode_typed(kind, descriptor, body, validation),
@@ -128,11 +129,11 @@ fn decode_typed(
     Ok(Decoded { value: Value::Object(build(descriptor, slots)), warnings: complaints })
 }
 
-/// Reads an object of a type that is no kind of its own, `DeleteOptions` for instance; `kind` and `apiVersion` are not looked
-/// at, unknown fields are dropped. An empty body is an empty object.
+/// Decodes an object of a type that is not a served kind, such as `DeleteOptions`. Ignores `kind` and `apiVersion`, and
+/// drops unknown fields. An empty body is an empty object.
 ///
 /// # Errors
-/// See [`DecodeError`].
+/// The body is malformed, or has a value of the wrong type.
 pub fn decode_type(descriptor: &'static TypeDescriptor, body: &[u8]) -> Result<Value, DecodeError> {
     let text = lossy(body);
     if text.trim_ascii().is_empty() {
@@ -147,18 +148,18 @@ pub fn decode_type(descriptor: &'static TypeDescriptor, body: &[u8]) -> Result<V
     }
 }
 
-/// Brings an object that a patch has made into canonical form again, with the checks of [`decode`].
+/// Restores the canonical form of a patched object, with the checks of [`decode`].
 ///
 /// # Errors
-/// See [`DecodeError`].
+/// The same as for [`decode`].
 pub fn redecode(kind: &Kind, patched: &Value, validation: FieldValidation) -> Result<Decoded, DecodeError> {
     decode(kind, patched.to_string().as_bytes(), validation)
 }
 
-/// Reads any JSON, a patch for instance. Returns the value and the paths of keys that are given twice.
+/// Parses any JSON, such as a patch. Returns the value and the paths of duplicate keys.
 ///
 /// # Errors
-/// Go's message about malformed text.
+/// The JSON is malformed. The message is Go's.
 pub(crate) fn parse(body: &[u8]) -> Result<(Value, Vec<String>), String> {
     let text = lossy(body);
     let mut reader = Reader::new(&text);
@@ -167,20 +168,20 @@ pub(crate) fn parse(body: &[u8]) -> Result<(Value, Vec<String>), String> {
     value.map(|value| (value, duplicates.paths)).map_err(|malformed| words(malformed, &text))
 }
 
-/// Go replaces what is not UTF-8 instead of refusing it.
+/// Go replaces invalid UTF-8 instead of rejecting it.
 fn lossy(body: &[u8]) -> Cow<'_, str> {
-    // The strict check takes a word at a time, the lossy one a byte.
+    // The strict check is faster: it reads a machine word at a time, and the lossy one a byte.
     std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
 }
 
-/// What a body says that it holds; the endpoint's own kind and version where it says nothing.
+/// The kind and version that a body declares, or the endpoint's own where it omits them.
 pub(crate) struct Identity {
     kind: String,
     api_version: String,
 }
 
 impl Identity {
-    /// Reads the identity, and puts the endpoint's own where the body has none.
+    /// Reads `kind` and `apiVersion`, and fills in the endpoint's where the body omits them.
     pub(crate) fn of(kind: &Kind, descriptor: &TypeDescriptor, slots: &mut [Option<Value>]) -> Self {
         Self {
             kind: fill(descriptor, slots, "kind", &kind.kind),
@@ -188,12 +189,12 @@ impl Identity {
         }
     }
 
-    /// How messages about the content begin.
+    /// The prefix of error messages about the content.
     pub(crate) fn prefix(&self, kind: &Kind) -> String {
         in_version(&self.kind, &self.api_version, &kind.kind)
     }
 
-    /// The body must hold what the endpoint serves.
+    /// Checks that the body has the kind and version that the endpoint serves.
     pub(crate) fn agree(&self, kind: &Kind) -> Result<(), DecodeError> {
         if self.api_version != kind.api_version() {
             return Err(DecodeError::Mismatched(format!(
@@ -214,14 +215,14 @@ impl Identity {
     }
 }
 
-/// How messages about the content begin; of the version's group nothing is said.
+/// Returns the prefix of error messages about the content. It names the version without the group.
 #[must_use]
 pub fn in_version(sent_kind: &str, api_version: &str, kind: &str) -> String {
     let version = api_version.rsplit('/').next().unwrap_or_default();
     format!("{sent_kind} in version {} cannot be handled as a {kind}", quote(version))
 }
 
-/// Puts the endpoint's own name where the body has none, and returns what then stands there.
+/// Sets the field to `own` if the body omits it, and returns the field's value.
 fn fill(descriptor: &TypeDescriptor, slots: &mut [Option<Value>], name: &str, own: &str) -> String {
     let index = descriptor.fields.iter().position(|field| field.name == name);
     let Some(slot) = index.and_then(|index| slots.get_mut(index)) else { return own.to_owned() };
@@ -250,7 +251,7 @@ fn unidentified(kind: &str, text: &str, why: &str) -> String {
     unrecognized(kind, text.as_bytes(), &format!("couldn't get version/kind; json parse error: {why}"))
 }
 
-/// The message for a body of which not even the kind can be read.
+/// The error message for a body whose kind cannot be read.
 #[must_use]
 pub fn unrecognized(kind: &str, body: &[u8], why: &str) -> String {
     format!("the object provided is unrecognized (must be of type {kind}): {why} ({})", summary(body))

@@ -1,7 +1,7 @@
-//! What the server sets: defaults for what a client leaves out, and what belongs to the server alone.
+//! Fields that the server sets: defaults for those that a client omits, and those that only the server may write.
 //!
-//! The functions by kind are upstream's `SetDefaults_*` and strategies; they stand in the table of kinds. [`for_create`] and
-//! [`for_update`] are the common steps of upstream's `rest.BeforeCreate` and `rest.BeforeUpdate`.
+//! The functions for each kind are upstream's `SetDefaults_*` and strategies, and are listed in the table of kinds.
+//! [`for_create`] and [`for_update`] are the common steps of upstream's `rest.BeforeCreate` and `rest.BeforeUpdate`.
 
 pub mod account_token;
 pub(crate) mod admission;
@@ -18,13 +18,13 @@ use crate::metadata::{self, set_field};
 /// Label that every namespace carries with its own name.
 pub const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// Fills what a client may leave out. To be run on every object that a client sends or a patch makes, after decoding.
+/// Applies the kind's defaults. Run it after decoding, on every object that a client sends or a patch produces.
 pub fn defaults(kind: &Kind, object: &mut Value) {
     (kind.rules.default)(object);
 }
 
-/// Readies a new object for storing: removes what a client cannot set and sets what the server sets, except what needs a
-/// clock or randomness (`uid`, `creationTimestamp`, a generated name), which the caller sets.
+/// Prepares a new object for storage: clears the fields that clients cannot set, and sets the server's. The caller sets
+/// those that need a clock or randomness (`uid`, `creationTimestamp`, a generated name).
 pub fn for_create(kind: &Kind, object: &mut Value) {
     if let Some(metadata) = metadata::of_mut(object) {
         metadata::wipe_system_fields(metadata);
@@ -39,8 +39,9 @@ pub fn for_create(kind: &Kind, object: &mut Value) {
     (kind.rules.create)(object);
 }
 
-/// Readies a changed object for storing: takes back what a write to this part cannot change, and counts the generation. An
-/// absent `uid` is taken from the stored object; a wrong one is left for validation.
+/// Prepares an updated object for storage: resets the fields that a write to `part` cannot change, and increments the
+/// generation if the desired state changed. Copies an absent `uid` from the stored object, and leaves a wrong one for
+/// validation.
 pub fn for_update(kind: &Kind, part: Part, object: &mut Value, old: &Value) {
     let kept = kind.keeps.iter().find(|(of, _)| *of == part).map_or(&[][..], |(_, fields)| *fields);
     if part == Part::Status && kind.schema().is_some() {
@@ -57,7 +58,7 @@ pub fn for_update(kind: &Kind, part: Part, object: &mut Value, old: &Value) {
     (kind.rules.update)(object, old, part);
     if kind.generation {
         let step = i64::from(part != Part::Status && wanted_differs(kind, object, old));
-        // A stored generation may be any number, where it came with a backup or by hand.
+        // A stored generation may have any value if it came from a backup or a manual edit.
         let generation = metadata::generation(old).saturating_add(step);
         if let (Some(metadata), true) = (metadata::of_mut(object), generation > 0) {
             set_field(metadata, "generation", Value::from(generation));
@@ -79,7 +80,7 @@ pub(crate) fn namespace(object: &mut Value) {
     }
 }
 
-/// A new namespace is active and waits for its content to go before it goes.
+/// A new namespace is `Active` and has the `kubernetes` finalizer, which delays its deletion until it is empty.
 pub(crate) fn namespace_create(object: &mut Value) {
     let Some(map) = object.as_object_mut() else { return };
     map.insert("status".to_owned(), serde_json::json!({"phase": "Active"}));
@@ -92,12 +93,12 @@ pub(crate) fn namespace_create(object: &mut Value) {
     namespace(object);
 }
 
-/// An update cannot take the label away.
+/// An update cannot remove the name label.
 pub(crate) fn namespace_update(object: &mut Value, _: &Value, _: Part) {
     namespace(object);
 }
 
-/// `stringData` goes into `data`, and a secret without a type is opaque.
+/// Merges `stringData` into `data`, and defaults the type to `Opaque`.
 pub(crate) fn secret(object: &mut Value) {
     let Some(map) = object.as_object_mut() else { return };
     if let Some(Value::Object(texts)) = map.shift_remove("stringData")
@@ -133,8 +134,8 @@ pub(crate) fn service_account_update(object: &mut Value, _: &Value, _: Part) {
     service_account_create(object);
 }
 
-/// A workspace always has `spec` and `status`. Its phase begins with Scheduling; a type's name is looked up by the API, which
-/// knows the parent.
+/// A Workspace always has `spec` and `status`, and its phase defaults to `Scheduling`. The API server resolves the
+/// type's name, because it knows the parent.
 pub(crate) fn workspace(object: &mut Value) {
     let Some(map) = object.as_object_mut() else { return };
     child(map, "spec");
@@ -144,7 +145,7 @@ pub(crate) fn workspace(object: &mut Value) {
     reorder(map, &crate::types::kcp::WORKSPACE);
 }
 
-/// Children are `universal` unless their parent's type says otherwise.
+/// `defaultChildWorkspaceType` defaults to `root:universal`.
 pub(crate) fn workspace_type(object: &mut Value) {
     use crate::types::workspace_type::{WORKSPACE_TYPE, WORKSPACE_TYPE_SPEC};
     let Some(map) = object.as_object_mut() else { return };
@@ -156,7 +157,7 @@ pub(crate) fn workspace_type(object: &mut Value) {
     reorder(map, &WORKSPACE_TYPE);
 }
 
-/// A logical cluster always has `spec` and `status`, and says whether users may delete it.
+/// A LogicalCluster always has `spec`, `status` and `spec.directlyDeletable`.
 pub(crate) fn logical_cluster(object: &mut Value) {
     let Some(map) = object.as_object_mut() else { return };
     if let Some(spec) = child(map, "spec") {
@@ -168,7 +169,7 @@ pub(crate) fn logical_cluster(object: &mut Value) {
     reorder(map, &crate::types::kcp::LOGICAL_CLUSTER);
 }
 
-/// The object under this key, made when there is none.
+/// Returns the object under this key, and creates it if absent.
 fn child<'a>(map: &'a mut Map<String, Value>, key: &str) -> Option<&'a mut Map<String, Value>> {
     let value = map.entry(key).or_insert_with(|| Value::Object(Map::new()));
     if value.is_null() {
@@ -186,7 +187,7 @@ fn set_sorted(map: &mut Map<String, Value>, key: &str, value: Value) {
     }
 }
 
-/// Brings the fields of an object into the order of its table.
+/// Sorts the fields of an object into descriptor order.
 pub(crate) fn reorder(map: &mut Map<String, Value>, descriptor: &crate::field::TypeDescriptor) {
     let place = |name: &str| descriptor.fields.iter().position(|field| field.name == name);
     let places: Vec<_> = map.keys().map(|name| place(name)).collect();
@@ -201,7 +202,7 @@ pub(crate) fn reorder(map: &mut Map<String, Value>, descriptor: &crate::field::T
     }
 }
 
-/// Puts the stored value of a top-level field back; without one, what is written for a field that nobody gives.
+/// Restores the stored value of a top-level field. Without a stored value, treats the field as omitted.
 fn reset(kind: &Kind, object: &mut Value, field: &str, stored: Option<&Value>) {
     let Some(map) = object.as_object_mut() else { return };
     let known = kind.descriptor().and_then(|descriptor| descriptor.field(field));
@@ -219,7 +220,7 @@ fn reset(kind: &Kind, object: &mut Value, field: &str, stored: Option<&Value>) {
     }
 }
 
-/// A custom resource has whatever fields its schema gives it: its status alone is written.
+/// Resets everything except `metadata` and `status`, because a custom resource may have any top-level fields.
 fn keep_all_but_status(object: &mut Value, old: &Value) {
     let (Some(new), Some(old)) = (object.as_object_mut(), old.as_object()) else { return };
     new.retain(|key, _| matches!(key.as_str(), "metadata" | "status") || old.contains_key(key));
@@ -229,7 +230,7 @@ fn keep_all_but_status(object: &mut Value, old: &Value) {
     new.sort_keys();
 }
 
-/// All metadata is the stored one's, but what tells versions and managers apart.
+/// Restores the stored metadata, except `resourceVersion` and `managedFields`.
 fn keep_metadata(object: &mut Value, old: &Value) {
     let mut kept = metadata::of(old).cloned().unwrap_or_default();
     for field in ["resourceVersion", "managedFields"] {
@@ -257,7 +258,7 @@ fn keep_system_fields(object: &mut Value, old: &Value) {
             }
         }
     }
-    // Once asked for, deletion cannot be called off.
+    // A requested deletion cannot be cancelled.
     if let Some(value) = stored("deletionTimestamp") {
         set_field(metadata, "deletionTimestamp", value);
     }
@@ -268,11 +269,11 @@ fn keep_system_fields(object: &mut Value, old: &Value) {
     }
 }
 
-/// Whether anything differs but metadata, and the status where it is written apart.
+/// Whether the desired state changed: any field except `metadata`, and except `status` if that is a subresource.
 fn wanted_differs(kind: &Kind, object: &Value, old: &Value) -> bool {
     let (Some(new_map), Some(old_map)) = (object.as_object(), old.as_object()) else { return true };
     let apart = kind.subresources.contains(&Part::Status);
-    // A custom resource that is written in another version has not changed for that.
+    // Writing a custom resource in another version is not a change.
     let counts = |key: &str| !(key == "metadata" || key == "apiVersion" || (apart && key == "status"));
     let wanted = |map: &'_ Map<String, Value>| map.keys().filter(|key| counts(key)).count();
     wanted(new_map) != wanted(old_map)

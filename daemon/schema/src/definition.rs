@@ -1,11 +1,15 @@
-//! CustomResourceDefinitions (`apiextensions.k8s.io/v1`): the objects that define kinds.
+//! CustomResourceDefinitions (`apiextensions.k8s.io/v1`): defaulting, validation, status and compilation.
 //!
 //! ```text
-//! decoded definition ──default──▶ ──validate──▶ ──status──▶ stored ──compile──▶ Definition
+//! decoded CRD ──default──▶ ──validate──▶ ──status──▶ stored ──compile──▶ Definition
 //! ```
 //!
-//! Upstream stores and checks definitions in an internal form, in which what all versions have in common stands beside them, and
-//! its messages name fields of that form (`spec.validation.openAPIV3Schema`): so do these.
+//! Validation includes the CEL rules and their costs. The status is a function of the CRD and of the other CRDs in its
+//! logical cluster, so a CRD can become established in the commit that stores it.
+//!
+//! Upstream stores and validates CRDs in an internal version, which moves the settings that all versions share to the
+//! top of `spec`. Its messages use the field paths of that version (`spec.validation.openAPIV3Schema`), and so do the
+//! messages here.
 
 pub mod compile;
 pub mod default;

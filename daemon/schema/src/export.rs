@@ -1,6 +1,6 @@
-//! APIs that one workspace offers and others bind (kcp contract §4 and §6).
+//! APIs that one workspace exports and others bind: kcp's `apis.kcp.io` group.
 //!
-//! An APIResourceSchema is served as the CustomResourceDefinition that [`definition`] makes of it.
+//! An APIResourceSchema is served as the CustomResourceDefinition that [`definition`] builds from it.
 
 pub mod change;
 pub mod conversion;
@@ -15,11 +15,12 @@ use crate::value::{items, text};
 
 /// The API group of exports and bindings.
 pub const GROUP: &str = "apis.kcp.io";
-/// Where APIBindings are stored.
+/// The group-resource under which APIBindings are stored.
 pub const BINDINGS: &str = "apibindings.apis.kcp.io";
-/// Where a group keeps the definitions that it serves for exports. No URL names this resource.
+/// The resource under which a group stores the CRDs that it serves for exports. No URL names this resource.
 pub const BOUND_DEFINITIONS: &str = "bound/definitions";
-/// Their logical cluster. The namespace of one is its [`storage_name`], and its name is [`bound_export`].
+/// The logical cluster of bound CRDs. A bound CRD's namespace is its [`storage_name`], and its name is
+/// [`bound_export`].
 pub const BOUND_CLUSTER: &str = "system:bound-crds";
 /// Annotation of a stored export or binding: its claims that have a `resourceSelector` of v1alpha1.
 pub const SELECTING_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-permission-claims";
@@ -32,7 +33,7 @@ pub fn storage_name((group, plural): (&str, &str), identity: &str, provider: &st
     format!("{plural}{dot}{group}:{identity}:{provider}")
 }
 
-/// A stored resource as users name it.
+/// The user-facing resource name for a storage name.
 #[must_use]
 pub fn shown_name(storage: &str) -> &str {
     storage.split(':').next().unwrap_or_default()
@@ -54,7 +55,7 @@ pub fn bound_export(binding: &Value) -> String {
     )
 }
 
-/// The storage names of what a binding serves, each with its entry in `status.boundResources`.
+/// The storage names of a binding's resources, each with its entry in `status.boundResources`.
 pub fn bound_resources(binding: &Value) -> impl Iterator<Item = (String, &Value)> {
     let provider = text(&binding["status"]["apiExportClusterName"]);
     items(&binding["status"]["boundResources"])
@@ -68,10 +69,10 @@ pub fn resource_of(entry: &Value) -> (&str, &str) {
     (text(&entry["group"]), text(&entry["resource"]))
 }
 
-/// The CustomResourceDefinition that an APIResourceSchema stands for, with its defaults.
+/// Converts an APIResourceSchema to a defaulted CustomResourceDefinition.
 ///
 /// # Errors
-/// A version's schema is none.
+/// The result does not decode as a CRD, for example because a version's schema is malformed.
 pub fn definition(schema: &Value) -> Result<Value, DecodeError> {
     let mut spec = schema["spec"].clone();
     let versions = spec.get_mut("versions").and_then(Value::as_array_mut).into_iter().flatten();
@@ -84,19 +85,19 @@ pub fn definition(schema: &Value) -> Result<Value, DecodeError> {
     Ok(definition)
 }
 
-/// The places that an accepted claim of a binding is limited to by `resourceSelector` of v1alpha1; none stands for all.
+/// The v1alpha1 `resourceSelector` entries that limit a binding's accepted claim. An empty list means all objects.
 #[must_use]
 pub fn claimed_places(binding: &Value, claim: &Value) -> Vec<Value> {
     items(&v1alpha1::resource_selector(binding, claim)).to_vec()
 }
 
-/// As [`claimed_places`], by the `resourceSelector` of the binding's export.
+/// Like [`claimed_places`], but for the `resourceSelector` of the binding's export.
 #[must_use]
 pub fn asked_places(binding: &Value, claim: &Value) -> Vec<Value> {
     items(&v1alpha1::export_selector(binding, claim)).to_vec()
 }
 
-/// Writes on a binding what [`asked_places`] reads.
+/// Copies the export's selectors to the binding, where [`asked_places`] reads them.
 pub fn set_asked_places(binding: &mut Value, export: &Value) {
     v1alpha1::copy_selectors(export, binding);
 }

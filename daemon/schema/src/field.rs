@@ -1,10 +1,10 @@
-//! Descriptors: what the fields of a type are, as data.
+//! Descriptors: static tables of the fields of built-in types.
 //!
-//! Everything that depends on the shape of an object (decoding, canonical form, strategic merge patch, OpenAPI) reads these
-//! tables, so a kind is added by writing data. The facts (names, types, list types, merge keys) are those of the published
-//! OpenAPI of Kubernetes v1.36, which a test compares; the descriptions are ours.
+//! All code that depends on the shape of an object (decoding, canonical form, strategic merge patch, OpenAPI) reads
+//! these tables, so adding a kind means writing data. Names, types, list types and merge keys are those of the
+//! published OpenAPI of Kubernetes v1.36, and a test compares them. The descriptions are Hanse's own.
 
-/// A named object type: what OpenAPI calls a schema and Go a struct.
+/// A named object type: a schema in OpenAPI, a struct in Go.
 #[derive(Debug)]
 pub struct TypeDescriptor {
     /// Name without package, `ConfigMap`.
@@ -13,9 +13,9 @@ pub struct TypeDescriptor {
     pub package: &'static str,
     /// Package name in messages of decoders, `v1` in `v1.ObjectMeta`.
     pub go_package: &'static str,
-    /// One line for people.
+    /// One-line description.
     pub doc: &'static str,
-    /// Whether server-side apply takes a value of the type as one piece (`x-kubernetes-map-type: atomic`).
+    /// Whether server-side apply treats a value of the type as atomic (`x-kubernetes-map-type: atomic`).
     pub atomic: bool,
     /// The fields, in the order in which they are written.
     pub fields: &'static [Field],
@@ -28,7 +28,7 @@ impl TypeDescriptor {
         self.fields.iter().find(|field| field.name == name)
     }
 
-    /// How many fields are written for an object even when it gives none.
+    /// The number of fields that are written even if they are not set.
     pub(crate) fn fields_always(&self) -> usize {
         let written = |field: &&Field| matches!(field.presence, Presence::Always | Presence::Nullable);
         self.fields.iter().filter(written).count()
@@ -46,18 +46,18 @@ impl TypeDescriptor {
 pub struct Field {
     /// Name in JSON.
     pub name: &'static str,
-    /// What values it takes.
+    /// The type of its values.
     pub kind: FieldKind,
-    /// Whether OpenAPI lists it as required. Decoding does not ask for it: validation does, with its own messages.
+    /// Whether OpenAPI lists it as required. Validation enforces that, with its own messages; decoding does not.
     pub required: bool,
-    /// What is written for a zero value.
+    /// The encoding of a zero value.
     pub presence: Presence,
-    /// One line for people.
+    /// One-line description.
     pub doc: &'static str,
     /// The type's name in decoder messages where it is not the usual one of `kind`, `types.UID`.
     pub go_type: Option<&'static str>,
-    /// The field's number in protobuf, from `generated.proto`. Several numbers are a path: what Go embeds is a field of the
-    /// same object in JSON and a message inside the message in protobuf. Empty where protobuf has no such field.
+    /// The protobuf field number, from `generated.proto`. Several numbers form a path: an embedded Go struct is inlined
+    /// in JSON but is a nested message in protobuf. Empty if protobuf has no such field.
     pub wire: &'static [u32],
 }
 
@@ -69,14 +69,14 @@ impl Field {
         self
     }
 
-    /// Gives the number in protobuf.
+    /// Sets the protobuf field number.
     #[must_use]
     pub const fn wire(mut self, path: &'static [u32]) -> Self {
         self.wire = path;
         self
     }
 
-    /// Gives the type's name in decoder messages.
+    /// Sets the Go type name for decoder messages.
     #[must_use]
     pub const fn go(mut self, name: &'static str) -> Self {
         self.go_type = Some(name);
@@ -90,7 +90,7 @@ pub const fn field(name: &'static str, kind: FieldKind, presence: Presence, doc:
     Field { name, kind, required: false, presence, doc, go_type: None, wire: &[] }
 }
 
-/// What becomes of a zero value (empty text, 0, false, nothing in a list) in the stored and answered form.
+/// The treatment of a zero value (empty text, 0, false, empty list) in stored objects and responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
     /// A given value is kept, zero or not; only null and absence are left out (a pointer in Go).
@@ -103,14 +103,14 @@ pub enum Presence {
     Nullable,
 }
 
-/// What values a field takes.
+/// The type of a field's values.
 #[derive(Clone, Copy, Debug)]
 pub enum FieldKind {
-    /// Text.
+    /// A string.
     String,
-    /// A number that fits into 32 bits, with sign.
+    /// A signed 32-bit integer.
     Int32,
-    /// A number that fits into 64 bits, with sign.
+    /// A signed 64-bit integer.
     Int64,
     /// true or false.
     Bool,
@@ -130,11 +130,11 @@ pub enum FieldKind {
     Any,
     /// A number that may have a fraction.
     Double,
-    /// An amount with a unit, `500m`, in the form that [`crate::quantity::canonical`] gives it. A number is taken, too.
+    /// A resource quantity such as `500m`, normalized by [`crate::quantity::canonical`]. A JSON number is accepted too.
     Quantity,
     /// Any JSON value. Keys are sorted, and whole numbers have no fraction.
     Json(JsonType),
-    /// An object of a known type, or something else.
+    /// An object of a known type, or the given alternative.
     ObjectOr(&'static TypeDescriptor, Alternative),
 }
 
@@ -158,19 +158,19 @@ impl JsonType {
     }
 }
 
-/// What may stand in the place of an object.
+/// A type that is accepted in place of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alternative {
     /// true or false.
     Bool,
     /// A list of such objects.
     List,
-    /// A list of texts.
+    /// A list of strings.
     TextList,
 }
 
 impl Alternative {
-    /// How upstream's type of such values is called after the object's own type, `OrBool`.
+    /// The suffix that upstream appends to the object's type name, such as `OrBool`.
     #[must_use]
     pub const fn suffix(self) -> &'static str {
         match self {
@@ -208,14 +208,14 @@ impl FieldKind {
     }
 }
 
-/// A list, and how others may change it in part.
+/// A list type and its merge strategies.
 #[derive(Clone, Copy, Debug)]
 pub struct List {
     /// Kind of the items.
     pub of: &'static FieldKind,
-    /// How server-side apply merges it (`x-kubernetes-list-type`); nothing is published for some old fields.
+    /// The list type for server-side apply (`x-kubernetes-list-type`). Some older fields publish none.
     pub list_type: Option<ListType>,
-    /// How strategic merge patch merges it.
+    /// The strategy for strategic merge patch.
     pub patch: PatchStrategy,
 }
 
@@ -226,21 +226,21 @@ impl List {
         Self { of, list_type: None, patch: PatchStrategy::Replace }
     }
 
-    /// Server-side apply takes it as one piece.
+    /// Server-side apply treats the list as atomic.
     #[must_use]
     pub const fn atomic(mut self) -> Self {
         self.list_type = Some(ListType::Atomic);
         self
     }
 
-    /// Server-side apply takes it as a set of scalars.
+    /// Server-side apply treats the list as a set of scalars.
     #[must_use]
     pub const fn set(mut self) -> Self {
         self.list_type = Some(ListType::Set);
         self
     }
 
-    /// Server-side apply takes it as items that are told apart by these fields.
+    /// Server-side apply identifies the items by these key fields.
     #[must_use]
     pub const fn map(mut self, keys: &'static [&'static str]) -> Self {
         self.list_type = Some(ListType::Map(keys));
@@ -265,26 +265,26 @@ impl List {
 /// `x-kubernetes-list-type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListType {
-    /// One piece.
+    /// Owned and replaced as a whole.
     Atomic,
-    /// Scalars, each once.
+    /// Unique scalars.
     Set,
-    /// Items told apart by the values of these fields (`x-kubernetes-list-map-keys`).
+    /// Items identified by the values of these fields (`x-kubernetes-list-map-keys`).
     Map(&'static [&'static str]),
 }
 
 /// `x-kubernetes-patch-strategy` and `x-kubernetes-patch-merge-key` of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PatchStrategy {
-    /// The patch's list takes the place of the stored one.
+    /// The patch's list replaces the stored one.
     Replace,
-    /// Scalars of both, each once.
+    /// The union of the scalars of both lists.
     MergeScalars,
     /// Items of both, merged when they have the same value of this field.
     MergeBy(&'static str),
 }
 
-/// A type and all that its values can hold, each once.
+/// Returns a type and all types reachable from it, each once.
 #[cfg(test)]
 pub(crate) fn used_types(descriptor: &'static TypeDescriptor) -> Vec<&'static TypeDescriptor> {
     let (mut all, mut next) = (vec![descriptor], 0);

@@ -1,7 +1,7 @@
-//! The syntax of keys and parts of paths, with the messages of apimachinery's `util/validation`; that of names and labels is
-//! [`hanse_cel::name`]'s, whose functions have the same form.
+//! Validates the syntax of keys and path segments, with the messages of apimachinery's `util/validation`.
+//! [`hanse_cel::name`] has the checks for names and labels, with the same signature.
 //!
-//! Each check returns what is wrong, in upstream's order; nothing means that the text is fine.
+//! Each check returns its errors in upstream's order. An empty list means that the text is valid.
 
 use hanse_cel::name::SUBDOMAIN_BYTES_MAX;
 pub(crate) use hanse_cel::name::{
@@ -29,7 +29,7 @@ pub(crate) fn path_segment_prefix(text: &str) -> Vec<Complaint> {
     complaints
 }
 
-/// A key of a ConfigMap or Secret: it must be good as a file name.
+/// A key of a ConfigMap or Secret, which must be a valid file name.
 pub(crate) fn config_key(text: &str) -> Vec<Complaint> {
     let mut complaints: Vec<Complaint> = Vec::new();
     if text.len() > SUBDOMAIN_BYTES_MAX {
@@ -47,13 +47,13 @@ pub(crate) fn config_key(text: &str) -> Vec<Complaint> {
     complaints
 }
 
-/// One word that says why a condition is as it is.
+/// The `reason` of a condition.
 pub(crate) fn condition_reason(text: &str) -> Vec<Complaint> {
     let bytes = text.as_bytes();
     let is_reason = bytes.first().is_some_and(u8::is_ascii_alphabetic)
         && bytes.last().is_some_and(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
         && bytes.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b',' | b':'));
-    // A single letter is fine, and a single underscore does not come this far.
+    // A single letter is valid. A single underscore fails the check of the first character.
     if is_reason { Vec::new() } else { vec![CONDITION_REASON.into()] }
 }
 

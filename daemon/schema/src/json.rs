@@ -1,8 +1,8 @@
-//! JSON text: a reader that the decoder pulls from, and the words for what is wrong with a text.
+//! JSON parsing: a pull reader for the decoder, and Go's syntax error messages.
 //!
-//! serde_json can read the same language. It is not used here because Kubernetes' clients see three things that it does not
-//! give: duplicate keys, the literal of a number of the wrong type, and Go's messages for malformed text. The reader is tested
-//! against serde_json on random and mutated input.
+//! Kubernetes clients observe three things that serde_json does not provide: duplicate keys, the literal of a number of
+//! the wrong type, and Go's messages for malformed text. Tests compare the reader with serde_json on random and mutated
+//! input.
 
 mod complaint;
 mod reader;
@@ -12,20 +12,22 @@ use serde_json::Value;
 pub(crate) use complaint::complaint;
 pub(crate) use reader::{Duplicates, Malformed, Reader, Token};
 
-/// How many values an object may hold: items of lists, entries of maps, and the fields that are written for each object in
-/// it even when they are not given. In memory a value is many times larger than its shortest text, so a limit of bytes
-/// alone does not bound memory. Objects that people store are far below; more is refused.
+/// Maximum number of values in an object: list items, map entries, and the fields that are always written for each
+/// nested object. A value in memory is many times larger than its shortest text, so a byte limit alone does not bound
+/// memory. Real objects are far below the limit; larger ones are rejected.
 pub(crate) const VALUES_MAX: usize = 100_000;
 
-/// How deep objects and lists may be nested in any text. [`depth_limit`] leaves room below it for managed fields, lists and reviews.
+/// Maximum nesting depth of any JSON text. [`depth_limit`] is lower, to leave room for managed fields, lists and
+/// reviews.
 pub const DEPTH_MAX: usize = 256;
-/// Managed fields name a field this much deeper than it stands.
+/// The levels by which a field's entry in `managedFields` is deeper than the field.
 const MANAGED_LEVELS: usize = 5;
 
-/// Reads a text that may hold custom resources: they go deeper than serde_json reads, and their large numbers are floats, as in Go.
+/// Parses JSON that may contain custom resources. They may nest deeper than serde_json allows, and their large numbers
+/// are floats, as in Go.
 ///
 /// # Errors
-/// Go's message about malformed text.
+/// The JSON is malformed. The message is Go's.
 pub fn parse(bytes: &[u8]) -> Result<Value, String> {
     let text = crate::decode::untyped::text(bytes);
     let mut reader = Reader::new(&text);
@@ -33,13 +35,14 @@ pub fn parse(bytes: &[u8]) -> Result<Value, String> {
     read.map_err(|malformed| crate::decode::words(malformed, &text))
 }
 
-/// Levels that an object may have. Built-in kinds stay within the 128 that serde_json reads.
+/// Maximum depth of an object of this kind. Built-in kinds stay within serde_json's limit of 128.
 #[must_use]
 pub fn depth_limit(kind: &crate::kind::Kind) -> usize {
     if kind.custom().is_some() { 240 } else { 110 }
 }
 
-/// Levels of an object. Its managed fields count as the fields that they name, so they make no object too deep.
+/// The depth of an object. Managed fields count as deep as the fields that they refer to, so they never push an object
+/// over the limit.
 #[must_use]
 pub fn object_depth(object: &Value) -> usize {
     let of = |(name, value): (&String, &Value)| {

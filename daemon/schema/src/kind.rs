@@ -1,5 +1,5 @@
-//! Kinds: what the API serves, as data. A kind comes from the table of built-in kinds or from a CustomResourceDefinition; who
-//! serves it need not ask from which.
+//! Kinds: descriptions of the resources that the API serves. A kind comes from the built-in table or from a
+//! CustomResourceDefinition, and request handlers treat both alike.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::kinds::KINDS;
 use crate::structural::jsonpath::JsonPath;
 use crate::structural::schema::Schema;
 
-/// A text that the program knows, or that came with a definition.
+/// A static string, or an owned one from a CRD.
 pub type Text = Cow<'static, str>;
 
 /// A kind that the API serves in one group and version.
@@ -36,27 +36,27 @@ pub struct Kind {
     pub categories: Vec<Text>,
     /// Whether objects live in namespaces.
     pub namespaced: bool,
-    /// What can be written apart from the object itself.
+    /// The subresources.
     pub subresources: Vec<Part>,
-    /// What can be done, in the order of discovery.
+    /// The supported verbs, in the order of discovery.
     pub verbs: &'static [Verb],
     /// The fields.
     pub shape: Shape,
-    /// What names are good.
+    /// The rule for object names.
     pub name_rule: NameRule,
     /// Columns of tables.
     pub columns: Vec<Column>,
-    /// What field selectors can ask for.
+    /// The fields that field selectors can use.
     pub selectable: Selectable,
-    /// Group and plural under which objects are stored. Two kinds with the same storage are two forms of one resource; the
-    /// stored form is that of the kind whose own group this is.
+    /// Group and plural under which objects are stored. Two kinds with the same storage are two versions of one
+    /// resource. The kind whose own group this is defines the storage version.
     pub storage: (Text, Text),
-    /// For each part, the top-level fields that a write to it leaves as they were. `metadata` stands for all of the metadata
-    /// but `resourceVersion` and `managedFields`.
+    /// For the resource and each subresource, the top-level fields that a write to it preserves. `metadata` means all
+    /// metadata except `resourceVersion` and `managedFields`.
     pub keeps: &'static [(Part, &'static [&'static str])],
     /// Whether finalizers without a domain must be Kubernetes' own.
     pub standard_finalizers: bool,
-    /// Whether `metadata.generation` counts changes of the wanted state.
+    /// Whether `metadata.generation` counts changes of the desired state.
     pub generation: bool,
     /// Whether strategic merge patch is served; not for kinds that kcp defines by CustomResourceDefinition.
     pub strategic_patch: bool,
@@ -64,33 +64,33 @@ pub struct Kind {
     pub create_on_update: bool,
     /// Whether an update may come without `resourceVersion`.
     pub unconditional_update: bool,
-    /// Where `…/scale` finds its numbers.
+    /// The field paths of the `scale` subresource.
     pub scale: Option<Scale>,
-    /// What clients of a version that is on its way out are told in a `Warning` header.
+    /// The `Warning` header for clients of a deprecated version.
     pub deprecation: Option<Text>,
-    /// Rules that are not data.
+    /// Kind-specific defaulting and validation functions.
     pub rules: &'static Rules,
 }
 
-/// Where the fields of a kind are described.
+/// The source of a kind's field descriptions.
 #[derive(Clone, Debug)]
 pub enum Shape {
-    /// In a table of the program.
+    /// A built-in type's descriptor.
     Typed(&'static TypeDescriptor),
-    /// In a CustomResourceDefinition.
+    /// A CRD's structural schema.
     Structural(Arc<Custom>),
 }
 
-/// What a CustomResourceDefinition says of the fields of one version.
+/// The schema and conversion settings of one version of a CustomResourceDefinition.
 #[derive(Debug)]
 pub struct Custom {
     /// The compiled schema.
     pub schema: Arc<Schema>,
-    /// The schema as the definition has it, for OpenAPI documents.
+    /// The schema as written in the CRD, for OpenAPI documents.
     pub document: SchemaText,
-    /// `group/version` in which objects of the definition are stored.
+    /// The CRD's storage version, as `group/version`.
     pub storage_version: Text,
-    /// All versions of the definition: objects and the owners of their fields may be of one that is not served.
+    /// All versions of the CRD. Stored objects and their field managers may use one that is not served.
     pub versions: Arc<[CustomVersion]>,
     /// The webhook that converts between versions.
     pub conversion: Option<Arc<ConversionWebhook>>,
@@ -108,19 +108,19 @@ impl Custom {
     }
 }
 
-/// What must be known of a version of a definition even if it is not served.
+/// The data about a CRD version that is needed even if the version is not served.
 #[derive(Debug)]
 pub struct CustomVersion {
     /// `group/version`
     pub api_version: Text,
     /// The compiled schema.
     pub schema: Arc<Schema>,
-    /// Where `…/scale` finds its numbers.
+    /// The field paths of the `scale` subresource.
     pub scale: Option<Scale>,
 }
 
-/// A schema as its definition has it. It is kept as text, which takes a tenth of the memory of a value, and is read only when
-/// an OpenAPI document is made of it.
+/// A schema as written in its CRD. It is kept as JSON text, which takes a tenth of the memory of a `Value`, and is
+/// parsed only to build an OpenAPI document.
 #[derive(Debug)]
 pub struct SchemaText(Box<str>);
 
@@ -141,18 +141,18 @@ impl SchemaText {
 /// `spec.conversion.webhook` of a CustomResourceDefinition.
 #[derive(Debug)]
 pub struct ConversionWebhook {
-    /// `clientConfig` as the definition has it.
+    /// `clientConfig` as written in the CRD.
     pub client_config: Value,
     /// `conversionReviewVersions`
     pub review_versions: Vec<String>,
 }
 
-/// Where `…/scale` finds its numbers in an object: paths of field names.
+/// The field paths of the `scale` subresource, each a list of field names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scale {
-    /// The wanted number of replicas.
+    /// The desired number of replicas.
     pub spec_replicas: Vec<Text>,
-    /// The number of replicas there are.
+    /// The observed number of replicas.
     pub status_replicas: Vec<Text>,
     /// The label selector of the replicas, as text; empty when there is none.
     pub label_selector: Vec<Text>,
@@ -171,7 +171,7 @@ impl Kind {
         qualified(&self.plural, &self.group)
     }
 
-    /// The kind in whose form objects are stored: itself, but for built-in kinds that share storage.
+    /// The kind of the storage version: this kind, except for built-in kinds that share storage.
     #[must_use]
     pub fn stored(&self) -> &Self {
         if (&self.group, &self.plural) == (&self.storage.0, &self.storage.1) && self.group != crate::export::GROUP {
@@ -192,13 +192,13 @@ impl Kind {
         self.custom()?.bound_as.as_deref()
     }
 
-    /// Whether objects are questions, which are answered at once and never stored.
+    /// Whether this is a review kind, whose objects are evaluated immediately and never stored.
     #[must_use]
     pub fn is_review(&self) -> bool {
         self.verbs == [Verb::Create]
     }
 
-    /// The table of the fields; nothing for a kind that comes from a definition.
+    /// The type descriptor, or `None` for a kind from a CRD.
     #[must_use]
     pub fn descriptor(&self) -> Option<&'static TypeDescriptor> {
         match &self.shape {
@@ -207,13 +207,13 @@ impl Kind {
         }
     }
 
-    /// Whether a deletion is answered with the object that is gone, and not with a `Status`, as upstream does for these.
+    /// Whether a delete returns the deleted object instead of a `Status`, as upstream does for these kinds.
     #[must_use]
     pub fn shows_deleted(&self) -> bool {
         self.group.is_empty() && ["resourcequotas", "serviceaccounts"].contains(&&*self.plural)
     }
 
-    /// What its definition says; nothing for a built-in kind.
+    /// The data from the kind's CRD; `None` for a built-in kind.
     #[must_use]
     pub fn custom(&self) -> Option<&Custom> {
         match &self.shape {
@@ -222,14 +222,14 @@ impl Kind {
         }
     }
 
-    /// The schema of a kind that comes from a definition.
+    /// The schema of a kind from a CRD.
     #[must_use]
     pub fn schema(&self) -> Option<&Schema> {
         self.custom().map(|custom| &*custom.schema)
     }
 }
 
-/// The built-in kind that is served at this place.
+/// The built-in kind with this group, version and resource.
 #[must_use]
 pub fn by_plural(group: &str, version: &str, plural: &str) -> Option<&'static Arc<Kind>> {
     KINDS.iter().find(|kind| kind.plural == plural && kind.group == group && kind.version == version)
@@ -251,7 +251,7 @@ fn qualified(name: &str, group: &str) -> String {
     if group.is_empty() { name.to_owned() } else { format!("{name}.{group}") }
 }
 
-/// What a request writes: the object, or one of its subresources.
+/// The target of a write: the object, or one of its subresources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     /// The object itself.
@@ -260,7 +260,7 @@ pub enum Part {
     Status,
     /// `…/finalize`: a namespace's `spec.finalizers`.
     Finalize,
-    /// `…/scale`: how many replicas are wanted and there, as `autoscaling/v1` Scale.
+    /// `…/scale`: the desired and observed replica counts, as an `autoscaling/v1` Scale.
     Scale,
     /// `…/approval`: the decisions about a CertificateSigningRequest.
     Approval,
@@ -269,7 +269,7 @@ pub enum Part {
 }
 
 impl Part {
-    /// The last segment of the URL; nothing for the object itself.
+    /// The last segment of the URL, or `None` for the object itself.
     #[must_use]
     pub const fn segment(self) -> Option<&'static str> {
         match self {
@@ -283,7 +283,7 @@ impl Part {
     }
 }
 
-/// What can be done with objects of a kind.
+/// An API verb that a kind supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// POST to the collection.
@@ -305,7 +305,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// The word in discovery and in access rules.
+    /// The verb's name in discovery and in RBAC rules.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -321,16 +321,16 @@ impl Verb {
     }
 }
 
-/// What names a kind's objects may have.
+/// The rule for the names of a kind's objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameRule {
     /// RFC 1123 subdomain: letters, digits, `-` and `.`, up to 253.
     DnsSubdomain,
     /// RFC 1123 label: letters, digits and `-`, up to 63.
     DnsLabel,
-    /// Whatever fits into one segment of a URL.
+    /// Any valid segment of a URL path.
     PathSegment,
-    /// A segment of a workspace path (kcp contract §1).
+    /// A segment of a workspace path.
     Workspace,
     /// Only `cluster`.
     LogicalCluster,
@@ -343,17 +343,17 @@ pub struct Column {
     pub name: Text,
     /// OpenAPI type of the cells: `string`, `integer`, `date`.
     pub cell_type: Text,
-    /// OpenAPI format of the cells, `name` for the column that tells objects apart.
+    /// OpenAPI format of the cells; `name` for the column that identifies the object.
     pub format: Text,
-    /// One line for people.
+    /// One-line description.
     pub description: Text,
     /// 0 for a column that is always shown, 1 for one that is shown with `-o wide`.
     pub priority: i32,
-    /// Where its cells come from.
+    /// The source of its cells.
     pub cell: Cell,
 }
 
-/// Where the cells of a column come from.
+/// The source of a column's cells.
 #[derive(Clone, Debug)]
 pub enum Cell {
     /// The text at this path, empty when there is none.
@@ -364,13 +364,13 @@ pub enum Cell {
     Count(&'static [&'static [&'static str]]),
     /// How long ago the time at this path was.
     Age(&'static [&'static str]),
-    /// Whatever the path of a CustomResourceDefinition's column leads to.
+    /// The value at the JSONPath of a CustomResourceDefinition's column.
     Path(JsonPath),
-    /// Made from several fields; the second argument is the time in milliseconds since the epoch.
+    /// Computed by a function of the object and the current time, in milliseconds since the Unix epoch.
     Made(fn(&Value, i64) -> Value),
 }
 
-/// What field selectors can ask for.
+/// The fields that field selectors can use.
 #[derive(Clone, Debug)]
 pub enum Selectable {
     /// `metadata.name` and `metadata.namespace`.
@@ -379,30 +379,30 @@ pub enum Selectable {
     Listed(Vec<SelectableField>),
 }
 
-/// A field that selectors can ask for.
+/// A field that field selectors can use.
 #[derive(Clone, Debug)]
 pub struct SelectableField {
     /// Name in selectors.
     pub label: Text,
-    /// Path in the stored form; where it is absent or empty the second path is taken.
+    /// Path in the storage version. If its value is absent or empty, `otherwise` is used.
     pub path: Vec<Text>,
-    /// The second path, empty when there is none.
+    /// The fallback path; empty if there is none.
     pub otherwise: Vec<Text>,
 }
 
-/// Rules of a kind that are not data. Each gets objects in canonical form.
+/// The kind-specific functions, like an upstream strategy. Each receives objects in canonical form.
 #[derive(Debug)]
 pub struct Rules {
-    /// Fills what a client may leave out. Run on everything that a client sends, patched objects included.
+    /// Applies defaults. Runs on every object that a client sends, including patched ones.
     pub default: fn(&mut Value),
-    /// Sets what the server sets when an object is created.
+    /// Sets the server-managed fields on create.
     pub create: fn(&mut Value),
-    /// Sets what the server sets when an object is updated: the new object and the stored one.
+    /// Sets the server-managed fields on update. Takes the new object, then the stored one.
     pub update: fn(&mut Value, &Value, Part),
-    /// Finds what is wrong with an object beside its metadata.
+    /// Validates an object, except for its metadata.
     pub validate: fn(&Value, &mut Vec<Cause>),
-    /// Finds what is wrong with a change beside metadata: the new object and the stored one.
+    /// Validates an update, except for metadata. Takes the new object, then the stored one.
     pub validate_update: fn(&Value, &Value, Part, &mut Vec<Cause>),
-    /// What is fine but should not be: the new object and the stored one.
+    /// Returns warnings for valid but discouraged values. The arguments are the new object and the stored one.
     pub warn: fn(&Value, Option<&Value>) -> Vec<String>,
 }

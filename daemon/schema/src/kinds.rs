@@ -60,10 +60,10 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
     kinds.into_iter().chain(export::all()).chain(mount::all()).map(Arc::new).collect()
 });
 
-/// The kind that is sent to `…/token` of a service account, which is no resource of its own.
+/// The kind of a ServiceAccount's `token` subresource. It is not a resource of its own.
 pub static TOKEN_REQUEST: LazyLock<Kind> = LazyLock::new(review::token_request);
 
-/// The kind that `…/scale` of custom resources speaks, which is no resource of its own.
+/// The kind of a custom resource's `scale` subresource. It is not a resource of its own.
 pub static SCALE: LazyLock<Kind> = LazyLock::new(|| Kind {
     group: "autoscaling".into(),
     plural: "scales".into(),
@@ -71,7 +71,7 @@ pub static SCALE: LazyLock<Kind> = LazyLock::new(|| Kind {
     ..core_kind("Scale", &autoscaling::SCALE)
 });
 
-/// What most kinds of Kubernetes have in common. Names and storage are for the kind to give.
+/// The settings that most Kubernetes kinds share. The caller sets names and storage.
 fn core_kind(kind: &'static str, object: &'static TypeDescriptor) -> Kind {
     Kind {
         group: "".into(),
@@ -165,7 +165,7 @@ fn age() -> Column {
     column("Age", "How long the object has been there.", Cell::Age(&["metadata", "creationTimestamp"]))
 }
 
-/// When the object was made, where upstream has no columns of its own.
+/// The creation time column, for kinds that have no columns of their own upstream.
 fn created() -> Column {
     Column {
         cell_type: "date".into(),

@@ -1,6 +1,6 @@
-//! Object metadata: reading it, and the rules for it.
+//! Accessors and validation for object metadata.
 //!
-//! The rules and their words are those of apimachinery's `api/validation` and `apis/meta/v1/validation`.
+//! The rules and messages are those of apimachinery's `api/validation` and `apis/meta/v1/validation`.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ pub fn of(object: &Value) -> Option<&Map<String, Value>> {
     object.get("metadata").and_then(Value::as_object)
 }
 
-/// The metadata of an object, made when there is none. Nothing only when the value is no object.
+/// Returns the metadata of an object, and creates it if absent. Returns `None` only if the value is not an object.
 pub fn of_mut(object: &mut Value) -> Option<&mut Map<String, Value>> {
     let metadata = object.as_object_mut()?.entry("metadata").or_insert_with(|| Value::Object(Map::new()));
     if !metadata.is_object() {
@@ -114,13 +114,13 @@ pub fn owner_references(object: &Value) -> &[Value] {
     items(of(object).and_then(|metadata| metadata.get("ownerReferences")))
 }
 
-/// Whether deletion was asked for.
+/// Whether `deletionTimestamp` is set.
 #[must_use]
 pub fn is_deleting(object: &Value) -> bool {
     of(object).and_then(|metadata| metadata.get("deletionTimestamp")).is_some_and(Value::is_string)
 }
 
-/// Sets a field of metadata in its place, so that equal metadata have equal bytes: the order is that of [`OBJECT_META`].
+/// Sets a metadata field at its position in [`OBJECT_META`], so that equal metadata have equal bytes.
 pub fn set_field(metadata: &mut Map<String, Value>, field: &str, value: Value) {
     if let Some(old) = metadata.get_mut(field) {
         *old = value;
@@ -133,22 +133,22 @@ pub fn set_field(metadata: &mut Map<String, Value>, field: &str, value: Value) {
     metadata.shift_insert(index, field.to_owned(), value);
 }
 
-/// Takes a field away; the others keep their order.
+/// Removes a metadata field. The others keep their order.
 pub fn remove_field(object: &mut Value, field: &str) {
     if let Some(metadata) = of_mut(object) {
         metadata.shift_remove(field);
     }
 }
 
-/// Takes away a `resourceVersion` of `"0"`: upstream reads it as a number, and 0 is none.
+/// Removes a `resourceVersion` of `"0"`: upstream parses it as a number, and 0 means unset.
 pub fn drop_zero_version(object: &mut Value) {
     if resource_version(object) == "0" {
         remove_field(object, "resourceVersion");
     }
 }
 
-/// Takes away owner references that are there already, and returns the uids in them. The object is in canonical form, in which
-/// equal references have equal bytes.
+/// Removes duplicate owner references and returns their uids. The object must be in canonical form, so that equal
+/// references have equal bytes.
 pub fn single_owners(object: &mut Value) -> Vec<String> {
     let (mut seen, mut twice) = (BTreeSet::new(), Vec::new());
     if let Some(owners) = object.pointer_mut("/metadata/ownerReferences").and_then(Value::as_array_mut) {
@@ -163,15 +163,15 @@ pub fn single_owners(object: &mut Value) -> Vec<String> {
     twice
 }
 
-/// Takes away what only the server sets on a new object.
+/// Removes the fields that only the server may set from a new object.
 pub fn wipe_system_fields(metadata: &mut Map<String, Value>) {
     for field in ["uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
         metadata.shift_remove(field);
     }
 }
 
-/// Sets what says that the deletion of an object has begun, at a time as metadata hold it: finalizers keep the object. Nothing
-/// changes when deletion was asked for before.
+/// Marks an object as terminating; its finalizers keep it in the store. `now` must be a time in canonical form. Does
+/// nothing if the object is already terminating.
 pub fn begin_deletion(object: &mut Value, now: &str) {
     if is_deleting(object) {
         return;
@@ -185,7 +185,7 @@ pub fn begin_deletion(object: &mut Value, now: &str) {
     }
 }
 
-/// What is wrong with the metadata of an object of this kind.
+/// Validates the metadata of an object of this kind.
 pub fn validate(kind: &Kind, object: &Value, causes: &mut Vec<Cause>) {
     let prefix = generate_name(object);
     if !prefix.is_empty() {
@@ -209,7 +209,7 @@ pub fn validate(kind: &Kind, object: &Value, causes: &mut Vec<Cause>) {
     validate_entries(object, causes);
 }
 
-/// What is wrong with the metadata of an object inside of another one, whose kind is not known here. A name is not asked for.
+/// Validates the metadata of an embedded object, whose kind is unknown here. A name is not required.
 pub(crate) fn validate_embedded(object: &Value, causes: &mut Vec<Cause>) {
     let named = [
         ("generateName", generate_name(object), path_segment_prefix(generate_name(object))),
@@ -229,7 +229,7 @@ pub(crate) fn validate_embedded(object: &Value, causes: &mut Vec<Cause>) {
     validate_entries(object, causes);
 }
 
-/// What is wrong with a change of metadata.
+/// Validates an update of metadata.
 pub fn validate_update(object: &Value, old: &Value, causes: &mut Vec<Cause>) {
     if is_deleting(old) {
         let mut added: Vec<&str> =
@@ -271,7 +271,7 @@ pub fn validate_update(object: &Value, old: &Value, causes: &mut Vec<Cause>) {
     validate_entries(object, causes);
 }
 
-/// What is wrong with labels; `field` is their path.
+/// Validates labels. `field` is their path.
 pub(crate) fn validate_labels(labels: Option<&Map<String, Value>>, field: &str, causes: &mut Vec<Cause>) {
     for (key, value) in labels.into_iter().flatten() {
         let value = value.as_str().unwrap_or_default();
@@ -293,7 +293,7 @@ fn validate_namespace(kind: &Kind, namespace: &str, causes: &mut Vec<Cause>) {
     }
 }
 
-/// What holds for new and for changed metadata.
+/// The checks common to new and updated metadata.
 fn validate_common(object: &Value, causes: &mut Vec<Cause>) {
     validate_labels(labels(object), "metadata.labels", causes);
     let mut bytes = 0;
@@ -380,7 +380,7 @@ pub(crate) fn validate_standard_finalizer(finalizer: &str, field: &str, causes: 
     }
 }
 
-/// What is wrong with a name under a rule.
+/// Validates a name against a rule.
 fn name_complaints(rule: NameRule, name: &str, name_use: NameUse) -> Vec<Complaint> {
     match rule {
         NameRule::DnsSubdomain => dns_subdomain(name),
@@ -419,7 +419,7 @@ pub(crate) const IS_IMMUTABLE: &str = "field is immutable";
 pub const LOGICAL_CLUSTER_NAME: &str = "cluster";
 const WORKSPACE_NAME_BYTES_MAX: usize = 63;
 
-/// What an update cannot change, and whether absence counts as empty text.
+/// The immutable metadata fields, and for each whether absence counts as empty text.
 const IMMUTABLE: [(&str, bool); 6] = [
     ("name", true),
     ("namespace", true),

@@ -1,5 +1,5 @@
-//! OpenAPI documents, made from the descriptors and from the schemas of definitions: what `kubectl explain`, `kubectl apply`
-//! and `kubectl edit` read. [`document`] is v3; [`v2`] says the same in the older words.
+//! Generates OpenAPI documents from the descriptors and from CRD schemas, for `kubectl explain`, `kubectl apply` and
+//! `kubectl edit`. [`document`] builds v3, and [`v2`] translates it to v2.
 
 mod custom;
 mod operation;
@@ -36,8 +36,8 @@ pub fn path(group: &str, version: &str) -> String {
     if group.is_empty() { format!("api/{version}") } else { format!("apis/{group}/{version}") }
 }
 
-/// The document of a group and version; nothing when none of the kinds is of it. It depends on nothing but the kinds, so the
-/// caller can make it once.
+/// Builds the v3 document of a group version, or returns `None` if no kind belongs to it. The result depends only on
+/// the kinds, so the caller can cache it.
 #[must_use]
 pub fn document(kinds: &[Arc<Kind>], group: &str, version: &str) -> Option<Value> {
     let kinds: Vec<&Arc<Kind>> = kinds.iter().filter(|kind| kind.group == group && kind.version == version).collect();
@@ -49,7 +49,7 @@ pub fn document(kinds: &[Arc<Kind>], group: &str, version: &str) -> Option<Value
         add_paths(kind, &mut paths);
         schema::add_kind(kind, &mut schemas);
     }
-    // Questions are neither changed nor deleted.
+    // Reviews are never patched or deleted.
     if kinds.iter().any(|kind| !kind.is_review()) {
         schema::add_type(&meta::STATUS, &mut schemas);
         schema::add_type(&meta::DELETE_OPTIONS, &mut schemas);
@@ -88,7 +88,7 @@ fn add_paths(kind: &Kind, paths: &mut Map<String, Value>) {
     }
 }
 
-/// What can be done at one path; nothing where nothing can be done.
+/// The path item with the operations at one path; `None` if there are none.
 fn item(kind: &Kind, target: Target, verbs: &[Verb]) -> Option<Value> {
     let mut item = Map::new();
     for verb in verbs {
@@ -99,7 +99,7 @@ fn item(kind: &Kind, target: Target, verbs: &[Verb]) -> Option<Value> {
         return None;
     }
     let parameters = operation::path_parameters(kind, target);
-    // Go leaves an empty list out when it writes the document again.
+    // Go omits an empty list when it re-encodes the document.
     if parameters.get(0).is_some() {
         item.insert("parameters".to_owned(), parameters);
     }

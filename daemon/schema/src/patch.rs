@@ -1,7 +1,7 @@
-//! Patches: a stored object and a patch make a new object.
+//! Applies JSON patches, merge patches and strategic merge patches to a stored object.
 //!
-//! Nothing here knows kinds but [`strategic`], which reads the descriptors. What comes out is not checked: the caller runs it
-//! through [`crate::decode::redecode`].
+//! Only [`strategic`] depends on the kind: it reads the descriptors. The result is not validated; the caller passes it
+//! to [`crate::decode::redecode`].
 
 pub mod json_patch;
 pub mod merge_patch;
@@ -13,7 +13,7 @@ use crate::cause::quote;
 use crate::decode::{FieldValidation, parse};
 use crate::kind::Kind;
 
-/// Why a patch is refused; always the client's fault. The text is the whole message.
+/// The reason that a patch is rejected, always a client error. `Display` gives the complete message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatchError {
     /// Not a patch of this type: 400 `BadRequest`.
@@ -55,7 +55,7 @@ impl PatchType {
         }
     }
 
-    /// The types that a kind takes, in the order in which upstream lists them.
+    /// The patch types that a kind accepts, in upstream's order.
     #[must_use]
     pub const fn of(kind: &Kind) -> &'static [Self] {
         if kind.strategic_patch { &[Self::Json, Self::Merge, Self::Strategic] } else { &[Self::Json, Self::Merge] }
@@ -69,14 +69,14 @@ pub struct Parsed {
     pub patch_type: PatchType,
     /// The patch.
     pub patch: Value,
-    /// Texts for `Warning` headers about keys that are given twice.
+    /// Texts for `Warning` headers about duplicate keys.
     pub warnings: Vec<String>,
 }
 
-/// Reads the body of a patch.
+/// Parses the body of a patch.
 ///
 /// # Errors
-/// Malformed text; keys that are given twice, in a strict request.
+/// The JSON is malformed, or it has duplicate keys and validation is strict.
 pub fn parse_body(patch_type: PatchType, body: &[u8], validation: FieldValidation) -> Result<Parsed, PatchError> {
     let (patch, duplicates) = parse(body).map_err(|message| {
         PatchError::Malformed(match patch_type {
@@ -97,10 +97,10 @@ pub fn parse_body(patch_type: PatchType, body: &[u8], validation: FieldValidatio
     Ok(Parsed { patch_type, patch, warnings })
 }
 
-/// Applies a patch to an object of this kind, in the form in which the kind is served.
+/// Applies a patch to an object of this kind, in the served version.
 ///
 /// # Errors
-/// See [`PatchError`].
+/// The patch is malformed, is too large, or does not apply to the object.
 pub fn apply(kind: &Kind, object: &Value, parsed: &Parsed) -> Result<Value, PatchError> {
     match parsed.patch_type {
         PatchType::Json => json_patch::apply(object, &parsed.patch),
@@ -112,7 +112,7 @@ pub fn apply(kind: &Kind, object: &Value, parsed: &Parsed) -> Result<Value, Patc
     }
 }
 
-/// What a patch that must be an object is instead.
+/// The error message for a patch that is not a JSON object.
 fn not_an_object(patch: &Value) -> String {
     let found = match patch {
         Value::Null | Value::Object(_) => "null",

@@ -1,11 +1,12 @@
-//! Kubernetes' protobuf form of built-in kinds: read into the same canonical objects as JSON, and written from stored JSON.
+//! Kubernetes' protobuf encoding of built-in kinds. Decoding yields the same canonical objects as JSON, and encoding
+//! starts from the stored JSON.
 //!
-//! Typed clients of client-go send it without asking and do not fall back to JSON. A body is four magic bytes, then a
-//! `runtime.Unknown`: the kind's name and version, and the message itself (k8s.io/apimachinery, `serializer/protobuf`).
-//! The descriptors say what the fields are and which numbers stand for them on the wire. Messages for what cannot be read
-//! are those of upstream's generated readers.
+//! client-go's typed clients send protobuf by default and do not fall back to JSON. A body is four magic bytes and a
+//! `runtime.Unknown`, which holds the kind, the API version and the message itself (k8s.io/apimachinery,
+//! `serializer/protobuf`). The descriptors provide the fields and their numbers. Error messages are those of upstream's
+//! generated decoders.
 //!
-//! As upstream, fields with unknown numbers are skipped without a word, `Strict` or not.
+//! As upstream, unknown field numbers are skipped silently, even under `Strict`.
 
 mod encode;
 mod message;
@@ -31,17 +32,17 @@ pub const WATCH_MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf;stream=w
 /// Group and version of partial objects.
 pub const PARTIAL_API_VERSION: &str = "meta.k8s.io/v1";
 
-/// Whether the kind has a protobuf form. Kinds that are defined by CustomResourceDefinition have none.
+/// Whether the kind has a protobuf encoding. Kinds that are defined by a CustomResourceDefinition have none.
 #[must_use]
 pub fn speaks(kind: &Kind) -> bool {
     kind.descriptor().is_some_and(|descriptor| descriptor.fields.iter().any(|field| !field.wire.is_empty()))
 }
 
-/// Reads an object that was sent to an endpoint of this kind; what comes out is what [`crate::decode::decode`] makes of the
-/// same object in JSON.
+/// Decodes an object that was sent to an endpoint of this kind. The result equals that of [`crate::decode::decode`] for
+/// the same object in JSON.
 ///
 /// # Errors
-/// See [`DecodeError`].
+/// The body is malformed or is of another kind or version, or the kind has no protobuf encoding.
 pub fn decode(kind: &Kind, body: &[u8]) -> Result<Value, DecodeError> {
     let envelope = Envelope::read(body).map_err(|error| refused(&kind.kind, body, &error))?;
     let Some(descriptor) = kind.descriptor() else {
@@ -51,17 +52,17 @@ pub fn decode(kind: &Kind, body: &[u8]) -> Result<Value, DecodeError> {
     slots.fill("kind", envelope.kind);
     slots.fill("apiVersion", envelope.api_version);
     let identity = Identity::of(kind, descriptor, slots.values_mut());
-    // A message of another kind would not be read as its sender means it.
+    // Check the kind first: a message of another kind would be misread.
     identity.agree(kind)?;
     slots.merge(envelope.raw).map_err(|error| DecodeError::Malformed(format!("{}: {error}", identity.prefix(kind))))?;
     Ok(Value::Object(slots.build()))
 }
 
-/// Reads an object of a type that is no kind of its own, `DeleteOptions` for instance, as [`crate::decode::decode_type`]
-/// reads JSON: `kind` and `apiVersion` may be those of any group. An empty body is an empty object.
+/// Decodes an object of a type that is not a served kind, such as `DeleteOptions`, like [`crate::decode::decode_type`]
+/// for JSON. Accepts `kind` and `apiVersion` of any group. An empty body is an empty object.
 ///
 /// # Errors
-/// See [`DecodeError`].
+/// The body is malformed.
 pub fn decode_type(descriptor: &'static TypeDescriptor, body: &[u8]) -> Result<Value, DecodeError> {
     if body.is_empty() {
         return Ok(Value::Object(Map::new()));
@@ -79,13 +80,13 @@ pub fn decode_type(descriptor: &'static TypeDescriptor, body: &[u8]) -> Result<V
     Ok(Value::Object(slots.build()))
 }
 
-/// Why an object was not written: it is not in the canonical form of its kind, which stored objects are.
+/// The reason that an object cannot be encoded. Stored objects are in canonical form, so they never cause `Content`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unencodable {
-    /// The kind has no protobuf form; ask [`speaks`] first.
+    /// The kind has no protobuf encoding; check [`speaks`] first.
     #[error("the kind has no protobuf form")]
     Kind,
-    /// The text is not the JSON form of such an object.
+    /// The text is not the canonical JSON of such an object.
     #[error("the text is no object of the kind in canonical form")]
     Content,
 }
@@ -96,10 +97,10 @@ impl From<Malformed> for Unencodable {
     }
 }
 
-/// Writes an object of this kind, given as JSON in the form in which the kind is served.
+/// Encodes an object of this kind, given as JSON in the served version.
 ///
 /// # Errors
-/// See [`Unencodable`].
+/// The kind has no protobuf encoding, or the JSON is not in canonical form.
 pub fn encode(kind: &Kind, json: &[u8]) -> Result<Vec<u8>, Unencodable> {
     if !speaks(kind) {
         return Err(Unencodable::Kind);
@@ -108,10 +109,10 @@ pub fn encode(kind: &Kind, json: &[u8]) -> Result<Vec<u8>, Unencodable> {
     encode_type(descriptor, (&kind.api_version(), &kind.kind), json)
 }
 
-/// Writes an object of a type that is no kind of its own, a `Status` for instance, under this `apiVersion` and `kind`.
+/// Encodes an object of a type that is not a served kind, such as `Status`, with this `apiVersion` and `kind`.
 ///
 /// # Errors
-/// See [`Unencodable`].
+/// The JSON is not in canonical form.
 pub fn encode_type(
     descriptor: &TypeDescriptor,
     (api_version, kind): (&str, &str),
@@ -125,7 +126,7 @@ pub fn encode_type(
     Ok(out.into_bytes())
 }
 
-/// Writes lists in parts, so that the items of one can be used in the next.
+/// Encodes lists in chunks, so that later lists can reuse encoded items.
 pub struct ListEncoder<'a> {
     api_version: String,
     kind: &'a str,
@@ -133,10 +134,10 @@ pub struct ListEncoder<'a> {
 }
 
 impl<'a> ListEncoder<'a> {
-    /// For objects of this kind, given as JSON in the form in which the kind is served.
+    /// An encoder for objects of this kind, given as JSON in the served version.
     ///
     /// # Errors
-    /// The kind has no protobuf form.
+    /// The kind has no protobuf encoding.
     pub fn of(kind: &'a Kind) -> Result<Self, Unencodable> {
         let item = kind.descriptor().filter(|_| speaks(kind)).ok_or(Unencodable::Kind)?;
         Ok(Self { api_version: kind.api_version(), kind: &kind.list_kind, item })
@@ -152,10 +153,10 @@ impl<'a> ListEncoder<'a> {
         }
     }
 
-    /// Some of the items.
+    /// Encodes a chunk of items.
     ///
     /// # Errors
-    /// See [`Unencodable`].
+    /// An item is not in canonical form.
     pub fn items(&self, items: &[impl AsRef<[u8]>]) -> Result<Vec<u8>, Unencodable> {
         let mut out = Writer::with_capacity(items.iter().map(|item| item.as_ref().len()).sum());
         for item in items {
@@ -166,7 +167,7 @@ impl<'a> ListEncoder<'a> {
         Ok(out.into_bytes())
     }
 
-    /// What stands before and behind so many bytes of items. The list's metadata are JSON.
+    /// The bytes before and after `item_bytes` bytes of list items. `metadata` is the list's metadata in JSON.
     ///
     /// # Errors
     /// See [`Unencodable`].
@@ -180,16 +181,17 @@ impl<'a> ListEncoder<'a> {
     }
 }
 
-/// Writes the metadata of any object, given as JSON, as a `PartialObjectMetadata`; custom resources have this form, too.
+/// Encodes the metadata of any object, given as JSON, as a `PartialObjectMetadata`. This also works for custom
+/// resources.
 ///
 /// # Errors
-/// See [`Unencodable`].
+/// The JSON is not in canonical form.
 pub fn encode_partial(json: &[u8]) -> Result<Vec<u8>, Unencodable> {
     encode_type(&PARTIAL_OBJECT_METADATA, (PARTIAL_API_VERSION, PARTIAL_OBJECT_METADATA.name), json)
 }
 
-/// A frame of a watch: four bytes with the length, the highest first, then a `WatchEvent {type = 1, object = {raw = 1}}`
-/// without an envelope of its own. The object is what one of the functions above has written.
+/// Builds a watch frame: a four-byte big-endian length, then a `WatchEvent {type = 1, object = {raw = 1}}` without its
+/// own envelope. `object` is the output of one of the encode functions.
 #[must_use]
 pub fn watch_frame(event_type: &str, object: &[u8]) -> Vec<u8> {
     let mut event = Writer::with_capacity(object.len() + ENVELOPE_BYTES);
@@ -198,7 +200,7 @@ pub fn watch_frame(event_type: &str, object: &[u8]) -> Vec<u8> {
     event.piece(1, object);
     event.close(open);
     let event = event.into_bytes();
-    // An object is far smaller than the four bytes can say.
+    // An object is far smaller than the 4 GiB that the length can express.
     let length = u32::try_from(event.len()).unwrap_or(u32::MAX);
     [&length.to_be_bytes()[..], &event].concat()
 }
@@ -267,9 +269,9 @@ impl<'a> Envelope<'a> {
     }
 }
 
-/// What every body begins with.
+/// The first bytes of every body.
 const MAGIC: &[u8] = b"k8s\0";
-/// Room for what stands around a message.
+/// Capacity reserved for the envelope around a message.
 const ENVELOPE_BYTES: usize = 256;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Selectors: which objects a list or a watch wants.
+//! Label and field selectors, which filter lists and watches.
 
 pub mod field;
 pub mod label;

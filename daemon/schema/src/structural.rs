@@ -1,13 +1,17 @@
-//! Structural schemas: what a CustomResourceDefinition says of its objects, and everything that follows from it.
+//! Structural schemas: compiles the schema of a CustomResourceDefinition, and decodes, prunes, defaults and validates
+//! custom resources with it.
 //!
 //! ```text
-//! definition ──check──▶ ──build──▶ Schema
+//! CRD ──check──▶ ──build──▶ Schema
 //! body ──decode (prune, coerce, default)──▶ object ──object::create / update──▶ stored ──decode::restore──▶ object
 //! ```
 //!
-//! Reading order: [`schema`] and [`validation`] (the compiled form), [`mod@format`] and [`pattern`] (checks of strings), [`rule`];
-//! `props`, `check` and [`build`] (how a schema is made); [`decode`] with [`prune`](mod@prune), [`default`] and `object_meta`;
-//! [`object`] with `validate`, `list` and `ratchet`; [`jsonpath`].
+//! Validation checks values, then list types, then CEL rules. On update, ratcheting tolerates invalid values that did
+//! not change. The rules are compiled with the CRD and run under a cost budget.
+//!
+//! Reading order: [`schema`] and [`validation`] (the compiled schema), [`mod@format`] and [`pattern`] (string checks),
+//! [`rule`]; `props`, `check` and [`build`] (compilation); [`decode`] with [`prune`](mod@prune), [`default`] and
+//! `object_meta`; [`object`] with `validate`, `list` and `ratchet`; [`jsonpath`].
 
 pub mod schema;
 pub mod validation;

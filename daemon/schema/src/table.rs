@@ -1,6 +1,6 @@
-//! The cells of tables, as upstream's printers make them.
+//! Computes the cells of `Table` responses, as upstream's printers do.
 //!
-//! Objects are in the stored form. Ages are made on the server, from the time that the caller gives.
+//! Objects are in the storage version. The server computes ages from the time that the caller passes.
 
 pub(crate) mod binding_cells;
 pub(crate) mod policy_cells;
@@ -49,7 +49,7 @@ fn cell(column: &Column, object: &Value, now_ms: i64) -> Value {
     }
 }
 
-/// Who holds a lease.
+/// The holder of a lease.
 pub(crate) fn lease_holder(object: &Value, _: i64) -> Value {
     Value::from(at(object, &["spec", "holderIdentity"]).and_then(Value::as_str).unwrap_or_default())
 }
@@ -95,7 +95,7 @@ pub(crate) mod event_cells {
         let count = if at(object, &["series"]).is_some() {
             number(&["series", "count"])
         } else {
-            // Events that happened once have no count in the new form.
+            // In `events.k8s.io/v1`, an event that happened once has no count.
             number(&["count"]).max(1)
         };
         Value::from(count)

@@ -1,4 +1,4 @@
-//! The tables of types, one file per package of upstream.
+//! The descriptors of the built-in types, one file for each upstream package.
 
 pub mod admission;
 pub mod api_binding;

@@ -1,4 +1,4 @@
-//! What is wrong with an object, in upstream's words: the metadata and the rules of its kind.
+//! Validates an object's metadata and the rules of its kind, with upstream's messages.
 //!
 //! Objects are in canonical, stored form (see [`crate::decode`] and [`crate::convert`]).
 
@@ -33,7 +33,7 @@ use crate::kind::{Kind, Part};
 use crate::metadata;
 use crate::structural;
 
-/// What is wrong with a new object; nothing means that it can be stored.
+/// Validates a new object. An empty result means that it can be stored.
 #[must_use]
 pub fn create(kind: &Kind, object: &Value) -> Vec<Cause> {
     if let Some(schema) = kind.schema() {
@@ -46,14 +46,14 @@ pub fn create(kind: &Kind, object: &Value) -> Vec<Cause> {
     causes
 }
 
-/// Rules that hold only for what the stored object does not have yet.
+/// Rules that apply only to names that the stored object does not have yet.
 fn new_names(kind: &Kind, object: &Value, old: &Value, causes: &mut Vec<Cause>) {
     if kind.group == crate::export::GROUP && (kind.kind == "APIExport" || kind.kind == "APIBinding") {
         crate::export::validate::resource_names(object, old, causes);
     }
 }
 
-/// What is wrong with a changed object, after [`crate::default::for_update`].
+/// Validates an updated object, after [`crate::default::for_update`].
 #[must_use]
 pub fn update(kind: &Kind, part: Part, object: &Value, old: &Value) -> Vec<Cause> {
     if let Some(schema) = kind.schema() {
@@ -66,7 +66,7 @@ pub fn update(kind: &Kind, part: Part, object: &Value, old: &Value) -> Vec<Cause
     metadata::validate_update(object, old, &mut causes);
     (kind.rules.validate_update)(object, old, part, &mut causes);
     new_names(kind, object, old, &mut causes);
-    // What is wrong with a changed definition is not what is wrong with a new one: some of it may stay.
+    // A CRD update has its own rules, which tolerate some existing values that a create would reject.
     if part == Part::Object && kind.kind != "CustomResourceDefinition" {
         let mut again = Vec::new();
         metadata::validate(kind, object, &mut again);
@@ -80,7 +80,7 @@ pub fn update(kind: &Kind, part: Part, object: &Value, old: &Value) -> Vec<Cause
     causes
 }
 
-/// Texts for `Warning` headers about an object that is fine but should not be as it is.
+/// Returns `Warning` header texts for an object that is valid but uses something discouraged.
 #[must_use]
 pub fn warnings(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<String> {
     if kind.schema().is_some() {
@@ -89,7 +89,7 @@ pub fn warnings(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<String>
     (kind.rules.warn)(object, old)
 }
 
-/// An annotation of service accounts that upstream has deprecated.
+/// Warns about a ServiceAccount annotation that upstream has deprecated.
 pub(crate) fn service_account_warnings(object: &Value, old: Option<&Value>) -> Vec<String> {
     const KEY: &str = "kubernetes.io/enforce-mountable-secrets";
     if metadata::annotation(object, KEY).is_none() || old.is_some_and(|old| metadata::annotation(old, KEY).is_some()) {
@@ -110,13 +110,13 @@ fn items<'a>(object: &'a Value, path: &[&str]) -> &'a [Value] {
     at(object, path).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
-/// For each text whether it stood there before.
+/// For each string, whether it is a duplicate of an earlier one.
 fn repeats<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<bool> {
     let mut seen = BTreeSet::new();
     texts.into_iter().map(|text| !seen.insert(text)).collect()
 }
 
-/// For each item whether another before it has the same text under this name.
+/// For each item, whether an earlier item has the same value in the field `name`.
 fn repeats_of(items: &[Value], name: &str) -> Vec<bool> {
     repeats(items.iter().map(|item| text(item, &[name])))
 }

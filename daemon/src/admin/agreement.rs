@@ -1,8 +1,10 @@
-//! Whether the replicas of a region hold the same state. The leader asks each for the SHA-256 of its snapshot at one index.
+//! Replica consistency check: the leader requests from each replica of its region the SHA-256 of its snapshot at one
+//! log index.
 //!
-//! It names an index that lies a little ahead. In a busy region all replicas pass it. In a quiet one none does, and all answer for
-//! the last entry. Digests of different indexes are not compared. A replica that a majority outvotes is not ready, so that balancers
-//! send it no writes: a change of its wrong object would overwrite the right one everywhere.
+//! The leader names an index slightly ahead of its log. In a busy region all replicas pass that index. In an idle one
+//! none does, and all respond for the last entry. Digests of different indexes are not compared. A replica that a
+//! majority outvotes fails its readiness check, so that load balancers send it no writes: an update of its wrong object
+//! would overwrite the right one everywhere.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,16 +25,17 @@ use tokio::time::{Instant, sleep};
 use crate::peers::forwarding::Forwarding;
 use crate::status::{Comparison, Question};
 
-/// Entries that may be applied before a replica has the question.
+/// Number of entries that a replica may apply before the request reaches it.
 const AHEAD: u64 = 256;
 const INDEX_PATIENCE: Duration = Duration::from_secs(1);
 const DIGEST_PATIENCE: Duration = Duration::from_secs(300);
 const VERDICT_PATIENCE: Duration = Duration::from_secs(2);
 const PAUSE_MIN: Duration = Duration::from_secs(10);
-/// The pause is this many times what the own digest took, so that comparing costs under 1 % of one core.
+/// The pause between rounds is this many times the duration of the local digest, so that comparing costs under 1 % of
+/// one core.
 const PAUSE_FACTOR: u32 = 100;
 
-/// The answer to [`Question::Digest`].
+/// The response to [`Question::Digest`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct StateDigest {
     index: u64,
@@ -43,7 +46,7 @@ pub(crate) struct StateDigest {
 
 pub(crate) struct Agreement {
     group: Group,
-    /// Held while a digest is made.
+    /// Held while a digest is computed.
     turn: Mutex<()>,
     last: ArcSwapOption<Comparison>,
     is_outvoted: AtomicBool,
@@ -54,12 +57,12 @@ impl Agreement {
         Self { group, turn: Mutex::default(), last: ArcSwapOption::empty(), is_outvoted: AtomicBool::new(false) }
     }
 
-    /// Takes the leader's verdict on this replica.
+    /// Records the leader's verdict on this replica.
     pub(crate) fn judged(&self, is_outvoted: bool) {
         self.is_outvoted.store(is_outvoted, Ordering::Relaxed);
     }
 
-    /// The check of readiness.
+    /// Readiness check: fails while this replica is outvoted.
     pub(crate) fn agrees(&self) -> Result<(), String> {
         match self.is_outvoted.load(Ordering::Relaxed) {
             true => Err("its state differs from that of a majority of the replicas: see `hanse status`".to_owned()),
@@ -72,7 +75,7 @@ impl Agreement {
         self.last.load().as_deref().cloned()
     }
 
-    /// Of this replica. Nothing while another is made.
+    /// Computes this replica's digest. Returns `None` while another digest is being computed.
     pub(crate) async fn digest(&self, index: u64) -> Option<StateDigest> {
         let _turn = self.turn.try_lock().ok()?;
         let (LogIndex(index), state) = self.group.picture_at(LogIndex(index), INDEX_PATIENCE).await?;
@@ -84,7 +87,7 @@ impl Agreement {
         hashed.await.ok()?
     }
 
-    /// Compares again and again, until `stop` is set.
+    /// Runs comparison rounds until `stop` is set.
     pub(crate) async fn run(self: Arc<Self>, peers: Forwarding, mut stop: watch::Receiver<bool>) {
         let rounds = async {
             loop {
@@ -98,7 +101,7 @@ impl Agreement {
         }
     }
 
-    /// Gives the time that the own digest took.
+    /// Runs one comparison. Returns the duration of the local digest.
     async fn round(&self, peers: &Forwarding) -> Option<Duration> {
         let status = self.group.status();
         let members: Vec<DaemonId> = status.voters.union(&status.learners).copied().collect();
@@ -120,7 +123,7 @@ impl Agreement {
         let own = digests.get(&status.daemon.0)?;
         let mut comparison = compare(own.index, &digests);
         self.tell(peers, &comparison, &status).await;
-        // One that differed stays under suspicion until it is compared again, or removed.
+        // A replica that differed stays listed until it is compared again or removed.
         let suspects = self.last().into_iter().flat_map(|last| last.differing);
         let unheard = |daemon: &u64| !comparison.compared.contains(daemon) && self.group.names(DaemonId(*daemon));
         comparison.differing.extend(suspects.filter(unheard));
@@ -131,7 +134,7 @@ impl Agreement {
         Some(own.took)
     }
 
-    /// Gives each compared replica its verdict, where a majority of the voters agrees. Older versions refuse the question.
+    /// Sends each compared replica its verdict, if a majority of the voters agrees. Older versions reject the request.
     async fn tell(&self, peers: &Forwarding, comparison: &Comparison, status: &GroupStatus) {
         let Comparison { compared, differing, .. } = comparison;
         let agreeing =

@@ -1,6 +1,9 @@
-//! Backups on their way to an administrator: the state at one linearizable point, written piece by piece as the
-//! administrator takes it, beside the group going on. A picture of the state shares its parts with the newest one, so that
-//! a backup holds no second copy in memory.
+//! Streams a backup to an administrator: the state at one linearizable point, encoded chunk by chunk as the client
+//! reads it, while the group keeps running. The snapshot shares structure with the newest state, so a backup holds no
+//! second copy in memory.
+//!
+//! The file format is that of `daemon/backup`. The body of a region's backup is a snapshot;
+//! `daemon/store/src/backup.rs` encodes that of workspaces.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -17,50 +20,51 @@ use tokio::sync::mpsc;
 
 use crate::config::Config;
 
-/// What a backup is to be of.
+/// The scope of a requested backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Wish {
-    /// The region that the asked daemon belongs to.
+    /// The region of the daemon that receives the request.
     Region,
-    /// One workspace that is at home there.
+    /// One workspace whose home is that region.
     Workspace {
         /// Path or id.
         path: String,
-        /// With those below it.
+        /// Includes its descendants.
         recursive: bool,
     },
 }
 
-/// A file on its way: the head is known, the pieces come.
+/// A backup being streamed.
 pub(crate) struct Outgoing {
-    /// What the file says of itself.
+    /// The file's header.
     pub(crate) head: Head,
-    /// Its bytes, or why they end early.
+    /// The file's chunks, or the error that ended it early.
     pub(crate) pieces: mpsc::Receiver<io::Result<Bytes>>,
 }
 
-/// Where backups come from.
+/// Creates backups of this daemon's group.
 pub(crate) struct Backups {
-    /// Who we are.
+    /// Names the federation and the region.
     pub(crate) config: Arc<Config>,
-    /// For the log's position.
+    /// Supplies the log position.
     pub(crate) group: Group,
-    /// The own group.
+    /// The local group's state.
     pub(crate) home: Arc<dyn Home>,
-    /// For the time.
+    /// Supplies the timestamp.
     pub(crate) clock: Arc<dyn Clock>,
 }
 
 impl Backups {
-    /// Begins a backup of the state that holds everything which was acknowledged before the call.
+    /// Starts a backup of a state that contains every write acknowledged before the call.
     ///
     /// # Errors
-    /// One line that says what is wrong and what to do.
+    /// The linearizable read fails, or the workspace is unknown, is `root` or has another home. The message says what
+    /// to do.
     pub(crate) async fn begin(&self, wish: Wish) -> Result<Outgoing, String> {
         let state = self.home.read().await.map_err(|error| {
             format!("the region cannot be read: {error}: try again when `hanse status` shows a leader")
         })?;
-        // Read behind the state: a restored group begins behind every entry that may be in it.
+        // Read after the state, so that a restored group starts after every entry that the state may contain.
         let raft = self.group.status();
         let (subject, clusters) = subject(&state, wish)?;
         let head = Head {
@@ -81,13 +85,13 @@ impl Backups {
         };
         let (sender, pieces) = mpsc::channel(PIECES_WAITING_MAX);
         let (written, picture) = (head.clone(), Arc::clone(&state));
-        // The thread ends when the file is through, or when nobody takes its pieces any more.
+        // The thread ends when the file is complete or the receiver is dropped.
         drop(tokio::task::spawn_blocking(move || write(&picture, &written, clusters.as_deref(), sender)));
         Ok(Outgoing { head, pieces })
     }
 }
 
-/// What the backup is of, and which logical clusters: none for a whole region.
+/// Resolves the backup's subject and its logical clusters; `None` for a whole region.
 fn subject(state: &State, wish: Wish) -> Result<(Subject, Option<Vec<ClusterId>>), String> {
     let Wish::Workspace { path, recursive } = wish else { return Ok((Subject::Region, None)) };
     let unknown = || format!("there is no workspace {path}: look at `hanse tree` for those that are");
@@ -118,12 +122,12 @@ fn write(state: &State, head: &Head, clusters: Option<&[ClusterId]>, sender: mps
         writer.finish()
     });
     if let Err(error) = written {
-        // One who has gone away needs no reason.
+        // A receiver that is gone needs no error.
         drop(sender.blocking_send(Err(error)));
     }
 }
 
-/// A writer whose bytes somebody else takes, piece by piece.
+/// A writer that sends its bytes to a channel in chunks.
 struct Pieces {
     sender: mpsc::Sender<io::Result<Bytes>>,
     piece: Vec<u8>,
@@ -149,7 +153,7 @@ impl Write for Pieces {
     }
 }
 
-/// Bytes of one piece.
+/// Size of one chunk.
 const PIECE_BYTES: usize = 256 * 1024;
-/// Pieces that wait for the administrator; the writer waits for room.
+/// Chunks queued for the client; the writer blocks while the queue is full.
 const PIECES_WAITING_MAX: usize = 4;

@@ -1,6 +1,7 @@
-//! `hanse debug`: what a daemon knows of its own parts, as JSON, for whoever looks for a cause.
+//! `hanse debug`: the internal state of a daemon's components as JSON, for troubleshooting.
 //!
-//! It is bounded by the number of daemons and regions, and holds neither secrets nor names of workspaces, users or objects.
+//! Its size is bounded by the number of daemons and regions. It contains neither secrets nor names of workspaces, users
+//! or objects.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::process::threads;
 use crate::process::usage::Process;
 use crate::status::DaemonStatus;
 
-/// All of it. `status` is this daemon's own.
+/// Builds the whole report. `status` is this daemon's own.
 pub(crate) fn debug(sources: &Sources, status: &DaemonStatus, uptime: Duration) -> Value {
     let raft = sources.group.status();
     let view = sources.home.view();
@@ -112,7 +113,8 @@ fn runtime() -> Value {
     shown
 }
 
-/// Adds what tokio counts only where it was built with its unstable features, as a checkout builds it (`.cargo/config.toml`).
+/// Adds the counters that tokio provides only with its unstable features, which a checkout enables
+/// (`.cargo/config.toml`).
 #[cfg(tokio_unstable)]
 fn show_unstable(metrics: &RuntimeMetrics, shown: &mut Value) {
     shown["blockingThreadsIdle"] = metrics.num_idle_blocking_threads().into();

@@ -1,7 +1,8 @@
-//! What is wrong in a federation, in plain sentences, each with what to do: the end of `hanse status`.
+//! Diagnoses a federation: the findings at the end of `hanse status`, each a plain sentence with a remedy.
 //!
-//! A pure function of what the daemons have said, so that every sentence has a test. What a daemon says of itself is believed;
-//! what one cannot say (that it is dead, that it hears nobody) is concluded from the others.
+//! The diagnosis is a pure function of the daemons' statuses, so that every finding has a test. It trusts a daemon's
+//! report about itself. It infers from the other daemons the faults that a daemon cannot report (it is down, or
+//! receives nothing).
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use hanse_store::format;
 use crate::config::names::with_names;
 use crate::status::{DaemonStatus, Finding, RegionStatus, Severity, TreeStatus};
 
-/// What is wrong, the worst first.
+/// Returns all findings, the most severe first.
 pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
     let mut found = Found { now_ms, findings: Vec::new() };
     for region in regions {
@@ -31,7 +32,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
     found.findings
 }
 
-/// All that can be said by a daemon that the federation goes on without.
+/// The only finding that a daemon outside the federation can report.
 pub(crate) fn outsider(name: &str) -> Finding {
     Finding {
         severity: Severity::Error,
@@ -55,7 +56,7 @@ impl Found {
         self.findings.push(Finding { severity: Severity::Warning, about, what, remedy: remedy.to_owned() });
     }
 
-    /// Whether the group can elect, has elected, and agrees.
+    /// Checks that the group has a quorum and a leader, and that its replicas agree.
     fn region(&mut self, region: &RegionStatus) {
         let about = format!("region {}", region.region);
         let answering: Vec<&DaemonStatus> = region.daemons.iter().filter(|daemon| daemon.reachable).collect();
@@ -73,7 +74,7 @@ impl Found {
         };
         let able =
             |daemon: &&&DaemonStatus| voters.contains(&daemon.daemon) && daemon.disk.as_deref() != Some("stalled");
-        // Its leader may hear some that this daemon does not.
+        // The region's leader may reach voters that this daemon cannot.
         let leads = |daemon: &&&DaemonStatus| daemon.role.as_deref() == Some("leader");
         let leader = answering.iter().filter(leads).max_by_key(|daemon| daemon.term);
         let followers = leader.iter().flat_map(|leader| &leader.followers).filter(|follower| follower.is_live);
@@ -128,7 +129,7 @@ impl Found {
         }
     }
 
-    /// An even number of voters bears no more losses than one voter less.
+    /// An even number of voters tolerates no more failures than one voter fewer.
     fn evenness(&mut self, about: String, voters: usize) {
         if voters == 0 || !voters.is_multiple_of(2) {
             return;
@@ -144,7 +145,7 @@ impl Found {
         );
     }
 
-    /// What the leader's comparison of the replicas has found.
+    /// Reports the result of the leader's replica comparison.
     fn states(&mut self, region: &RegionStatus) {
         let comparisons = region.daemons.iter().filter_map(|daemon| daemon.comparison.as_ref());
         let Some(last) = comparisons.max_by_key(|comparison| comparison.index) else { return };
@@ -248,7 +249,7 @@ impl Found {
         }
     }
 
-    /// A key must be in every daemon of a region before one of them signs with it.
+    /// Every daemon of a region must have a key before one of them signs with it.
     fn service_account_keys(&mut self, region: &RegionStatus) {
         let daemons = region.daemons.iter().filter(|daemon| !daemon.service_account_keys.is_empty());
         for daemon in daemons.clone() {
@@ -340,7 +341,8 @@ impl Found {
         }
     }
 
-    /// The region's copies of the others' publications, as the daemon that has applied most holds them. A full region may have no leader.
+    /// Checks the region's copies of other regions' publications, on the daemon with the highest applied index: a
+    /// region with full disks may have no leader.
     fn copies(&mut self, region: &RegionStatus, regions: &[RegionStatus]) {
         let newest = region.daemons.iter().filter(|daemon| daemon.tree.is_some()).max_by_key(|daemon| daemon.applied);
         for copy in newest.iter().flat_map(|daemon| &daemon.tree).flat_map(|tree| &tree.copies) {
@@ -372,7 +374,7 @@ impl Found {
         }
     }
 
-    /// How far the region's leader is behind the others' parts of the tree.
+    /// Checks how far the region's leader lags behind other regions' parts of the tree.
     fn tree(&mut self, region: &RegionStatus, regions: &[RegionStatus]) {
         let leader = region.daemons.iter().find(|daemon| daemon.role.as_deref() == Some("leader"));
         let Some((leader, tree)) = leader.and_then(|leader| Some((leader, leader.tree.as_ref()?))) else { return };
@@ -406,7 +408,7 @@ impl Found {
         }
     }
 
-    /// Pairs of daemons that both answer here, and do not both hear each other.
+    /// Reports pairs of daemons that are both reachable from here but lack a link in one or both directions.
     fn links(&mut self, regions: &[RegionStatus]) {
         let daemons: Vec<&DaemonStatus> =
             regions.iter().flat_map(|region| &region.daemons).filter(|daemon| daemon.reachable).collect();
@@ -491,7 +493,7 @@ impl Found {
     }
 }
 
-/// A length of time, in the unit that says most.
+/// Formats a duration in the most readable unit.
 fn span(ms: u64) -> String {
     match ms / 1000 {
         seconds @ 0..=119 => format!("{seconds} s"),
@@ -501,21 +503,21 @@ fn span(ms: u64) -> String {
     }
 }
 
-/// What to do when no daemon of a region answers.
+/// The remedy when no daemon of a region responds.
 const REGION_GONE: &str = "start its daemons, or mend the network between the regions; other regions go on meanwhile; if all of its \
                            daemons are lost for good, restore it from a backup (`hansed restore`)";
-/// What to do when too few voters of a region answer.
+/// The remedy when too few voters of a region respond.
 const QUORUM_GONE: &str = "start the daemons that do not answer: nothing acknowledged is lost then; if so many are lost for good, disks \
                            and all, that no quorum is left, begin the region anew from a disk that is left (`hansed recover`)";
-/// A follower further behind than this is worth a word.
+/// A follower that lags by more entries is reported.
 const LAG_ENTRIES: u64 = 10_000;
-/// As above, for the tree.
+/// A leader that lags behind another region's tree by more changes is reported.
 const BEHIND_CHANGES: u64 = 1_000;
 /// A copy that has lacked a change for longer is reported.
 const COPY_LAG_MS: u64 = 3_000;
-/// Clocks further apart are worth a word; a round trip is not counted as skew.
+/// A larger clock skew is reported. The round-trip time does not count as skew.
 const SKEW_MS: u64 = 1_000;
-/// A certificate with less than this part of its life left should have been renewed.
+/// A certificate with less than 1/n of its lifetime left should have been renewed.
 const EXPIRY_SHARE: u64 = 5;
 
 #[cfg(test)]
@@ -604,7 +606,7 @@ mod tests {
         findings(&regions, NOW)
     }
 
-    /// What one change makes of a federation in which all is well: severity, what it is about, and words of the sentence.
+    /// Applies one change to a healthy federation and checks each finding's severity, subject and part of its text.
     fn check(change: impl FnOnce(&mut [RegionStatus]), expected: &[(Severity, &str, &str)]) {
         let found = found(change);
         let shown: Vec<String> =

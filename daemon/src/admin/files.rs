@@ -1,4 +1,4 @@
-//! Files that administrators take and bring over the admin socket: backups, and workspaces that are restored from them.
+//! File transfers over the admin socket: backup downloads, and uploads of backups to restore a workspace from.
 
 use std::fs;
 use std::io;
@@ -13,26 +13,27 @@ use crate::admin::backup::{Backups, Outgoing, Wish};
 use crate::admin::frames;
 use crate::admin::restore_workspace::Restorer;
 
-/// Gives and takes files.
+/// Serves downloads and uploads.
 pub(crate) struct Files {
     backups: Backups,
     restorer: Restorer,
-    /// Where a file that is brought waits until it was read.
+    /// Holds an uploaded file until it has been read.
     directory: PathBuf,
-    /// Held while a file is brought: one at a time, so that the disk is not filled.
+    /// Held during an upload. Uploads run one at a time, so that they do not fill the disk.
     bringing: Mutex<()>,
 }
 
 impl Files {
-    /// Keeps files that are brought in the directory, which nothing else uses.
+    /// Stores uploads in `directory`, which nothing else may use.
     pub(crate) fn new(backups: Backups, restorer: Restorer, directory: PathBuf) -> Self {
         Self { backups, restorer, directory, bringing: Mutex::new(()) }
     }
 
-    /// Writes a backup: one line with its head, then its bytes in frames. Or one line that says why there is none.
+    /// Sends a backup: one line with its header, then its bytes in frames. If the backup cannot start, sends one line
+    /// with the error.
     ///
     /// # Errors
-    /// The administrator is gone.
+    /// The client has disconnected or stopped reading.
     pub(crate) async fn give(&self, wish: Wish, output: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         match self.backups.begin(wish).await {
             Ok(Outgoing { head, mut pieces }) => {
@@ -44,10 +45,10 @@ impl Files {
         }
     }
 
-    /// Says that the file may come, takes it, restores the workspace in it, and says what came of it.
+    /// Signals readiness, receives the file, restores the workspace in it, and sends the result.
     ///
     /// # Errors
-    /// The administrator is gone.
+    /// The client has disconnected.
     pub(crate) async fn take(
         &self,
         to: &str,
@@ -70,12 +71,12 @@ impl Files {
             Ok(()) => self.restorer.restore(path.clone(), to).await,
             Err(error) => Err(format!("the file did not arrive: {error}")),
         };
-        // What cannot be removed now is removed before the next file comes.
+        // A file that cannot be removed now is removed before the next upload.
         fs::remove_file(&path).unwrap_or_default();
         line(output, &answer.unwrap_or_else(|why| json!({ "error": why }))).await
     }
 
-    /// An empty directory for one file.
+    /// Empties the upload directory and returns the path for one file.
     fn place(&self) -> io::Result<PathBuf> {
         fs::create_dir_all(&self.directory)?;
         for left in fs::read_dir(&self.directory)? {
@@ -90,6 +91,5 @@ async fn line(output: &mut (impl AsyncWrite + Unpin), value: &Value) -> io::Resu
     output.flush().await
 }
 
-/// The largest backup of a workspace that is taken: what a group holds for workspaces that are being restored, with what
-/// surrounds it.
+/// Size limit of an uploaded workspace backup: a group's limit for staged objects, plus the file's overhead.
 const FILE_BYTES_MAX: u64 = 2 << 30;

@@ -1,10 +1,10 @@
-//! Files over the admin socket: pieces behind their lengths, and a line of JSON at the end, which says what came of it.
+//! Framing of files on the admin socket: length-prefixed chunks, then one line of JSON with the result.
 //!
 //! ```text
-//! length (4, little endian)  bytes     as many as there are, none of length 0
+//! length (4, little endian)  bytes     repeated; no chunk has length 0
 //! 0 (4)  {"..."}\n
 //! ```
-//! A side that does not go on for [`IDLE_MAX`] is given up.
+//! A transfer fails when the peer makes no progress for [`IDLE_MAX`].
 
 use std::io;
 use std::path::Path;
@@ -17,10 +17,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// Writes the pieces of a file, and what came of it.
+/// Writes the chunks of a file, then the result.
 ///
 /// # Errors
-/// The other side is gone, or does not take what is written.
+/// The peer has disconnected or stopped reading.
 pub(crate) async fn send(
     output: &mut (impl AsyncWrite + Unpin),
     pieces: &mut mpsc::Receiver<io::Result<Bytes>>,
@@ -39,7 +39,7 @@ pub(crate) async fn send(
     finish(output, &end).await
 }
 
-/// Writes the end of a file and what came of it.
+/// Writes the end marker of a file and the result.
 ///
 /// # Errors
 /// As for [`send`].
@@ -48,16 +48,16 @@ pub(crate) async fn finish(output: &mut (impl AsyncWrite + Unpin), end: &Value) 
     in_time(output.write_all(format!("{end}\n").as_bytes())).await
 }
 
-/// Takes a file in; the other side writes no line behind its end. The file is new, and nobody else can read it.
+/// Receives a file; the sender writes no line after the end marker. Creates a new file that only its owner can read.
 ///
 /// # Errors
-/// The other side is gone or has broken off, or the file has more than `bytes_max`, or the disk refuses.
+/// The peer has disconnected or stalled, the file exceeds `bytes_max`, or writing to disk fails.
 pub(crate) async fn receive(input: &mut (impl AsyncRead + Unpin), path: &Path, bytes_max: u64) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).await?;
     take_in(input, &mut file, bytes_max).await
 }
 
-/// Copies the pieces until their end.
+/// Copies chunks up to the end marker.
 ///
 /// # Errors
 /// As for [`receive`].
@@ -92,9 +92,9 @@ async fn in_time<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> 
     timeout(IDLE_MAX, work).await.map_err(|_elapsed| late())?
 }
 
-/// The longest piece that is taken.
+/// The largest accepted chunk.
 const PIECE_BYTES_MAX: usize = 1 << 20;
-/// How long the other side may take for one piece.
+/// Timeout for one chunk.
 pub(crate) const IDLE_MAX: Duration = Duration::from_secs(30);
 
 #[cfg(test)]

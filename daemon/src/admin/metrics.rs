@@ -1,7 +1,9 @@
-//! What `/metrics` shows beside the API's own numbers: group, links, tree, controllers, webhooks, state and process.
+//! The metrics that `/metrics` shows besides the API's own: group, links, tree, controllers, webhooks, state and
+//! process.
 //!
-//! Everything is read when somebody asks; nothing runs for it meanwhile. The series are bounded by the number of daemons
-//! and regions of the federation, never by what is stored.
+//! Each component counts its own events in atomics. This module reads them at scrape time and runs nothing between
+//! scrapes. The number of series is bounded by the federation's daemons and regions, and never depends on the stored
+//! data.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
@@ -28,7 +30,7 @@ use crate::process::disk_space::Space;
 use crate::process::threads;
 use crate::process::usage::Process;
 
-/// What is looked at.
+/// The components that metrics are read from.
 pub(crate) struct Sources {
     pub(crate) group: Group,
     pub(crate) home: Arc<dyn Home>,
@@ -43,12 +45,12 @@ pub(crate) struct Sources {
     serving: ServingState,
     credentials: CredentialsState,
     pub(crate) started_ms: u64,
-    /// The server that shows this: not kept alive by it.
+    /// The API server that exposes these metrics. Weak, so that the metrics do not keep it alive.
     pub(crate) api: OnceLock<Weak<Api>>,
 }
 
 impl Sources {
-    /// What the views show, and what is counted beside them. `started_ms` counts as the process's start.
+    /// Takes the components from `views`. `started_ms` is reported as the start time of the process.
     pub(crate) fn new(views: &Views, egress: Arc<HttpsEgress>, started_ms: u64) -> Self {
         Self {
             group: views.group.clone(),
@@ -68,7 +70,7 @@ impl Sources {
         }
     }
 
-    /// Writes all of it.
+    /// Writes all metrics.
     pub(crate) fn write(&self, out: &mut Exposition) {
         self.group.write_metrics(out);
         self.write_state(out);
@@ -280,7 +282,7 @@ const BUILD: Metric = Metric::gauge(
     "1: the version that runs, and which daemon this is",
 );
 
-/// What this file tells, for the reference page.
+/// The metrics of this file, for the reference page.
 #[cfg(test)]
 const METRICS: [&Metric; 35] = [
     &REVISION,
@@ -320,7 +322,7 @@ const METRICS: [&Metric; 35] = [
     &BUILD,
 ];
 
-/// The chapters of the reference page, and what stands in each.
+/// The sections of the reference page, and the metrics in each.
 #[cfg(test)]
 fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
     vec![

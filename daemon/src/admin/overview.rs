@@ -1,4 +1,5 @@
-//! What this daemon knows of itself and the others: the answers to `hanse`, and to other daemons' questions.
+//! Reports the status of this daemon and of the federation. Handles requests from `hanse` and status requests from
+//! other daemons.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
@@ -51,7 +52,7 @@ use crate::status::{
     TreeStatus,
 };
 
-/// Collects what can be told.
+/// Collects status and handles admin requests.
 pub(crate) struct Overview {
     config: Arc<Config>,
     pub(crate) agreement: Arc<Agreement>,
@@ -69,48 +70,48 @@ pub(crate) struct Overview {
     started: Instant,
     admitted: Admitted,
     space: Space,
-    /// What `hanse debug` shows, once there is everything that it looks at.
+    /// The inputs of `hanse debug`; set once all of them exist.
     sources: OnceLock<Arc<Sources>>,
-    /// The digest that was asked for last. Held while one is made: who asks meanwhile waits for it.
+    /// The cached tree digest. Locked while a digest is computed, so that concurrent callers wait for that one.
     digest: Mutex<Option<Digested>>,
 }
 
 /// The digest of a tree.
 #[derive(Clone)]
 struct Digested {
-    /// What it was made from.
+    /// The heads that the digest was computed from.
     heads: Vec<Head>,
     /// Live workspaces.
     workspaces: u64,
     digest: String,
 }
 
-/// What an overview looks at.
+/// The components that an overview reads.
 pub(crate) struct Views {
-    /// The own group's replica.
+    /// The local replica of the group.
     pub(crate) group: Group,
     /// Its state.
     pub(crate) home: Arc<dyn Home>,
-    /// The way to others.
+    /// The client for other daemons.
     pub(crate) forwarding: Forwarding,
-    /// What the follower of other groups knows.
+    /// Progress of pulling other groups' parts of the tree.
     pub(crate) contacts: Contacts,
-    /// What others ask of this daemon now.
+    /// Requests from other daemons that are in flight.
     pub(crate) admitted: Admitted,
-    /// How the renewal of the own certificate goes.
+    /// The state of the renewal of this daemon's peer certificate.
     pub(crate) renewal: RenewalState,
-    /// What the API shows.
+    /// The API's serving certificate.
     pub(crate) serving: ServingState,
-    /// Which files of credentials cannot be reloaded.
+    /// Credential files that fail to reload.
     pub(crate) credentials: CredentialsState,
-    /// Whether the replicas agree.
+    /// The replica consistency check.
     pub(crate) agreement: Arc<Agreement>,
-    /// Room on the disk.
+    /// Free disk space.
     pub(crate) space: Space,
 }
 
 impl Overview {
-    /// Begins to count the uptime.
+    /// Creates the overview. The uptime counts from this call.
     pub(crate) fn new(config: Arc<Config>, views: Views, clock: Arc<dyn Clock>, random: Arc<dyn Random>) -> Self {
         let Views { group, home, forwarding, contacts, admitted, renewal, serving, credentials, agreement, space } =
             views;
@@ -143,22 +144,22 @@ impl Overview {
         }
     }
 
-    /// What changes members.
+    /// The membership operations.
     pub(crate) fn verbs(&self) -> &Arc<Verbs> {
         &self.verbs
     }
 
-    /// Says what `hanse debug` looks at. Only the first call counts.
+    /// Sets the inputs of `hanse debug`. Only the first call has an effect.
     pub(crate) fn attach(&self, sources: Arc<Sources>) {
         self.sources.get_or_init(|| sources);
     }
 
-    /// Beats while the loop of streams from other daemons lives.
+    /// The heartbeat of the loop that accepts streams from other daemons.
     pub(crate) fn pulse(&self) -> &Pulse {
         &self.admitted.pulse
     }
 
-    /// This daemon alone.
+    /// The status of this daemon alone.
     pub(crate) async fn own_status(&self) -> DaemonStatus {
         let raft = self.group.status();
         let view = self.home.view();
@@ -183,7 +184,7 @@ impl Overview {
             reachable: true,
             error: None,
             role: Some(role.to_owned()),
-            // The engine names the last one for as long as there is no other.
+            // The engine keeps reporting the last leader until there is a new one.
             leader: raft.leader.filter(|_| self.group.is_led()).map(|leader| leader.0),
             term: Some(raft.term.0),
             last_log: raft.last_log.map(|index| index.0),
@@ -256,7 +257,7 @@ impl Overview {
         own.is_some_and(|own| own.drained)
     }
 
-    /// What a leader's reconciler waits for.
+    /// The reason why the leader's reconciler is waiting, if it is.
     fn waits(&self, raft: &GroupStatus) -> Option<String> {
         let view = self.home.view();
         let roster = view.membership().roster().filter(|_| raft.role == Role::Leader)?;
@@ -266,8 +267,8 @@ impl Overview {
         }
     }
 
-    /// That this daemon belongs to the federation no more: its region goes on without it, its state says so, or those do that it
-    /// wants to reach.
+    /// Returns a message if this daemon no longer belongs to the federation: its region continues in a newer lineage,
+    /// its state records its removal, or its peers refuse its links.
     pub(crate) fn removed(&self) -> Option<String> {
         if let Some(successor) = lineage::successor(&self.config, &self.group) {
             return Some(lineage::replaced(&self.config, &successor));
@@ -287,14 +288,15 @@ impl Overview {
         })
     }
 
-    /// Answers another daemon on the status lane. What changes something is open to members of the own region only.
+    /// Handles another daemon's request on a status stream. Only members of the local region may send mutating
+    /// requests.
     async fn answer_peer(&self, by: DaemonId, access: PeerAccess, request: &[u8]) -> Value {
         let answer = match (serde_json::from_slice(request), access) {
             (Ok(Question::Status {}), _) => {
                 serde_json::to_value(self.own_status().await).map_err(|error| error.to_string())
             }
             (Ok(Question::Format {}), _) => Ok(json!({"reads_format": allowed(&self.config)})),
-            // Whether it has been there before cannot be told either: this daemon's state may be too old.
+            // This daemon cannot even tell whether the caller was a member before: its state may be stale.
             (Ok(_), PeerAccess::Guest | PeerAccess::Stranger) => Err("this daemon does not know the asker".to_owned()),
             (Ok(Question::Founding { .. }), PeerAccess::Member) => Ok(json!(Founding { known: self.knows(by) })),
             (Ok(Question::Founding { group }), PeerAccess::Foreign) => {
@@ -313,7 +315,8 @@ impl Overview {
         answer.unwrap_or_else(|error| json!({"error": error}))
     }
 
-    /// Whether a daemon of the own region, whose disk is empty, has held something of the group, or has no place in it.
+    /// Whether a daemon of the local region, whose disk is empty, has held data of the group before or is not in the
+    /// roster.
     fn knows(&self, daemon: DaemonId) -> bool {
         let view = self.home.view();
         let Some(roster) = view.membership().roster() else { return view.region().is_some() };
@@ -322,7 +325,7 @@ impl Overview {
         held || raft.voters.contains(&daemon) || roster.member(daemon).is_none()
     }
 
-    /// Whether something of another region's group is held here.
+    /// Whether this replica holds any changes of another region's group.
     fn knows_group(&self, group: &str) -> bool {
         let view = self.home.view();
         GroupId::new(group).is_ok_and(|group| view.cursor(&group).positions().next().is_some())
@@ -330,8 +333,8 @@ impl Overview {
 
     async fn change_members(&self, request: Request) -> Result<Value, String> {
         let verbs = &self.verbs;
-        // Whoever has asked may ask another daemon instead. One that was cut off before it heard of its removal knows it from
-        // the others, who refuse its links.
+        // The client can then try another daemon. A daemon that was cut off before it learned of its removal infers it
+        // from its peers, which refuse its links.
         if let Some(why) = self.removed() {
             return Ok(self.gone(&why));
         }
@@ -361,14 +364,14 @@ impl Overview {
         }
     }
 
-    /// What is answered by a daemon that can do nothing for its region any more.
+    /// The response of a daemon that no longer belongs to its region.
     fn gone(&self, why: &str) -> Value {
         let name = &self.config.own().name;
         json!({"error": format!("{name}: {why}: ask another"), "gone": name})
     }
 
-    /// When the certificates end. That for other daemons is read from its file, which may have been renewed; it is left out where
-    /// that takes long.
+    /// The validity of the certificates. The peer certificate is read from its file, which may have been renewed; it is
+    /// omitted if the read times out.
     async fn certificates(&self) -> Vec<CertificateStatus> {
         let config = Arc::clone(&self.config);
         let read = tokio::task::spawn_blocking(move || {
@@ -392,7 +395,8 @@ impl Overview {
         self.forwarding.mesh().links().into_iter().map(link).collect()
     }
 
-    /// Digesting costs as much as the tree is large: it is done on a thread of its own, once for each state of the tree.
+    /// The cost of a digest is linear in the tree's size, so it runs on a blocking thread, once for each state of the
+    /// tree.
     async fn digest(&self, view: &Arc<State>) -> Digested {
         let heads = heads(view);
         let mut known = self.digest.lock().await;
@@ -401,14 +405,14 @@ impl Overview {
         }
         let view = Arc::clone(view);
         let made = tokio::task::spawn_blocking(move || digest(&view)).await;
-        // It fails only when the runtime ends.
+        // The task fails only when the runtime shuts down.
         let (workspaces, digest) = made.unwrap_or_default();
         let digested = Digested { heads, workspaces, digest };
         *known = Some(digested.clone());
         digested
     }
 
-    /// All daemons, asked side by side, each for at most [`COLLECT_MAX`].
+    /// Queries all daemons concurrently, each with a timeout of [`COLLECT_MAX`].
     async fn federation_status(&self) -> FederationStatus {
         let directory = self.forwarding.directories().now();
         let daemons = join_all(directory.members.iter().map(|member| self.status_of(member))).await;
@@ -436,7 +440,7 @@ impl Overview {
         let now_ms = self.clock.wall_ms();
         let (federation, asked) = (self.config.federation.clone(), self.config.own().name.clone());
         let warning = self.removed();
-        // Whom the others do not let in sees nothing of them: what it would say of their regions is wrong.
+        // A daemon that its peers refuse cannot see them, so its findings about their regions would be wrong.
         let findings = match &warning {
             Some(_) => vec![outsider(&asked)],
             None => findings(&regions, now_ms),
@@ -444,8 +448,8 @@ impl Overview {
         FederationStatus { federation, now_ms, asked, warning, regions, findings }
     }
 
-    /// The same once somebody leads the own region, unless that takes long: an election is nothing that an administrator should
-    /// have to type a command again for. A daemon that hears of its own removal meanwhile waits no longer.
+    /// The federation's status once the local region has a leader, or after a timeout: an administrator should not have
+    /// to repeat a command because of an election. Stops waiting if this daemon learns of its own removal.
     async fn led_status(&self) -> FederationStatus {
         let begin = Instant::now();
         loop {
@@ -470,7 +474,7 @@ impl Overview {
             serde_json::from_slice::<DaemonStatus>(&answer)
                 .map_err(|error| format!("its answer cannot be read: {error}"))
         });
-        // Name and id are the configuration's: a daemon does not speak for another.
+        // Name and id come from the local directory, so that a daemon cannot report as another.
         let (name, daemon) = (member.name.clone(), member.daemon.0);
         match status {
             Ok(status) => {
@@ -520,8 +524,9 @@ impl Administration for Overview {
     }
 }
 
-/// Whether those refuse a daemon of the region who would know of its removal: the others of the region, if there are any. Other
-/// regions turn a daemon away as soon as its removal is decided, while its own region may still need it.
+/// Whether the peers that would know of this daemon's removal refuse its links: the other daemons of its region, if
+/// there are any. Other regions refuse a daemon as soon as its removal is decided, while its own region may still need
+/// it.
 fn is_shut_out(region: &RegionName, links: &[hanse_sync::mesh::LinkStatus]) -> bool {
     let is_alone = !links.iter().any(|link| link.peer.region == *region);
     let refuses = |link: &hanse_sync::mesh::LinkStatus| {
@@ -534,7 +539,7 @@ fn follower((daemon, status): (&DaemonId, &FollowerStatus)) -> Follower {
     Follower { daemon: daemon.0, lag: status.lag, heard_ms: status.heard.map(milliseconds), is_live: status.is_live }
 }
 
-/// How far another clock is ahead, of which it is known only that it was read between two of our own times: nothing, when it
+/// How far another daemon's clock is ahead, given that it was read between two readings of the local clock. Zero if it
 /// lies between them.
 fn skew(theirs: u64, asked: u64, answered: u64) -> Option<i64> {
     let ahead = theirs.saturating_sub(answered.max(asked));
@@ -547,12 +552,12 @@ fn milliseconds(duration: Duration) -> u64 {
 }
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// How long the consensus engine may take to say that it lives, and a file to be read.
+/// Timeout for the consensus engine's liveness check, and for reading a file.
 const ENGINE_MAX: Duration = Duration::from_millis(300);
-/// How long a verb waits for its region to have a leader. `hanse` waits longer than that for its answer.
+/// How long a membership operation waits for its region to have a leader. The timeout of `hanse` is longer.
 const ELECTION_MAX: Duration = Duration::from_secs(4);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How long another daemon may take for its status.
+/// Timeout for another daemon's status.
 const COLLECT_MAX: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
@@ -580,7 +585,7 @@ mod tests {
             (vec![], false),
             (vec![refused("us")], true),
             (vec![refused("us"), link("ap", connected())], false),
-            // Its heir is dead: nobody is left who knows better than its own log.
+            // The other daemon of its region is down, so only its own log can show a removal.
             (vec![refused("us"), silent("eu")], false),
             (vec![refused("us"), silent("eu"), refused("eu")], true),
             (vec![refused("eu"), link("eu", connected())], false),

@@ -1,6 +1,6 @@
-//! One workspace out of a backup, as a new one. Its objects wait in the group's state until all are there, and come to be
-//! with the workspace in one commit. Whoever types the same command again after a crash goes on where it stopped: the new
-//! logical cluster's id is made of the file, the path and the region.
+//! Restores a workspace from a backup as a new workspace. Its objects are staged in the group's state by bounded
+//! transactions, and one commit creates the workspace with all of them. Repeating the command after a crash resumes the
+//! restore, because the new logical cluster's id is derived from the file, the path and the region.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -27,19 +27,19 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-/// Restores workspaces into the own group.
+/// Restores workspaces into the local group.
 pub(crate) struct Restorer {
-    /// The own group, and the way to parents that are at home elsewhere.
+    /// The local group, and the client for parents whose home is another region.
     pub(crate) federation: Arc<dyn Federation>,
-    /// Asks the parent's policies and webhooks.
+    /// Runs the parent's admission policies and webhooks.
     pub(crate) api: Arc<Api>,
-    /// Where clients of the region reach the API.
+    /// The region's API URL for clients.
     pub(crate) url: String,
-    /// For transactions' times.
+    /// Supplies the timestamps of transactions.
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// What a file holds, once all of it was read and found whole.
+/// A summary of a backup file that has been read completely and verified.
 struct Contents {
     head: Head,
     digest: [u8; 32],
@@ -48,11 +48,12 @@ struct Contents {
 }
 
 impl Restorer {
-    /// Restores the workspace of the file to the path. What was done is told; done already is told, too.
+    /// Restores the file's workspace to the path `to`. The result describes the workspace, and says whether it had been
+    /// restored already.
     ///
     /// # Errors
-    /// One line that says what is wrong and what to do. The workspace is not there then, or the outcome is unknown and the
-    /// line says so.
+    /// One line that says what is wrong and what to do. The workspace then does not exist, unless the line says that
+    /// the outcome is unknown.
     pub(crate) async fn restore(&self, file: PathBuf, to: &str) -> Result<Value, String> {
         let path = file.clone();
         let reading = tokio::task::spawn_blocking(move || contents(&path)).await;
@@ -76,7 +77,7 @@ impl Restorer {
         let revision = match self.fill(&plan, &id, file, &view).await {
             Ok(revision) => revision,
             Err(why) => {
-                // What waits goes by itself, too, if this does not arrive.
+                // Staged objects also expire on their own if this transaction is lost.
                 drop(home.submit(self.txn(vec![Operation::Unstage { id: id.clone() }])).await);
                 return Err(why);
             }
@@ -84,7 +85,7 @@ impl Restorer {
         Ok(told(revision))
     }
 
-    /// Brings the objects, then makes the workspace.
+    /// Stages the objects, then creates the workspace.
     async fn fill(&self, plan: &Plan, id: &ClusterId, file: PathBuf, view: &State) -> Result<u64, String> {
         let mut workspaces = plan.workspaces(self.clock.wall_ms());
         let first = workspaces.first_mut().ok_or("the backup holds no workspace")?;
@@ -94,7 +95,7 @@ impl Restorer {
                 "the parent does not admit the workspace: {why}: restore to another path, or change the parent's policy"
             )
         })?;
-        // A plan is pure: a thread reads and renews, this task submits.
+        // The plan is pure: a blocking thread reads the objects, and this task rewrites and submits them.
         let mut position = 0;
         for rank in Rank::ALL {
             let (sender, mut read) = mpsc::channel(OBJECTS_WAITING_MAX);
@@ -113,14 +114,14 @@ impl Restorer {
         first.reserved = self.reserve(view, first).await?;
         let first = &first.clone();
         let here = view.home_of(&first.parent) == Some(self.federation.local().group());
-        // They may have been dropped meanwhile, as by another attempt that failed.
+        // The staged objects may have been dropped meanwhile, for example by another attempt that failed.
         let mut preconditions = vec![Precondition::Staged(id.clone(), position)];
         preconditions.extend(here.then(|| Precondition::ClusterLive(first.parent.clone())));
         let operations = vec![Operation::CreateStaged(workspaces)];
         self.make(Txn { preconditions, ..self.txn(operations) }, first).await
     }
 
-    /// Asks the parent's home to hold the name.
+    /// Reserves the name at the parent's home.
     async fn reserve(&self, view: &State, new: &NewWorkspace) -> Result<bool, String> {
         let Some(home) = view.home_of(&new.parent).filter(|home| *home != self.federation.local().group()) else {
             return Ok(true);
@@ -134,7 +135,7 @@ impl Restorer {
         }
     }
 
-    /// Brings a batch of objects; where the next one begins.
+    /// Stages a batch of objects. Returns the position of the next batch.
     async fn stage(&self, id: &ClusterId, position: u64, batch: &mut Batch) -> Result<u64, String> {
         let objects = std::mem::take(batch).objects;
         if objects.is_empty() {
@@ -146,8 +147,8 @@ impl Restorer {
         Ok(next)
     }
 
-    /// The commit that makes the workspace; its revision. Tried again when nobody took it, or its outcome is not known: it
-    /// cannot be done twice.
+    /// Commits the creation of the workspace and returns its revision. Retries when the proposal was not accepted or
+    /// its outcome is unknown; the transaction cannot succeed twice.
     async fn make(&self, txn: Txn, new: &NewWorkspace) -> Result<u64, String> {
         let home = self.federation.local();
         let mut attempts = 0;
@@ -155,7 +156,7 @@ impl Restorer {
             let why = match home.submit(txn.clone()).await {
                 Ok(Outcome::Done { last, .. }) => return Ok(last.0),
                 Ok(Outcome::Refused(refusal)) => {
-                    // An earlier attempt may have made it.
+                    // An earlier attempt may have created it.
                     let view = home.read().await.map_err(|error| unread(&error))?;
                     let made = attempts > 0 && view.cluster(&new.id).is_some();
                     let why = match refusal {
@@ -176,7 +177,7 @@ impl Restorer {
         }
     }
 
-    /// Submits a transaction that may be repeated, until it is through.
+    /// Submits an idempotent transaction, with retries.
     async fn submit(&self, txn: Txn) -> Result<(), String> {
         let mut attempts = 0;
         loop {
@@ -203,7 +204,7 @@ impl Restorer {
     }
 }
 
-/// The parent of a path, that one's path, and the last name.
+/// Splits a path into the parent's id, the parent's path and the last segment.
 fn place(view: &State, to: &str) -> Result<(ClusterId, String, String), String> {
     let split = to.rsplit_once(':').filter(|(_, name)| is_segment(name));
     let (above, name) =
@@ -214,8 +215,8 @@ fn place(view: &State, to: &str) -> Result<(ClusterId, String, String), String> 
     Ok((parent, path, name.to_owned()))
 }
 
-/// The id of the new logical cluster, and whether it stands at the path already. An id whose workspace was deleted, or has
-/// gone elsewhere, is passed over. The group is part of it, so that two regions never make the same id.
+/// Returns the id of the new logical cluster, and whether it already exists at the path. Skips an id whose workspace
+/// was deleted or moved. The id depends on the group, so that two regions never derive the same one.
 fn choose(view: &State, digest: &[u8; 32], (parent, name): (&ClusterId, &str)) -> (ClusterId, bool) {
     let mut round = 0_u64;
     loop {
@@ -235,7 +236,7 @@ fn choose(view: &State, digest: &[u8; 32], (parent, name): (&ClusterId, &str)) -
     }
 }
 
-/// Reads all of a file: that it is whole, its logical clusters, the uids of its objects. Blocks.
+/// Verifies a whole file, and collects its logical clusters and the uids of its objects. Blocks.
 fn contents(path: &Path) -> Result<Contents, String> {
     let open = || File::open(path).map(BufReader::new).map_err(|error| error.to_string());
     let (head, whole) = verify(open()?).map_err(|error| error.to_string())?;
@@ -267,7 +268,7 @@ fn contents(path: &Path) -> Result<Contents, String> {
     Ok(Contents { head, digest: whole.sha256, clusters, uids })
 }
 
-/// The part of an object that is asked for.
+/// Deserializes only the uid of an object.
 #[derive(serde::Deserialize)]
 struct Uid {
     #[serde(default)]
@@ -304,7 +305,7 @@ struct Batch {
 }
 
 impl Batch {
-    /// Adds an object; whether the batch is full.
+    /// Adds an object. Returns whether the batch is full.
     fn push(&mut self, key: Key, draft: Draft) -> bool {
         self.bytes += draft.bytes.len();
         self.objects.push((key, draft));
@@ -317,15 +318,15 @@ fn unread(error: &HomeError) -> String {
 }
 
 const REPEAT: &str = "type the same command again, which goes on where this one has stopped";
-/// Objects that were read and wait to be submitted.
+/// Capacity of the queue between the reading thread and the submitting task.
 const OBJECTS_WAITING_MAX: usize = 256;
-/// A batch is submitted when it has so much.
+/// A batch is submitted when it reaches either limit.
 const BATCH_BYTES: usize = 1 << 20;
 const BATCH_OBJECTS: usize = 1_000;
-/// Workspaces of one backup, and the bytes of their rows: they come to be in one transaction.
+/// Limits on the workspaces of one backup and on the bytes of their rows, because one transaction creates them all.
 const WORKSPACES_MAX: usize = 4_096;
 const CONTENT_BYTES_MAX: usize = 4 << 20;
-/// How often a transaction is tried, and how long is waited in between: a change of leader takes a second.
+/// Retries of a transaction and the pause between them. A leader change takes about a second.
 const ATTEMPTS_MAX: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -409,7 +410,7 @@ mod tests {
         }
     }
 
-    /// It takes a number of transactions, and then never answers again.
+    /// A home that accepts `left` transactions and then never responds again.
     fn mortal(home: &Arc<MemoryHome>, left: usize) -> Arc<dyn Home> {
         let left = AtomicUsize::new(left);
         let submit = move |home: Arc<MemoryHome>, txn| -> Submitted {
@@ -422,7 +423,7 @@ mod tests {
         Arc::new(Between { home: Arc::clone(home), submit })
     }
 
-    /// Its first answer to each transaction is lost on the way.
+    /// A home that loses its first response to each transaction.
     fn mumbling(home: &Arc<MemoryHome>) -> Arc<dyn Home> {
         let heard = Mutex::new(Vec::new());
         let submit = move |home: Arc<MemoryHome>, txn: Txn| -> Submitted {

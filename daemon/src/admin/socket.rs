@@ -1,10 +1,11 @@
-//! The admin socket: one line of JSON in, one line back, then the connection closes. A request for a file goes on with
-//! frames behind the answer: see `frames`.
+//! The admin socket. The client sends one line of JSON, the daemon responds with one line and closes the connection. A
+//! file transfer continues with frames after the response: see `frames`.
 //!
-//! The socket has mode 0600 from its first moment: it is made under another name and renamed, which also replaces the
-//! socket of a process that was killed. Who may open it may do everything that the protocol offers.
+//! The socket has mode 0600 from the moment it has its name: it is created under another name and renamed, which also
+//! replaces the socket of a killed process. Any client that can open it may use the whole protocol.
 //!
-//! What is asked is given up when the asker goes: nothing is changed for somebody who was told, or believes, that it failed.
+//! The daemon cancels a request when its client disconnects, so that a request that the client considers failed changes
+//! nothing later.
 
 use std::borrow::Borrow;
 use std::fs::{self, Permissions};
@@ -29,7 +30,7 @@ use crate::admin::backup::Wish;
 use crate::admin::files::Files;
 use crate::members::order::{Force, Role};
 
-/// What an administrator can ask.
+/// An administrator's request.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(tag = "request", rename_all = "lowercase", deny_unknown_fields)]
 pub(crate) enum Request {
@@ -37,60 +38,60 @@ pub(crate) enum Request {
     Status {},
     /// A part of the workspace tree.
     Tree {
-        /// Path or id of the workspace to begin with.
+        /// Path or id of the subtree's root.
         path: String,
-        /// Path of the last workspace of the page before.
+        /// Path of the last workspace of the previous page.
         #[serde(default)]
         after: Option<String>,
     },
-    /// What the asked daemon knows of its own parts.
+    /// The internal state of the daemon's components.
     Debug {},
-    /// The daemon's program.
+    /// The daemon's version.
     Version {},
-    /// Every daemon: what it is wanted to be, and what it is.
+    /// The desired and the actual role of every daemon.
     Members {},
-    /// Gives a member of the own region a vote.
+    /// Makes a member of the local region a voter.
     Promote {
         /// The member.
         name: String,
     },
-    /// Takes a member's vote.
+    /// Makes a voter a learner.
     Demote {
         /// The member.
         name: String,
     },
-    /// Removes a member for ever.
+    /// Removes a member permanently.
     Remove {
         /// The member.
         name: String,
     },
-    /// Spares a member for the time being, or no longer.
+    /// Drains a member temporarily, or ends its drain.
     Drain {
         /// The member.
         name: String,
-        /// Whether it is no longer to be spared.
+        /// Ends the drain.
         #[serde(default)]
         undo: bool,
     },
-    /// Lets another voter lead.
+    /// Transfers leadership to another voter.
     Transfer {
-        /// Which; the best when it is left out.
+        /// The new leader; by default the most suitable voter.
         #[serde(default)]
         name: Option<String>,
     },
-    /// Makes a token to join by.
+    /// Creates a join token.
     Grant {
-        /// What its bearer becomes.
+        /// The role of the daemon that joins with it.
         role: Role,
-        /// How long it lives.
+        /// Its lifetime.
         ttl_ms: u64,
-        /// The region that its bearer founds.
+        /// The region that the joining daemon founds.
         #[serde(default)]
         new_region: Option<RegionName>,
     },
     /// All tokens.
     Tokens {},
-    /// Takes a token back.
+    /// Revokes a token.
     Revoke {
         /// Its id.
         id: String,
@@ -102,7 +103,7 @@ pub(crate) enum Request {
     RemoveRegion {
         /// The region.
         name: String,
-        /// What is passed over.
+        /// The safety checks to skip.
         #[serde(default)]
         force: Force,
     },
@@ -111,24 +112,24 @@ pub(crate) enum Request {
         /// Path or id of a workspace; without it, the region.
         #[serde(default)]
         workspace: Option<String>,
-        /// With the workspaces below it.
+        /// Includes the workspace's descendants.
         #[serde(default)]
         recursive: bool,
     },
-    /// To take the backup of a workspace, and make a new one of it.
+    /// Uploads the backup of a workspace and restores it as a new workspace.
     Restore {
         /// The new workspace's path.
         to: String,
     },
 }
 
-/// Who answers.
+/// Handles admin requests.
 pub(crate) trait Administration: Send + Sync + 'static {
-    /// The answer to a request, or one line that says what is wrong and what to do.
+    /// Returns the response, or one line that says what is wrong and what to do.
     fn answer(&self, request: Request) -> BoxFuture<'_, Result<Value, String>>;
 }
 
-/// Makes the socket.
+/// Creates the socket.
 ///
 /// # Errors
 /// The directory cannot be written, or the path is too long for a socket.
@@ -144,18 +145,18 @@ pub(crate) fn listen(path: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// A daemon that does nothing yet.
+/// The handler of a daemon that is still starting.
 struct Starting(&'static str);
 
 impl Administration for Starting {
     fn answer(&self, _: Request) -> BoxFuture<'_, Result<Value, String>> {
         let why = format!("the daemon is starting, and {}: try again later", self.0);
-        // Who has several daemons to ask goes on to the next.
+        // A client that knows several daemons then tries the next.
         Box::pin(async move { Ok(json!({"error": why, "starting": true})) })
     }
 }
 
-/// Waits for a part of the daemon's start, and tells whoever asks meanwhile what it is that the daemon waits for.
+/// Awaits one step of the daemon's start. Meanwhile responds to every request with what the daemon is waiting for.
 pub(crate) async fn while_starting<T>(listener: &UnixListener, what: &'static str, part: impl Future<Output = T>) -> T {
     let (_goes_on, stop) = watch::channel(false);
     tokio::select! {
@@ -167,7 +168,7 @@ pub(crate) async fn while_starting<T>(listener: &UnixListener, what: &'static st
     }
 }
 
-/// Answers connections until `stop` changes.
+/// Serves connections until `stop` is set.
 pub(crate) async fn serve(
     listener: impl Borrow<UnixListener>,
     (administration, files): (Arc<dyn Administration>, Option<Arc<Files>>),
@@ -186,7 +187,7 @@ pub(crate) async fn serve(
                 let (administration, files) = (Arc::clone(&administration), files.clone());
                 connections.spawn(async move {
                     let _place = place;
-                    // An administrator who goes away early needs no answer.
+                    // A client that disconnects early needs no response.
                     drop(converse(stream, administration.as_ref(), files.as_deref()).await);
                 });
             }
@@ -245,10 +246,11 @@ async fn converse(
     }
 }
 
-/// Ends when the asker has closed the connection. One who only sends nothing more still waits for the answer.
+/// Resolves when the client has closed the connection. A client that has only shut down its sending half still waits
+/// for the response.
 async fn departure(writer: &WriteHalf<'_>) {
     let is_there = |error: io::Error| error.kind() == io::ErrorKind::WouldBlock;
-    // An empty write asks the system itself. The runtime takes a new connection for an open one until it hears otherwise.
+    // An empty write queries the kernel directly. The runtime considers a new connection open until it gets an event.
     while writer.try_write(&[]).map_or_else(is_there, |_| true) {
         sleep(DEPARTURE_EVERY).await;
     }
@@ -262,11 +264,11 @@ pub(crate) fn parse(line: &str) -> Result<Request, String> {
 
 const CONNECTIONS_MAX: usize = 64;
 const REQUEST_BYTES_MAX: u64 = 64 * 1024;
-/// For a request to come, and again for its answer to go.
+/// Timeout for reading a request, and again for handling it and writing the response.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How often it is looked whether the asker is still there.
+/// Interval of the check whether the client is still connected.
 const DEPARTURE_EVERY: Duration = Duration::from_millis(50);
-/// After a failed accept, so that it does not spin.
+/// Pause after a failed accept, so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 #[cfg(test)]

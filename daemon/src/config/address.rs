@@ -1,4 +1,4 @@
-//! `HOST:PORT`, where the host may be a name. A name is looked up once, when the daemon starts.
+//! `HOST:PORT` addresses, where the host may be a DNS name. A name is resolved once, when the daemon starts.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -8,12 +8,12 @@ use toml::Spanned;
 
 use super::Wrong;
 
-/// Finds the addresses of `NAME:PORT`.
+/// Resolves `NAME:PORT`.
 pub(crate) type Lookup = fn(&str) -> io::Result<Vec<SocketAddr>>;
-/// Blocks.
+/// The system's resolver. Blocks.
 pub(crate) const SYSTEM: Lookup = |text| text.to_socket_addrs().map(Iterator::collect);
 
-/// As it was written, and what that stands for.
+/// An address as written, and resolved.
 #[derive(Debug, Clone)]
 pub(crate) struct Address {
     pub(crate) text: String,
@@ -32,7 +32,7 @@ pub(super) fn socket(text: &Spanned<String>, lookup: Lookup) -> Result<SocketAdd
     resolve(text.as_ref(), lookup).map_err(|why| (Some(text.span()), why))
 }
 
-/// Of several addresses it takes the lowest, IPv4 first, so that all machines take the same.
+/// Picks the lowest of several addresses, IPv4 first, so that all machines pick the same one.
 fn resolve(text: &str, lookup: Lookup) -> Result<SocketAddr, String> {
     if let Ok(socket) = text.parse() {
         return Ok(socket);

@@ -1,4 +1,4 @@
-//! `[audit]`: which requests are logged, and where.
+//! `[audit]`: the audit policy and the destinations of audit events.
 
 use std::num::{NonZeroU8, NonZeroU32};
 use std::path::{Path, PathBuf};

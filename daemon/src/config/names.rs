@@ -1,8 +1,8 @@
-//! Raft and the links know daemons by their numbers; people know their names.
+//! Replaces daemon ids with names in messages: Raft and the links use ids, people use names.
 
 use hanse_base::id::DaemonId;
 
-/// The text with a name in place of each `daemon <number>` that has one.
+/// Replaces each `daemon <number>` in the text with that daemon's name, if it is known.
 pub(crate) fn with_names<'a>(text: &str, name_of: impl Fn(DaemonId) -> Option<&'a str>) -> String {
     let mut pieces = text.split("daemon ");
     let first = pieces.next().unwrap_or_default().to_owned();

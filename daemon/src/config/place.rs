@@ -1,10 +1,10 @@
-//! Paths as the configuration has them.
+//! Paths in the configuration.
 
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-/// A path that names something: an empty one would be the directory of the configuration.
+/// A non-empty path. An empty one would resolve to the configuration's directory.
 #[derive(Deserialize)]
 #[serde(try_from = "PathBuf")]
 pub(super) struct Place(pub(super) PathBuf);

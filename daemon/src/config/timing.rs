@@ -6,15 +6,15 @@ use toml::Spanned;
 use super::Wrong;
 
 /// Raft's timing in milliseconds. The defaults suit the zones of one region, a few milliseconds apart. A follower waits
-/// for the leader's lease, which is the longest time, and then for a time between the shortest and the longest: writes
-/// stand still for half a second when a leader dies.
+/// for the leader's lease, which equals the maximum election timeout, and then for a timeout between the minimum and
+/// the maximum. Writes therefore stall for about half a second when a leader dies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Timing {
-    /// Between two heartbeats of a leader.
+    /// The leader's heartbeat interval.
     pub(crate) heartbeat_ms: u64,
-    /// The shortest silence after which a follower stands for election.
+    /// The minimum election timeout.
     pub(crate) election_ms_min: u64,
-    /// The longest.
+    /// The maximum election timeout.
     pub(crate) election_ms_max: u64,
 }
 

@@ -8,7 +8,7 @@ use hanse_base::id::is_segment;
 use serde::Deserialize;
 use toml::Spanned;
 
-/// The section as it is written.
+/// The section's schema, before validation.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FileWorkspaces {
@@ -18,7 +18,7 @@ pub(super) struct FileWorkspaces {
 }
 
 impl FileWorkspaces {
-    /// The limits, or what is wrong and where.
+    /// Returns the limits, or an error with its span.
     pub(super) fn check(self) -> Result<WorkspaceLimits, (Option<Range<usize>>, String)> {
         if let Some(age) = self.copy_age_s_max.as_ref().filter(|age| *age.as_ref() < COPY_AGE_S_MIN) {
             return Err((Some(age.span()), format!("copy_age_s_max: write {COPY_AGE_S_MIN} seconds or more")));
@@ -33,8 +33,8 @@ impl FileWorkspaces {
     }
 }
 
-/// The domain of workspaces' host names. A wildcard certificate needs two labels below it, and the region's own name must not be
-/// taken for a workspace's.
+/// Validates the domain of workspaces' host names. A wildcard certificate needs a domain of at least two labels, and
+/// the region's own host name must not look like a workspace's.
 pub(super) fn check_domain(domain: Spanned<String>, url: &str) -> Result<String, (Option<Range<usize>>, String)> {
     let (span, domain) = (domain.span(), domain.into_inner());
     let host = url.trim_start_matches("https://").split([':', '/']).next().unwrap_or_default();
@@ -48,5 +48,5 @@ pub(super) fn check_domain(domain: Spanned<String>, url: &str) -> Result<String,
     Err((Some(span), format!("domain {domain:?}: {why}")))
 }
 
-/// A copy is confirmed by a commit four times within its limit.
+/// A commit confirms a copy four times within its age limit.
 const COPY_AGE_S_MIN: u64 = 4;

@@ -1,8 +1,8 @@
-//! The certificate that clients of the API see, where Hanse makes it: each daemon's names the address of that daemon, and is
-//! renewed in time.
+//! Issues and renews the API's serving certificate, if Hanse manages it. Each daemon's certificate names that daemon's
+//! address.
 //!
-//! The region's authority signs it. Clients believe that where they verify with the federation's root too, which stands in the
-//! file of `[api] ca`; without it, and in the place of a certificate that somebody else has made, nothing is signed.
+//! The region's authority signs it. Clients trust it only if the file `[api] ca` contains the federation's root.
+//! Without that root this module signs nothing, and it never renews a certificate from another issuer.
 
 use std::net::IpAddr;
 
@@ -17,11 +17,11 @@ use crate::config::Config;
 use crate::keys::authority::{RegionAuthority, begins_later, time_left};
 use crate::keys::pki::{MADE_HERE, PUBLIC, PkiError, SECRET, SERVER_LIFE, exists, make, read_file, write_file};
 
-/// Gives a daemon that joins a certificate of its own, unless it has got one from another daemon that is as good for its address.
-/// Says what is missing where it cannot.
+/// Issues a joining daemon its own certificate, unless the one that it received from another daemon covers its address.
+/// Returns a warning if a certificate is needed and cannot be issued.
 ///
 /// # Errors
-/// See [`PkiError`].
+/// A [`PkiError`] if a file cannot be read or written, or signing fails.
 pub(crate) fn take_own(config: &Config) -> Result<Option<String>, PkiError> {
     let given = kept(config)?;
     let unnamed = unnamed_address(config, &given);
@@ -40,11 +40,11 @@ pub(crate) fn take_own(config: &Config) -> Result<Option<String>, PkiError> {
     sign(config, &authority, &key).map(|()| None)
 }
 
-/// Signs a new certificate by the same key, where there is none, or the one that is there was made by Hanse, and ends soon or does not name this
-/// daemon's address. Tells whether it did.
+/// Signs a new certificate for the same key if there is none, or if Hanse issued the current one and it expires soon or
+/// does not name this daemon's address. Returns whether it signed one.
 ///
 /// # Errors
-/// See [`PkiError`].
+/// A [`PkiError`] if a file cannot be read or written, or signing fails.
 pub(crate) fn renew(config: &Config) -> Result<bool, PkiError> {
     let kept = kept(config)?;
     let is_good = time_left(&kept) > SERVER_LIFE / 3 && !begins_later(&kept) && names_all(config, &kept);
@@ -55,13 +55,14 @@ pub(crate) fn renew(config: &Config) -> Result<bool, PkiError> {
     sign(config, &authority, &read_file(&config.api.key)?).map(|()| true)
 }
 
-/// The host at which clients come, and which the certificate, PEM, does not name: the region's, or else this daemon's own.
+/// Returns the host that clients connect to (the region's, or else this daemon's own) if the PEM certificate does not
+/// name it.
 pub(crate) fn unnamed_address(config: &Config, certificate_pem: &str) -> Option<String> {
     let host = shared_name(config).or_else(|| own_name(config)).unwrap_or_else(|| address(config).into());
     (!is_for(certificate_pem, &host)).then(|| host.to_str().into_owned())
 }
 
-/// All that a certificate of Hanse's names, beside loopback and workspaces.
+/// The hosts that a certificate issued by Hanse names, besides loopback and the workspaces' wildcard.
 fn hosts(config: &Config) -> impl Iterator<Item = ServerName<'static>> {
     [Some(address(config).into()), own_name(config), shared_name(config)].into_iter().flatten()
 }
@@ -103,7 +104,7 @@ fn sign(config: &Config, authority: &RegionAuthority, key_pem: &str) -> Result<(
     write_file(&config.api.certificate, chain.as_bytes(), PUBLIC)
 }
 
-/// The region's authority, if clients that verify with `[api] ca` believe what it signs.
+/// The region's authority, if clients that verify with `[api] ca` trust it.
 fn trusted_authority(config: &Config) -> Result<Option<RegionAuthority>, PkiError> {
     let (Some(files), Some(ca)) = (&config.peers.authority, &config.api.ca) else { return Ok(None) };
     let authority = RegionAuthority::load(&files.certificate, &files.key, &config.federation, &config.region)?;
@@ -111,13 +112,13 @@ fn trusted_authority(config: &Config) -> Result<Option<RegionAuthority>, PkiErro
     Ok(is_trusted.then_some(authority))
 }
 
-/// Where this daemon is reached: it may listen on all addresses.
+/// This daemon's IP address. Falls back to its peer address if the API listens on all addresses.
 fn address(config: &Config) -> IpAddr {
     let listens = config.api.listen.ip();
     if listens.is_unspecified() { config.own().peers.ip() } else { listens }
 }
 
-/// The host of the region's address, unless it is that of another daemon: what all of the region answer to.
+/// The host of the region's URL, which all of its daemons serve. `None` if that host belongs to another daemon.
 fn shared_name(config: &Config) -> Option<ServerName<'static>> {
     let is_others = |host: &str| {
         let others = config.members.iter().filter(|member| member.daemon != config.daemon);
@@ -127,7 +128,7 @@ fn shared_name(config: &Config) -> Option<ServerName<'static>> {
     if is_others(host) { None } else { ServerName::try_from(host.to_owned()).ok() }
 }
 
-/// The host of an URL, without the brackets of an IPv6 address.
+/// The host of a URL, without the brackets of an IPv6 address.
 pub(crate) fn host_of(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let authority = rest.split('/').next().unwrap_or(rest);
@@ -197,7 +198,7 @@ mod tests {
         // It moves.
         config.api.listen = "192.0.2.3:6443".parse().unwrap();
         assert!(renew(&config).unwrap() && unnamed_address(&config, &shown(&config)).is_none());
-        // All daemons of the region answer to one name.
+        // All daemons of the region share one name.
         config.api.url = "https://eu.example.com:6443".to_owned();
         assert_eq!(unnamed_address(&config, &shown(&config)).as_deref(), Some("eu.example.com"));
         assert!(renew(&config).unwrap() && unnamed_address(&config, &shown(&config)).is_none());

@@ -1,14 +1,14 @@
-//! The federation's root, and the authority of a region: who signs whom between daemons.
+//! The certificate authorities for peer links: the federation's root and the authority of each region.
 //!
 //! ```text
 //!   root (offline)  ──►  authority of a region  ──►  daemons of the region
 //!                        spiffe://F/region/R         spiffe://F/region/R/daemon/N
 //! ```
 //!
-//! The root's key is needed when a region is founded and when a region's authority is renewed, and by no daemon. An
-//! authority's key is with the daemons of its region, which sign newcomers and renew themselves. What is signed says
-//! what the authority decides, not what the request asks for: of a request only the key is taken, and the proof that
-//! the other side has it.
+//! No daemon needs the root's key; it is used only to found a region and to renew a region's authority. The daemons of
+//! a region hold its authority's key, with which they sign joining daemons and renew their own certificates. The
+//! authority alone decides a certificate's content: from a signing request it takes only the public key and the proof
+//! of possession.
 
 use std::fs;
 use std::net::IpAddr;
@@ -35,7 +35,7 @@ pub(crate) struct Root {
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// What signs the daemons of a region.
+/// The intermediate CA that signs the daemons of a region.
 pub(crate) struct RegionAuthority {
     federation: String,
     region: RegionName,
@@ -44,13 +44,13 @@ pub(crate) struct RegionAuthority {
 }
 
 impl Root {
-    /// Reads `<directory>/root.crt` and `root.key`, or makes them when neither is there.
+    /// Reads `<directory>/root.crt` and `root.key`, or creates both if the certificate is missing.
     ///
     /// # Errors
-    /// See [`PkiError`].
+    /// A [`PkiError`] if a file cannot be read or written or is damaged, or if signing fails.
     pub(crate) fn load_or_make(directory: &Path) -> Result<Self, PkiError> {
         let (certificate, key) = (directory.join(ROOT_CERTIFICATE), directory.join(ROOT_KEY));
-        // The certificate is written last: a key without one is the remains of an interrupted first start.
+        // The certificate is written last, so a key without one is left over from an interrupted first start.
         if !exists(&certificate)? {
             let pair = KeyPair::generate().map_err(|source| make(ROOT_NAME, source))?;
             let made = authority_params(ROOT_NAME, AUTHORITIES_BELOW_ROOT, ROOT_LIFE).self_signed(&pair);
@@ -67,7 +67,7 @@ impl Root {
         &self.certificate_pem
     }
 
-    /// A new authority for a region: its certificate and its key, PEM.
+    /// Issues a new authority for a region. Returns its certificate and its key, PEM.
     ///
     /// # Errors
     /// [`PkiError::Make`].
@@ -85,16 +85,16 @@ impl Root {
 }
 
 impl RegionAuthority {
-    /// Where a region's authority lies in a directory: its certificate and its key.
+    /// The paths of a region's authority in a directory: its certificate and its key.
     pub(crate) fn paths(directory: &Path, region: &RegionName) -> (PathBuf, PathBuf) {
         (directory.join(format!("region-{region}.crt")), directory.join(format!("region-{region}.key")))
     }
 
-    /// Reads the authority of a region from where it lies in the directory. It is made when it is not there, and anew when
-    /// another root has signed it or it ends soon.
+    /// Reads a region's authority from the directory. Issues a new one if it is missing, was signed by another root, is
+    /// not valid yet or expires soon.
     ///
     /// # Errors
-    /// See [`PkiError`].
+    /// A [`PkiError`] if a file cannot be read or written or is damaged, or if signing fails.
     pub(crate) fn load_or_make(
         root: &Root,
         directory: &Path,
@@ -116,10 +116,10 @@ impl RegionAuthority {
         Self::load(&certificate, &key, federation, region)
     }
 
-    /// Reads an authority, which must be that of the region.
+    /// Reads an authority and checks that it belongs to the region.
     ///
     /// # Errors
-    /// See [`PkiError`].
+    /// A [`PkiError`] if a file cannot be read, is damaged, or holds another authority.
     pub(crate) fn load(
         certificate: &Path,
         key: &Path,
@@ -135,8 +135,8 @@ impl RegionAuthority {
         Ok(Self { federation: federation.to_owned(), region: region.clone(), certificate_pem, issuer })
     }
 
-    /// A chain for a daemon of the region that has asked for it with a signing request, DER. The request proves that its
-    /// sender has the key; what else it says is not looked at.
+    /// Issues a chain for a daemon of the region from its signing request, DER. The request proves possession of the
+    /// key; its other fields are ignored.
     ///
     /// # Errors
     /// The request cannot be read, or its signature is not by its key.
@@ -147,8 +147,8 @@ impl RegionAuthority {
         self.sign(&request.public_key, daemon, life, SystemTime::now())
     }
 
-    /// A chain for a daemon of the region that has this key, PEM: its own certificate, then the authority's. It ends after
-    /// `life`, and with the authority's at the latest.
+    /// Issues a chain for the daemon of the region that has this key, PEM: the daemon's certificate, then the
+    /// authority's. It expires after `life`, or with the authority if that is sooner.
     ///
     /// # Errors
     /// [`PkiError::Make`].
@@ -156,7 +156,7 @@ impl RegionAuthority {
         self.sign_key_at(key_pem, daemon, life, SystemTime::now())
     }
 
-    /// As [`RegionAuthority::sign_key`], by a clock that shows another time.
+    /// Like [`RegionAuthority::sign_key`], with `now` as the current time.
     ///
     /// # Errors
     /// [`PkiError::Make`].
@@ -193,8 +193,8 @@ impl RegionAuthority {
         Ok(format!("{certificate}{}", self.certificate_pem))
     }
 
-    /// A chain for the API of a daemon of the region that has this key, PEM: good for the addresses and names, and for clients
-    /// that believe the federation's root.
+    /// Issues an API serving chain for the daemon of the region that has this key, PEM. It is valid for the addresses
+    /// and names, for clients that trust the federation's root.
     ///
     /// # Errors
     /// [`PkiError::Make`].
@@ -223,11 +223,11 @@ impl RegionAuthority {
         Ok(format!("{certificate}{}", self.certificate_pem))
     }
 
-    /// Sees to a daemon's key and certificate at the two paths: they stay when this authority signed them and a third of
-    /// `life` is left. The key is made once, and kept.
+    /// Ensures a daemon's key and certificate at the two paths. Keeps a certificate that this authority signed and that
+    /// has a third of `life` left. Generates the key once and keeps it.
     ///
     /// # Errors
-    /// See [`PkiError`].
+    /// A [`PkiError`] if a file cannot be read or written, or signing fails.
     pub(crate) fn provide(
         &self,
         certificate: &Path,
@@ -247,7 +247,7 @@ impl RegionAuthority {
         write_file(certificate, chain.as_bytes(), PUBLIC)
     }
 
-    /// Whether a chain is of the daemon and its key, by this authority, and good for so long.
+    /// Whether a chain names the daemon, matches its key, comes from this authority, and is valid now and for `left`.
     fn is_good(&self, chain_pem: &str, key_pem: &str, daemon: DaemonId, left: Duration) -> bool {
         let (chain, own) = (ders(chain_pem), ders(&self.certificate_pem));
         let Ok(key) = KeyPair::from_pem(key_pem) else { return false };
@@ -267,7 +267,7 @@ impl RegionAuthority {
         matches!(&ders(&root.certificate_pem)[..], [root] if self.is_below(root))
     }
 
-    /// Whether this certificate's key, DER, has signed the authority.
+    /// Whether the key of the certificate `above`, DER, has signed this authority.
     pub(crate) fn is_below(&self, above: &[u8]) -> bool {
         let own = ders(&self.certificate_pem);
         let [own] = &own[..] else { return false };
@@ -284,8 +284,8 @@ pub(crate) fn time_left(pem: &str) -> Duration {
     end.ok().and_then(|end| end.duration_since(SystemTime::now()).ok()).unwrap_or_default()
 }
 
-/// Whether the first of these certificates, PEM, is not valid yet: who signed it had a clock that was ahead, and nobody else
-/// believes it until then.
+/// Whether the first of these certificates, PEM, is not valid yet. That happens when the signer's clock was ahead;
+/// peers reject the certificate until then.
 pub(crate) fn begins_later(pem: &str) -> bool {
     let ders = ders(pem);
     let Some(Ok((_, parsed))) = ders.first().map(|der| parse_x509_certificate(der)) else { return false };
@@ -293,7 +293,7 @@ pub(crate) fn begins_later(pem: &str) -> bool {
     SystemTime::UNIX_EPOCH + Duration::from_secs(begin) > SystemTime::now()
 }
 
-/// Removes what an earlier version made, when every daemon of one authority could be anyone.
+/// Removes the single peer CA of earlier versions, under which any daemon could impersonate any other.
 pub(crate) fn forget_flat_authority(directory: &Path) -> Result<(), PkiError> {
     for name in ["peer-ca.key", "peer-ca.crt"] {
         let path = directory.join(name);
@@ -308,7 +308,7 @@ fn ders(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(Result::ok).collect()
 }
 
-/// Whether the first certificate has this one URI.
+/// Whether the first certificate is a CA whose only subject alternative name is this URI.
 fn names(pem: &str, uri: &str) -> bool {
     let ders = ders(pem);
     let Some(Ok((_, parsed))) = ders.first().map(|der| parse_x509_certificate(der)) else { return false };
@@ -342,9 +342,11 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 const ROOT_LIFE: Duration = Duration::from_secs(3650 * DAY.as_secs());
 const AUTHORITY_LIFE: Duration = Duration::from_secs(5 * 365 * DAY.as_secs());
 const AUTHORITY_RENEW_BEFORE: Duration = Duration::from_secs(365 * DAY.as_secs());
-/// For machines whose clocks are behind. A daemon signs itself another certificate when its own clock was ahead.
+/// Backdating for machines whose clocks are behind. A daemon whose own clock was ahead signs itself another
+/// certificate.
 const CLOCK_ALLOWANCE: Duration = Duration::from_secs(300);
-/// An authority that was made by a clock that is ahead cannot be replaced by those that rely on it.
+/// Backdating of authorities. It is long, because daemons cannot replace an authority that was issued under a clock
+/// that was ahead.
 const AUTHORITY_CLOCK_ALLOWANCE: Duration = Duration::from_secs(365 * DAY.as_secs());
 
 #[cfg(test)]

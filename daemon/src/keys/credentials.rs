@@ -1,5 +1,6 @@
-//! Loads the files that say who clients are, and reloads each when it changes. A file that cannot be used stops a start. In a
-//! running daemon its last good content stays in force, and the log, `hanse status` and a metric report it.
+//! Loads the files that authenticate API clients, and reloads each when it changes. An unusable file prevents the
+//! start. In a running daemon its last good content stays in force, and the log, `hanse status` and a metric report the
+//! error.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,13 +21,13 @@ use tokio::time::timeout;
 use crate::config::Config;
 use crate::keys::pki::{PkiError, read_file};
 
-/// The files of credentials of one daemon.
+/// The credential files of one daemon.
 pub(crate) struct Credentials {
     files: Vec<File>,
     state: CredentialsState,
 }
 
-/// Why files are not in force, one sentence for each. Clones share the list.
+/// One error message for each file that fails to reload. Clones share the list.
 pub(crate) type CredentialsState = Arc<ArcSwap<Vec<String>>>;
 
 type Load = Box<dyn Fn(&Authenticator, &str) -> Result<(), FileError> + Send + Sync>;
@@ -70,7 +71,7 @@ impl Credentials {
         Ok(Self { files, state })
     }
 
-    /// Reloads what changes, until `stop` is set.
+    /// Reloads changed files until `stop` is set.
     pub(crate) async fn run(mut self, api: Arc<Api>, mut stop: watch::Receiver<bool>) {
         while timeout(LOOK_EVERY, stop.wait_for(|stop| *stop)).await.is_err() {
             let api = Arc::clone(&api);

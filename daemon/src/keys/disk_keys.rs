@@ -1,11 +1,11 @@
-//! The file `[disk] encryption_keys`: one key in each line, of which the first encrypts and all decrypt.
+//! The file `[disk] encryption_keys`: one key per line. The first key encrypts; all keys decrypt.
 
 use ring::hmac;
 
 /// The keys of one daemon's disk.
 #[derive(Default)]
 pub(crate) struct DiskKeys {
-    /// `None` where the first line is `none`.
+    /// The encrypting key; `None` if the first line is `none`.
     pub(crate) current: Option<hmac::Key>,
     pub(crate) former: Vec<hmac::Key>,
 }
@@ -14,10 +14,10 @@ const KEY_BYTES: usize = 32;
 const FORM: &str = "write what `openssl rand -hex 32` prints, one key in each line";
 
 impl DiskKeys {
-    /// Reads the file.
+    /// Parses the file.
     ///
     /// # Errors
-    /// The line that is wrong, without its text.
+    /// The file has no key, or a line is not a key. The message gives the line's number but not its text.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..);
         let mut lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));

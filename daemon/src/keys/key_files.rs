@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 
 use crate::config::{Config, group_of};
 
-/// A file that cannot be used, and what to do.
+/// An unusable key or certificate file. The message says what to do.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
     /// It cannot be read.
@@ -25,31 +25,31 @@ pub(crate) enum KeyError {
     Disk {
         /// The file.
         path: PathBuf,
-        /// What the disk says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// The configuration names another daemon than its certificate.
+    /// The certificate names a different daemon than the configuration does.
     #[error("{path} is not our own certificate: {why}: correct federation, region and daemon in the configuration", path = path.display())]
     Foreign {
         /// The certificate.
         path: PathBuf,
-        /// Whom it names.
+        /// The identity that it names, or why it names none.
         why: String,
     },
-    /// It does not hold what it should.
+    /// Its content is invalid.
     #[error("{path} cannot be used: {why}: replace it", path = path.display())]
     Content {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The defect.
         why: String,
     },
 }
 
-/// Who this daemon is towards other daemons.
+/// Loads this daemon's TLS identity for peer links.
 ///
 /// # Errors
-/// See [`KeyError`].
+/// A [`KeyError`] if a file is unreadable or invalid, or the certificate belongs to another daemon.
 pub(crate) fn peer_identity(config: &Config) -> Result<Identity, KeyError> {
     let der = |certificates: Vec<CertificateDer<'static>>| certificates.iter().map(|der| der.to_vec()).collect();
     let (path, chain) = (&config.peers.certificate, certificates(&config.peers.certificate)?);
@@ -66,10 +66,10 @@ pub(crate) fn peer_identity(config: &Config) -> Result<Identity, KeyError> {
     })
 }
 
-/// SHA-256 of the federation's root, by which a token pins it.
+/// SHA-256 of the federation's root, by which a join token pins it.
 ///
 /// # Errors
-/// See [`KeyError`].
+/// A [`KeyError`] if the file is unreadable or holds no certificate.
 pub(crate) fn root_sha256(config: &Config) -> Result<[u8; 32], KeyError> {
     let path = &config.peers.ca;
     let roots = certificates(path)?;
@@ -77,11 +77,11 @@ pub(crate) fn root_sha256(config: &Config) -> Result<[u8; 32], KeyError> {
     Ok(Sha256::digest(root).into())
 }
 
-/// What clients verify the API with, PEM; nothing when the configuration does not name it. It is published in every namespace,
-/// so a file that holds anything but certificates is refused.
+/// Reads the CA bundle with which clients verify the API, PEM; empty if none is configured. It is published in every
+/// namespace, so a file that contains a private key is rejected.
 ///
 /// # Errors
-/// See [`KeyError`].
+/// A [`KeyError`] if the file is unreadable, holds no certificate or holds a private key.
 pub(crate) fn root_ca(config: &Config) -> Result<String, KeyError> {
     let Some(path) = &config.api.ca else { return Ok(String::new()) };
     certificates(path)?;
@@ -92,10 +92,10 @@ pub(crate) fn root_ca(config: &Config) -> Result<String, KeyError> {
     Ok(text)
 }
 
-/// An authenticator for [`crate::keys::credentials`] to fill.
+/// Creates an authenticator for [`crate::keys::credentials`] to fill.
 ///
 /// # Errors
-/// See [`KeyError`].
+/// A [`KeyError`] if the service account key is unreadable or invalid.
 pub(crate) fn authenticator(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<Authenticator, KeyError> {
     let mut authenticator = Authenticator::new(TokenTable::default(), Some(clients));
     if let Some(regions) = &config.api.client_certificates_through {
@@ -107,27 +107,27 @@ pub(crate) fn authenticator(config: &Config, clients: Arc<dyn ClientCertVerifier
     Ok(authenticator.with_issuer(Arc::new(issuer)))
 }
 
-/// Checks certificates of the API's clients; a client may have none.
+/// Creates the verifier of API clients' certificates. A client certificate is optional.
 ///
 /// # Errors
-/// See [`KeyError`].
+/// A [`KeyError`] if the client CA file is unreadable or invalid.
 pub(crate) fn client_verifier(config: &Config) -> Result<Arc<dyn ClientCertVerifier>, KeyError> {
     let path = &config.api.client_ca;
     hanse_api_server::listener::client_verifier(certificates(path)?)
         .map_err(|error| KeyError::Content { path: path.clone(), why: error.to_string() })
 }
 
-/// How the API's listener speaks TLS.
+/// Creates the TLS configuration of the API's listener.
 ///
 /// # Errors
-/// See [`KeyError`].
+/// A [`KeyError`] if the certificate or the key is unreadable or invalid.
 pub(crate) fn api_tls(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<Arc<ServerConfig>, KeyError> {
     let chain = certificates(&config.api.certificate)?;
     hanse_api_server::listener::tls_config(chain, key(&config.api.key)?, Some(clients))
         .map_err(|error| KeyError::Content { path: config.api.certificate.clone(), why: error.to_string() })
 }
 
-/// When the certificate that a file begins with begins and ends, in milliseconds since 1970. Nothing, when it cannot be read.
+/// The validity period of a file's first certificate, in milliseconds since 1970. `None` if it cannot be read.
 pub(crate) fn validity(path: &Path) -> Option<(u64, u64)> {
     let chain = certificates(path).ok()?;
     let (_, certificate) = x509_parser::parse_x509_certificate(chain.first()?).ok()?;

@@ -1,9 +1,10 @@
-//! Keys and certificates that `hansed up` makes for the Kubernetes API: two authorities, a server certificate for each
-//! daemon, a client certificate and a token for the administrator. (Between daemons: [`crate::keys::authority`].)
+//! Keys and certificates that `hansed up` creates for the Kubernetes API: two authorities, a server certificate for
+//! each daemon, and a client certificate and a token for the administrator. (For peer links see
+//! [`crate::keys::authority`].)
 //!
-//! Authorities and tokens are made once and kept. Certificates are kept too, until they are about to expire or their
-//! authority has changed. Every file with a secret has mode 0600 and is whole or absent: it is written beside its place
-//! and renamed. `hansed run` makes no key.
+//! Authorities and tokens are created once and kept. Certificates are kept until they are about to expire or their
+//! authority has changed. Every file with a secret has mode 0600 and is written atomically, through a temporary file
+//! and a rename. `hansed run` generates no key.
 
 use std::fs;
 use std::io::{self, Write};
@@ -24,7 +25,7 @@ use time::{Duration, OffsetDateTime};
 use x509_parser::parse_x509_certificate;
 use x509_parser::pem::parse_x509_pem;
 
-/// Why keys or certificates cannot be made or used.
+/// An error in creating or loading keys and certificates.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PkiError {
     /// A file cannot be read or written.
@@ -32,15 +33,15 @@ pub(crate) enum PkiError {
     Disk {
         /// The file.
         path: PathBuf,
-        /// What the disk says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A file does not hold what its name says.
+    /// A file's content is invalid.
     #[error("{path} is damaged: {why}: restore it from a backup, or remove the whole directory to begin anew", path = path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The defect.
         why: String,
     },
     /// A file that the operator has edited has a mistake.
@@ -51,12 +52,12 @@ pub(crate) enum PkiError {
         /// The mistake, and how to correct it.
         source: FileError,
     },
-    /// The library refuses to make a certificate.
+    /// `rcgen` fails to create a key or certificate.
     #[error("a certificate for {what} cannot be made: {source}")]
     Make {
-        /// Whose certificate.
+        /// The certificate's subject.
         what: String,
-        /// What the library says.
+        /// The library's error.
         source: rcgen::Error,
     },
 }
@@ -81,9 +82,9 @@ pub(crate) struct Tokens {
     pub(crate) kcp_admin: String,
 }
 
-/// What a certificate says of its holder.
+/// The subject of a certificate.
 pub(crate) enum Subject<'a> {
-    /// A daemon, towards clients of the Kubernetes API.
+    /// A daemon, as a server of the Kubernetes API.
     Server {
         /// The daemon's name.
         name: &'a str,
@@ -100,18 +101,18 @@ pub(crate) enum Subject<'a> {
 }
 
 impl Authority {
-    /// Reads `<directory>/<name>.crt` and `.key`, or makes them when neither is there.
+    /// Reads `<directory>/<name>.crt` and `.key`, or creates both if the certificate is missing.
     ///
     /// # Errors
-    /// See [`PkiError`].
+    /// A [`PkiError`] if a file cannot be read or written or is damaged, or if signing fails.
     pub(crate) fn load_or_make(directory: &Path, name: &str, common_name: &str) -> Result<Self, PkiError> {
         let certificate_path = directory.join(format!("{name}.crt"));
         let key_path = directory.join(format!("{name}.key"));
-        // The certificate is written last: a key without one is the remains of an interrupted first start.
+        // The certificate is written last, so a key without one is left over from an interrupted first start.
         if !exists(&certificate_path)? {
             let key = KeyPair::generate().map_err(|source| make(common_name, source))?;
             let mut params = params(common_name, AUTHORITY_DAYS);
-            // Nobody replaces it, should the clock be further ahead now.
+            // Backdated by a year, because nothing replaces an authority that was issued while the clock was ahead.
             params.not_before -= Duration::days(365);
             params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
             params.key_usages =
@@ -126,17 +127,17 @@ impl Authority {
     /// Reads a certificate and its key.
     ///
     /// # Errors
-    /// See [`PkiError`].
+    /// A [`PkiError`] if a file cannot be read or is damaged.
     pub(crate) fn load(certificate: &Path, key: &Path) -> Result<Self, PkiError> {
         let (certificate_pem, issuer) = load_issuer(certificate, key)?;
         Ok(Self { certificate_pem, issuer })
     }
 
-    /// Reads the certificate and key at the two paths, or makes them when they are missing, were signed by another
+    /// Reads the certificate and key at the two paths. Issues new ones if they are missing, were signed by another
     /// authority, or expire within [`RENEW_DAYS`].
     ///
     /// # Errors
-    /// See [`PkiError`].
+    /// A [`PkiError`] if a file cannot be read or written, or signing fails.
     pub(crate) fn load_or_issue(
         &self,
         certificate: &Path,
@@ -167,7 +168,7 @@ impl Authority {
         Ok(Identity { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() })
     }
 
-    /// Whether the certificate was signed by this authority, belongs to its key, and is good for a while.
+    /// Whether the certificate was signed by this authority, matches its key, is valid now and is not due for renewal.
     fn is_good(&self, identity: &Identity) -> bool {
         let Ok(key) = KeyPair::from_pem(&identity.key_pem) else { return false };
         let (Ok((_, own)), Ok((_, pem))) =
@@ -189,10 +190,10 @@ impl Authority {
 }
 
 impl Tokens {
-    /// Reads a token file that this program wrote, or makes one.
+    /// Reads a token file that this program wrote, or creates one.
     ///
     /// # Errors
-    /// See [`PkiError`].
+    /// A [`PkiError`] if the file cannot be read, written or parsed, or lacks the administrator's token.
     pub(crate) fn load_or_make(path: &Path) -> Result<Self, PkiError> {
         if !exists(path)? {
             let token = SystemRandom.text(b"abcdefghijklmnopqrstuvwxyz0123456789", TOKEN_CHARACTERS);
@@ -240,10 +241,10 @@ impl Subject<'_> {
     }
 }
 
-/// Reads an authority's certificate, PEM, and what signs in its name.
+/// Reads an authority. Returns its certificate, PEM, and the issuer that signs with its key.
 ///
 /// # Errors
-/// See [`PkiError`].
+/// A [`PkiError`] if a file cannot be read or is damaged, or if certificate and key do not match.
 pub(crate) fn load_issuer(certificate: &Path, key: &Path) -> Result<(String, Issuer<'static, KeyPair>), PkiError> {
     let certificate_pem = read_file(certificate)?;
     let pair = KeyPair::from_pem(&read_file(key)?)
@@ -258,10 +259,10 @@ pub(crate) fn load_issuer(certificate: &Path, key: &Path) -> Result<(String, Iss
     Ok((certificate_pem, issuer))
 }
 
-/// Makes the key that signs service accounts' tokens, where there is none.
+/// Generates the signing key of service account tokens, unless it exists.
 ///
 /// # Errors
-/// See [`PkiError`].
+/// A [`PkiError`] if the key cannot be generated or written.
 pub(crate) fn make_signing_key(path: &Path) -> Result<(), PkiError> {
     if exists(path)? {
         return Ok(());
@@ -275,7 +276,7 @@ pub(crate) fn inline(pem: &str) -> String {
     STANDARD.encode(pem)
 }
 
-/// Writes a file that is whole or absent, durably, with the mode.
+/// Writes a file atomically and durably, with the given mode.
 ///
 /// # Errors
 /// [`PkiError::Disk`].
@@ -295,7 +296,7 @@ pub(crate) fn write_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Pki
     written.map_err(|source| PkiError::Disk { path: path.to_owned(), source })
 }
 
-/// Reads a file of text.
+/// Reads a text file.
 ///
 /// # Errors
 /// [`PkiError::Disk`], [`PkiError::Unusable`].
@@ -317,7 +318,7 @@ pub(crate) fn exists(path: &Path) -> Result<bool, PkiError> {
     path.try_exists().map_err(|source| PkiError::Disk { path: path.to_owned(), source })
 }
 
-/// The library's refusal.
+/// Wraps an error of `rcgen`.
 pub(crate) fn make(what: &str, source: rcgen::Error) -> PkiError {
     PkiError::Make { what: what.to_owned(), source }
 }
@@ -347,13 +348,13 @@ pub(crate) const SECRET: u32 = 0o600;
 pub(crate) const PUBLIC: u32 = 0o644;
 const AUTHORITY_DAYS: i64 = 3650;
 const CERTIFICATE_DAYS: i64 = 365;
-/// How long a daemon's certificate for clients of the API lives.
+/// Lifetime of a daemon's API serving certificate.
 pub(crate) const SERVER_LIFE: std::time::Duration = std::time::Duration::from_secs(365 * 24 * 3600);
-/// What the names of all authorities begin with that Hanse makes.
+/// The prefix of the common name of every authority that Hanse creates.
 pub(crate) const MADE_HERE: &str = "hanse ";
-/// A certificate that has fewer days left is made anew at the next `hansed up`.
+/// The next `hansed up` reissues a certificate that has fewer days left.
 const RENEW_DAYS: i64 = 30;
-/// 40 of 36 characters are more than 200 bits.
+/// 40 characters from an alphabet of 36 give more than 200 bits.
 const TOKEN_CHARACTERS: usize = 40;
 
 #[cfg(test)]

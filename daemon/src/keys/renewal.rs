@@ -1,15 +1,15 @@
-//! Keeps this daemon's certificate fresh while it runs.
+//! Renews this daemon's peer certificate while it runs.
 //!
-//! With the region's authority at hand (`[peers] authority_certificate` and `authority_key`) a daemon signs itself a new
-//! certificate when two thirds of the last one's life are over, give or take a tenth of that, so that daemons which began
-//! together do not renew together. The key stays: only the certificate's file changes, whole. Without an authority, and
-//! beside one, the files are looked at every few seconds, and what an operator has put there is taken up.
+//! A daemon that has the region's authority (`[peers] authority_certificate` and `authority_key`) signs itself a new
+//! certificate after two thirds of the current one's lifetime. A jitter of a tenth of that keeps daemons that started
+//! together from renewing together. The key stays; only the certificate file is replaced, atomically. With or without
+//! an authority, the daemon polls the files every few seconds and loads what an operator has put there.
 //!
-//! A certificate that is not valid yet was signed while this daemon's clock was ahead, which is common at boot: others refuse
-//! it, so it is replaced as soon as the clock is right.
+//! A certificate that is not valid yet was signed while this daemon's clock was ahead, which is common at boot. Peers
+//! reject it, so the daemon replaces it as soon as its clock is right.
 //!
-//! A renewal that fails is told and tried again; links live on with the old certificate until it ends. No certificate outlives
-//! the authority that signs it, so that its end is told long before.
+//! A failed renewal is reported and retried; links keep the old certificate until it expires. No certificate outlives
+//! the authority that signs it, so the authority's expiry is reported well in advance.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -28,46 +28,46 @@ use crate::keys::authority::{RegionAuthority, begins_later, time_left};
 use crate::keys::key_files::{self, KeyError};
 use crate::keys::pki::{PUBLIC, PkiError, read_file, write_file};
 
-/// Why a certificate was not renewed.
+/// The reason why a certificate was not renewed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RenewalError {
-    /// The authority cannot be read, or the certificate not be written.
+    /// The authority cannot be read, or the certificate cannot be written.
     #[error(transparent)]
     Pki(#[from] PkiError),
-    /// What lies in the files cannot be used.
+    /// The files are unusable.
     #[error(transparent)]
     Keys(#[from] KeyError),
     /// The daemon is being stopped.
     #[error("the renewal was interrupted")]
     Interrupted,
-    /// What lies in the files is not of this daemon.
+    /// The mesh rejects the identity in the files.
     #[error(transparent)]
     Mesh(#[from] MeshError),
 }
 
-/// How the last attempt went, and how long others can go well. Cheap to clone: all clones are the same.
+/// The result of the last renewal, and the expiry of the authority. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RenewalState(Arc<Mutex<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Why the last attempt failed.
+    /// The error of the last attempt.
     failure: Option<String>,
-    /// When the region's authority ends, in milliseconds since 1970; nothing where it is not at hand.
+    /// Expiry of the region's authority, in milliseconds since 1970; `None` if this daemon does not have it.
     authority_end_ms: Option<u64>,
-    /// When the own certificate begins.
+    /// Start of the validity of this daemon's certificate.
     begin_ms: u64,
 }
 
 impl RenewalState {
-    /// Why the certificate could not be renewed last, or cannot be for much longer; nothing when all is well.
+    /// The error of the last renewal, or a warning that the authority expires soon.
     pub(crate) fn error(&self) -> Option<String> {
         let known = self.known();
         let ending = || authority_ending(known.authority_end_ms?, now_ms());
         known.failure.clone().or_else(ending)
     }
 
-    /// When the region's authority ends, in milliseconds since 1970; nothing where it is not at hand.
+    /// Expiry of the region's authority, in milliseconds since 1970; `None` if this daemon does not have it.
     pub(crate) fn authority_end_ms(&self) -> Option<u64> {
         self.known().authority_end_ms
     }
@@ -90,29 +90,30 @@ fn now_ms() -> u64 {
     u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// What is to be said of an authority that ends soon.
+/// Returns a warning if the authority expires soon.
 fn authority_ending(end_ms: u64, now_ms: u64) -> Option<String> {
     let days = end_ms.saturating_sub(now_ms) / DAY_MS;
     (days < AUTHORITY_DAYS_MIN).then(|| format!("the region's authority, which signs it, ends in {days} days"))
 }
 
-/// The duty.
+/// The renewal task.
 pub(crate) struct Renewal {
-    /// Where the files are.
+    /// Names the files.
     pub(crate) config: Arc<Config>,
-    /// What is told of a new certificate.
+    /// Receives each new certificate.
     pub(crate) mesh: Mesh,
     /// For jitter.
     pub(crate) random: Arc<dyn Random>,
-    /// What `hanse status` shows.
+    /// The state that `hanse status` shows.
     pub(crate) state: RenewalState,
 }
 
-/// Signs a new certificate, where there is an authority and the one that lies there has less than a third of its life
-/// left, is not valid yet or cannot be used. For the start of a daemon, which may have been down for longer than its certificate lasts.
+/// Signs a new certificate if this daemon has the authority and the current certificate has less than a third of its
+/// lifetime left, is not valid yet or is unusable. Runs at the start, because a daemon may have been down for longer
+/// than its certificate lasts.
 ///
 /// # Errors
-/// The authority cannot be read, or the certificate not be written.
+/// The authority cannot be read, or the certificate cannot be written.
 pub(crate) fn renew_at_start(config: &Config) -> Result<(), PkiError> {
     let Some(files) = &config.peers.authority else { return Ok(()) };
     let kept = read_file(&config.peers.certificate).unwrap_or_default();
@@ -137,7 +138,7 @@ impl Renewal {
         let mut seen = self.look();
         self.look_at_validity().await;
         let mut rest = rest_of(life, self.random.number());
-        // Not at once again, should an attempt fail, or the authority itself end before the certificate's time.
+        // Delays the next attempt after a failure, or when the authority's own expiry shortens the new certificate.
         let mut earliest = Instant::now();
         let mut told = 0;
         loop {
@@ -165,7 +166,7 @@ impl Renewal {
                 Err(error) => {
                     tracing::warn!(%error, seconds_left = self.left().as_secs(), "the certificate cannot be renewed");
                     self.state.set(Some(error.to_string()));
-                    // Files that are being replaced one after the other do not fit together for a moment.
+                    // Files that are replaced one after the other do not match for a moment.
                     sleep(PAUSE_MIN).await;
                 }
             }
@@ -175,7 +176,7 @@ impl Renewal {
 
     async fn renew(&self, signs: bool) -> Result<(), RenewalError> {
         let config = Arc::clone(&self.config);
-        // A disk that hangs must not hold others up.
+        // A disk that hangs must not block the runtime.
         let read = tokio::task::spawn_blocking(move || {
             if let Some(files) = config.peers.authority.as_ref().filter(|_| signs) {
                 sign(&config, files)?;
@@ -187,11 +188,11 @@ impl Renewal {
         Ok(())
     }
 
-    /// Notes when the region's authority ends, and when the own certificate begins.
+    /// Records the expiry of the region's authority and the start of this daemon's certificate.
     async fn look_at_validity(&self) {
         let Some(files) = self.config.peers.authority.clone() else { return };
         let own = self.config.peers.certificate.clone();
-        // A disk that hangs must not hold others up.
+        // A disk that hangs must not block the runtime.
         let read =
             tokio::task::spawn_blocking(move || (key_files::validity(&files.certificate), key_files::validity(&own)))
                 .await;
@@ -201,8 +202,8 @@ impl Renewal {
         known.begin_ms = own.map_or(0, |(begin_ms, _)| begin_ms);
     }
 
-    /// How long until this daemon signs itself a new certificate, as it seems now: what is left is told by the wall clock, as
-    /// others tell it, and that may be set, or go on while the machine sleeps and everything else stands still.
+    /// The current estimate of the time until the next renewal. It uses the wall clock, as peers do, and that clock may
+    /// be stepped, or may advance while the machine is suspended and timers stand still.
     fn wait(&self, rest: Duration, earliest: Instant) -> Duration {
         if self.config.peers.authority.is_none() {
             return Duration::MAX;
@@ -215,7 +216,8 @@ impl Renewal {
         self.mesh.certificate_end().duration_since(SystemTime::now()).unwrap_or_default()
     }
 
-    /// Tells the operator of a certificate that nobody renews, once for each alarm that its end has passed.
+    /// Logs a warning about a certificate that is not being renewed, once for each threshold in `ALARMS` that it
+    /// passes.
     fn warn(&self, told: &mut usize) {
         let left = self.left();
         let passed =
@@ -226,7 +228,7 @@ impl Renewal {
         *told = passed;
     }
 
-    /// What tells whether the files have changed.
+    /// The stamps of the files, to detect changes.
     fn look(&self) -> [Stamp; 4] {
         let peers = &self.config.peers;
         let authority = peers.authority.as_ref().map_or(&peers.ca, |files| &files.certificate);
@@ -234,7 +236,7 @@ impl Renewal {
     }
 }
 
-/// What tells whether a file is the one that was there before.
+/// A file's inode, modification time and length, to detect that it has changed.
 pub(crate) type Stamp = Option<(u64, i64, i64, u64)>;
 
 /// The stamp of a file; none when there is no file.
@@ -243,20 +245,21 @@ pub(crate) fn stamp(path: &Path) -> Stamp {
     Some((found.ino(), found.mtime(), found.mtime_nsec(), found.len()))
 }
 
-/// With how much of `life` left a certificate is renewed: when two thirds of it are over, give or take a tenth.
+/// The remaining lifetime at which to renew: after two thirds of `life`, with a jitter of a tenth of that.
 fn rest_of(life: Duration, chance: u64) -> Duration {
     let part = u32::try_from(chance % 1001).unwrap_or(0);
-    // Of the two thirds that pass, from nine to eleven tenths: from 0.267 to 0.4 of the life is left.
+    // Renews after 0.9 to 1.1 times two thirds of the lifetime, when 0.267 to 0.4 of it is left.
     life * 4 / 15 + life * 2 / 15 * part / 1000
 }
 
-/// How often the files are looked at.
+/// Polling interval for the files.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(10);
 const RETRY_MAX: Duration = Duration::from_secs(60);
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// With so many hundredths of its life left, a certificate that nobody renews is worth a line.
+/// Percentages of remaining lifetime at which a certificate that is not being renewed is logged.
 const ALARMS: [u32; 2] = [25, 10];
-/// An authority that ends sooner is worth a word: another one is made by hand, where the federation's root is kept.
+/// An authority that expires sooner is reported, because an operator must issue the next one by hand with the
+/// federation's root.
 const AUTHORITY_DAYS_MIN: u64 = 60;
 const DAY_MS: u64 = 24 * 3600 * 1000;
 

@@ -1,5 +1,5 @@
-//! The certificate that the API shows: what an operator, or his ACME client, puts in its place is taken up without a
-//! restart. Connections that stand go on with the one that they began with.
+//! Reloads the API's serving certificate without a restart when an operator or an ACME client replaces it. Established
+//! connections keep the certificate that they started with.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,7 +16,8 @@ use crate::keys::pki::read_file;
 use crate::keys::renewal::{LOOK_EVERY, Stamp, stamp};
 use crate::status::CertificateStatus;
 
-/// What `hanse status` says of the certificate that is shown, whatever its file holds by now. Clones are the same.
+/// The status of the certificate being served, for `hanse status`; its file may hold another by now. Clones share the
+/// state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServingState(Arc<Mutex<Option<CertificateStatus>>>);
 
@@ -45,10 +46,10 @@ impl ServingState {
     }
 }
 
-/// What the files hold: the listener's settings, and what is to be said of the certificate.
+/// The loaded files: the listener's TLS configuration and the certificate's status.
 type Read = (Arc<ServerConfig>, CertificateStatus);
 
-/// The duty of looking at the files.
+/// The task that polls the files.
 pub(crate) struct Serving {
     config: Arc<Config>,
     state: ServingState,
@@ -68,7 +69,7 @@ impl Serving {
         state: ServingState,
     ) -> Result<(Self, watch::Receiver<Arc<ServerConfig>>), KeyError> {
         renew(&config);
-        // Before they are read: what changes meanwhile is read again.
+        // Stamp the files before reading them, so that a concurrent change is read again.
         let seen = stamps(&config);
         let (read, shown) = read(&config, Arc::clone(&clients))?;
         state.show(shown);
@@ -76,20 +77,20 @@ impl Serving {
         Ok((Self { config, state, clients, seen, tls }, newest))
     }
 
-    /// Takes up what changes, until `stop` is set. Files that do not fit together are tried again, since they may be
-    /// written one after the other; until they do, the last ones that did are shown.
+    /// Reloads changed files until `stop` is set. Retries a certificate and key that do not match, since they may be
+    /// written one after the other, and meanwhile serves the last good pair.
     pub(crate) async fn run(mut self, mut stop: watch::Receiver<bool>) {
         let (mut told, mut renewed) = (None, Instant::now());
         while timeout(LOOK_EVERY, stop.wait_for(|stop| *stop)).await.is_err() {
             if renewed.elapsed() > RENEW_EVERY {
                 let config = Arc::clone(&self.config);
-                // A disk that hangs must not hold others up.
+                // A disk that hangs must not block the runtime.
                 drop(tokio::task::spawn_blocking(move || renew(&config)).await);
                 renewed = Instant::now();
             }
             let found = stamps(&self.config);
             if found == self.seen {
-                // The files are as they were before somebody put others there.
+                // The files are unchanged, or have been reverted to those being served.
                 if told.take().is_some() {
                     self.state.settle();
                 }
@@ -114,7 +115,7 @@ impl Serving {
 
     async fn read(&self) -> Result<Read, String> {
         let (config, clients) = (Arc::clone(&self.config), Arc::clone(&self.clients));
-        // A disk that hangs must not hold others up.
+        // A disk that hangs must not block the runtime.
         let read = tokio::task::spawn_blocking(move || read(&config, clients));
         read.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
@@ -128,8 +129,8 @@ fn read(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<Read, K
     Ok((tls, CertificateStatus { purpose: "api".to_owned(), not_before_ms, not_after_ms, error: None, unnamed }))
 }
 
-/// Renews a certificate that Hanse has made, when it is time. Where that fails, the one that is there is shown on: its end is
-/// told in good time.
+/// Renews a certificate that Hanse issued, if it is due. On failure the current one stays in use, and its expiry is
+/// reported in good time.
 fn renew(config: &Config) {
     match api_certificate::renew(config) {
         Ok(true) => tracing::info!("signed the API a new certificate"),
@@ -138,7 +139,7 @@ fn renew(config: &Config) {
     }
 }
 
-/// Between two looks at whether the certificate is to be renewed, which is months before its end.
+/// Interval of the check whether renewal is due, which it is months before expiry.
 const RENEW_EVERY: Duration = Duration::from_secs(3600);
 
 fn stamps(config: &Config) -> [Stamp; 2] {

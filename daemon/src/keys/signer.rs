@@ -9,7 +9,7 @@ use hanse_api_authn::token::Issuer;
 use hanse_base::id::ClusterId;
 use hanse_controllers::settings::Signer;
 
-/// `None` where the daemon has no key of service accounts.
+/// Returns `None` if the daemon has no service account key.
 pub(crate) fn of(authenticator: &Authenticator) -> Option<Arc<dyn Signer>> {
     Some(Arc::new(ScopedSigner(Arc::clone(authenticator.issuer()?))))
 }

@@ -1,8 +1,9 @@
-//! Letting a daemon in: what is asked and answered on the join protocol, and who answers.
+//! The server side of joining: the messages of the join protocol and their handler.
 //!
-//! The request can come from anyone. Before anything is changed the token must be known and its secret right; the state
-//! machine then decides, once for all replicas. The answer holds the region's keys: the protocol sends it only to who has
-//! proved the secret, over TLS. A repeat by the same key gets the same answer.
+//! The request is unauthenticated. Before changing anything, the handler checks that the token is known and its secret
+//! correct; the state machine then decides, once for all replicas. The response contains the region's keys, so it goes
+//! only to a client that has presented the secret, over TLS. A repeated request with the same key gets the same
+//! response.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,25 +31,25 @@ use crate::members::join_token::admitted;
 use crate::members::verbs::Verbs;
 use crate::peers::roster_exchange::REGION_MEMBERS_MAX;
 
-/// What a joiner asks.
+/// A join request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ask {
     /// Id of its token.
     pub(crate) token: String,
     /// The token's secret.
     pub(crate) secret: [u8; 32],
-    /// A signing request by its key, DER.
+    /// A certificate signing request for its key, DER.
     pub(crate) request: Vec<u8>,
-    /// What it is to be called.
+    /// The joining daemon's name.
     pub(crate) name: String,
-    /// Where others reach its QUIC port.
+    /// The address at which other daemons reach its QUIC port.
     pub(crate) peers: SocketAddr,
     /// Its own API address.
     pub(crate) api: String,
 }
 
-/// An [`Ask`] as it is sent, with the newest format that the joiner reads (`hanse_store::format`). Daemons of the first release know
-/// the ask alone.
+/// An [`Ask`] on the wire, with the newest format that the joiner reads (`hanse_store::format`). Daemons of the first
+/// release accept only the bare request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Sent {
     ask: Ask,
@@ -56,20 +57,20 @@ struct Sent {
 }
 
 impl Ask {
-    /// The request of this program.
+    /// Encodes the request in the current version.
     pub(crate) fn encode(&self) -> Bytes {
         encoded(WITH_FORMAT, &Sent { ask: self.clone(), reads_format: format::NEWEST })
     }
 
-    /// The request as daemons of the first release know it.
+    /// Encodes the request for daemons of the first release.
     pub(crate) fn encode_first(&self) -> Bytes {
         encode(self)
     }
 
-    /// Reads a request, and the newest format that the joiner reads.
+    /// Decodes a request, and the newest format that the joiner reads.
     ///
     /// # Errors
-    /// It is none.
+    /// The bytes are not a request of a known version.
     pub(crate) fn decode(bytes: &[u8]) -> Result<(Self, u8), AdmissionError> {
         match bytes.split_first() {
             Some((&WITH_FORMAT, rest)) => match postcard::take_from_bytes(rest) {
@@ -81,26 +82,26 @@ impl Ask {
     }
 }
 
-/// What a joiner is given.
+/// The response to a successful join.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Admission {
-    /// The daemon that it becomes.
+    /// The joiner's daemon id.
     pub(crate) daemon: u64,
     /// The region that it belongs to.
     pub(crate) region: RegionName,
-    /// The region that `root` is at home in.
+    /// The home region of `root`.
     pub(crate) founder: RegionName,
     /// Root of the federation, PEM.
     pub(crate) root: String,
-    /// What only a daemon of the same region gets.
+    /// The region's keys; `None` for a joiner that founds a new region.
     pub(crate) keys: Option<RegionKeys>,
     /// Authority of client certificates, PEM.
     pub(crate) client_ca: String,
     /// The administrators' tokens.
     pub(crate) tokens: String,
-    /// What signs tokens of service accounts, PEM.
+    /// The signing key of service account tokens, PEM.
     pub(crate) service_account_key: Option<String>,
-    /// Who those tokens say they are from.
+    /// The issuer of those tokens.
     pub(crate) service_account_issuer: String,
     /// All daemons of the federation.
     pub(crate) members: Vec<Contact>,
@@ -115,7 +116,7 @@ pub(crate) struct RegionKeys {
     pub(crate) authority: Option<(String, String)>,
     /// The API's certificate and key, PEM.
     pub(crate) serving: (String, String),
-    /// What clients verify that with, PEM.
+    /// The CA bundle with which clients verify that certificate, PEM.
     pub(crate) api_ca: Option<String>,
     /// The region's address.
     pub(crate) url: String,
@@ -123,7 +124,7 @@ pub(crate) struct RegionKeys {
     pub(crate) lineage: GroupId,
 }
 
-/// A daemon to talk to.
+/// The addresses of a daemon of the federation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Contact {
     /// Its id.
@@ -132,24 +133,24 @@ pub(crate) struct Contact {
     pub(crate) region: RegionName,
     /// Its name.
     pub(crate) name: String,
-    /// Where its QUIC port is reached.
+    /// The address of its QUIC port.
     pub(crate) peers: SocketAddr,
     /// Its API address.
     pub(crate) api: String,
 }
 
-/// What is sent: a version byte, and this in postcard.
+/// The response to a join request. On the wire it is a version byte followed by postcard.
 pub(crate) type Answer = Result<Admission, String>;
 
-/// Bytes that are no message of this version.
+/// The bytes are not a message of this version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the message about joining cannot be read: do both daemons have the same version?")]
 pub(crate) struct AdmissionError;
 
-/// The message as bytes.
+/// Encodes a message.
 ///
 /// # Panics
-/// Never: texts can be written to memory.
+/// Never: serializing these messages to memory cannot fail.
 pub(crate) fn encode(message: &impl Serialize) -> Bytes {
     encoded(VERSION, message)
 }
@@ -158,10 +159,10 @@ fn encoded(version: u8, message: &impl Serialize) -> Bytes {
     Bytes::from(postcard::to_extend(message, vec![version]).expect("texts can be written to memory"))
 }
 
-/// Reads a message.
+/// Decodes a message.
 ///
 /// # Errors
-/// It is none.
+/// The bytes are not a message of this version.
 pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, AdmissionError> {
     let Some((&VERSION, rest)) = bytes.split_first() else { return Err(AdmissionError) };
     match postcard::take_from_bytes(rest) {
@@ -170,16 +171,16 @@ pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, 
     }
 }
 
-/// Answers those who ask to join.
+/// Handles join requests.
 pub(crate) struct JoinServer {
     /// Changes the roster.
     pub(crate) verbs: Arc<Verbs>,
-    /// For ids.
+    /// Generates daemon ids.
     pub(crate) random: Arc<dyn Random>,
 }
 
 impl JoinServer {
-    /// Answers until `stop` changes.
+    /// Serves requests until `stop` is set.
     pub(crate) async fn run(self, mut joins: mpsc::Receiver<JoinRequest>, mut stop: watch::Receiver<bool>) {
         let join_server = Arc::new(self);
         let mut answering = JoinSet::new();
@@ -190,7 +191,7 @@ impl JoinServer {
                 asked = joins.recv() => {
                     let Some(asked) = asked else { break };
                     let join_server = Arc::clone(&join_server);
-                    // The protocol bounds how many are answered at once.
+                    // The join protocol limits the number of concurrent requests.
                     answering.spawn(async move { join_server.answer(asked).await });
                 }
             }
@@ -230,14 +231,14 @@ impl JoinServer {
                 view.format()
             ));
         }
-        // Whoever knows no secret learns nothing of what tokens there are.
+        // One error for both cases, so that a caller without a secret cannot learn which tokens exist.
         let denied = || "the token is not known, or its secret is wrong: create a new one".to_owned();
         let secret_hash: [u8; 32] = Sha256::digest(ask.secret).into();
         let token = view.membership().token(&ask.token).ok_or_else(denied)?;
         if !bool::from(token.secret_hash.ct_eq(&secret_hash)) {
             return Err(denied());
         }
-        // The keys may have been replaced because of it: it does not get the new ones.
+        // The keys may have been rotated because of the removed daemon, so it must not get the new ones.
         if token.redeemed.is_some() && admitted(view.membership(), token).is_none() {
             return Err("the daemon that has joined by this token was removed since: create a new one".to_owned());
         }
@@ -256,7 +257,8 @@ impl JoinServer {
             api: ask.api.clone(),
         };
         let new_region = token.new_region.clone();
-        // All that can fail on this daemon comes before the token is used: another daemon may be asked with it then.
+        // Do everything that can fail locally before redeeming the token, so that the joiner can still use it with
+        // another daemon.
         let admission = self.admission(&ask, daemon, new_region.clone())?;
         let redeem = MembershipChange::RedeemToken { id: ask.token.clone(), secret_hash, key, member };
         match verbs.change(redeem).await? {
@@ -268,7 +270,7 @@ impl JoinServer {
         let view = verbs.home.read().await.map_err(|error| error.to_string())?;
         let token = view.membership().token(&ask.token).ok_or_else(denied)?;
         let redeemed = token.redeemed.ok_or_else(denied)?.daemon;
-        // The same joiner may have come twice at once, and be in already by another id.
+        // The same joiner may have sent two concurrent requests, and have been admitted under another id.
         if redeemed == daemon { Ok(admission) } else { self.admission(&ask, redeemed, new_region) }
     }
 
@@ -322,7 +324,7 @@ fn region_keys(config: &Config, request: &[u8], daemon: DaemonId, lineage: Group
     })
 }
 
-/// SHA-256 of the key of a signing request, whose signature must be by that key.
+/// Verifies a signing request's self-signature and returns the SHA-256 of its public key.
 pub(crate) fn key_of(request: &[u8]) -> Result<[u8; 32], String> {
     let unreadable = |_error| "the signing request cannot be read".to_owned();
     let (_, parsed) = X509CertificationRequest::from_der(request).map_err(unreadable)?;
@@ -331,7 +333,7 @@ pub(crate) fn key_of(request: &[u8]) -> Result<[u8; 32], String> {
 }
 
 const VERSION: u8 = 2;
-/// Of a request that tells the joiner's format.
+/// Version byte of a request that includes the joiner's format.
 const WITH_FORMAT: u8 = 3;
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Lets the region write a newer format once all of its members read it: see [`hanse_store::format`].
+//! Raises the region's format once all of its members can read the newer one, so that daemons of two versions work in
+//! one region: see [`hanse_store::format`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +20,8 @@ use tokio::time::sleep;
 use crate::config::Config;
 use crate::peers::forwarding::Forwarding;
 
-/// Whether the owner keeps the way back open, by a file beside the configuration. A key in it would be refused by the older version.
+/// Whether the operator keeps a rollback possible, by a file beside the configuration. It is not a configuration key,
+/// because the older version would reject that.
 pub(crate) fn is_held(config: &Config) -> bool {
     config.path.with_file_name("hold-upgrade").exists()
 }
@@ -29,20 +31,20 @@ pub(crate) fn allowed(config: &Config) -> u8 {
     if is_held(config) { format::FIRST } else { config.reads_format }
 }
 
-/// The region whose format is raised.
+/// The leader's task that raises the region's format.
 pub(crate) struct FormatRaiser {
     /// This daemon.
     pub(crate) config: Arc<Config>,
     /// The group.
     pub(crate) home: Arc<dyn Home>,
-    /// The way to its members.
+    /// The client for the group's members.
     pub(crate) forwarding: Forwarding,
     /// The time.
     pub(crate) clock: Arc<dyn Clock>,
 }
 
 impl FormatRaiser {
-    /// Works while this daemon leads, until the group writes the newest format that this program knows, or `stop` changes.
+    /// Runs while this daemon leads, until the group writes the newest format that this program knows or `stop` is set.
     pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
         let mut pause = FIRST_PAUSE;
         while self.home.view().format() < self.config.reads_format {
@@ -68,7 +70,7 @@ impl FormatRaiser {
         if Mutant::SilenceIsUpgraded.lives() {
             answers.retain(Option::is_some);
         }
-        // One who does not answer may be an old one that comes back.
+        // A member that does not respond may be an old version that comes back.
         let Some(common) =
             answers.into_iter().try_fold(allowed(&self.config), |common, reads| Some(common.min(reads?)))
         else {
@@ -83,7 +85,8 @@ impl FormatRaiser {
         Ok(())
     }
 
-    /// The newest format that a member reads. One that does not understand the question is of the first release.
+    /// Queries the newest format that a member reads. A member that does not understand the request runs the first
+    /// release.
     async fn read_by(&self, daemon: DaemonId) -> Option<u8> {
         let question = Bytes::from_static(br#"{"request":"format"}"#);
         let answer = self.forwarding.mesh().call(daemon, Lane::Status, question, ASK_MAX).await.ok()?;
@@ -93,8 +96,8 @@ impl FormatRaiser {
     }
 }
 
-/// After the first look, which in a new region comes before its roster. Each further pause is twice as long.
+/// Pause after the first attempt, which in a new region precedes the roster. Each further pause doubles.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
-/// Between two looks, while some members do not read it.
+/// The longest pause between attempts while some members do not read the new format.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 const ASK_MAX: Duration = Duration::from_secs(1);

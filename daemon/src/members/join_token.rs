@@ -1,4 +1,5 @@
-//! Tokens to join by, as they are written down: who lets whom in, where, and what the federation's root is.
+//! Join tokens: their text encoding, and the commands that create, list and revoke them. A token names the region to
+//! join, the daemons to contact, and the federation's root.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::keys::key_files;
 use crate::members::order::Role;
 use crate::members::verbs::Verbs;
 
-/// What a token says.
+/// The content of a join token.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Invitation {
     /// The federation.
@@ -28,33 +29,33 @@ pub(crate) struct Invitation {
     pub(crate) secret: [u8; 32],
     /// SHA-256 of the root's certificate in DER.
     pub(crate) root_sha256: [u8; 32],
-    /// The region that lets in.
+    /// The region that issued the token.
     pub(crate) region: String,
-    /// The region to be founded; otherwise its bearer joins the region above.
+    /// The region to be founded; if `None`, the bearer joins `region`.
     pub(crate) new_region: Option<String>,
-    /// Where to ask.
+    /// The peer addresses to send the join request to.
     pub(crate) addresses: Vec<SocketAddr>,
 }
 
-/// A text is no token of this version.
+/// The text is not a token of this version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("this is no token of `hanse token create`: copy the whole line, or create a new one")]
 pub(crate) struct InvitationError;
 
 impl Invitation {
-    /// The token as a text without spaces.
+    /// Encodes the token as text without spaces.
     ///
     /// # Panics
-    /// Never: texts can be written to memory.
+    /// Never: serializing a token to memory cannot fail.
     pub(crate) fn encode(&self) -> String {
         let bytes = postcard::to_extend(self, vec![VERSION]).expect("texts can be written to memory");
         URL_SAFE_NO_PAD.encode(bytes)
     }
 
-    /// Reads a token.
+    /// Decodes a token.
     ///
     /// # Errors
-    /// It is none.
+    /// The text is not a token of this version.
     pub(crate) fn decode(text: &str) -> Result<Self, InvitationError> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(InvitationError);
@@ -68,22 +69,22 @@ impl Invitation {
     }
 }
 
-/// What a token is wanted for.
+/// The parameters of a new token.
 #[derive(Debug, Clone)]
 pub(crate) struct Grant {
-    /// What its bearer becomes.
+    /// The role of the daemon that joins with it.
     pub(crate) role: Role,
-    /// How long it lives.
+    /// Its lifetime.
     pub(crate) ttl_ms: u64,
     /// The region that its bearer founds.
     pub(crate) new_region: Option<hanse_base::id::RegionName>,
 }
 
 impl Verbs {
-    /// Makes a token.
+    /// Creates a token.
     ///
     /// # Errors
-    /// One line that says why not, and what to do.
+    /// The lifetime is out of range, the root cannot be read, or the commit fails. The message is one line.
     pub(crate) async fn grant(&self, grant: Grant, random: &Arc<dyn Random>) -> Result<Value, String> {
         let Grant { role, ttl_ms, new_region } = grant;
         if ttl_ms == 0 {
@@ -112,7 +113,7 @@ impl Verbs {
         let directory = self.forwarding.directories().now();
         let own = |member: &&crate::config::Member| member.region == self.config.region;
         let mut addresses: Vec<SocketAddr> = directory.members.iter().filter(own).map(|member| member.peers).collect();
-        // Who makes the token is there: it is asked first.
+        // This daemon is known to be up, so the joiner tries it first.
         addresses.sort_by_key(|address| *address != self.config.own().peers);
         addresses.truncate(ADDRESSES_MAX);
         let invitation = Invitation {
@@ -140,7 +141,7 @@ impl Verbs {
         }))
     }
 
-    /// All tokens; their secrets nobody knows any more.
+    /// Lists all tokens, without their secrets, which are not stored.
     pub(crate) fn tokens(&self) -> Value {
         let view = self.home.view();
         let membership = view.membership();
@@ -164,11 +165,11 @@ impl Verbs {
         json!({"now_ms": now_ms, "tokens": tokens.collect::<Vec<_>>()})
     }
 
-    /// Takes a token back that nobody has used. One that was used is kept: it lets nobody else in, who has come in by it stays,
-    /// and it tells who that is.
+    /// Revokes an unused token. A used token is kept: it admits no other daemon, the daemon that joined with it stays a
+    /// member, and the token records which daemon that is.
     ///
     /// # Errors
-    /// As for [`Verbs::grant`].
+    /// The token is unknown or used, or the commit fails. The message is one line, as for [`Verbs::grant`].
     pub(crate) async fn revoke(&self, id: &str) -> Result<Value, String> {
         let view = self.home.read().await.map_err(|error| error.to_string())?;
         let membership = view.membership();
@@ -185,7 +186,8 @@ impl Verbs {
     }
 }
 
-/// The member that has come in by a token, for as long as it is one: of the own region, or of the one that it has founded.
+/// The daemon that joined with a token, while it is still a member of the local region or of the region that it
+/// founded.
 pub(crate) fn admitted<'a>(membership: &'a Membership, token: &Token) -> Option<&'a Member> {
     let daemon = token.redeemed?.daemon;
     let roster = match &token.new_region {
@@ -195,7 +197,7 @@ pub(crate) fn admitted<'a>(membership: &'a Membership, token: &Token) -> Option<
     roster?.member(daemon)
 }
 
-/// What the daemon is called that has come in by a token, or was called until it was removed.
+/// The name of the daemon that joined with a token, even if it has since been removed.
 fn bearer<'a>(membership: &'a Membership, token: &Token) -> Option<&'a str> {
     let daemon = token.redeemed?.daemon;
     let mut removed = membership.roster().into_iter().flat_map(|roster| &roster.removed);
@@ -203,7 +205,8 @@ fn bearer<'a>(membership: &'a Membership, token: &Token) -> Option<&'a str> {
     member.or_else(|| removed.find(|removed| removed.daemon == daemon).map(|removed| removed.name.as_str()))
 }
 
-/// Who has got in by a token, and what to do if that was a stranger; nothing while nobody has used it.
+/// The error for revoking a used token: which daemon joined with it, and what to do if that was an intruder. `None` for
+/// an unused token.
 fn spent(membership: &Membership, token: &Token) -> Option<String> {
     let daemon = token.redeemed?.daemon;
     let name = bearer(membership, token).map_or_else(|| format!("daemon {daemon}"), str::to_owned);
@@ -226,7 +229,7 @@ fn spent(membership: &Membership, token: &Token) -> Option<String> {
 }
 
 const VERSION: u8 = 1;
-/// Daemons that a token names.
+/// The most daemon addresses in a token.
 const ADDRESSES_MAX: usize = 5;
 const TEXT_BYTES_MAX: usize = 2048;
 const ID_CHARACTERS: usize = 8;

@@ -1,19 +1,20 @@
-//! The words in which administrators change members and regions.
+//! Argument types of the admin requests that change members and regions.
 
 use hanse_store::roster::MemberRole;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// What the removal of a region passes over: `false`, `true` or `"only-here"`.
+/// The checks that the removal of a region skips: `false`, `true` or `"only-here"`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Value")]
 pub(crate) enum Force {
-    /// Nothing.
+    /// Skips no check.
     #[default]
     Nothing,
-    /// The workspaces that live there: they are lost.
+    /// Removes the region even if it is the home of workspaces, which are lost.
     Workspaces,
-    /// The founding region, too: the asked daemon's region alone forgets the other one.
+    /// Also allows removing the founding region. Only the region of the daemon that receives the request forgets the
+    /// other one.
     OnlyHere,
 }
 
@@ -41,7 +42,7 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    /// The role in the roster's words.
+    /// Converts the roster's role.
     pub(crate) const fn of(role: MemberRole) -> Self {
         match role {
             MemberRole::Learner => Self::Learner,

@@ -1,7 +1,8 @@
-//! Where this daemon is reached: its own file says it, and by the roster the others learn of it.
+//! Publishes this daemon's addresses from its configuration file in the roster, where the other daemons learn them.
 //!
-//! Of everything in a roster, this alone is each daemon's own to say. A daemon that has moved reaches the others, who have
-//! not, and so can tell them; it is the same for one that was away while others moved.
+//! The addresses are the only part of the roster that each daemon sets for itself. A daemon that has moved can still
+//! reach the others, which have not, and so can commit the change. The same holds for a daemon that was down while
+//! others moved.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,16 +15,16 @@ use tokio::time::sleep;
 use crate::config::Config;
 use crate::members::verbs::Verbs;
 
-/// Keeps this daemon's addresses in the roster what its file says.
+/// Keeps this daemon's addresses in the roster equal to those in its configuration.
 pub(crate) struct OwnAddress {
     /// This daemon.
     pub(crate) config: Arc<Config>,
-    /// What changes the roster.
+    /// Changes the roster.
     pub(crate) verbs: Arc<Verbs>,
 }
 
 impl OwnAddress {
-    /// Works until `stop` changes.
+    /// Runs until `stop` is set.
     pub(crate) async fn run(self, mut stop: watch::Receiver<bool>) {
         let (home, mut said) = (&self.verbs.home, None);
         loop {
@@ -40,7 +41,7 @@ impl OwnAddress {
                     tracing::info!(peers = %own.peers, api = %own.api, "the region knows this daemon's new addresses");
                     None
                 }
-                // Somebody else has changed the roster, and it is not seen here yet.
+                // The roster has changed, and this replica has not applied that yet.
                 Ok(Outcome::Refused(Refusal::Changed { .. })) => None,
                 Ok(Outcome::Refused(refusal)) => Some(refusal.to_string()),
                 Err(why) => Some(why),
@@ -57,7 +58,7 @@ impl OwnAddress {
     }
 }
 
-/// What the roster must be told; `None` while it is right, or does not name this daemon.
+/// The change that the roster needs; `None` if it is up to date or does not list this daemon.
 fn moved(config: &Config, membership: &Membership) -> Option<MembershipChange> {
     let roster = membership.roster()?;
     let (known, own) = (roster.member(config.daemon)?, config.own());
@@ -65,7 +66,7 @@ fn moved(config: &Config, membership: &Membership) -> Option<MembershipChange> {
     (member != *known).then_some(MembershipChange::PutMember { version: roster.version, member })
 }
 
-/// Between two attempts.
+/// Pause between attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Keeps Raft's membership what the roster wants while this daemon leads, and this daemon's directory and links what the
-//! state says, whoever leads.
+//! Two loops: the leader reconciles Raft's membership with the roster, and every daemon updates its directory and links
+//! from the state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::peers::directory::{Directories, Directory};
 use crate::peers::peer_access::guests;
 use crate::replica::lineage;
 
-/// The group whose membership is kept.
+/// Reconciles Raft's membership with the roster.
 pub(crate) struct Reconciler {
     /// This daemon.
     pub(crate) config: Arc<Config>,
@@ -31,14 +31,14 @@ pub(crate) struct Reconciler {
 }
 
 impl Reconciler {
-    /// Works while this daemon leads, until `stop` changes.
+    /// Reconciles whenever this daemon leads, until `stop` is set.
     pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
         loop {
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
                 led = leads.wait_for(|leads| *leads) => if led.is_err() { return },
             }
-            // A step is not cut off by the loss of leadership: it fails by itself, and then the next leader goes on.
+            // Losing leadership does not cancel a step: the step fails on its own, and the next leader continues.
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
                 () = self.work(leads.clone()) => {}
@@ -89,14 +89,14 @@ impl Reconciler {
         };
         match taken {
             Ok(()) => tracing::info!(?step, region = %self.config.region, "the group's membership has changed"),
-            // Somebody else leads, or another change is just being committed: the next look shows what is left.
+            // Another daemon leads, or another change is being committed. The next round sees what remains to do.
             Err(MembershipError::NotLeader { .. }) => {}
             Err(error) => tracing::info!(?step, %error, "a change of the group's membership is tried again"),
         }
     }
 }
 
-/// Whoever leads: shows the state's members to the rest of the daemon, and links it with them.
+/// Runs on every daemon: publishes the state's members as the directory, and keeps links to them.
 pub(crate) struct Follow {
     /// This daemon.
     pub(crate) config: Arc<Config>,
@@ -106,23 +106,23 @@ pub(crate) struct Follow {
     pub(crate) home: Arc<dyn Home>,
     /// The links.
     pub(crate) mesh: Mesh,
-    /// What is shown.
+    /// Receives each new directory.
     pub(crate) directories: Directories,
-    /// What serves clients, for as long as this daemon belongs to its region.
+    /// The API, which is retired when this daemon no longer belongs to its region.
     pub(crate) api: Arc<Api>,
 }
 
 impl Follow {
-    /// Follows the state until `stop` changes.
+    /// Follows the state until `stop` is set.
     pub(crate) async fn run(self, mut stop: watch::Receiver<bool>) {
         let mut linked = None;
         let mut is_told = false;
-        // Who is looked for where the file says.
+        // Peers that are currently dialed at their address in the configuration file.
         let mut by_file = BTreeSet::new();
         let mut other_group = self.group.other_group();
         loop {
             other_group.borrow_and_update();
-            // What it acknowledged from now on would be lost.
+            // This lineage has been replaced, so any write that it acknowledged from now on would be lost.
             if let Some(successor) = lineage::successor(&self.config, &self.group)
                 && self.group.successor().is_none()
             {
@@ -143,7 +143,8 @@ impl Follow {
             }
             let is_leaving = directory.removed.is_none() && directory.member(self.config.daemon).is_none();
             let is_settling = is_leaving || peers.len() > directory.peers(&self.config, &BTreeSet::new()).len();
-            // Who has left itself keeps its peers: they tell it, and it tells nobody.
+            // A removed daemon keeps its peers unchanged: it learns of its removal from them, and reports nothing to
+            // them.
             let wanted = (peers, guests(&state));
             drop(state);
             if linked.as_ref() != Some(&wanted) && directory.removed.is_none() {
@@ -162,11 +163,11 @@ impl Follow {
                 _ = stop.wait_for(|stop| *stop) => return,
                 _ = self.home.hub().membership_changed(&membership) => {}
                 changed = other_group.changed() => if changed.is_err() { return },
-                // Raft lets go of who was removed after the roster does.
+                // Raft drops a removed member later than the roster does.
                 () = sleep(SETTLE), if is_settling => {}
                 () = sleep(SEEK), if !moved.is_empty() => {
                     for lost in self.mesh.links().iter().filter(|link| matches!(link.state, LinkState::Down { .. })) {
-                        // One way after the other, until one leads there.
+                        // Alternate between the two addresses until one works.
                         if !by_file.remove(&lost.peer.daemon) {
                             by_file.insert(lost.peer.daemon);
                         }
@@ -178,9 +179,9 @@ impl Follow {
     }
 }
 
-/// Between two steps, and between two looks at something that is not there yet.
+/// Pause between two steps, and polling interval while a step has to wait.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Between two looks whether Raft has let go of who was removed.
+/// Polling interval until Raft has dropped a removed member.
 const SETTLE: Duration = Duration::from_millis(500);
-/// How long a daemon that cannot be reached is looked for at one address, where the roster and the file name two.
+/// How long an unreachable daemon is dialed at one address, when the roster and the configuration give different ones.
 const SEEK: Duration = Duration::from_secs(3);

@@ -1,10 +1,10 @@
-//! What the leader of a group does next, so that Raft's membership becomes what the roster wants. Pure: a function of what
-//! it sees, without a state of its own, so that any leader at any moment goes on where another stopped.
+//! Decides the leader's next step in reconciling Raft's membership with the roster. The decision is a pure function of
+//! the leader's view and keeps no state, so that any leader can continue at any point where another stopped.
 //!
-//! In this order: finish a change that was interrupted; add who is missing, without a vote; give votes to those who have
-//! caught up; take votes away; let go of who has no vote and no place. Votes are given before they are taken, one at a
-//! time, and never so that the voters which are alive would be no majority of the new set. A leader that is to lose its
-//! vote hands over first.
+//! In this order: finish an interrupted joint configuration; add missing members as learners; promote learners that
+//! have caught up; demote voters; remove learners that are not in the roster. Promotions precede demotions. Each step
+//! changes one voter, and never leaves the live voters short of a majority of the new set. A leader that is to be
+//! demoted transfers leadership first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,18 +12,18 @@ use hanse_base::id::DaemonId;
 use hanse_raft::status::{FollowerStatus, GroupStatus};
 use hanse_store::roster::Roster;
 
-/// What a leader sees of its group.
+/// A leader's view of its group.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LeaderView<'a> {
     /// The leader itself.
     pub(crate) me: DaemonId,
-    /// What is wanted.
+    /// The desired membership.
     pub(crate) roster: &'a Roster,
-    /// What Raft has: the voters, in two sets while a change is under way.
+    /// Raft's voters: two sets during a joint configuration.
     pub(crate) voter_sets: &'a [BTreeSet<DaemonId>],
     /// Members without a vote.
     pub(crate) learners: &'a BTreeSet<DaemonId>,
-    /// How the others keep up.
+    /// The replication status of the other members.
     pub(crate) followers: &'a BTreeMap<DaemonId, FollowerStatus>,
 }
 
@@ -32,29 +32,29 @@ pub(crate) struct LeaderView<'a> {
 pub(crate) enum Step {
     /// Make exactly these the voters.
     SetVoters(BTreeSet<DaemonId>),
-    /// Add a member without a vote.
+    /// Add a learner.
     Add(DaemonId),
-    /// Let another voter lead.
+    /// Transfer leadership to this voter.
     HandOver(DaemonId),
-    /// Let go of a member without a vote.
+    /// Remove a learner.
     Remove(DaemonId),
-    /// Something is wanted that cannot be done yet.
+    /// A desired change is not possible yet, for this reason.
     Wait(String),
-    /// Everything is as wanted.
+    /// Raft's membership matches the roster.
     Done,
 }
 
 impl<'a> LeaderView<'a> {
-    /// The view that a status gives.
+    /// Builds the view from Raft's status and the roster.
     pub(crate) fn of(status: &'a GroupStatus, roster: &'a Roster) -> Self {
         let GroupStatus { daemon, voter_sets, learners, followers, .. } = status;
         Self { me: *daemon, roster, voter_sets, learners, followers }
     }
 
-    /// What to do next.
+    /// Decides the next step.
     pub(crate) fn step(&self) -> Step {
         let [voters] = self.voter_sets else {
-            // The leader of the change is gone. Its second half is the same whoever does it.
+            // The leader that started the joint configuration is gone. Its second phase is the same for any leader.
             return self.voter_sets.last().map_or(Step::Done, |target| Step::SetVoters(target.clone()));
         };
         let is_held = |daemon: &DaemonId| voters.contains(daemon) || self.learners.contains(daemon);
@@ -79,7 +79,7 @@ impl<'a> LeaderView<'a> {
         }
     }
 
-    /// Gives a vote to one who should have it and has caught up.
+    /// Promotes a desired voter that has caught up.
     fn promote(&self, voters: &BTreeSet<DaemonId>, wanted: &BTreeSet<DaemonId>) -> Option<Step> {
         let mut waits = None;
         for daemon in wanted.difference(voters) {
@@ -92,10 +92,10 @@ impl<'a> LeaderView<'a> {
         waits.map(Step::Wait)
     }
 
-    /// Takes the vote of one who should not have it; the leader's own last, after handing over.
+    /// Demotes a voter that is not desired. The leader itself comes last, and transfers leadership first.
     fn demote(&self, voters: &BTreeSet<DaemonId>, wanted: &BTreeSet<DaemonId>) -> Option<Step> {
         let mut surplus: Vec<DaemonId> = voters.difference(wanted).copied().collect();
-        // Who is gone first: each of them makes the rest safer.
+        // Unreachable voters first: demoting one of them makes the remaining set safer.
         surplus.sort_by_key(|daemon| (*daemon == self.me, self.is_live(*daemon), *daemon));
         let daemon = *surplus.first()?;
         if daemon == self.me {
@@ -111,16 +111,16 @@ impl<'a> LeaderView<'a> {
         })
     }
 
-    /// The best voter to lead instead of this one: one that stays, is there, and lacks least.
+    /// The best successor of this leader: a live voter that stays a voter and lags least.
     pub(crate) fn successor(&self, voters: &BTreeSet<DaemonId>, wanted: &BTreeSet<DaemonId>) -> Option<DaemonId> {
         let able = |daemon: &&DaemonId| **daemon != self.me && self.keeps_up(**daemon).is_ok();
         voters.intersection(wanted).filter(able).min_by_key(|daemon| (self.lag(**daemon), **daemon)).copied()
     }
 
-    /// Whether this daemon could lead at once.
+    /// Checks that `daemon` could take over leadership at once.
     ///
     /// # Errors
-    /// Says why not, and what gives it a vote.
+    /// It is drained, has no vote, is unreachable or lags. The message gives the reason and any remedy.
     pub(crate) fn can_lead(&self, daemon: DaemonId) -> Result<(), String> {
         let name = self.name(daemon);
         match self.roster.member(daemon) {
@@ -137,7 +137,7 @@ impl<'a> LeaderView<'a> {
         }
     }
 
-    /// Whether a daemon is there, and has nearly everything.
+    /// Checks that a daemon is live and nearly caught up.
     fn keeps_up(&self, daemon: DaemonId) -> Result<(), String> {
         let (name, lag) = (self.name(daemon), self.lag(daemon));
         if !self.is_live(daemon) {
@@ -146,10 +146,10 @@ impl<'a> LeaderView<'a> {
         if lag > LAG_ENTRIES_MAX { Err(format!("{name} is {lag} entries behind")) } else { Ok(()) }
     }
 
-    /// Whether the voters of a set that are alive are a majority of it.
+    /// Checks that the live voters of a set are a majority of it.
     ///
     /// # Errors
-    /// Says who is missing.
+    /// They are not. The message names the unreachable voters.
     pub(crate) fn can_elect(&self, voters: &BTreeSet<DaemonId>) -> Result<(), String> {
         let silent: Vec<String> =
             voters.iter().filter(|daemon| !self.is_live(**daemon)).map(|daemon| self.name(*daemon)).collect();
@@ -164,7 +164,7 @@ impl<'a> LeaderView<'a> {
         ))
     }
 
-    /// Whether a daemon was heard a moment ago.
+    /// Whether the leader has heard from a daemon recently.
     pub(crate) fn is_live(&self, daemon: DaemonId) -> bool {
         daemon == self.me || self.followers.get(&daemon).is_some_and(|follower| follower.is_live)
     }
@@ -180,7 +180,7 @@ impl<'a> LeaderView<'a> {
     }
 }
 
-/// A learner that lacks no more than this gets its vote: it has the rest before a vote is needed.
+/// A learner that lags by at most this many entries is promoted: it catches up before its vote is needed.
 const LAG_ENTRIES_MAX: u64 = 256;
 
 #[cfg(test)]
@@ -234,7 +234,7 @@ mod tests {
         text.split_whitespace().map(follower).collect()
     }
 
-    /// What daemon 1, which leads, does.
+    /// The next step of daemon 1, which leads.
     fn step(wanted: &str, voters: &str, learners: &str, seen: &str) -> Step {
         let sets: Vec<_> = voters.split('|').map(set).collect();
         let (roster, learners, followers) = (roster(wanted), set(learners), followers(seen));

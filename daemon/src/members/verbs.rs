@@ -1,5 +1,6 @@
-//! What an administrator does about members: each verb is one small transaction on the roster, refused when it would cost
-//! the region its quorum. The reconciler on the leader makes it so; `hanse` looks on by [`Verbs::members`].
+//! The administrator's membership commands. Each is one small transaction on the roster, and is rejected if it would
+//! cost the region its quorum. The leader's reconciler then carries it out; `hanse` follows the progress through
+//! [`Verbs::members`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use crate::peers::forwarding::Forwarding;
 use crate::replica::workspace_tree::heads;
 use crate::status::{DaemonStatus, FederationStatus, Head, Question};
 
-/// Changes members.
+/// Executes membership commands.
 pub(crate) struct Verbs {
     /// This daemon.
     pub(crate) config: Arc<Config>,
@@ -33,28 +34,28 @@ pub(crate) struct Verbs {
     pub(crate) group: Group,
     /// The state that holds the roster.
     pub(crate) home: Arc<dyn Home>,
-    /// The way to the leader.
+    /// The client for the leader.
     pub(crate) forwarding: Forwarding,
-    /// For transactions' times.
+    /// Supplies the timestamps of transactions.
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// What shall become of a member.
+/// A requested change to a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wish {
-    /// It votes, and is no longer spared.
+    /// Make it a voter, and end any drain.
     Promote,
-    /// It follows without a vote.
+    /// Make it a learner.
     Demote,
-    /// It neither votes nor leads for the time being.
+    /// Keep it from voting and leading, temporarily.
     Drain,
-    /// It is no longer spared.
+    /// End its drain.
     Undrain,
-    /// It leaves for ever.
+    /// Remove it permanently.
     Remove,
 }
 
-/// The own region, as its leader sees it.
+/// The local region, as its leader sees it.
 struct Region {
     membership: Arc<Membership>,
     roster: Roster,
@@ -62,10 +63,11 @@ struct Region {
 }
 
 impl Verbs {
-    /// Changes what a member is wanted to be.
+    /// Changes a member's desired state in the roster.
     ///
     /// # Errors
-    /// One line that says why not, and what to do.
+    /// The member is unknown, the region has no leader, the change endangers the quorum, or the commit fails. The
+    /// message is one line that says what to do.
     pub(crate) async fn wish(&self, name: &str, wish: Wish, statuses: &FederationStatus) -> Result<Value, String> {
         for _ in 0..ATTEMPTS_MAX {
             let region = self.region(statuses).await?;
@@ -92,7 +94,7 @@ impl Verbs {
                     tracing::info!(name = %member.name, ?wish, "an administrator changes a member");
                     return Ok(json!({"name": member.name, "daemon": member.daemon, "changed": true}));
                 }
-                // Somebody else has changed the roster meanwhile: look again.
+                // The roster changed after it was read: retry.
                 Outcome::Refused(Refusal::Changed { .. }) => {}
                 Outcome::Refused(refusal) => return Err(refusal.to_string()),
             }
@@ -100,7 +102,7 @@ impl Verbs {
         Err("the roster is changed by somebody else all the time: try again".to_owned())
     }
 
-    /// Lets another voter lead.
+    /// Transfers leadership to another voter.
     ///
     /// # Errors
     /// As for [`Verbs::wish`].
@@ -128,7 +130,7 @@ impl Verbs {
         }
     }
 
-    /// Carries out what another daemon of the region asks of the leader.
+    /// Executes a leadership transfer on the leader, for this or another daemon of the region.
     ///
     /// # Errors
     /// As for [`Verbs::wish`].
@@ -157,7 +159,7 @@ impl Verbs {
         Ok(json!({"leader": name(leads), "changed": true}))
     }
 
-    /// Every daemon of the federation: what it is wanted to be, and what it is.
+    /// Lists every daemon of the federation with its desired and its actual role.
     pub(crate) fn members(&self, statuses: &FederationStatus) -> Value {
         let membership = Arc::clone(self.home.view().membership());
         let by_id: BTreeMap<u64, &DaemonStatus> =
@@ -226,7 +228,7 @@ impl Verbs {
         json!({"asked": self.config.own().name, "regions": regions, "removed": membership.removed_regions()})
     }
 
-    /// Ends a region's membership in the federation, or, where that is wanted, lets only the own region forget it.
+    /// Removes a region from the federation. With `Force::OnlyHere`, only the local region forgets it.
     ///
     /// # Errors
     /// As for [`Verbs::wish`].
@@ -282,8 +284,8 @@ impl Verbs {
         Ok(Region { membership, roster, leader })
     }
 
-    /// Who leads the own region. Looked at before anything that only a leader can answer: that would be waited for in vain, and for
-    /// longer than the administrator waits.
+    /// The leader of the local region. Callers check it before anything that needs a leader, which would otherwise
+    /// block in vain and beyond the client's timeout.
     fn leader<'a>(&self, statuses: &'a FederationStatus) -> Result<&'a DaemonStatus, String> {
         leader_of(statuses, &self.config.region).ok_or_else(|| {
             format!(
@@ -310,7 +312,7 @@ impl Verbs {
         Err(format!("there is no member {name} in region {}: look at `hanse members`", self.config.region))
     }
 
-    /// Whether the region stays able to write when a member becomes what it shall be.
+    /// Checks that the region can still write after this change to a member.
     fn may_put(&self, region: &Region, member: &Member) -> Result<(), String> {
         if member.is_voter() {
             if !region.is_live(member.daemon) {
@@ -326,7 +328,7 @@ impl Verbs {
 }
 
 impl Region {
-    /// Who had the name once, if nobody has it now.
+    /// The last removed member with this name, if no current member has it.
     fn removed(&self, name: &str) -> Option<&Removed> {
         let is_free = self.roster.named(name).is_none();
         self.roster.removed.iter().rfind(|removed| is_free && removed.name == name)
@@ -337,7 +339,8 @@ impl Region {
         self.leader.daemon == daemon.0 || followers.any(|follower| follower.daemon == daemon.0 && follower.is_live)
     }
 
-    /// Whether the voters that would be left can still elect and write: those that Raft counts on already, and that are there.
+    /// Checks that the remaining voters can still elect a leader and commit. Counts only those that are live and
+    /// already voters in Raft.
     fn may_lose(&self, member: &Member, doing: &str) -> Result<(), String> {
         let is_voter = |daemon: &DaemonId| self.leader.voters.contains(&daemon.0);
         if !is_voter(&member.daemon) && !self.roster.voters().any(|voter| voter.daemon == member.daemon) {
@@ -355,7 +358,7 @@ impl Region {
             if !self.is_live(voter.daemon) {
                 return Some(format!("{} is not there: start or remove it first", voter.name));
             }
-            // It may still lack what only this member holds.
+            // A voter that Raft has not promoted yet may still lack entries that only this member holds.
             let is_young = !is_voter(&voter.daemon);
             is_young.then(|| format!("{} has no vote yet: wait until it has caught up", voter.name))
         };
@@ -373,11 +376,11 @@ impl Region {
     }
 }
 
-/// Whether a region may remove another one, in which so many workspaces live. That one has left the others believe of the
-/// founding region alone: whatever is forced, nobody else can say it for all.
+/// Checks that the local region may remove `region`, which is the home of `living` workspaces. Other regions accept a
+/// removal only from the founding region, so no other region can remove one for the whole federation, even by force.
 ///
 /// # Errors
-/// It may not.
+/// The local region may not remove it in this way, or workspaces would be lost.
 fn may_remove(
     own: &RegionName,
     founder: &RegionName,
@@ -403,10 +406,11 @@ fn may_remove(
     }
 }
 
-/// Whether the state holds all workspaces that are at home in another region, as that region's leader tells.
+/// Checks that the local state has every workspace whose home is `region`, by comparing tree heads with that region's
+/// leader.
 ///
 /// # Errors
-/// It may not: what it lacks would be lost with the region.
+/// That leader does not respond, or the heads differ: workspaces unknown here would be lost with the region.
 fn holds_all(state: &State, region: &RegionName, leader: Option<&DaemonStatus>) -> Result<(), String> {
     let group = group_of(region);
     let head = |heads: &[Head]| heads.iter().find(|head| head.group == group.as_str()).cloned().unwrap_or_default();
@@ -426,7 +430,7 @@ fn holds_all(state: &State, region: &RegionName, leader: Option<&DaemonStatus>) 
     ))
 }
 
-/// What a member becomes by a wish: `None` when it is that already, `Some(None)` when it goes.
+/// The member after the change: `None` if nothing changes, `Some(None)` if it is removed.
 fn wanted(member: &Member, wish: Wish) -> Option<Option<Member>> {
     let next = match wish {
         Wish::Remove => return Some(None),
@@ -469,7 +473,7 @@ fn row(
     })
 }
 
-/// The status of a region's leader: the one named in the highest term, if it has answered.
+/// The status of a region's leader: the one named in the highest term, if it has responded.
 pub(crate) fn leader_of<'a>(statuses: &'a FederationStatus, region: &RegionName) -> Option<&'a DaemonStatus> {
     leader_in(statuses.regions.iter().find(|found| found.region == region.as_str())?)
 }
@@ -484,9 +488,9 @@ fn no_roster() -> String {
     "the region has not been founded yet: look at `hanse status`".to_owned()
 }
 
-/// How often a change is tried when others change the roster at the same time.
+/// Attempts of a change that conflicts with concurrent changes of the roster.
 const ATTEMPTS_MAX: usize = 8;
-/// How long a leader may take to hand over.
+/// Timeout for a leadership transfer.
 const TRANSFER_MAX: Duration = Duration::from_secs(3);
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
-//! Who belongs to the federation, as this daemon knows it now: the one source for whom to dial, to ask and to carry to.
+//! This daemon's current view of the federation's members: the single source of the peers to dial, query and forward
+//! to.
 //!
-//! The group's state says it. Until the state has a roster, and for regions that it knows nothing of, the configuration's
-//! members stand in: they are the seed. [`Directories`] is looked at without a lock and replaced when the state changes.
+//! The group's state is authoritative. The configuration's members are the seed: they apply until the state has a
+//! roster, and for regions that the state does not know. [`Directories`] is read without a lock and replaced when the
+//! state changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -15,21 +17,21 @@ use tokio::sync::watch;
 
 use crate::config::{Config, Member};
 
-/// A picture of the federation. It never changes.
+/// An immutable snapshot of the federation's members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Directory {
     /// Every daemon, this one included while it is a member; by region, then by name.
     pub(crate) members: Vec<Member>,
-    /// The own region's roster, once the group has one.
+    /// The local region's roster, once the group has one.
     pub(crate) roster: Option<Roster>,
-    /// Whether this daemon belongs to its group no more: the roster says so, and Raft does not count on its vote. Until then
-    /// its log may be the only whole one, and it has to hand over.
+    /// Set once this daemon has left its group: the roster lists it as removed, and it is no longer a voter in Raft.
+    /// Until then its log may be the only complete one, and it has to hand over.
     pub(crate) removed: Option<Removed>,
     regions: BTreeSet<RegionName>,
 }
 
 impl Directory {
-    /// What the configuration and the state say together, while Raft counts on the votes of `voters`.
+    /// Merges the configuration and the state. `voters` are Raft's current voters.
     pub(crate) fn new(config: &Config, membership: &Membership, voters: &BTreeSet<DaemonId>) -> Self {
         let mut by_region: BTreeMap<RegionName, Vec<Member>> = BTreeMap::new();
         for member in &config.members {
@@ -43,7 +45,7 @@ impl Directory {
         if let Some(roster) = membership.roster() {
             by_region.insert(config.region.clone(), members_of(&config.region, roster));
         }
-        // A region is listed while its last member is replaced, too.
+        // A region stays listed while its last member is being replaced.
         let regions = by_region.keys().cloned().chain([config.region.clone()]).collect();
         drop_doubles(&config.region, membership, &mut by_region);
         for members in by_region.values_mut() {
@@ -67,16 +69,16 @@ impl Directory {
         &self.regions
     }
 
-    /// Daemons that the file places elsewhere. The state is right as a rule, and the file only when all have moved before
-    /// they could tell each other.
+    /// Daemons whose address in the configuration differs from that in the state. The state is normally right; the
+    /// configuration is right only if all daemons moved before they could publish their new addresses.
     pub(crate) fn elsewhere(&self, config: &Config) -> BTreeMap<DaemonId, SocketAddr> {
         let differs = |seed: &&Member| self.member(seed.daemon).is_some_and(|member| member.peers != seed.peers);
         let others = config.members.iter().filter(|seed| seed.daemon != config.daemon);
         others.filter(differs).map(|seed| (seed.daemon, seed.peers)).collect()
     }
 
-    /// Whom to dial and to let in: everybody but this daemon; and who was removed from the own region, as long as Raft
-    /// still counts on it (`in_raft`), because until then it may have to hand over.
+    /// The peers to dial and to accept: every other member, and members removed from the local region that are still in
+    /// Raft's configuration (`in_raft`), because those may have to hand over.
     pub(crate) fn peers(&self, config: &Config, in_raft: &BTreeSet<DaemonId>) -> Vec<Peer> {
         let members = self.members.iter().map(|member| Peer {
             daemon: member.daemon,
@@ -93,7 +95,7 @@ impl Directory {
     }
 }
 
-/// The newest [`Directory`]. Cheap to clone: all clones are the same.
+/// Holds the current [`Directory`]. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct Directories {
     now: Arc<ArcSwap<Directory>>,
@@ -101,18 +103,18 @@ pub(crate) struct Directories {
 }
 
 impl Directories {
-    /// Begins with what the configuration says.
+    /// Starts with the members of the configuration.
     pub(crate) fn new(config: &Config) -> Self {
         let seed = Directory::new(config, &Membership::default(), &BTreeSet::new());
         Self { now: Arc::new(ArcSwap::from_pointee(seed)), changes: Arc::new(watch::Sender::new(0)) }
     }
 
-    /// The newest.
+    /// The current directory.
     pub(crate) fn now(&self) -> Arc<Directory> {
         self.now.load_full()
     }
 
-    /// Shows another; whether it differs from the last.
+    /// Publishes a directory. Returns whether it differs from the previous one.
     pub(crate) fn show(&self, directory: Directory) -> bool {
         let differs = **self.now.load() != directory;
         if differs {
@@ -122,13 +124,14 @@ impl Directories {
         differs
     }
 
-    /// Changes when another is shown.
+    /// Subscribes to changes of the directory.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 }
 
-/// No daemon is of two regions, whatever their rosters say: the own region is right, then the first by name.
+/// Keeps each daemon in one region only, even if several rosters list it: the local region wins, then the first by
+/// name.
 fn drop_doubles(own: &RegionName, membership: &Membership, by_region: &mut BTreeMap<RegionName, Vec<Member>>) {
     let removed = membership.roster().into_iter().flat_map(|roster| &roster.removed).map(|removed| removed.daemon);
     let ours = by_region.get(own).into_iter().flatten().map(|member| member.daemon);
@@ -138,7 +141,7 @@ fn drop_doubles(own: &RegionName, membership: &Membership, by_region: &mut BTree
     }
 }
 
-/// A roster's member as the rest of the daemon knows members.
+/// Converts a roster's members to the configuration's member type.
 fn members_of(region: &RegionName, roster: &Roster) -> Vec<Member> {
     let member = |member: &roster::Member| Member {
         daemon: member.daemon,

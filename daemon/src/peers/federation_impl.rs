@@ -1,4 +1,4 @@
-//! The federation as the API needs it: the own group, the regions, and the way to them.
+//! The API's view of the federation: the local group, the list of regions, and forwarding to them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) struct FederationImpl {
 }
 
 impl FederationImpl {
-    /// Shows the regions of the directory.
+    /// Creates the view. Its regions come from the directory.
     pub(crate) fn new(region: RegionName, home: Arc<dyn Home>, forwarding: Forwarding, clock: Arc<dyn Clock>) -> Self {
         Self { region, home, forwarding, clock }
     }

@@ -1,8 +1,8 @@
-//! Requests on their way to another region: which daemon is asked, how long it is tried, and what the failure means.
+//! Forwards requests to another region: chooses the daemon, retries, and classifies failures.
 //!
-//! A region is asked through whichever of its daemons can be reached: the one with the shortest round trip first, then
-//! the others. As long as nothing was sent, the next daemon is tried; once a request may have arrived, only a request
-//! that changes nothing is tried again. Everything until a request has left is bounded by [`REACH_MAX`].
+//! Any reachable daemon of a region can serve a request; the one with the shortest round-trip time is tried first.
+//! While nothing has been sent, the next daemon is tried. Once a request may have arrived, it is retried only if it is
+//! read-only. [`REACH_MAX`] bounds the time until a request is sent.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -26,7 +26,7 @@ use crate::peers::directory::Directories;
 use crate::peers::long_stream::Stalls;
 use crate::peers::name_messages::{self, Question};
 
-/// The way to other regions.
+/// The client for requests to other regions.
 #[derive(Clone)]
 pub(crate) struct Forwarding {
     mesh: Arc<dyn Transport>,
@@ -36,8 +36,8 @@ pub(crate) struct Forwarding {
     refusals: Refusals,
 }
 
-/// When daemons last refused a request. One that stops refuses all, and is asked last from then on: a request that is on its way
-/// when the link closes has an unknown outcome.
+/// The time at which each daemon last refused a request. A daemon that is shutting down refuses all requests and is
+/// then tried last, because a request in flight when its link closes has an unknown outcome.
 #[derive(Clone, Default)]
 struct Refusals(Arc<Mutex<BTreeMap<DaemonId, Instant>>>);
 
@@ -53,7 +53,7 @@ impl Refusals {
     }
 }
 
-/// How far one attempt has come.
+/// The progress of a failed attempt.
 enum Failure {
     /// Nothing has arrived.
     NotSent(String),
@@ -62,17 +62,17 @@ enum Failure {
 }
 
 impl Forwarding {
-    /// Lays requests on the mesh.
+    /// Creates a client that sends over `mesh`.
     pub(crate) fn new(mesh: Arc<dyn Transport>, config: Arc<Config>, directories: Directories) -> Self {
         Self { mesh, config, directories, stalls: Stalls::default(), refusals: Refusals::default() }
     }
 
-    /// Who belongs to the federation.
+    /// The federation's members.
     pub(crate) fn directories(&self) -> &Directories {
         &self.directories
     }
 
-    /// The links that the daemons are joined by.
+    /// The links between the daemons.
     pub(crate) fn mesh(&self) -> &dyn Transport {
         &*self.mesh
     }
@@ -83,8 +83,8 @@ impl Forwarding {
             || self.mesh.links().iter().any(|link| link.peer.region == *region && is_connected(&link.state))
     }
 
-    /// The region's daemons, nearest first: those with a link by round trip, then those that refused lately, then those
-    /// being dialed, then the others. This daemon is not among them.
+    /// The region's daemons, nearest first: connected ones by round-trip time, then those that refused recently, then
+    /// those being dialed, then the rest. Excludes this daemon.
     pub(crate) fn nearest(&self, region: &RegionName, lane: Lane) -> Vec<DaemonId> {
         let mut links: Vec<LinkStatus> = self.mesh.links();
         links.retain(|link| link.peer.region == *region);
@@ -93,7 +93,7 @@ impl Forwarding {
         links.into_iter().map(|link| link.peer.daemon).collect()
     }
 
-    /// See [`hanse_api_http::federation::Federation::carry`].
+    /// Forwards a request to a group's region. Implements [`hanse_api_http::federation::Federation::carry`].
     pub(crate) async fn carry(&self, to: &GroupId, request: Carried) -> Result<CarriedAnswer, CarryError> {
         let region = region_of(to);
         let head = request.encode_head().map_err(|error| unreachable(&region, error.to_string()))?;
@@ -114,7 +114,8 @@ impl Forwarding {
         Err(unreachable(&region, why))
     }
 
-    /// See [`hanse_api_http::federation::Federation::daemons`].
+    /// The connected daemons of these regions, nearest first. Implements
+    /// [`hanse_api_http::federation::Federation::daemons`].
     pub(crate) fn linked(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)> {
         let mut links = self.mesh.links();
         links.retain(|link| regions.contains(&link.peer.region) && is_connected(&link.state));
@@ -123,7 +124,7 @@ impl Forwarding {
         links.into_iter().map(|link| (link.peer.region, link.peer.daemon)).collect()
     }
 
-    /// See [`hanse_api_http::federation::Federation::carry_to`].
+    /// Forwards a request to one daemon. Implements [`hanse_api_http::federation::Federation::carry_to`].
     pub(crate) async fn carry_to(
         &self,
         (region, daemon): (RegionName, DaemonId),
@@ -136,8 +137,8 @@ impl Forwarding {
         })
     }
 
-    /// See [`hanse_api_http::federation::Federation::reserve_name`]. Asking twice for the same id is harmless, so every
-    /// daemon of the region is tried.
+    /// Implements [`hanse_api_http::federation::Federation::reserve_name`]. A reservation for the same id is
+    /// idempotent, so every daemon of the region is tried.
     pub(crate) async fn reserve_name(&self, question: &Question) -> Result<Reserved, CarryError> {
         let region = region_of(&question.group);
         let request = question.encode();
@@ -167,13 +168,13 @@ impl Forwarding {
         directory.member(daemon).map_or_else(|| "a daemon".to_owned(), |member| member.name.clone())
     }
 
-    /// See [`with_names`].
+    /// Replaces daemon ids in a message with names, using [`with_names`].
     pub(crate) fn named(&self, text: &str) -> String {
         let directory = self.directories.now();
         with_names(text, |daemon| Some(&directory.member(daemon)?.name))
     }
 
-    /// A failure in words for people, who know daemons by their names.
+    /// Formats a link error with daemon names instead of ids.
     fn describe(&self, daemon: DaemonId, error: &LinkError) -> String {
         let name = self.name(daemon);
         match error {
@@ -205,7 +206,7 @@ impl Forwarding {
         };
         let opened = timeout_at(deadline, self.mesh.open(daemon, Lane::Carry)).await.map_err(late)?;
         let mut stream = opened.map_err(not_sent)?;
-        // The home begins when the whole body is there, which is written last: a failed write has begun nothing.
+        // The home starts only when it has the whole body, which is written last, so a failed write has had no effect.
         stream.write_frame(head.clone()).await.map_err(not_sent)?;
         stream.write_frame(request.body.clone()).await.map_err(not_sent)?;
         if !request.upgrades() {
@@ -220,8 +221,8 @@ impl Forwarding {
     }
 }
 
-/// Waits for the answer's head, for as long as the link stands: the home bounds its own work, and a link on which
-/// nothing is heard is closed within 2 seconds.
+/// Waits for the response header for as long as the link is up. It needs no timeout: the home bounds its own work, and
+/// a silent link is closed within 2 seconds.
 async fn read_answer(stream: Stream, stalls: Stalls) -> Result<CarriedAnswer, Option<LinkError>> {
     let (mut send, mut receive) = stream.split();
     let head = receive.read_frame(CARRIED_HEAD_BYTES_MAX).await?.ok_or(None)?;
@@ -234,7 +235,7 @@ async fn read_answer(stream: Stream, stalls: Stalls) -> Result<CarriedAnswer, Op
     Ok(CarriedAnswer { body, ..answer })
 }
 
-/// The rest of the stream as a body. Dropping it tells the home to stop.
+/// Wraps the rest of the stream as a body. Dropping it cancels the request at the home.
 fn body(receive: ReceiveHalf) -> Body {
     Body::stream(stream::unfold(Some(receive), |receive| async move {
         let mut receive = receive?;
@@ -270,9 +271,9 @@ pub(crate) fn is_connected(state: &LinkState) -> bool {
     matches!(state, LinkState::Connected { .. })
 }
 
-/// The longest time until a request has left, or the region is called out of reach.
+/// The deadline for sending a request; after it the region is reported unreachable.
 const REACH_MAX: Duration = Duration::from_millis(1500);
-/// As long as an orderly stop may take.
+/// How long a refusal is remembered: as long as a graceful shutdown may take.
 const REFUSAL_KEPT: Duration = Duration::from_secs(30);
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Carried streams that are as slow as their clients: watches, logs, upgraded connections.
+//! Forwarded streams that run at their clients' pace: watches, logs, upgraded connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,13 +10,14 @@ use hanse_tunnel::splice::both_directions;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Semaphore;
 
-/// A stream whose reader has stopped holds its own window of the link's. Those of both [`Stalls`] of a daemon leave a quarter of it
-/// to the others ([`hanse_sync::limit::Limits`]). A further one is cut.
+/// Limit on stalled streams. A stream whose reader has stopped occupies its flow-control window within the link's. The
+/// stalled streams of both [`Stalls`] of a daemon leave a quarter of the link's window to other streams
+/// ([`hanse_sync::limit::Limits`]). A stream that stalls beyond the limit is closed.
 const STALLED_MAX: usize = 192;
 const STALLED_AFTER: Duration = Duration::from_secs(1);
 pub(super) const BUFFER_BYTES: usize = 32 << 10;
 
-/// Counts streams whose readers have stopped. Clones are the same.
+/// Counts streams whose readers have stopped. Clones share the count.
 #[derive(Debug, Clone)]
 pub(super) struct Stalls(Arc<Semaphore>);
 
@@ -37,7 +38,7 @@ impl Stalls {
         written.await
     }
 
-    /// Copies between an upgraded connection and a stream, both ways.
+    /// Copies between an upgraded connection and a stream, in both directions.
     pub(super) async fn bridge(
         &self,
         connection: impl AsyncRead + AsyncWrite,

@@ -1,29 +1,29 @@
-//! What is said on the lane for names: may this logical cluster have that name below that parent?
+//! The messages of name reservation, which ask whether a logical cluster may have a name below a parent.
 //!
-//! One question, one answer, each a version byte and a postcard struct. What arrives comes from an authenticated
-//! daemon, and is checked like any input.
+//! A stream has one request and one response, each a version byte and a postcard struct. The sender is an authenticated
+//! daemon, but its messages are validated like any other input.
 
 use bytes::Bytes;
 use hanse_api_http::federation::Reserved;
 use hanse_base::id::{ClusterId, GroupId, is_segment};
 
-/// Asks a parent's home to hold a name.
+/// A request to a parent's home to reserve a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Question {
-    /// The group that the asker takes for the parent's home.
+    /// The group that the sender considers the parent's home.
     pub(crate) group: GroupId,
     /// The parent.
     pub(crate) parent: ClusterId,
     /// The name below it.
     pub(crate) name: String,
-    /// Who is to have it.
+    /// The logical cluster that the name is reserved for.
     pub(crate) id: ClusterId,
 }
 
-/// What the home says: or, when it cannot say, why.
+/// The home's decision, or the reason why it cannot decide.
 pub(crate) type Answer = Result<Reserved, String>;
 
-/// Bytes that are no question or answer of this version.
+/// The bytes are not a request or response of this version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the message about a name cannot be read")]
 pub(crate) struct NameMessageError;
@@ -53,23 +53,23 @@ mod v1 {
 }
 
 impl Question {
-    /// The question as a frame.
+    /// Encodes the request as a frame.
     pub(crate) fn encode(&self) -> Bytes {
         let Self { group, parent, name, id } = self.clone();
         encode(&v1::Question { group, parent, name, id })
     }
 
-    /// Reads a frame.
+    /// Decodes a request frame.
     ///
     /// # Errors
-    /// It is no question, or asks for a name that no workspace can have.
+    /// The frame is not a request, or the name is not a valid workspace name.
     pub(crate) fn decode(frame: &[u8]) -> Result<Self, NameMessageError> {
         let v1::Question { group, parent, name, id } = decode(frame)?;
         if is_segment(&name) { Ok(Self { group, parent, name, id }) } else { Err(NameMessageError) }
     }
 }
 
-/// The answer as a frame.
+/// Encodes a response as a frame.
 pub(crate) fn encode_answer(answer: Answer) -> Bytes {
     encode(&match answer {
         Ok(Reserved::Granted) => v1::Answer::Granted,
@@ -80,10 +80,10 @@ pub(crate) fn encode_answer(answer: Answer) -> Bytes {
     })
 }
 
-/// Reads an answer's frame.
+/// Decodes a response frame.
 ///
 /// # Errors
-/// It is no answer.
+/// The frame is not a response of this version.
 pub(crate) fn decode_answer(frame: &[u8]) -> Result<Answer, NameMessageError> {
     Ok(match decode(frame)? {
         v1::Answer::Granted => Ok(Reserved::Granted),
@@ -95,7 +95,7 @@ pub(crate) fn decode_answer(frame: &[u8]) -> Result<Answer, NameMessageError> {
 }
 
 /// # Panics
-/// Never: texts can be written to memory.
+/// Never: serializing these messages to memory cannot fail.
 fn encode(message: &impl serde::Serialize) -> Bytes {
     Bytes::from(postcard::to_extend(message, vec![VERSION]).expect("texts can be written to memory"))
 }
@@ -108,7 +108,7 @@ fn decode<T: serde::de::DeserializeOwned>(frame: &[u8]) -> Result<T, NameMessage
     }
 }
 
-/// Longest question or answer.
+/// Size limit of a request or response.
 pub(crate) const NAME_MESSAGE_BYTES_MAX: usize = 4096;
 
 #[cfg(test)]

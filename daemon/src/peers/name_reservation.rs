@@ -1,4 +1,4 @@
-//! Holding a name at the parent's home, for a workspace that is made elsewhere.
+//! Reserves a name at the parent's home for a workspace that is created in another region.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
 
 use crate::peers::name_messages::{Answer, Question};
 
-/// Answers a question about a name, if this group is the parent's home.
+/// Handles a reservation request, if this group is the parent's home.
 pub(crate) async fn reserve(home: &Arc<dyn Home>, clock: &Arc<dyn Clock>, question: Question) -> Answer {
     let Question { group, parent, name, id } = question;
     if group != *home.group() {
@@ -34,7 +34,7 @@ pub(crate) async fn reserve(home: &Arc<dyn Home>, clock: &Arc<dyn Clock>, questi
     }
 }
 
-/// Whether a workspace never was, or has been deleted, as far as this group knows.
+/// Whether a workspace never existed or has been deleted, as far as this group knows.
 fn is_gone(view: &State, id: &ClusterId) -> bool {
     id.as_str() != ROOT && view.tree().get(id).is_none_or(|node| node.row.deleted)
 }

@@ -1,7 +1,7 @@
-//! What another daemon is to this one, and what it may ask for by that.
+//! Authorization of peers: classifies another daemon, and decides which stream kinds it may open.
 //!
-//! The mesh lets in whom [`guests`] and the directory say; [`PeerAccess`] is looked up again for each stream, in the state of
-//! that moment, so that nobody is served whom the state has turned away since.
+//! The mesh accepts the daemons that [`guests`] and the directory allow. [`PeerAccess`] is evaluated again for each
+//! stream against the current state, so that a peer that has been removed since its link opened is not served.
 
 use hanse_base::id::DaemonId;
 use hanse_raft::group::Group;
@@ -11,27 +11,28 @@ use hanse_sync::peer::{Guests, PeerId};
 
 use crate::config::Config;
 
-/// What another daemon is to this one, as the state says at this moment.
+/// The relation of another daemon to this one, according to the current state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerAccess {
-    /// A member of the own region, or one that was removed and that Raft still counts on.
+    /// A member of the local region, or a removed one that is still in Raft's configuration.
     Member,
-    /// A daemon of the own region that the state does not name, or not yet.
+    /// A daemon of the local region that the state does not list, or not yet.
     Guest,
     /// A daemon of another region.
     Foreign,
-    /// A daemon of the own region that has no part in it.
+    /// A daemon of the local region that is neither a member nor accepted as a guest.
     Stranger,
 }
 
 impl PeerAccess {
-    /// Of a peer that has proved who it is.
+    /// Classifies an authenticated peer.
     pub(crate) fn of(peer: &PeerId, config: &Config, state: &State, group: &Group) -> Self {
         Self::told(peer, config, state, |daemon| group.names(daemon))
     }
 
-    /// Whether it may open streams of the lane. A guest may speak Raft, so that this daemon catches up by it and comes to know
-    /// it, and may look at the status; daemons of one region need nothing else of each other before.
+    /// Whether the peer may open streams of this kind. A guest may use Raft, so that this daemon can catch up from it
+    /// and learn that it is a member, and may query the status. Daemons of one region need nothing else from each other
+    /// until then.
     pub(crate) const fn may_open(self, lane: Lane) -> bool {
         match lane {
             Lane::Raft | Lane::RaftUpload => matches!(self, Self::Member | Self::Guest),
@@ -51,7 +52,7 @@ impl PeerAccess {
             None => config.members_of(&config.region).any(|member| member.daemon == daemon),
         };
         if is_member {
-            // Nearly every stream: without looking at who else may come in.
+            // Fast path for nearly every stream: skips building the set of guests.
             return Self::Member;
         }
         match guests(state) {
@@ -61,15 +62,16 @@ impl PeerAccess {
     }
 }
 
-/// Whom this daemon lets in although its state does not name them.
+/// The daemons that this daemon accepts although its state does not list them.
 ///
-/// A daemon that was away, or has just joined, knows an old roster: the daemon that leads now may be in none that it has
-/// read, and must reach it all the same. Those that the roster knows as removed are not let in. It forgets the oldest after
-/// [`hanse_store::roster::REMOVED_MAX`] removals, which outlast a certificate of a day, but not one that lives for a year, nor
-/// a daemon that runs on and renews its own. One that comes in again by that is a guest, and Raft lets it change nothing.
+/// A daemon that was down or has just joined has an old roster. The current leader may be in no roster that it has
+/// seen, and must still be able to reach it. Daemons that the roster lists as removed are refused. The roster forgets
+/// the oldest after [`hanse_store::roster::REMOVED_MAX`] removals. That outlasts a certificate of one day, but not one
+/// of a year, nor a daemon that keeps running and renews its own. Such a daemon is accepted again as a guest, and Raft
+/// lets it change nothing.
 ///
-/// A daemon of a group that this one has replaced is a guest, too. It speaks for another lineage, and is not heard
-/// ([`crate::replica::lineage`]); but it hears so.
+/// A daemon of a group that this one has replaced is also a guest. Its Raft messages belong to another lineage and are
+/// ignored ([`crate::replica::lineage`]), but it learns that it has been replaced.
 pub(crate) fn guests(state: &State) -> Guests {
     let roster = state.membership().roster();
     Guests::AllBut(roster.iter().flat_map(|roster| &roster.removed).map(|removed| removed.daemon).collect())
@@ -105,7 +107,8 @@ mod tests {
         }
     }
 
-    /// What daemons of `eu` are to a daemon of it with this state, in whose log Raft names 5 and 7.
+    /// Classifies daemons of `eu` from the view of a daemon of `eu` with this state, whose Raft configuration lists 5
+    /// and 7.
     fn standings(config: &Config, state: &State, daemons: &[u64]) -> Vec<PeerAccess> {
         let access = |number: &u64| {
             let peer = PeerId { daemon: DaemonId(*number), region: config.region.clone() };

@@ -1,8 +1,8 @@
-//! Streams that other daemons open to this one, each to its place by its lane.
+//! Serves the streams that other daemons open to this one, and dispatches each by its kind.
 //!
-//! Who may open which is [`PeerAccess::may_open`]. Every stream is a task of one set, which shutdown ends; there are never more
-//! than [`STREAMS_MAX`] of them, and never more than [`FORWARDED_MAX`] carried requests: above that a stream is refused or
-//! answered with 503, so that a busy region slows others down and does not fall over.
+//! [`PeerAccess::may_open`] authorizes each stream. Every stream is a task of one set, which shutdown ends. At most
+//! [`STREAMS_MAX`] streams and [`FORWARDED_MAX`] forwarded requests run at once. Beyond that a stream is reset or gets
+//! a 503, so that a busy region applies backpressure instead of collapsing.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -42,40 +42,40 @@ use crate::peers::tree_history::HistoryCheck;
 use crate::process::watchdog::BEAT_EVERY;
 use crate::replica::lineage;
 
-/// Everything that other daemons can ask for.
+/// The handlers of all requests from other daemons.
 pub(crate) struct PeerServer {
-    /// Who we are.
+    /// This daemon's configuration.
     pub(crate) config: Arc<Config>,
     /// For Raft.
     pub(crate) group: Group,
-    /// For carried requests.
+    /// For forwarded requests.
     pub(crate) api: Arc<Api>,
     /// For tree sessions.
     pub(crate) source: Arc<dyn ChangeSource>,
     /// For tree sessions.
     pub(crate) history: Arc<HistoryCheck>,
-    /// For names.
+    /// For name reservations.
     pub(crate) home: Arc<dyn Home>,
-    /// For names.
+    /// For name reservations.
     pub(crate) clock: Arc<dyn Clock>,
     /// For status.
     pub(crate) questions: Arc<dyn Questions>,
-    /// Places for requests that are forwarded here.
+    /// The concurrency limit of requests that are forwarded here.
     pub(crate) admitted: Admitted,
 }
 
-/// Who answers other daemons on the status lane.
+/// Handles other daemons' requests on status streams.
 pub(crate) trait Questions: Send + Sync + 'static {
-    /// The answer to a daemon, which may ask for as much as its access says.
+    /// Responds to a daemon's request, within the limits of its `access`.
     fn asked<'a>(&'a self, by: DaemonId, access: PeerAccess, request: &'a [u8]) -> BoxFuture<'a, Value>;
 }
 
-/// The streams that are served now. Clones are the same.
+/// Tracks the streams being served. Clones share the state.
 #[derive(Debug, Clone)]
 pub(crate) struct Admitted {
     places: Arc<Semaphore>,
     stalls: Stalls,
-    /// Beats while the loop of streams from other daemons lives.
+    /// The heartbeat of the loop that accepts streams from other daemons.
     pub(crate) pulse: Pulse,
 }
 
@@ -86,15 +86,15 @@ impl Default for Admitted {
 }
 
 impl Admitted {
-    /// How many requests that others have forwarded are at work.
+    /// The number of forwarded requests in flight.
     pub(crate) fn forwarded(&self) -> usize {
         FORWARDED_MAX - self.places.available_permits()
     }
 }
 
 impl PeerServer {
-    /// Serves streams until `stop` changes; and then until none is left whose answer has not arrived, or for a while. What
-    /// comes after that is given up unread, which its opener is told.
+    /// Serves streams until `stop` is set, and then until all responses have been delivered or a timeout passes.
+    /// Streams that arrive later are dropped unread, which their opener sees.
     pub(crate) async fn run(self: Arc<Self>, mut incoming: mpsc::Receiver<Incoming>, stop: watch::Receiver<bool>) {
         let mut streams = JoinSet::new();
         let late = async {
@@ -118,7 +118,7 @@ impl PeerServer {
                     }
                 }
                 arrived = incoming.recv() => match arrived {
-                    // Dropping the stream tells the other end at once.
+                    // The reset notifies the peer at once.
                     Some(arrived) if streams.len() >= STREAMS_MAX => arrived.stream.reset(),
                     Some(arrived) => {
                         let (server, stop) = (Arc::clone(&self), stop.clone());
@@ -136,7 +136,7 @@ impl PeerServer {
         let Incoming { peer, lane, stream } = incoming;
         let access = PeerAccess::of(&peer, &self.config, &self.home.view(), &self.group);
         if !access.may_open(lane) {
-            // Dropping the stream tells the other end at once.
+            // Dropping the stream notifies the peer at once.
             tracing::warn!(peer = %peer.daemon, region = %peer.region, ?lane, ?access, "a daemon may not ask for this");
             return;
         }
@@ -168,7 +168,7 @@ impl PeerServer {
         let answer = tokio::select! {
             biased;
             answer = &mut upload => answer,
-            // When the body is through, or has broken off, the group says what came of it.
+            // Once the body is complete or has broken off, the group reports the result.
             () = pump_body(receive, pump) => upload.await,
         };
         let arrived = send.hung_up();
@@ -180,7 +180,7 @@ impl PeerServer {
 
     async fn carried(&self, from: &GroupId, mut stream: Stream) -> Result<(), LinkError> {
         if self.api.is_closed() {
-            // Unread: another daemon of this region is asked instead.
+            // Reset unread, so that the sender tries another daemon of this region.
             stream.reset();
             return Ok(());
         }
@@ -191,7 +191,7 @@ impl PeerServer {
         };
         let late = |_elapsed| LinkError::Lost { why: "the carried request did not arrive in time".to_owned() };
         let (head, body) = timeout(ARRIVAL_MAX, read).await.map_err(late)??;
-        // The other end's wish to stop is seen on the sending half.
+        // The peer's cancellation shows on the sending half.
         let (send, receive) = stream.split();
         let mut hung_up = pin!(send.hung_up());
         tokio::select! {
@@ -199,7 +199,7 @@ impl PeerServer {
             () = &mut hung_up => return Ok(()),
             answered = self.answer_carried(from, &head, body, (send, receive)) => answered?,
         }
-        // All of the answer has arrived, too, when this completes.
+        // When this completes, the peer has also received the whole response.
         hung_up.await;
         Ok(())
     }
@@ -225,10 +225,10 @@ impl PeerServer {
         write_answer(answer, halves, &self.admitted.stalls).await
     }
 
-    /// Until one of both wants no more of it.
+    /// Serves a tree session until either side ends it.
     async fn tree(&self, peer: &PeerId, stream: Stream, stop: watch::Receiver<bool>) -> Result<(), LinkError> {
         let open = |wanted: GroupId| self.open_source(peer, wanted);
-        // The other region goes on with the successor, once it has this daemon's last roster.
+        // The other region continues with the successor lineage, once it has this daemon's last roster.
         let replaced = async {
             lineage::succeeded(&self.config, &self.group).await;
             sleep(LAST_ROSTER).await;
@@ -243,8 +243,9 @@ impl PeerServer {
         Ok(())
     }
 
-    /// What a group may follow: the own documents, once its copy of them was looked at, if the own group was restored from
-    /// a backup; and the copy of its own ones, if it was.
+    /// Opens the source that another group may pull from. It gets this group's documents only after its copy of them
+    /// has been checked, which after a restore from a backup includes learning from that copy. It gets the local copy
+    /// of its own documents, which it needs after its own restore.
     async fn open_source(&self, peer: &PeerId, wanted: GroupId) -> Option<Arc<dyn ChangeSource>> {
         let (home, theirs) = (&self.home, group_of(&peer.region));
         if wanted == *home.group() {
@@ -260,7 +261,7 @@ impl PeerServer {
         if wanted != theirs {
             return None;
         }
-        // Everything that this group has merged, whichever replica is asked.
+        // A linearizable read contains everything that this group has merged, whichever replica serves it.
         let view = home.read().await.ok()?;
         Some(Arc::new(CopySource::new(&view, &wanted)))
     }
@@ -281,12 +282,12 @@ impl PeerServer {
     }
 }
 
-/// Completes when `stop` is set, or nobody is there any more who could.
+/// Completes when `stop` is set or its sender is dropped.
 async fn ended(mut stop: watch::Receiver<bool>) {
     drop(stop.wait_for(|stop| *stop).await);
 }
 
-/// Passes the body on until it ends. One that breaks off ends too early for the group, which then refuses it.
+/// Copies the body until it ends. The group sees a body that breaks off as truncated, and rejects it.
 async fn pump_body(mut receive: ReceiveHalf, mut pump: tokio::io::DuplexStream) {
     loop {
         match receive.read_chunk().await {
@@ -318,7 +319,7 @@ async fn write_answer(
         return Ok(());
     }
     while let Some(frame) = body.frame().await {
-        // A body that breaks off resets the stream: the reader must not take it for whole.
+        // A body that breaks off resets the stream, so that the reader does not take it for complete.
         let frame = frame.map_err(|error| LinkError::Lost { why: error.to_string() })?;
         if let Ok(chunk) = frame.into_data() {
             stalls.write(&mut send, chunk).await?;
@@ -340,16 +341,17 @@ fn refusal(code: u16, message: &str) -> CarriedAnswer {
     CarriedAnswer { status: code, headers, body: Body::whole(Bytes::from(status.to_string())) }
 }
 
-/// How long a daemon that makes way serves a tree session.
+/// How long a daemon whose lineage has been replaced still serves a tree session.
 const LAST_ROSTER: Duration = Duration::from_secs(2);
-/// Streams of all peers at once. Above it a stream is reset: its opener tries elsewhere or later.
+/// Limit on concurrent streams of all peers. Beyond it a stream is reset, and its opener retries elsewhere or later.
 const STREAMS_MAX: usize = 32_768;
-/// Forwarded requests of all peers at once, watches included. Above it: 503 with Retry-After.
+/// Limit on concurrent forwarded requests of all peers, watches included. Beyond it the response is 503 with
+/// Retry-After.
 const FORWARDED_MAX: usize = 16_384;
-/// How long answers may take when the daemon stops. The group has ended by then, so nothing waits for anything but the way.
+/// How long shutdown waits for responses. The group has stopped by then, so they wait only for the network.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
-/// From the opening of the stream until the whole request is there.
+/// Timeout from the opening of a stream until the whole request has arrived.
 const ARRIVAL_MAX: Duration = Duration::from_secs(30);
-/// What is held between the link and the file of a snapshot that arrives.
+/// Size of the buffer between the link and the file of an incoming snapshot.
 const UPLOAD_BUFFER_BYTES: usize = 256 << 10;
 const STATUS_REQUEST_BYTES_MAX: usize = 1024;

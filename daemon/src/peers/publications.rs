@@ -1,4 +1,4 @@
-//! Follows the publications of every other region, as regions come and go.
+//! Mirrors the publications of every other region, as regions join and leave.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::config::region_of;
 use crate::peers::directory::Directories;
 
-/// What a daemon needs for it.
+/// The dependencies of the publication tasks.
 #[derive(Clone)]
 pub(crate) struct Publications {
     pub(crate) federation: Arc<dyn Federation>,
@@ -26,7 +26,7 @@ pub(crate) struct Publications {
 }
 
 impl Publications {
-    /// Finds out how far each copy is behind, until `stop` changes. Every daemon runs it.
+    /// Measures the lag of each copy until `stop` is set. Every daemon runs it.
     pub(crate) async fn watch(self, lags: Arc<Lags>, mut stop: watch::Receiver<bool>) {
         let mut changes = self.directories.changes();
         loop {

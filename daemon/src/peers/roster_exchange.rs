@@ -1,9 +1,9 @@
-//! What regions tell each other of who belongs to the federation: a notice in every tree session.
+//! Exchanges membership between regions, as a notice in every tree session.
 //!
-//! A region speaks for itself: its roster is taken from its own daemons only. What it says of others is an introduction,
-//! which counts where nothing is known. That a region has left is believed of the founding region, by those regions, too, that
-//! have come later: nobody gives its name away again. No region can say anything of another region's daemons by naming them as
-//! its own, nor take all the room that a federation has.
+//! A region is authoritative only for itself: its roster is accepted only from its own daemons. Its entries for other
+//! regions are introductions, which count only for regions that the receiver does not know. The removal of a region is
+//! accepted only from the founding region. Regions that joined later record it too, so that the name is never reused. A
+//! region cannot claim another region's daemons as its own, nor use up the federation's limit on members.
 
 use std::collections::BTreeMap;
 
@@ -26,15 +26,15 @@ mod v1 {
     }
 }
 
-/// What the own region tells, if that is later than the version that is known elsewhere.
+/// The local region's notice, if its membership is newer than the version `known` to the receiver.
 ///
 /// # Panics
-/// Never: rosters can be written to memory.
+/// Never: serializing rosters to memory cannot fail.
 pub(crate) fn notice(membership: &Membership, known: u64) -> Option<Notice> {
     let version = membership.version();
     let roster = membership.roster().filter(|_| version > known)?.clone();
     let introduction = |(region, roster): (&RegionName, &Roster)| {
-        // Roles and removed members are for the region itself to tell.
+        // Roles and removed members are accepted only from the region itself.
         let members = roster.members.iter().take(CONTACTS_MAX).cloned().collect();
         (region.clone(), Roster { version: 0, members, removed: Vec::new() })
     };
@@ -45,10 +45,10 @@ pub(crate) fn notice(membership: &Membership, known: u64) -> Option<Notice> {
     Some(Notice { version, bytes: Bytes::from(bytes) })
 }
 
-/// What is new in the notice of another group: the changes that it makes here, each on its own.
+/// Computes the changes that another group's notice makes to the local membership. Each is submitted separately.
 ///
 /// # Errors
-/// It cannot be read.
+/// The notice cannot be decoded.
 pub(crate) fn news(
     membership: &Membership,
     (own, founder): (&RegionName, &RegionName),
@@ -84,7 +84,7 @@ pub(crate) fn news(
         let held = membership.removed_regions();
         let gone = rosters.removed.into_iter().filter(|gone| !held.contains(gone) && gone != founder && gone != own);
         for region in gone.take(REMOVED_REGIONS_MAX.saturating_sub(held.len())) {
-            // Only a region that is known can be removed. One without members is nobody to talk to meanwhile.
+            // Only a known region can be removed, so add it first. Its empty roster gives no daemon to dial meanwhile.
             if known(&region).is_none() {
                 changes.push(MembershipChange::SetNeighbour { region: region.clone(), roster: Roster::default() });
             }
@@ -94,7 +94,7 @@ pub(crate) fn news(
     Ok(changes)
 }
 
-/// Whose each daemon is that is known here. Ids are minted at random, so that no two regions come by the same.
+/// Maps each known daemon to its region. Ids are random, so two regions do not generate the same one.
 fn owners(own: &RegionName, membership: &Membership) -> BTreeMap<DaemonId, RegionName> {
     let rosters = membership.neighbours().iter().chain(membership.roster().map(|roster| (own, roster)));
     let named = rosters.flat_map(|(region, roster)| roster.members.iter().map(move |member| (member.daemon, region)));
@@ -103,10 +103,10 @@ fn owners(own: &RegionName, membership: &Membership) -> BTreeMap<DaemonId, Regio
     named.chain(removed).map(|(daemon, region)| (daemon, region.clone())).collect()
 }
 
-/// The most daemons of one region that others take in: a quarter of what a federation has room for.
+/// The most daemons of one region that other regions accept: a quarter of the federation's limit.
 pub(crate) const REGION_MEMBERS_MAX: usize = 64;
 const VERSION: u8 = 1;
-/// Members of another region that an introduction names.
+/// The most members of another region that an introduction lists.
 const CONTACTS_MAX: usize = 5;
 
 #[cfg(test)]

@@ -1,14 +1,18 @@
-//! The tree from region to region.
+//! Replicates the tree between regions.
 //!
-//! While this daemon leads its group it follows the documents of every other group: one pull session for each, with
-//! whichever daemon of that region can be reached. What arrives is proposed as `MergeChanges`, so that the region holds
-//! it as safely as its own writes; the cursor of a new session is what the group's state holds. The serving side answers
-//! from any replica.
+//! While this daemon leads its group, it pulls the documents of every other group: one session for each, with any
+//! reachable daemon of that region. It proposes the changes as `MergeChanges`, so that the region stores them as
+//! durably as its own writes. A new session starts from the cursor in the group's state. Any replica can serve a
+//! session.
 //!
 //! ```text
 //!   other region's replica                             this region's leader
 //!   Source: State::changes ──── session (Lane::Tree) ────► follow ──► Home::submit(MergeChanges)
 //! ```
+//!
+//! After a restore, other regions' copies of this group's documents may be newer than its own. The restored group
+//! restarts its documents under a higher generation, and serves them to a region only after it has read that region's
+//! copy. It keeps rows that it does not know, as workspaces whose content is lost.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,38 +49,38 @@ use crate::peers::forwarding::Forwarding;
 use crate::peers::roster_exchange;
 use crate::status::Lag;
 
-/// Follows the documents of all other groups.
+/// Pulls the documents of all other groups.
 pub(crate) struct Follower {
-    /// The own group.
+    /// The local group.
     pub(crate) home: Arc<dyn Home>,
-    /// The way to other regions.
+    /// The client for other regions.
     pub(crate) forwarding: Forwarding,
-    /// For transactions' times.
+    /// Supplies the timestamps of transactions.
     pub(crate) clock: Arc<dyn Clock>,
     /// For jitter.
     pub(crate) random: Arc<dyn Random>,
-    /// What is known of each other group.
+    /// The replication progress for each other group.
     pub(crate) contacts: Contacts,
-    /// The own region.
+    /// The local region.
     pub(crate) region: RegionName,
     /// The region that founded the federation.
     pub(crate) founder: RegionName,
 }
 
-/// How far behind each other group this one is. Cheap to clone: all clones are the same.
+/// This group's lag behind each other group. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Contacts(Arc<Mutex<BTreeMap<GroupId, Contact>>>, Arc<AtomicU64>);
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Contact {
-    /// Changes that are known to be missing; nothing without a session.
+    /// The number of changes known to be missing; `None` without a session.
     behind: Option<u64>,
     /// When the last session ended.
     heard: Option<Instant>,
 }
 
 impl Contacts {
-    /// What `hanse status` shows.
+    /// The lag behind each group, for `hanse status`.
     pub(crate) fn lag(&self) -> Vec<Lag> {
         let contacts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let milliseconds = |heard: Instant| u64::try_from(heard.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -85,13 +89,13 @@ impl Contacts {
             .map(|(group, contact)| Lag {
                 group: group.to_string(),
                 behind: contact.behind,
-                // A session that stands notices silence within seconds.
+                // An open session detects silence within seconds.
                 last_contact_ms: if contact.behind.is_some() { Some(0) } else { contact.heard.map(milliseconds) },
             })
             .collect()
     }
 
-    /// Changes of other groups that this daemon has had merged since it started.
+    /// The number of other groups' changes merged through this daemon since it started.
     pub(crate) fn merges(&self) -> u64 {
         self.1.load(Ordering::Relaxed)
     }
@@ -123,8 +127,8 @@ impl Contacts {
 }
 
 impl Follower {
-    /// Follows all other groups of the federation, as they come and go, while this daemon leads its own, until `stop`
-    /// changes.
+    /// Pulls from all other groups, as they join and leave, whenever this daemon leads its own. Runs until `stop` is
+    /// set.
     pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
         let follower = Arc::new(self);
         loop {
@@ -135,7 +139,7 @@ impl Follower {
             let mut sessions = JoinSet::new();
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => {}
-                // A sender that is gone means that the group has ended.
+                // A dropped sender means that the group has stopped.
                 _ = leads.wait_for(|leads| !*leads) => {}
                 () = Arc::clone(&follower).follow_all(&mut sessions) => {}
             }
@@ -144,7 +148,7 @@ impl Follower {
         }
     }
 
-    /// One task for each other group of the directory. Does not end by itself.
+    /// Keeps one task for each other group in the directory. Never returns.
     async fn follow_all(self: Arc<Self>, sessions: &mut JoinSet<()>) {
         let mut changes = self.forwarding.directories().changes();
         let mut followed: BTreeMap<GroupId, AbortHandle> = BTreeMap::new();
@@ -169,7 +173,7 @@ impl Follower {
                     place.insert(session);
                 }
             }
-            // The ended are let go, so that they do not add up.
+            // Reap finished tasks, so that they do not accumulate.
             while sessions.try_join_next().is_some() {}
             if changes.changed().await.is_err() {
                 std::future::pending::<()>().await;
@@ -177,7 +181,7 @@ impl Follower {
         }
     }
 
-    /// One session after another with one group, for ever.
+    /// Runs sessions with one group, one after another. Never returns.
     async fn follow(self: Arc<Self>, group: GroupId) {
         let region = region_of(&group);
         let mut failures = 0_u32;
@@ -196,8 +200,7 @@ impl Follower {
         }
     }
 
-    /// Waits before the next attempt: longer after each failure, never more than a second, and no longer than until a
-    /// link to the region is there again.
+    /// Backs off exponentially, for at most a second. Returns early when a link to the region comes back.
     async fn pause(&self, group: &GroupId, failures: u32) {
         let region = region_of(group);
         let longest = PAUSE_MIN.saturating_mul(1 << failures.min(16)).min(PAUSE_MAX);
@@ -214,9 +217,9 @@ impl Follower {
         }
     }
 
-    /// Follows one daemon until the session ends; says why.
+    /// Pulls from one daemon until the session ends, and returns the reason.
     async fn session(&self, group: &GroupId, daemon: DaemonId) -> Result<Infallible, String> {
-        // A view of the leader holds everything that this group has merged: nothing is asked for twice.
+        // A linearizable read contains everything that this group has merged, so nothing is requested twice.
         let view = self.home.read().await.map_err(|error| error.to_string())?;
         if view.must_learn_from(group) {
             self.learn(group, daemon).await?;
@@ -245,7 +248,7 @@ impl Follower {
         }
     }
 
-    /// Takes in what another region says of who belongs to the federation.
+    /// Commits the membership changes in another region's notice.
     async fn take_news(&self, group: &GroupId, notice: &Notice) -> Result<(), String> {
         let view = self.home.view();
         let regions = (&self.region, &self.founder);
@@ -263,8 +266,8 @@ impl Follower {
         Ok(())
     }
 
-    /// Looks at the copy that another group holds of the own documents, after the own group was restored from a backup:
-    /// until then the other gets none of them.
+    /// After a restore from a backup, learns from another group's copy of this group's documents. That group gets none
+    /// of the documents until then.
     async fn learn(&self, group: &GroupId, daemon: DaemonId) -> Result<(), String> {
         let (copy, heads) = pull_copy(&self.forwarding, daemon, self.home.group()).await?;
         for part in Learned::parts(group, &copy, &heads) {
@@ -298,7 +301,7 @@ impl Follower {
     }
 }
 
-/// The copy that a daemon of another region holds of the own documents, and how far it says that it is.
+/// Pulls the copy of this group's documents that a daemon of another region holds, and the heads that it reports.
 pub(super) async fn pull_copy(
     forwarding: &Forwarding,
     daemon: DaemonId,
@@ -328,7 +331,7 @@ pub(super) async fn pull_copy(
     Ok((copy, heads))
 }
 
-/// The transaction that takes changes of another group's document in.
+/// Builds the transaction that merges changes of another group's document.
 fn merge_of(group: &GroupId, changes: &Changes, time_ms: u64) -> Txn {
     let document = DocumentId { group: group.clone(), ordinal: changes.document, generation: changes.generation };
     // The session counts from 0, the documents from 1.
@@ -339,8 +342,8 @@ fn merge_of(group: &GroupId, changes: &Changes, time_ms: u64) -> Txn {
     Txn { time_ms, preconditions: Vec::new(), operations }
 }
 
-/// Adds what has already arrived and follows at once, so that many small changes cost one transaction. Gives back what
-/// came and does not fit.
+/// Appends changes of the same document that have already arrived, so that many small changes cost one transaction.
+/// Returns a received item that does not fit the batch.
 fn gather(puller: &mut Puller, changes: &mut Changes) -> Option<Result<Pulled, SessionError>> {
     loop {
         let bytes: usize = changes.changes.iter().map(Bytes::len).sum();
@@ -356,13 +359,13 @@ fn gather(puller: &mut Puller, changes: &mut Changes) -> Option<Result<Pulled, S
     }
 }
 
-/// Serves the documents of the own group to others, from this replica.
+/// Serves the local group's documents to other groups, from this replica.
 pub(crate) struct Source {
     hub: Arc<Hub>,
 }
 
 impl Source {
-    /// Serves what the hub's state holds.
+    /// Serves from the hub's state.
     pub(crate) fn new(hub: Arc<Hub>) -> Self {
         Self { hub }
     }
@@ -390,7 +393,7 @@ impl ChangeSource for Source {
     fn more<'a>(&'a self, cursor: &'a Cursor, notice: u64) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             loop {
-                // Read before the view, so that what grows between the two is seen.
+                // Read before the view, so that a change between the two reads is not missed.
                 let seen = self.hub.documents();
                 let membership = Arc::clone(self.hub.view().membership());
                 if !self.next(cursor).is_empty() || (membership.roster().is_some() && membership.version() > notice) {
@@ -405,15 +408,15 @@ impl ChangeSource for Source {
     }
 }
 
-/// Serves another group the copy of its own documents, as it is at one moment: after it was restored from a backup.
+/// Serves a snapshot of the local copy of another group's documents to that group, after it was restored from a backup.
 pub(crate) struct CopySource {
     log: ChangeLog,
     heads: Cursor,
 }
 
 impl CopySource {
-    /// Serves what the state holds of the group's documents. How far it is tells of generations that have not come whole,
-    /// too: the owner must not write under them again.
+    /// Serves the state's copy of the owner's documents. The heads also include generations that arrived incompletely,
+    /// because the owner must not reuse them.
     pub(crate) fn new(view: &State, owner: &GroupId) -> Self {
         Self { log: view.copy_of(owner), heads: cursor_of(&view.cursor(owner)) }
     }
@@ -434,14 +437,14 @@ impl ChangeSource for CopySource {
     }
 }
 
-/// The session's cursor as the tree's.
+/// Converts the session's cursor to the tree's.
 fn held(cursor: &Cursor) -> hanse_tree::batch::Cursor {
     hanse_tree::batch::Cursor::new(
         cursor.positions().map(|at| (at.document, at.generation, at.next_sequence.saturating_add(1))),
     )
 }
 
-/// The first changes, as far as they are of one document.
+/// Batches the leading changes that belong to one document.
 fn batch(changes: Vec<NewChange>) -> Option<Batch> {
     let mut changes = changes.into_iter().peekable();
     let first = changes.next()?;
@@ -459,7 +462,7 @@ fn batch(changes: Vec<NewChange>) -> Option<Batch> {
     Some(Batch::Changes(batch))
 }
 
-/// The tree's cursor as the session's: the documents count from 1, the session from 0.
+/// Converts the tree's cursor to the session's: the documents count from 1, the session from 0.
 fn cursor_of(held: &hanse_tree::batch::Cursor) -> Cursor {
     Cursor::new(held.positions().map(|(document, generation, next)| Position {
         document,
@@ -468,7 +471,7 @@ fn cursor_of(held: &hanse_tree::batch::Cursor) -> Cursor {
     }))
 }
 
-/// How many changes lie between the two.
+/// The number of changes between the cursor and the heads.
 fn missing(heads: &[Position], held: &Cursor) -> u64 {
     heads
         .iter()
@@ -480,16 +483,16 @@ fn missing(heads: &[Position], held: &Cursor) -> u64 {
         .sum()
 }
 
-/// A session that has lasted this long was a good one: the next failure is a first one again.
+/// A session that lasts this long resets the backoff.
 const SETTLED: Duration = Duration::from_secs(5);
 /// Pause after the first failure.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// How soon a returned region is noticed.
+/// Polling interval for a region's link during the backoff.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// What another group's copy of the own documents may have, at most.
+/// Size limit of another group's copy of this group's documents.
 const COPY_BYTES_MAX: usize = 1 << 30;
-/// Changes in one transaction.
+/// Limits on the changes in one transaction.
 const MERGE_BYTES_MAX: usize = 1 << 20;
 const MERGE_CHANGES_MAX: usize = 2048;
 

@@ -1,7 +1,8 @@
-//! Before another region may follow the own documents: does its copy stand on our history?
+//! Checks, before another region may pull this group's documents, that the hashes of its copy fit this group's history.
 //!
-//! It does not after all machines of this region were put back to an older state. Then the documents begin anew above the copy,
-//! with the rows that only the copy has, as after a restore ([`hanse_store::restored`]).
+//! They do not after all machines of this region were rolled back to an older state. The documents then restart in a
+//! generation above the copy's and include the rows that only the copy has, as after a restore
+//! ([`hanse_store::restored`]).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,17 +26,17 @@ use crate::status::{Parting, Question};
 
 const ASK_MAX: Duration = Duration::from_secs(3);
 const PULL_MAX: Duration = Duration::from_secs(600);
-/// How long `hanse status` tells of a parting.
+/// How long `hanse status` reports a divergence.
 const TOLD_MS: u64 = 24 * 3_600_000;
 
-/// The answer to [`Question::History`]. Programs before format 3 answer with an error, which reads as no marks.
+/// The response to [`Question::History`]. Versions before format 3 respond with an error, which decodes as no marks.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Marks {
     #[serde(default)]
     pub(crate) marks: Vec<Mark>,
 }
 
-/// The copy whose rows were compared last. Locked while one is compared.
+/// The marks of the copy whose rows were compared last. Locked during a comparison.
 type Compared = Arc<tokio::sync::Mutex<Vec<Mark>>>;
 
 pub(crate) struct HistoryCheck {
@@ -51,13 +52,13 @@ impl HistoryCheck {
         Self { home, forwarding, clock, compared: Mutex::default(), partings: Mutex::default() }
     }
 
-    /// What this daemon has found lately.
+    /// The divergences that this daemon has found recently.
     pub(crate) fn partings(&self) -> Vec<Parting> {
         let partings = self.partings.lock().unwrap_or_else(PoisonError::into_inner);
         partings.values().filter(|parting| self.clock.wall_ms() < parting.at_ms + TOLD_MS).cloned().collect()
     }
 
-    /// Returns when the group, for which this daemon asks, may follow.
+    /// Checks the copy of `group`, which `daemon` serves. Returns `Ok` if that group may pull.
     pub(crate) async fn clear(&self, group: &GroupId, daemon: DaemonId) -> Result<()> {
         let question = serde_json::to_vec(&Question::History { group: self.home.group().clone() })?;
         let answer = self.forwarding.mesh().call(daemon, Lane::Status, question.into(), ASK_MAX).await?;
@@ -65,11 +66,11 @@ impl HistoryCheck {
         if self.home.view().relation(&marks) == Relation::Follows {
             return Ok(());
         }
-        // A large copy takes longer than its session waits. The next session finds the result here.
+        // Comparing a large copy takes longer than the session waits. The next session finds the result here.
         let compared =
             Arc::clone(self.compared.lock().unwrap_or_else(PoisonError::into_inner).entry(group.clone()).or_default());
         let mut compared = compared.try_lock()?;
-        // This replica may only be behind its group.
+        // This replica may merely lag behind its group.
         let relation = self.home.read().await?.relation(&marks);
         if relation != Relation::Follows && *compared != marks {
             self.compare_rows(group, daemon, relation).await?;
@@ -104,7 +105,7 @@ impl HistoryCheck {
         self.note(group, true)
     }
 
-    /// Fails where the group cannot heal it yet.
+    /// Records a divergence. Fails if the group's format is too old to repair it.
     fn note(&self, group: &GroupId, healed: bool) -> Result<()> {
         let parting = Parting { group: group.to_string(), at_ms: self.clock.wall_ms(), healed };
         self.partings.lock().unwrap_or_else(PoisonError::into_inner).insert(group.clone(), parting);

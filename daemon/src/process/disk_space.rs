@@ -1,15 +1,15 @@
-//! Room on the disk: looked at every few seconds, so that the daemon refuses what grows before the disk refuses everything.
+//! Polls the free disk space every few seconds, so that the daemon rejects growth before the disk rejects every write.
 //!
 //! ```text
-//! free ≥ reserve           all is well
-//! free < reserve           what makes the state larger is refused with 507; deletions and reads go on
-//! free < a quarter of it   no entries are taken: what is left is for votes, and for making room
+//! free ≥ reserve           normal operation
+//! free < reserve           writes that enlarge the state get 507; deletions and reads continue
+//! free < a quarter of it   no log entries are accepted: the rest is for votes and for freeing space
 //! ```
-//! Snapshots leave that quarter free, too. They may use the rest of the reserve, since a new one makes room: the last one and
-//! the log before it go.
+//! Snapshots also leave that quarter free. They may use the rest of the reserve, because a new snapshot frees space:
+//! the previous one and the log before it are deleted.
 //!
-//! A log that meets a full disk in the middle of a record has to stop the daemon, and one that is started on a full disk
-//! would stop again at once: so a start waits until there is room.
+//! A disk that fills up in the middle of a log record stops the daemon, and a restart on a full disk would stop again
+//! at once. A start therefore waits until there is space.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,19 +24,19 @@ use tokio::time::sleep;
 
 use crate::process::notify::{Progress, notify};
 
-/// How much room there is.
+/// The level of free disk space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Room {
-    /// Enough.
+    /// At least the reserve.
     Ample,
     /// Less than the reserve.
     Low,
-    /// Too little for anything but making room.
+    /// Too little for anything but freeing space.
     None,
 }
 
 impl Room {
-    /// What so many free bytes are, beside a reserve.
+    /// Classifies `free` bytes against the reserve.
     fn of(free: u64, reserve: u64) -> Self {
         match free {
             free if free >= reserve => Self::Ample,
@@ -46,7 +46,7 @@ impl Room {
     }
 }
 
-/// What is known of the room. Clones are the same.
+/// The last measurement of the disk space. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Space(Arc<Known>);
 
@@ -58,7 +58,7 @@ struct Known {
 }
 
 impl Space {
-    /// How much room there was at the last look.
+    /// The level at the last measurement.
     pub(crate) fn room(&self) -> Room {
         match self.0.room.load(Ordering::Relaxed) {
             0 => Room::Ample,
@@ -67,7 +67,7 @@ impl Space {
         }
     }
 
-    /// Free bytes, and all bytes, at the last look; nothing before the first.
+    /// Free and total bytes at the last measurement; `None` before the first.
     pub(crate) fn bytes(&self) -> Option<(u64, u64)> {
         let total = self.0.total_bytes.load(Ordering::Relaxed);
         (total > 0).then(|| (self.0.free_bytes.load(Ordering::Relaxed), total))
@@ -82,26 +82,26 @@ impl Space {
     }
 }
 
-/// Where to look, and what must stay free.
+/// The directory to measure, and the space that must stay free.
 #[derive(Debug, Clone)]
 pub(crate) struct Reserve {
     /// The group's directory, or the next one above it that exists.
     pub(crate) directory: PathBuf,
-    /// Bytes.
+    /// The size of the reserve.
     pub(crate) bytes: u64,
 }
 
-/// The part of a reserve that nothing is written below.
+/// The part of a reserve below which nothing is written.
 pub(crate) fn floor_bytes(reserve: u64) -> u64 {
     reserve / FLOOR_SHARE
 }
 
-/// Free bytes, for those without privileges, and all bytes of a directory's file system. Without inodes nothing is free.
-/// Blocks.
+/// Returns the bytes available to unprivileged users and the total bytes of a directory's file system. Reports no free
+/// bytes if it is out of inodes. Blocks.
 fn measure(directory: &Path) -> Option<(u64, u64)> {
     let existing = directory.ancestors().find(|directory| directory.exists())?;
     let found = rustix::fs::statvfs(existing).ok()?;
-    // A file system without a fixed number of inodes, such as btrfs, says that it has none.
+    // A file system without a fixed number of inodes, such as btrfs, reports zero inodes.
     let blocks = if found.f_files > 0 && found.f_favail < INODES_MIN { 0 } else { found.f_bavail };
     Some((blocks.saturating_mul(found.f_frsize), found.f_blocks.saturating_mul(found.f_frsize)))
 }
@@ -112,7 +112,7 @@ fn is_over_quota(directory: &Path) -> bool {
     file.and_then(|file| rustix::fs::fallocate(file, FallocateFlags::empty(), 0, PROBE_BYTES)) == Err(Errno::DQUOT)
 }
 
-/// Waits until the disk has room for a start. Says so when it has to.
+/// Waits until the disk has enough space for a start, and logs while it waits.
 pub(crate) async fn wait_for_room(space: &Space, reserve: &Reserve) {
     let mut waits = 0_u64;
     loop {
@@ -134,7 +134,7 @@ pub(crate) async fn wait_for_room(space: &Space, reserve: &Reserve) {
     }
 }
 
-/// Looks at the disk until `stop` changes.
+/// Polls the disk until `stop` is set.
 pub(crate) async fn watch(space: Space, reserve: Reserve, group: Group, mut stop: watch::Receiver<bool>) {
     let mut before = space.room();
     loop {
@@ -143,7 +143,7 @@ pub(crate) async fn watch(space: Space, reserve: Reserve, group: Group, mut stop
             () = sleep(LOOK_EVERY) => {}
         }
         let directory = reserve.directory.clone();
-        // A disk that hangs is told of elsewhere; a look that hangs with it is waited for, and no other is begun.
+        // A stalled disk is reported elsewhere. Wait for a measurement that hangs with it instead of starting another.
         let measured = tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return,
             measured = tokio::task::spawn_blocking(move || measure(&directory)) => measured,
@@ -168,11 +168,11 @@ pub(crate) async fn watch(space: Space, reserve: Reserve, group: Group, mut stop
 /// For the next segments, a snapshot, and the files beside them.
 const INODES_MIN: u64 = 16;
 const PROBE_BYTES: u64 = 1 << 20;
-/// Between two looks.
+/// Polling interval.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// One of how many parts of the reserve that is.
+/// The floor is the reserve divided by this.
 const FLOOR_SHARE: u64 = 4;
-/// Looks between two lines about a start that waits.
+/// Polls between two log lines while a start waits.
 const SAY_EVERY: u64 = 15;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! A file that one process holds: `up.lock` of a directory, `hansed.pid` of a daemon.
+//! Lock files: `up.lock` of a directory, `hansed.pid` of a daemon.
 //!
-//! The lock is the operating system's record lock, so it ends with its process whatever happens, and anybody may ask
-//! who holds it without taking it. The process id written into the file is for people; nothing is decided by it.
+//! The lock is a POSIX record lock, so it ends with its process whatever happens, and any process can query the holder
+//! without taking it. The process id in the file is only for people; no decision depends on it.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -16,8 +16,8 @@ use rustix::process::{Flock, FlockType, Pid};
 
 use crate::process::owner;
 
-/// A lock that this process holds until it ends. The process must open the file nowhere else: closing any of its
-/// descriptors ends the lock.
+/// A lock that this process holds until it ends. The process must not open the file elsewhere: closing any descriptor
+/// of it releases the lock.
 #[derive(Debug)]
 pub(crate) struct ProcessLock {
     _file: File,
@@ -25,13 +25,13 @@ pub(crate) struct ProcessLock {
 }
 
 impl Drop for ProcessLock {
-    /// A number that stayed could be another process's one day.
+    /// Removes the file, because a stale pid could later belong to another process.
     fn drop(&mut self) {
         drop(std::fs::remove_file(&self.path));
     }
 }
 
-/// Why the lock cannot be had.
+/// The reason why the lock cannot be taken.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LockError {
     /// Another process has it.
@@ -39,7 +39,7 @@ pub(crate) enum LockError {
     Held {
         /// The file.
         path: PathBuf,
-        /// The process; 0 when the system does not tell.
+        /// The holder's pid; 0 if the system does not report it.
         pid: i32,
     },
     /// The file cannot be opened or written.
@@ -47,24 +47,24 @@ pub(crate) enum LockError {
     Disk {
         /// The file.
         path: PathBuf,
-        /// What the disk says.
+        /// The I/O error.
         source: io::Error,
     },
 }
 
 impl ProcessLock {
-    /// Takes the lock and writes this process's id into the file. Blocks for up to [`GOING_MAX`] while another process has it:
-    /// one that was killed a moment ago lets go only when the system has cleared it away.
+    /// Takes the lock and writes this process's id into the file. Blocks for up to [`GOING_MAX`] while another process
+    /// holds it, because a process that was just killed releases it only once the kernel has cleaned it up.
     ///
     /// # Errors
-    /// See [`LockError`].
+    /// A [`LockError`] if another process keeps the lock, or the file cannot be opened or written.
     pub(crate) fn take(path: &Path) -> Result<Self, LockError> {
         let disk = |source: io::Error| LockError::Disk { path: path.to_owned(), source };
         let mut file = open(path).map_err(disk)?;
         let begin = Instant::now();
         loop {
             match rustix::fs::fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
-                // Its last holder has removed the file that this process waited at.
+                // The previous holder has removed the file that this process was waiting on.
                 Ok(()) if file.metadata().map_err(disk)?.nlink() == 0 => file = open(path).map_err(disk)?,
                 Ok(()) => break,
                 Err(Errno::AGAIN | Errno::ACCESS) if begin.elapsed() < GOING_MAX => sleep(LOOK_EVERY),
@@ -93,7 +93,7 @@ impl ProcessLock {
         }
     }
 
-    /// The same, for a caller that is in the way of the holder: blocks as [`ProcessLock::take`] does.
+    /// Returns the holder, but first waits for it to exit, blocking as [`ProcessLock::take`] does.
     ///
     /// # Errors
     /// As for [`ProcessLock::holder`].
@@ -108,7 +108,8 @@ impl ProcessLock {
     }
 }
 
-/// Root may be the one who opens it, in a directory of the daemon's user: a link that he has left there is not followed.
+/// Does not follow symlinks: root may be opening the file in a directory where the daemon's user could have planted
+/// one.
 fn open(path: &Path) -> io::Result<File> {
     let mut options = std::fs::OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false).mode(0o600);
@@ -119,7 +120,7 @@ fn holder_of(file: &File) -> io::Result<Option<Pid>> {
     Ok(rustix::process::fcntl_getlk(file, &Flock::from(FlockType::WriteLock))?.and_then(|lock| lock.pid))
 }
 
-/// How long a process that was killed may take to be gone.
+/// How long a killed process may take to exit.
 const GOING_MAX: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 

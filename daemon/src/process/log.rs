@@ -1,4 +1,4 @@
-//! The daemon's log: its filter and its two forms.
+//! The daemon's log: its filter and its two formats.
 
 use std::{fmt, io};
 
@@ -11,11 +11,11 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::config::LogFormat;
 
-/// The libraries below say at `info` what only their authors need; and openraft at `warn`, many times a second, that a peer
-/// does not answer, which the links tell once.
+/// The default filter. At `info` these libraries log details that only their authors need. At `warn` openraft logs an
+/// unresponsive peer many times a second, which the links report once.
 const LOG_DEFAULT: &str = "info,openraft=error,quinn=warn,quinn_proto=warn,rustls=warn";
 
-/// Logs to the standard error, as `HANSE_LOG` says.
+/// Starts logging to the standard error, filtered by `HANSE_LOG`.
 pub(crate) fn start(format: LogFormat) -> anyhow::Result<()> {
     let filter = match std::env::var("HANSE_LOG") {
         Ok(text) => EnvFilter::try_new(&text).map_err(|error| {
@@ -31,8 +31,8 @@ pub(crate) fn start(format: LogFormat) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes a line within the span of the request that has caused it. tracing lets the global subscriber be entered again while it
-/// writes (`dispatcher::get_default`); one that is set for a scope would lose the span.
+/// Formats an event within the span of the request that caused it. tracing allows re-entering the global subscriber
+/// while it writes (`dispatcher::get_default`); a scoped subscriber would lose the span.
 struct InRequest<F>(F);
 
 impl<S, N, F> FormatEvent<S, N> for InRequest<F>

@@ -1,7 +1,7 @@
-//! Tells the service manager how far the daemon is: sd_notify(3), one datagram, nothing else of systemd.
+//! Reports the daemon's progress to the service manager with sd_notify(3) datagrams. It uses nothing else of systemd.
 //!
-//! All of it comes from the main process, so `NotifyAccess=main`, the default of `Type=notify`, is enough. The
-//! configuration is read once: there is nothing to reload, and SIGHUP stops the daemon in order as SIGTERM does.
+//! All messages come from the main process, so `NotifyAccess=main`, the default of `Type=notify`, is enough. The
+//! configuration is read once: there is nothing to reload, and SIGHUP stops the daemon gracefully, like SIGTERM.
 
 use std::ffi::OsStr;
 use std::io;
@@ -12,22 +12,23 @@ use std::time::Duration;
 
 const RETRY: Duration = Duration::from_millis(100);
 
-/// What is told.
+/// A notification for the service manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Progress<'a> {
-    /// It still starts, and may take so much longer: a long log is replayed, or the disk has no room.
+    /// Still starting; extends the start timeout by this duration, for example while a long log is replayed or the disk
+    /// is full.
     Starting(Duration, &'a str),
-    /// Everything listens.
+    /// All listeners are up.
     Ready,
-    /// All loops beat.
+    /// The watchdog's keep-alive: all loops beat.
     Alive,
-    /// What `systemctl status` shows.
+    /// The text that `systemctl status` shows.
     Status(&'a str),
-    /// The daemon stops in order.
+    /// The daemon is shutting down gracefully.
     Stopping,
 }
 
-/// Tells the manager that started this process, if it wants to be told. A failure is logged and changes nothing.
+/// Notifies the service manager, if `NOTIFY_SOCKET` is set. A failure is only logged.
 pub(crate) fn notify(progress: Progress<'_>) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
     if let Err(error) = send(&socket, progress) {
@@ -35,7 +36,7 @@ pub(crate) fn notify(progress: Progress<'_>) {
     }
 }
 
-/// Tells the manager that the daemon is ready, until its queue has room: without this message it would end the daemon.
+/// Reports readiness, and retries while the manager's queue is full: without this message it would kill the daemon.
 pub(crate) async fn ready() {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
     if let Err(error) = send_ready(&socket).await {
@@ -52,7 +53,7 @@ async fn send_ready(socket: &OsStr) -> io::Result<()> {
     }
 }
 
-/// How often the manager wants to hear that the daemon is alive; nothing, when it does not ask.
+/// The service manager's watchdog interval; `None` if it has not enabled one for this process.
 pub(crate) fn watchdog_interval() -> Option<Duration> {
     let variable = |name: &str| std::env::var(name).ok();
     interval(variable("WATCHDOG_USEC").as_deref(), variable("WATCHDOG_PID").as_deref(), std::process::id())
@@ -78,7 +79,7 @@ fn send(socket: &OsStr, progress: Progress<'_>) -> io::Result<()> {
         Some(name) => SocketAddr::from_abstract_name(name)?,
         None => SocketAddr::from_pathname(socket)?,
     };
-    // A manager that does not read must not hold the daemon up.
+    // A manager that does not read must not block the daemon.
     let manager = UnixDatagram::unbound()?;
     manager.set_nonblocking(true)?;
     manager.send_to_addr(state.as_bytes(), &address).map(drop)

@@ -1,7 +1,7 @@
-//! Whose the files are that root makes for a daemon which runs as another user.
+//! Sets the ownership of files that root creates for a daemon that runs as another user.
 //!
-//! An administrator types `hansed join`, `restore` and `recover` as root, and systemd starts the daemon as its own user,
-//! who could not read what root has made.
+//! An administrator runs `hansed join`, `restore` and `recover` as root. systemd starts the daemon as its own user,
+//! which could not read root's files.
 
 use std::ffi::CStr;
 use std::fs::{self, File};
@@ -15,30 +15,31 @@ use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, chownat, fchown, openat};
 use rustix::io::Errno;
 use rustix::process::{Gid, Uid};
 
-/// Gives the path, and all that is below it, to whom the directory belongs that it is in. Only root can, and only for root it
-/// is of use: for others this does nothing. Links are given away themselves, and never followed: that user may have left them
-/// there for root. Blocks.
+/// Recursively changes the owner of the path to the owner of its parent directory. Does nothing unless the caller is
+/// root, the only user that can and needs to. Changes symlinks themselves and never follows them, because that user may
+/// have planted them for root. Blocks.
 ///
 /// # Errors
-/// The system refuses.
+/// A system call fails.
 pub(crate) fn give_to_owner_of_directory(path: &Path) -> io::Result<()> {
     give_to_owner_of(parent(path), path)
 }
 
-/// The same for a directory alone, if it is still root's: one that was just made, or the root of a new file system.
+/// Gives one directory to the owner of its parent, not recursively, if root still owns it: a directory just created, or
+/// the root of a new file system.
 ///
 /// # Errors
-/// As above.
+/// A system call fails.
 pub(crate) fn give_new_directory(path: &Path) -> io::Result<()> {
     let is_roots = fs::symlink_metadata(path)?.uid() == 0;
     let Some((user, group)) = owner_of(parent(path))?.filter(|_| is_roots) else { return Ok(()) };
     Ok(chownat(CWD, path, Some(user), Some(group), AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
-/// The same for a file that was made at the path and is open.
+/// Gives an open file, created at `path`, to the owner of its directory.
 ///
 /// # Errors
-/// As above.
+/// A system call fails.
 pub(crate) fn give_file(file: &File, path: &Path) -> io::Result<()> {
     match owner_of(parent(path))? {
         Some((user, group)) => Ok(fchown(file, Some(user), Some(group))?),
@@ -46,10 +47,10 @@ pub(crate) fn give_file(file: &File, path: &Path) -> io::Result<()> {
     }
 }
 
-/// As [`give_to_owner_of_directory`], to the owner of another directory.
+/// Like [`give_to_owner_of_directory`], but to the owner of `directory`.
 ///
 /// # Errors
-/// As above.
+/// A system call fails.
 pub(crate) fn give_to_owner_of(directory: &Path, path: &Path) -> io::Result<()> {
     let Some(owner) = owner_of(directory)? else { return Ok(()) };
     let path = std::ffi::CString::new(path.as_os_str().as_bytes())?;
@@ -60,7 +61,7 @@ fn parent(path: &Path) -> &Path {
     path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Nobody for those who cannot give anything away.
+/// The directory's owner; `None` unless the caller is root.
 fn owner_of(directory: &Path) -> io::Result<Option<(Uid, Gid)>> {
     if !rustix::process::geteuid().is_root() {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Data and keys are for their owner only, whatever the umask is or was.
+//! Keeps data and keys accessible to their owner only, whatever the umask is or was.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -17,7 +17,7 @@ pub(crate) fn restrict_new_files() {
     umask(Mode::from_raw_mode(OTHERS));
 }
 
-/// Takes the rights of others from the data and the keys, with a line in the log for each. Blocks.
+/// Removes group and other permissions from the data and the keys, and logs each change. Blocks.
 pub(crate) fn repair(config: &Config) {
     let Config { data, api, peers, .. } = config;
     let authority = peers.authority.as_ref().map(|files| &files.key);
@@ -29,7 +29,7 @@ pub(crate) fn repair(config: &Config) {
     }
 }
 
-/// Takes the rights of others from what `hansed up` keeps beside its daemons. Blocks.
+/// Removes group and other permissions from the shared keys and the kubeconfig of `hansed up`. Blocks.
 pub(crate) fn repair_shared(directory: &Path) {
     let files = fs::read_dir(directory.join("pki")).into_iter().flatten().flatten().map(|entry| entry.path());
     let keys = files.filter(|path| path.extension().is_some_and(|extension| extension == "key"));

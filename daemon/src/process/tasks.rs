@@ -3,8 +3,8 @@
 use hanse_base::net::BoxFuture;
 use tokio::task::JoinSet;
 
-/// Starts tasks as one type. tokio has its own code for each type of task, some 8 KiB, and an idle daemon holds most of its code
-/// in memory.
+/// Spawns tasks as one boxed type. tokio instantiates about 8 KiB of code for each task type, and an idle daemon keeps
+/// most of its code resident.
 pub(crate) trait SpawnBoxed {
     fn spawn_boxed(&mut self, task: impl Future<Output = ()> + Send + 'static);
 }

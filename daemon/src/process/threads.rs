@@ -1,5 +1,4 @@
-//! The runtime of a daemon, and how many threads it has for calls that block: tokio itself tells that only where it was built with
-//! its unstable features.
+//! Builds the daemon's runtime and counts its blocking threads, which tokio reports only with its unstable features.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,10 +8,10 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// All threads of the process's runtime, workers included.
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 
-/// A runtime with so many workers.
+/// Builds a runtime with this many workers.
 ///
 /// # Errors
-/// The system refuses threads.
+/// The system cannot create the threads.
 pub(crate) fn runtime(workers: usize) -> io::Result<Runtime> {
     let begins = || {
         THREADS.fetch_add(1, Ordering::Relaxed);
@@ -30,7 +29,7 @@ pub(crate) fn runtime(workers: usize) -> io::Result<Runtime> {
         .build()
 }
 
-/// Threads for calls that block, of the runtime that this is called on.
+/// The number of blocking threads of the current runtime.
 pub(crate) fn blocking() -> usize {
     THREADS.load(Ordering::Relaxed).saturating_sub(Handle::current().metrics().num_workers())
 }

@@ -1,4 +1,4 @@
-//! What the system knows of this process, read from `/proc`. What it does not tell is left out.
+//! Resource usage of this process, read from `/proc`. Values that are unavailable are `None`.
 
 use std::fs;
 use std::path::Path;
@@ -6,22 +6,22 @@ use std::path::Path;
 /// Memory, time, files and threads of this process.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Process {
-    /// Memory that it holds.
+    /// Resident memory.
     pub(crate) rss_bytes: Option<u64>,
     /// Address space.
     pub(crate) virtual_bytes: Option<u64>,
-    /// Time on a core, in the kernel's work for it included.
+    /// CPU time, user and system.
     pub(crate) cpu_seconds: Option<f64>,
-    /// Open file descriptors, and how many it may have.
+    /// Open file descriptors.
     pub(crate) files: Option<u64>,
-    /// As above.
+    /// The limit on open file descriptors.
     pub(crate) files_max: Option<u64>,
     /// Threads.
     pub(crate) threads: Option<u64>,
 }
 
 impl Process {
-    /// Reads it now. A few microseconds; nothing of it touches a disk.
+    /// Reads the current values. Takes a few microseconds and touches no disk.
     pub(crate) fn now() -> Self {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let line = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
@@ -39,7 +39,7 @@ impl Process {
     }
 }
 
-/// Memory that this process holds; nothing, where the system does not tell.
+/// Resident memory of this process; `None` if the system does not report it.
 pub(crate) fn rss_bytes() -> Option<u64> {
     let pages: u64 = fs::read_to_string("/proc/self/statm").ok()?.split_whitespace().nth(1)?.parse().ok()?;
     pages.checked_mul(rustix::param::page_size() as u64)
@@ -47,7 +47,7 @@ pub(crate) fn rss_bytes() -> Option<u64> {
 
 fn cpu_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    // The program's name stands in brackets and may hold anything.
+    // The program's name is in parentheses and may contain any character.
     let (_, fields) = stat.rsplit_once(')')?;
     let mut fields = fields.split_whitespace().skip(11);
     let ticks: f64 =

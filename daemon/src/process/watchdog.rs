@@ -1,10 +1,11 @@
-//! A thread outside the runtime that counts whether every loop of the daemon still beats, and puts the process down when one
-//! does not: what is stuck serves nobody, and others can take over only from a daemon that is gone.
+//! The watchdog: a thread outside the runtime that checks the heartbeat of every loop of the daemon, and aborts the
+//! process when one stops. A stuck daemon serves no requests, and others can take over only once it is gone.
 //!
-//! While all beat, the service manager is told so (`WATCHDOG=1`), where it asks for it. A loop that has not beaten for
-//! [`DEAD_TICKS`] of the watchdog's own ticks ends the process, with a line that names it and what every thread does. Ages
-//! are counted in own ticks, not in time: a process that was stopped (by a debugger, by SIGSTOP, with its virtual machine) or
-//! starved finds its watchdog as late as everything else, and one late tick is one tick.
+//! While all loops beat, the watchdog sends `WATCHDOG=1` to a service manager that asks for it. A loop that has not
+//! beaten for [`DEAD_TICKS`] of the watchdog's ticks aborts the process, after a log line with its name and the state
+//! of every thread. Ages are counted in ticks, not in time: in a process that was suspended (by a debugger, by SIGSTOP,
+//! with its virtual machine) or starved, the watchdog is as late as everything else, and a late tick still counts as
+//! one.
 
 use std::fs;
 use std::sync::Arc;
@@ -19,11 +20,11 @@ use crate::process::notify::{Progress, notify, watchdog_interval};
 
 /// A loop that must beat.
 pub(crate) struct Watched {
-    /// What it does, for the log.
+    /// The loop's name, for the log.
     pub(crate) name: &'static str,
     /// Its pulse; it should beat every [`BEAT_EVERY`].
     pub(crate) pulse: Pulse,
-    /// Says whether it may be silent now, for a reason that is known and told elsewhere.
+    /// Returns whether the loop may be silent now, for a known reason that is reported elsewhere.
     pub(crate) is_excused: Box<dyn Fn() -> bool + Send>,
 }
 
@@ -41,10 +42,10 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Begins to watch.
+    /// Starts the watchdog thread.
     ///
     /// # Errors
-    /// There is no thread to be had.
+    /// The thread cannot be spawned.
     pub(crate) fn start(watched: Vec<Watched>) -> std::io::Result<Self> {
         let stopped = Arc::new(AtomicBool::new(false));
         let is_stopped = Arc::clone(&stopped);
@@ -81,20 +82,20 @@ impl Drop for Watchdog {
     }
 }
 
-/// What a tick finds.
+/// The result of one tick.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     /// All beat.
     Well,
-    /// One is late: nobody is told that all is well.
+    /// A loop is late: the service manager gets no keep-alive.
     Slow,
-    /// One has been silent for too long.
+    /// This loop has been silent for too long.
     Dead(&'static str),
 }
 
-/// The decision, apart from time and thread.
+/// The watchdog's logic, without clock or thread.
 struct Watch {
-    /// Each loop with the beats that were seen last, and how many ticks ago they were new.
+    /// Each loop with its last seen beat count, and the ticks since that changed.
     loops: Vec<(Watched, u64, u32)>,
 }
 
@@ -123,23 +124,23 @@ impl Watch {
     }
 }
 
-/// Ends the process. The log may itself be what hangs, so the words have a thread of their own and a second.
+/// Aborts the process. Logging may itself be what hangs, so the last log line gets its own thread and one second.
 fn put_down(name: &'static str) -> ! {
     let (told, heard) = sync_channel::<()>(1);
     let tell = move || {
         let seconds = (TICK * DEAD_TICKS).as_secs();
         let threads = threads();
         tracing::error!(stuck = name, seconds, threads, "a loop of this daemon does not move: the process is put down");
-        // Nobody listens any more when it took too long.
+        // The receiver may have timed out.
         told.send(()).unwrap_or_default();
     };
-    // Without a thread there are no words.
+    // If the thread cannot be spawned, nothing is logged.
     drop(thread::Builder::new().name("last-words".to_owned()).spawn(tell));
     heard.recv_timeout(WORDS_WAIT).unwrap_or_default();
     std::process::abort()
 }
 
-/// What every thread does: `name state kernel-function`, as far as the system tells.
+/// Describes every thread as `name state kernel-function`, as far as `/proc` reports it.
 fn threads() -> String {
     let Ok(tasks) = fs::read_dir("/proc/self/task") else { return String::new() };
     let describe = |path: std::path::PathBuf| {
@@ -155,13 +156,13 @@ fn threads() -> String {
 
 /// How often a loop that is watched should beat.
 pub(crate) const BEAT_EVERY: Duration = Duration::from_secs(2);
-/// Between two looks.
+/// The interval between two checks.
 const TICK: Duration = Duration::from_millis(500);
-/// So many ticks without a beat, and the service manager hears nothing.
+/// After this many ticks without a beat, the service manager gets no keep-alive.
 const SLOW_TICKS: u32 = 12;
-/// So many, and the process ends: 10 seconds.
+/// After this many ticks without a beat (10 seconds), the process aborts.
 const DEAD_TICKS: u32 = 20;
-/// How long the last words may take.
+/// Timeout for the last log line.
 const WORDS_WAIT: Duration = Duration::from_secs(1);
 const THREADS_TOLD_MAX: usize = 64;
 

@@ -1,7 +1,7 @@
-//! What a group must be told once: what its region is, and, in the founding region, that `root` lives here.
+//! Bootstraps a group: records its region, seeds its roster, and in the founding region creates `root`.
 //!
-//! Done by whichever daemon leads, each time it begins to lead, and without effect when it has been done. For the rest of its
-//! term it keeps the system's own objects.
+//! Every leader runs the bootstrap at the start of its term; it is idempotent. For the rest of the term the leader
+//! maintains the system objects.
 
 use std::sync::Arc;
 
@@ -21,19 +21,19 @@ use hanse_store::txn::{Operation, Outcome, Region, Txn};
 
 use crate::config::{Config, Member, group_of};
 
-/// Tells the group what it is.
+/// The leader's bootstrap task.
 pub(crate) struct Bootstrap {
-    /// What the configuration says.
+    /// The daemon's configuration.
     pub(crate) config: Arc<Config>,
     /// The group.
     pub(crate) home: Arc<dyn Home>,
-    /// What clients verify the API with, PEM; may be empty.
+    /// The CA bundle with which clients verify the API, PEM; may be empty.
     pub(crate) root_ca: String,
     /// Signs tokens of service accounts; the region publishes its public keys.
     pub(crate) issuer: Option<Arc<Issuer>>,
-    /// For times of objects.
+    /// Supplies the timestamps of objects.
     pub(crate) clock: Arc<dyn Clock>,
-    /// For uids of objects.
+    /// Generates the uids of objects.
     pub(crate) random: Arc<dyn Random>,
 }
 
@@ -100,7 +100,7 @@ impl Bootstrap {
             operations.push(Operation::Describe(region));
         }
         let root = ClusterId::new(ROOT).expect("root is a cluster");
-        // Who has joined was put into the roster by those who let it in, and never seeds one.
+        // A daemon that has joined was added to an existing roster, and never seeds one.
         if view.membership().roster().is_none() && !self.config.joined {
             operations.push(Operation::Membership(self.seed()));
         }
@@ -111,7 +111,7 @@ impl Bootstrap {
         operations
     }
 
-    /// The first members: those that the configuration names.
+    /// The initial roster: the members that the configuration lists.
     fn seed(&self) -> MembershipChange {
         let members_of = |region: &RegionName| founders(self.config.members_of(region));
         let others = self.config.regions().into_iter().filter(|region| *region != self.config.region);
@@ -120,7 +120,7 @@ impl Bootstrap {
     }
 }
 
-/// What the configuration's members are in a first roster.
+/// Converts the configuration's members to voters of an initial roster.
 pub(crate) fn founders<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<roster::Member> {
     let founder = |member: &Member| roster::Member {
         daemon: member.daemon,

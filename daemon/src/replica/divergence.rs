@@ -1,4 +1,5 @@
-//! A replica that holds another history than its group stays stopped. A file in its data directory says why.
+//! Keeps a replica stopped whose history has diverged from its group's. A marker file in its data directory records the
+//! reason.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use hanse_raft::error::Failure;
 
 use crate::keys::pki::{SECRET, write_file};
 
-/// The data is marked.
+/// The data directory is marked as diverged.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "this daemon has stopped for good ({path}): {why}; to bring the machine back, remove the daemon (`hanse members remove` at another \
@@ -19,7 +20,7 @@ pub(crate) struct Diverged {
     why: String,
 }
 
-/// Marks the data if the failure says that it has diverged. Blocks.
+/// Writes the marker if the failure is a divergence. Blocks.
 pub(crate) fn note(data: &Path, failure: &Failure) {
     if failure.has_diverged()
         && let Err(error) = write_file(&data.join(FILE), failure.to_string().as_bytes(), SECRET)
@@ -28,10 +29,10 @@ pub(crate) fn note(data: &Path, failure: &Failure) {
     }
 }
 
-/// Whether the data may take part in its group.
+/// Checks that this replica may take part in its group.
 ///
 /// # Errors
-/// It is marked.
+/// The data directory is marked as diverged.
 pub(crate) fn check(data: &Path) -> Result<(), Diverged> {
     let path = data.join(FILE);
     if !path.exists() {
@@ -40,5 +41,5 @@ pub(crate) fn check(data: &Path) -> Result<(), Diverged> {
     Err(Diverged { why: fs::read_to_string(&path).unwrap_or_else(|error| error.to_string()), path })
 }
 
-/// In the data directory. `hansed recover` moves it away with the log.
+/// The marker file in the data directory. `hansed recover` moves it away with the log.
 pub(crate) const FILE: &str = "diverged";

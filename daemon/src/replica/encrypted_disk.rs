@@ -1,11 +1,12 @@
-//! Encryption at rest: every file of the log and every snapshot, whole, below Raft. Each daemon decides for itself, with keys of its
-//! own; nothing that daemons send each other changes.
+//! Encryption at rest of whole log and snapshot files, below Raft. It is off until the operator configures a key. Each
+//! daemon has its own keys; the messages between daemons do not change.
 //!
 //! ```text
 //! "crypted1" | salt (32) | HMAC(key, "check" salt) (32) | content ⊕ ChaCha20 (RFC 8439) under HMAC(key, "file" salt)
 //! ```
-//! Each byte stays in its place, so a torn write looks as it does in a plain file, and the checksums of the log judge it. No position
-//! of a file is written twice under one key. The content is hidden, not authenticated.
+//! The stream cipher preserves byte positions, so a torn write looks as it does in a plain file, and the log's
+//! checksums detect it. No position of a file is written twice under one key. The content is confidential but not
+//! authenticated.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,13 +25,13 @@ use crate::keys::disk_keys::DiskKeys;
 const MAGIC: &[u8; 8] = b"crypted1";
 const SALT_BYTES: usize = 32;
 const HEAD_BYTES: usize = 72;
-/// How the plain files of the log and of snapshots begin.
+/// The prefix of unencrypted log and snapshot files.
 const PLAIN: &[u8] = b"hans";
-/// The ending of a file that is to replace another.
+/// The extension of a temporary file that will replace another.
 const UNFINISHED: &str = "recrypt";
 const COPY_BYTES: usize = 1 << 20;
 
-/// A file of keys or of data cannot be used. Nothing was lost.
+/// A key file or a data file is unusable. No data was lost.
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: {source}", path = path.display())]
 pub(crate) struct EncryptionError {
@@ -38,15 +39,15 @@ pub(crate) struct EncryptionError {
     source: io::Error,
 }
 
-/// The operating system's files, encrypted where there is a current key.
+/// The operating system's files, encrypted if there is a current key.
 #[derive(Clone)]
 pub(crate) struct EncryptedDisk(Arc<DiskKeys>);
 
-/// An open file, with its own key where it is encrypted.
+/// An open file, with its derived key if it is encrypted.
 struct Opened {
     file: Box<dyn DiskFile>,
     key: Option<hmac::Tag>,
-    /// Whether it is as a new file would be.
+    /// Whether it is under the current key, or unencrypted if there is none.
     is_current: bool,
 }
 
@@ -59,14 +60,14 @@ struct EncryptedFile {
 }
 
 impl EncryptedDisk {
-    /// The disk with the keys that the configuration names.
+    /// Loads the keys that the configuration names.
     pub(crate) fn of(config: &Config) -> Result<Self, EncryptionError> {
         let read = |path| DiskKeys::parse(&std::fs::read_to_string(path)?).map_err(io::Error::other);
         let keys = config.encryption_keys.as_ref().map(|path| read(path).map_err(at(path))).transpose()?;
         Ok(Self(Arc::new(keys.unwrap_or_default())))
     }
 
-    /// The files of a group that are not under the current key. Fails where the keys do not open all.
+    /// Lists the group's files that are not under the current key. Fails if the keys cannot open one of the files.
     pub(crate) fn outdated(&self, data: &Path) -> Result<Vec<PathBuf>, EncryptionError> {
         let mut outdated = Vec::new();
         for path in files(data)?.into_iter().filter(|path| !is_unfinished(path)) {
@@ -77,7 +78,7 @@ impl EncryptedDisk {
         Ok(outdated)
     }
 
-    /// Brings all files of a stopped group under the current key. After a crash it goes on where it was. Blocks.
+    /// Rewrites all files of a stopped group under the current key. Resumes after a crash. Blocks.
     pub(crate) fn convert(&self, data: &Path) -> Result<(), EncryptionError> {
         let outdated = self.outdated(data)?;
         for path in files(data)?.iter().filter(|path| is_unfinished(path)) {
@@ -96,7 +97,7 @@ impl EncryptedDisk {
         Ok(())
     }
 
-    /// The head is durable before any content: a longer file with a wrong head is damaged, not torn.
+    /// Syncs the header before any content is written, so a longer file with a wrong header is damaged, not torn.
     fn created(&self, path: &Path) -> io::Result<Opened> {
         let file = RealDisk.create(path)?;
         let Some(key) = &self.0.current else { return Ok(Opened { file, key: None, is_current: true }) };
@@ -107,7 +108,8 @@ impl EncryptedDisk {
         Ok(Opened { file, key: Some(derive(key, "file", &salt)), is_current: true })
     }
 
-    /// Refuses what it cannot read: the log would take noise in its last file for a torn write, and cut it off.
+    /// Rejects a file that it cannot decrypt: the log would mistake noise in its last file for a torn write, and
+    /// truncate it.
     fn opened(&self, path: &Path) -> io::Result<Opened> {
         let (file, mut head) = (RealDisk.open(path)?, [0; HEAD_BYTES]);
         let length = usize::try_from(file.length()?).unwrap_or(usize::MAX);
@@ -132,7 +134,7 @@ impl EncryptedDisk {
         Ok(Opened { file, key: None, is_current: self.0.current.is_none() })
     }
 
-    /// Replaces a file by its first bytes under a new salt, atomically.
+    /// Atomically replaces a file with its first `length` bytes, under a new salt.
     fn rewrite(&self, path: &Path, old: &Opened, length: u64) -> io::Result<Opened> {
         let beside = path.with_extension(UNFINISHED);
         let new = self.created(&beside)?;
@@ -201,8 +203,8 @@ impl DiskFile for EncryptedFile {
         self.opened.load().length()
     }
 
-    /// Copies the file, because what is appended next would repeat the key stream. The log cuts a file at a start only, under the
-    /// name that it has opened it by.
+    /// Copies the file, because the next append would otherwise reuse the key stream. The log truncates a file only at
+    /// startup, under the name by which it opened it.
     fn truncate(&self, length: u64) -> io::Result<()> {
         let _alone = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         self.opened.store(Arc::new(self.disk.rewrite(&self.path, &self.opened.load(), length)?));

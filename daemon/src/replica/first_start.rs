@@ -1,12 +1,18 @@
-//! Before a daemon without a log takes part: is it new, or has it lost its disk?
+//! Decides whether a daemon without a log is new or has lost its disk, before it takes part in Raft.
 //!
-//! A voter that has forgotten its votes could undo what was acknowledged, so it must never vote as its old self. Three
-//! things tell: a mark beside the configuration that this daemon has run before; the other founders of its region, of whom
-//! so many must be heard that one of any majority which this daemon may have been part of is among them; and, for one
-//! that is to found its group, other regions, which hold documents of the group if it ever was. While it asks, it answers
-//! the same question of others: that is how founders that start together find each other.
+//! A voter that has forgotten its votes could undo acknowledged writes, so it must never vote under its old id. There
+//! are three sources of evidence:
 //!
-//! Whether a log that is there is the newest that the daemon had is told by [`crate::replica::log_position`].
+//! - A marker file beside the configuration records that this daemon has run before.
+//! - The other founders of its region know whether it was a member. Enough of them must respond to intersect every
+//!   majority that this daemon may have been part of.
+//! - Other regions hold documents of the group if it ever existed. This applies only to a daemon that is to found its
+//!   group.
+//!
+//! While it asks, the daemon also responds to the same request from others, so that founders that start together find
+//! each other.
+//!
+//! [`crate::replica::log_position`] checks that an existing log is the newest that the daemon had.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -28,10 +34,10 @@ use crate::config::Config;
 use crate::keys::pki::{SECRET, write_file};
 use crate::status::Question;
 
-/// Why a daemon may not take part.
+/// The reason why a daemon may not take part.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FoundingError {
-    /// The mark says that it has run before.
+    /// The marker file shows that it has run before.
     #[error(
         "{data} holds no log, but this daemon has run before ({mark} says so): it has lost its disk and must not vote as its old \
          self; remove it (`hanse members remove {name}` at another daemon), and join anew with another directory \
@@ -42,7 +48,7 @@ pub(crate) enum FoundingError {
     Lost {
         /// The data directory.
         data: PathBuf,
-        /// The mark.
+        /// The marker file.
         mark: PathBuf,
         /// The daemon's name.
         name: String,
@@ -63,28 +69,28 @@ pub(crate) enum FoundingError {
         /// The daemon's name.
         name: String,
     },
-    /// The disk refuses.
+    /// The log directory cannot be read.
     #[error("{path} cannot be used: {source}: correct the permissions", path = path.display())]
     Disk {
         /// The path.
         path: PathBuf,
-        /// What the disk says.
+        /// The I/O error.
         source: io::Error,
     },
 }
 
-/// What is answered to [`Question::Founding`].
+/// The response to [`Question::Founding`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Founding {
-    /// Whether the asked daemon knows that the asker, or its group, has been there before.
+    /// Whether the responding daemon knows that the caller, or its group, has existed before.
     pub(crate) known: bool,
 }
 
-/// Returns when this daemon may take part. What peers open meanwhile is answered as far as it is this question, and
-/// refused otherwise.
+/// Waits until this daemon may take part. Meanwhile responds to the same request from peers, and resets all other
+/// streams.
 ///
 /// # Errors
-/// See [`FoundingError`].
+/// A [`FoundingError`] if the daemon has lost its disk, or its log directory cannot be read.
 pub(crate) async fn clear(
     config: &Config,
     mesh: &Mesh,
@@ -120,8 +126,9 @@ pub(crate) async fn clear(
     }
 }
 
-/// Notes that this daemon has taken part. Where it may not write beside the configuration, its service manager has to leave the
-/// mark (`systemd/hansed.service`): other daemons still know of it, but a region's only daemon may have nobody to ask.
+/// Writes the marker that this daemon has run. If the daemon may not write beside the configuration, its service
+/// manager has to create the marker (`systemd/hansed.service`). Other daemons would still remember it, but a region's
+/// only daemon may have none to ask.
 pub(crate) fn note(config: &Config) {
     let mark = mark(config);
     let text = "This daemon has run. If its data directory is empty, it has lost its disk: see `hansed run`.\n";
@@ -132,7 +139,7 @@ pub(crate) fn note(config: &Config) {
     }
 }
 
-/// What each other daemon said; nothing of those that did not.
+/// Queries all other daemons, and returns the responses that arrive.
 async fn inquire(config: &Config, mesh: &Mesh) -> Vec<(DaemonId, Founding)> {
     let others = config.members.iter().filter(|member| member.daemon != config.daemon);
     let asked = others.map(|member| async move {
@@ -144,8 +151,8 @@ async fn inquire(config: &Config, mesh: &Mesh) -> Vec<(DaemonId, Founding)> {
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// How many more daemons of the own region must be heard. `asked_by` have asked the same of this daemon while it was empty:
-/// they were empty, too, and what they know now has begun after that.
+/// Returns how many more daemons of the local region must respond. The daemons in `asked_by` sent the same request
+/// while this daemon was empty. They were empty too, so whatever they know now started after that.
 fn judge(
     config: &Config,
     answers: &[(DaemonId, Founding)],
@@ -153,7 +160,8 @@ fn judge(
 ) -> Result<usize, FoundingError> {
     let own = |daemon: DaemonId| config.member(daemon).is_some_and(|member| member.region == config.region);
     for (daemon, Founding { known }) in answers {
-        // A group that was joined is known elsewhere, whoever joins it: whether this daemon is new its own region tells.
+        // Other regions always know a group that this daemon joins, so only its own region can tell whether a joiner is
+        // new.
         if *known && !asked_by.contains(daemon) && (!config.joined || own(*daemon)) {
             let by = config.member(*daemon).map_or_else(|| daemon.to_string(), |member| member.name.clone());
             let name = config.own().name.clone();
@@ -162,7 +170,7 @@ fn judge(
     }
     let founders = config.members.iter().filter(|member| member.region == config.region).count();
     let heard = answers.iter().filter(|(daemon, _)| own(*daemon)).count();
-    // Any majority has this many others, or more: one of them is heard.
+    // This many other founders intersect every majority that included this daemon.
     let needed = if config.joined { 1 } else { founders - founders / 2 };
     Ok(needed.min(founders - 1).saturating_sub(heard))
 }
@@ -184,13 +192,13 @@ async fn answer(opened: Incoming, asked_by: &mut BTreeSet<DaemonId>) {
     }
 }
 
-/// The note that a daemon has run before.
+/// The path of the marker that a daemon has run before.
 pub(crate) fn mark(config: &Config) -> PathBuf {
     config.path.with_file_name(MARK)
 }
 
-/// Whether the directory holds a log. Everything else may stand in an empty one: what a file system has in its root, what
-/// snapshots of storage systems leave, and a joiner's note of whom it joins.
+/// Whether the directory holds a log. Other content is ignored: entries in a file system's root, leftovers of storage
+/// snapshots, and a joiner's record of the lineage that it joins.
 pub(super) fn holds_log(data: &Path) -> Result<bool, FoundingError> {
     let log = hanse_raft::restore::log_directory(data);
     match fs::read_dir(&log) {
@@ -200,9 +208,9 @@ pub(super) fn holds_log(data: &Path) -> Result<bool, FoundingError> {
     }
 }
 
-/// Beside the configuration.
+/// The marker file beside the configuration.
 const MARK: &str = "hansed.started";
-/// How long another daemon may take for its answer.
+/// Timeout for another daemon's response.
 const ASK_MAX: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(100);
 const TELL_EVERY: Duration = Duration::from_secs(10);

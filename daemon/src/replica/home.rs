@@ -1,4 +1,4 @@
-//! The own group as `store::Home`: proposals go to Raft, reads to the replica's published state.
+//! Implements `store::Home` for the local group: proposals go to Raft, reads to the replica's published state.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use crate::config::names::with_names;
 use crate::process::disk_space::{Room, Space};
 
-/// The store's state machine, as a group drives it.
+/// Adapts the store's state machine to Raft's `Machine` trait.
 pub struct StoreMachine(pub hanse_store::machine::Machine);
 
 impl Machine for StoreMachine {
@@ -42,7 +42,7 @@ impl Machine for StoreMachine {
     }
 }
 
-/// A state as the picture that a group writes.
+/// Adapts a state to Raft's `Snapshot` trait.
 pub(crate) struct Picture(pub(crate) State);
 
 impl Snapshot for Picture {
@@ -67,7 +67,7 @@ impl GroupHome {
         Self { id, group, hub, space: Space::default() }
     }
 
-    /// Refuses what grows while there is little room.
+    /// Makes the home reject transactions that enlarge the state while disk space is low.
     pub(crate) fn within(self, space: Space) -> Self {
         Self { space, ..self }
     }
@@ -128,7 +128,7 @@ impl Home for GroupHome {
 
     fn read_from(&self, revision: Revision, patience: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
         Box::pin(async move {
-            // A revision that is not reached in time is told with the one that is.
+            // After a timeout, the error below reports the current revision.
             drop(timeout(patience, self.hub.reached(revision)).await);
             let view = self.hub.view();
             if view.revision() < revision {

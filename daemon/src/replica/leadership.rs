@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 use crate::process::notify::{Progress, notify};
 
-/// Says whether this daemon leads, and every change of it.
+/// Publishes whether this daemon leads, to `leads` and to the service manager, on every change.
 pub(crate) async fn watch_leadership(
     group: Group,
     me: DaemonId,

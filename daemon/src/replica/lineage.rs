@@ -1,12 +1,13 @@
-//! Which beginning of its region a daemon's data belongs to.
+//! Lineages: the incarnations of a region's Raft group.
 //!
-//! A region that begins anew, from a backup or from what one daemon has left, is not the group that it was: daemons of the lost
-//! group may be there still, with keys that are good and a log that looks newer. So each beginning of a region is a lineage with
-//! a Raft group of its own, whose name stands in every frame, segment and snapshot: who belongs to another is not heard. The
-//! first has the region's name; later ones have a number behind it that tells which came later.
+//! A region that is restored from a backup or recovered from one daemon's disk is not the group that it was. Daemons of
+//! the lost group may still run, with valid keys and a log that looks newer. Each such start is therefore a new lineage
+//! with its own Raft group. The group's name is in every frame, segment and snapshot, and messages of another lineage
+//! are ignored. The first lineage has the region's name; later ones have a numeric suffix that orders them.
 //!
-//! It is kept in a file beside the log, written before there is a log; without the file it is the first. What the log says must
-//! agree, so a file that is lost or another's is noticed at the start. The store's group is the region's, whatever its lineage.
+//! The lineage is stored in a file beside the log, which is written before the log exists; no file means the first
+//! lineage. The log must agree with it, so a lost or foreign file is detected at the start. The store's group id is the
+//! region's in every lineage.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -38,10 +39,10 @@ pub(crate) struct LineageError {
     why: String,
 }
 
-/// The Raft group that the daemon's data belongs to.
+/// Reads the name of the Raft group that the daemon's data belongs to.
 ///
 /// # Errors
-/// See [`LineageError`].
+/// A [`LineageError`] if the file cannot be read or does not name a lineage of the region.
 pub(crate) fn read(config: &Config) -> Result<GroupId, LineageError> {
     let path = config.data.join(FILE);
     let wrong = |why: String| LineageError { path: path.clone(), region: config.region.clone(), why };
@@ -58,35 +59,35 @@ pub(crate) fn read(config: &Config) -> Result<GroupId, LineageError> {
     }
 }
 
-/// Writes which lineage the directory belongs to, durably.
+/// Durably records the lineage of a data directory.
 ///
 /// # Errors
-/// The disk refuses.
+/// The file cannot be written.
 pub(crate) fn write(data: &Path, group: &GroupId) -> Result<(), PkiError> {
     write_file(&data.join(FILE), format!("{group}\n").as_bytes(), SECRET)
 }
 
-/// The Raft group of a region that begins anew at a time. It is later than the lineage before it, whatever the clock says: daemons
-/// that are left of that one make way. It is later than all others, too, as far as clocks are right.
+/// Names a new lineage that starts at `now_ms`. It sorts after the lineage `before` whatever the clock shows, so that
+/// remaining daemons of that one yield. It also sorts after all others, provided that the clocks are right.
 ///
 /// # Panics
-/// Never: what is left of the region's name is a name, and so is it with a number behind it.
+/// Never: a prefix of the region's name with a numeric suffix is a valid name.
 pub(crate) fn begin(region: &RegionName, before: &GroupId, now_ms: u64, random: u64) -> GroupId {
     let seconds_before = number(region, before).unwrap_or(0) >> FRACTION_BITS;
-    // Seconds since 1970, milliseconds, and what tells two apart that begin at the same time.
+    // Seconds since 1970, milliseconds, and random bits that distinguish two lineages of the same instant.
     let seconds = (now_ms / 1000).max(seconds_before + 1);
     let number = (seconds << FRACTION_BITS) | ((now_ms % 1000) << RANDOM_BITS) | (random >> (u64::BITS - RANDOM_BITS));
     GroupId::new(&format!("{}{number:016x}", stem(region))).expect("a name with a number behind it is a name")
 }
 
-/// The lineage that has taken the place of the one that this daemon belongs to, if the daemon has heard of one.
+/// The lineage that has replaced this daemon's, if the daemon has learned of one.
 pub(crate) fn successor(config: &Config, group: &Group) -> Option<GroupId> {
     let other = group.successor().or_else(|| group.other_group().borrow().clone())?;
     is_later(&config.region, &other, &group.status().group).then_some(other)
 }
 
-/// Tells the linked daemons of the region that are no members which lineage this is, until `stop` is set. Daemons that were each
-/// restored are sole voters, which Raft never lets speak to each other.
+/// Announces this lineage to connected daemons of the region that are not members, until `stop` is set. Daemons that
+/// were restored separately are sole voters, so Raft alone would never make them contact each other.
 pub(crate) async fn announce(region: RegionName, group: Group, mesh: Mesh, mut stop: watch::Receiver<bool>) {
     let is_first = group.status().group == group_of(&region);
     while !is_first && timeout(ANNOUNCE_EVERY, stop.wait_for(|stop| *stop)).await.is_err() {
@@ -96,7 +97,7 @@ pub(crate) async fn announce(region: RegionName, group: Group, mesh: Mesh, mut s
     }
 }
 
-/// Completes when this daemon has heard of a successor.
+/// Completes when this daemon has learned of a successor.
 pub(crate) async fn succeeded(config: &Config, group: &Group) {
     let mut other_group = group.other_group();
     while successor(config, group).is_none() {
@@ -106,10 +107,11 @@ pub(crate) async fn succeeded(config: &Config, group: &Group) {
     }
 }
 
-/// Names the linked daemons of the region in the roster, before this one makes way.
+/// Adds the connected daemons of the region to the roster, before this one yields to a successor.
 ///
-/// Of daemons that were each restored, other regions take the roster of the first that they hear, and refuse all others from then
-/// on. This lets the successor in. Its own roster has a higher version, and replaces this one.
+/// If several daemons were restored separately, other regions accept the roster of the first that they reach and refuse
+/// all others from then on. This change lets the successor connect. Its own roster has a higher version, and replaces
+/// this one.
 pub(crate) async fn hand_over(config: &Config, home: &dyn Home, mesh: &Mesh) {
     let version = || home.view().membership().roster().map_or(0, |roster| roster.version);
     if home.view().restored().is_none()
@@ -143,7 +145,7 @@ fn linked(mesh: &Mesh, region: &RegionName) -> impl Iterator<Item = DaemonId> {
     mesh.links().into_iter().filter(is_there).map(|link| link.peer.daemon)
 }
 
-/// What is to be said of a daemon whose region goes on without it.
+/// The message for a daemon whose region continues without it.
 pub(crate) fn replaced(config: &Config, successor: &GroupId) -> String {
     format!(
         "region {} was begun anew without {} (its lineage is {successor} now): stop this daemon, move {} away, and let it join anew \
@@ -161,7 +163,7 @@ fn is_later(region: &RegionName, one: &GroupId, other: &GroupId) -> bool {
     }
 }
 
-/// The number of a lineage of the region, 0 for the first; nothing for what is none.
+/// The number of a lineage of the region, 0 for the first. `None` if the name is not a lineage of the region.
 fn number(region: &RegionName, group: &GroupId) -> Option<u64> {
     if *group == group_of(region) {
         return Some(0);
@@ -171,17 +173,17 @@ fn number(region: &RegionName, group: &GroupId) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok().filter(|_number| is_number)
 }
 
-/// What the names of a region's later lineages begin with: the region's name, as far as a group's has room for it.
+/// The name prefix of a region's later lineages: the region's name, truncated to fit a group's name.
 fn stem(region: &RegionName) -> String {
     let name = region.as_str();
     format!("{}-", &name[..name.len().min(STEM_BYTES_MAX)])
 }
 
-/// In the data directory.
+/// The lineage file in the data directory.
 pub(crate) const FILE: &str = "lineage";
 const ANNOUNCE_EVERY: Duration = Duration::from_millis(500);
 const DIGITS: usize = 16;
-/// A group's name has 63 characters.
+/// A group's name has at most 63 characters.
 const STEM_BYTES_MAX: usize = 63 - 1 - DIGITS;
 const FRACTION_BITS: u32 = 24;
 const RANDOM_BITS: u32 = 14;

@@ -1,11 +1,11 @@
-//! How far this daemon's log had come, kept beside the data directory: whether a log that is there is the newest that the
-//! daemon had.
+//! Records the log's position beside the data directory, to detect a log that was rolled back.
 //!
-//! A voter whose disk was put back to an older state has forgotten votes and acknowledgements, as one whose disk is empty
-//! has. So the position is written at the start, every few seconds while the log grows, and at an orderly stop; a log that
-//! ends before it is refused at the next start. It stands outside the directory, which is what is replaced: a disk of its
-//! own, or a copy that somebody puts back. What was written in the last seconds before a crash is not in it, and a whole
-//! machine that is put back takes it along: then other daemons find out, as far as they can.
+//! A voter whose disk was rolled back has forgotten votes and acknowledgements, like one whose disk is empty. The
+//! daemon therefore writes the position at the start, every few seconds while the log grows, and at a graceful
+//! shutdown. The next start rejects a log that ends before it. The file is outside the directory, because the directory
+//! is what gets replaced, as a separate disk or as a restored copy. The position misses the last seconds before a
+//! crash, and a rollback of the whole machine includes it. In those cases other daemons detect the rollback, as far as
+//! they can.
 
 use std::fs;
 use std::io;
@@ -23,7 +23,7 @@ use crate::config::Config;
 use crate::keys::pki::{SECRET, write_file};
 use crate::replica::first_start;
 
-/// The file is there, and does not tell a position.
+/// The position file exists but cannot be read or parsed.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{path} cannot be read: {why}: it tells how far this daemon's log had come; put back the file that was there, or, if you know \
@@ -36,18 +36,18 @@ pub(crate) struct PositionError {
     why: String,
 }
 
-/// The file's form.
+/// The file's schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Kept {
     log: u32,
     record: u64,
 }
 
-/// What is known of the log. Nothing before the first start, of which the mark beside the configuration tells: who takes both
-/// the data and the mark away begins anew.
+/// Reads the recorded position. Returns `None` if there is none or the first-start marker is missing, so that removing
+/// both the data and the marker gives a fresh start.
 ///
 /// # Errors
-/// See [`PositionError`].
+/// A [`PositionError`] if the file exists but cannot be read or parsed.
 pub(crate) fn read(config: &Config) -> Result<Option<LogPosition>, PositionError> {
     let path = path(&config.data);
     let wrong = |why: String| PositionError { path: path.clone(), data: config.data.clone(), why };
@@ -63,10 +63,10 @@ pub(crate) fn read(config: &Config) -> Result<Option<LogPosition>, PositionError
     Ok(Some(LogPosition { log, record }))
 }
 
-/// Forgets the position, before another log takes the place of the one that it is of.
+/// Deletes the recorded position, before another log replaces the one that it describes.
 ///
 /// # Errors
-/// The disk refuses.
+/// The file cannot be removed.
 pub(crate) fn forget(data: &Path) -> io::Result<()> {
     match fs::remove_file(path(data)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -74,13 +74,13 @@ pub(crate) fn forget(data: &Path) -> io::Result<()> {
     }
 }
 
-/// Writes the position down, unless it is the one that was written last. Where the disk refuses, the daemon goes on: the mark
-/// beside the configuration is still there.
+/// Writes the position if it has changed since the last write. If the write fails, the daemon continues: the marker
+/// beside the configuration still exists.
 pub(crate) async fn note(data: &Path, group: &Group, written: &mut Option<LogPosition>) {
     let Some(position) = group.log_position().filter(|position| Some(*position) != *written) else { return };
     let path = path(data);
     let text = format!("{HEAD}log = {}\nrecord = {}\n", position.log, position.record);
-    // A disk that hangs must not hold others up.
+    // A disk that hangs must not block the runtime.
     let noted = tokio::task::spawn_blocking(move || write_file(&path, text.as_bytes(), SECRET)).await;
     match noted {
         Ok(Ok(())) => {}
@@ -92,7 +92,7 @@ pub(crate) async fn note(data: &Path, group: &Group, written: &mut Option<LogPos
     *written = Some(position);
 }
 
-/// Notes the position while the log grows, until `stop` is set.
+/// Records the position while the log grows, until `stop` is set.
 pub(crate) async fn follow(config: Arc<Config>, group: Group, mut stop: watch::Receiver<bool>) {
     let mut written = None;
     loop {
@@ -103,7 +103,7 @@ pub(crate) async fn follow(config: Arc<Config>, group: Group, mut stop: watch::R
     }
 }
 
-/// Beside the data directory, and named like it.
+/// The position file: beside the data directory, and named after it.
 fn path(data: &Path) -> PathBuf {
     let mut name = data.file_name().unwrap_or_default().to_owned();
     name.push(".position");

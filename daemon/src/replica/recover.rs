@@ -1,5 +1,5 @@
-//! `hansed recover`: a region that has lost the majority of its voters for good begins anew from what one stopped daemon has on
-//! its disk. What is different from a restore is where the state comes from.
+//! `hansed recover`: restarts a region that has permanently lost the majority of its voters, from the disk of one
+//! stopped daemon. It differs from a restore only in the source of the state.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -50,10 +50,11 @@ those the highest index. What was acknowledged by others, and has not reached th
 acknowledged may come to be. The daemon is the region's only member then; the others join it anew, in new directories. Its old \
 data is kept beside the new. Clients that watch are told to list again. docs/operate/members.md tells the rest.";
 
-/// Shows what the daemon's disk holds, and begins the region anew from it where that is wanted.
+/// Prints what the daemon's disk holds and, with `--force`, restarts the region from it.
 ///
 /// # Errors
-/// See [`RestoreError`].
+/// A [`RestoreError`] if this or another daemon of the region still runs, the disk holds no usable data, or writing
+/// fails.
 pub(crate) async fn recover(
     args: &RecoverArgs,
     config: &Config,
@@ -75,9 +76,9 @@ pub(crate) async fn recover(
     tell_done(config, &anew, &aside).map_err(output())
 }
 
-/// What is left of a region.
+/// The data of a region that survives on one disk.
 struct Left {
-    /// The Raft group that it was.
+    /// Its former Raft group.
     lineage: GroupId,
     remains: Remains,
     last: (Term, LogIndex),
@@ -97,11 +98,12 @@ async fn left(config: &Config) -> Result<Left, RestoreError> {
     let machine = Machine::new(group_of(&config.region));
     let hub = Arc::clone(machine.hub());
     let disk = EncryptedDisk::of(config)?;
-    // A file that the keys do not open must not pass for a damaged one.
+    // A file that the keys cannot open must not be mistaken for a damaged one.
     disk.outdated(place)?;
     let remains = salvage(&group, Arc::new(disk), StoreMachine(machine)).await?;
     let state = State::clone(&hub.view());
-    // A log without a region's description is that of a group that has never begun, or of a joiner that has heard nothing.
+    // A log without a region's description belongs to a group that was never bootstrapped, or to a joiner that has
+    // received nothing.
     let last = remains.last.filter(|_last| state.region().is_some()).ok_or_else(nothing)?;
     Ok(Left { lineage, remains, last, state })
 }

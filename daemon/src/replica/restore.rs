@@ -1,5 +1,5 @@
-//! `hansed restore`: a region whose daemons are all lost begins again from a backup, before the first start of its first
-//! daemon.
+//! `hansed restore`: recreates a region whose daemons are all lost from a backup. It runs before the first start of the
+//! region's first daemon.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
@@ -60,11 +60,11 @@ the others join it anew. What the backup holds is as it was then; what came late
 which other regions know: these come back as workspaces with the condition ContentLost. Clients that watch are told to list \
 again. docs/operate/backup.md tells the rest.";
 
-/// Why a region was not restored or recovered. Nothing was changed, except that a directory may be left behind which the next
-/// attempt clears away.
+/// The reason why a region was not restored or recovered. Nothing was changed, except that a directory may be left
+/// behind, which the next attempt removes.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {
-    /// The daemon runs, or it cannot be told whether it does.
+    /// The daemon is running, or its lock file is unusable.
     #[error(transparent)]
     Lock(#[from] LockError),
     /// The data directory cannot be read.
@@ -78,31 +78,31 @@ pub(crate) enum RestoreError {
     Open {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// The file is not a whole backup.
+    /// The file is not a complete, valid backup.
     #[error("{path}: {source}", path = path.display())]
     Backup {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The defect.
         source: BackupError,
     },
-    /// The file is of one workspace.
+    /// The file is the backup of a workspace.
     #[error("this is the backup of workspace {0}: restore it with `hanse restore workspace`")]
     Workspace(String),
-    /// The file is not of this region.
+    /// The file is the backup of another region.
     #[error(
         "the backup is of {found}, and the configuration says {expected}: use the backup of this region, or correct the configuration"
     )]
     Foreign {
-        /// What the file says.
+        /// The group that the file names.
         found: String,
-        /// What the configuration says.
+        /// The group that the configuration names.
         expected: String,
     },
-    /// There is something already.
+    /// The data directory already holds a log.
     #[error("{path} is not empty: a region is restored only when all of its daemons are lost; if this one is, move the directory away, and never start it again", path = path.display())]
     NotEmpty {
         /// The data directory.
@@ -119,7 +119,7 @@ pub(crate) enum RestoreError {
         /// The data directory.
         path: PathBuf,
     },
-    /// Others of the region run.
+    /// Other daemons of the region are still running.
     #[error(
         "{names} of this region still run, and would be left behind: if they are a majority of its voters, nothing is lost, and \
          this daemon only has to join them; otherwise stop them first, then try again"
@@ -128,16 +128,16 @@ pub(crate) enum RestoreError {
         /// Their names.
         names: String,
     },
-    /// The federation's root cannot be read, by which others of the region are known.
+    /// The federation's root, which identifies the region's other daemons, cannot be read.
     #[error(transparent)]
     Keys(#[from] KeyError),
-    /// It cannot be told which lineage the data belongs to.
+    /// The lineage of the data cannot be determined.
     #[error(transparent)]
     Lineage(#[from] LineageError),
-    /// The body is not a state.
+    /// The backup's body is not a valid snapshot.
     #[error("the state in the backup cannot be used: {0}")]
     State(#[from] SnapshotError),
-    /// The region has reached revisions that no region reaches.
+    /// The revision is implausibly high.
     #[error("revision {0} is higher than any that a region reaches: correct --above, or take another backup")]
     Revision(Revision),
     /// The group cannot be read or written.
@@ -146,20 +146,21 @@ pub(crate) enum RestoreError {
     /// The lineage cannot be written.
     #[error(transparent)]
     Written(#[from] PkiError),
-    /// The disk refuses.
+    /// A write to the disk fails.
     #[error("{path} cannot be written: {source}: free some space or correct the permissions, then try again", path = path.display())]
     Disk {
-        /// What was to be written.
+        /// The path that was being written.
         path: PathBuf,
-        /// What the disk says.
+        /// The I/O error.
         source: io::Error,
     },
 }
 
-/// Restores the region into the daemon's data directory, and says what to type next.
+/// Restores the region into the daemon's data directory, and prints the next command.
 ///
 /// # Errors
-/// See [`RestoreError`].
+/// A [`RestoreError`] if this or another daemon of the region still runs, the directory holds a log, the backup is
+/// unusable or not this region's, or writing fails.
 pub(crate) async fn restore(
     args: &RestoreArgs,
     config: &Config,
@@ -179,29 +180,31 @@ pub(crate) async fn restore(
     tell(config, &head, anew.revision).map_err(disk(Path::new("the standard output")))
 }
 
-/// Where the group that begins anew has ended, as far as that is known.
+/// The last known position of the lost group.
 pub(crate) struct End {
     /// The highest term.
     pub(crate) term: Term,
     /// The last entry that the state holds.
     pub(crate) index: LogIndex,
-    /// The highest revision that anybody may have seen, beside those that the state and the clock tell.
+    /// The highest revision that a client may have seen, in addition to the bounds from the state and the clock.
     pub(crate) above: Revision,
 }
 
-/// New data that waits inside the data directory. That may be a mount point, which rename(2) neither replaces nor crosses.
+/// New data, staged inside the data directory. That directory may be a mount point, which rename(2) neither replaces
+/// nor crosses.
 pub(crate) struct Anew {
     staged: PathBuf,
     /// The Raft group of the new lineage.
     pub(crate) lineage: GroupId,
-    /// The revision that it begins with.
+    /// Its first revision.
     pub(crate) revision: Revision,
 }
 
 impl Anew {
-    /// Puts the new data in place, durably, for the daemon's user. Gives the directory that keeps what was there.
+    /// Durably moves the new data into place, owned by the daemon's user. Returns the directory that keeps the old
+    /// data.
     ///
-    /// The old log leaves first and the new one comes last: in between the daemon does not start.
+    /// The old log is moved out first and the new one is moved in last, so the daemon cannot start in between.
     pub(crate) fn take_place(&self, place: &Path) -> io::Result<PathBuf> {
         owner::give_new_directory(place)?;
         owner::give_to_owner_of_directory(&self.staged)?;
@@ -229,8 +232,8 @@ impl Anew {
     }
 }
 
-/// Makes the data directory of a group that goes on with the state, in a lineage of its own, and with this daemon as its only
-/// member. Its place is not touched yet.
+/// Stages the data of a group that continues from `state`, in a new lineage and with this daemon as its only member.
+/// The existing data is not touched yet.
 pub(crate) async fn begin(
     config: &Config,
     mut state: State,
@@ -243,8 +246,8 @@ pub(crate) async fn begin(
     }
     none_runs(config, &state).await?;
     let now_ms = clock.wall_ms();
-    // What is left of an earlier beginning makes way for this one, by a clock that is behind, too. A backup does not tell the lineage
-    // that it is from, but when that began.
+    // The new lineage must supersede what is left of earlier ones, even if the clock is behind. A backup does not name
+    // its lineage, but it records when that lineage started.
     let (before, begun_ms) = (lineage::read(config)?, state.restored().map_or(0, |restored| restored.at_ms));
     let lineage_ms = now_ms.max(begun_ms.saturating_add(1000));
     let lineage = lineage::begin(&config.region, &before, lineage_ms, random.number());
@@ -254,7 +257,7 @@ pub(crate) async fn begin(
     clear(&staged).map_err(disk(&staged))?;
     let voters = std::iter::once(config.daemon).collect();
     let mut group = GroupConfig::new(lineage.clone(), config.daemon, staged.clone(), voters);
-    // With less room left the daemon would not start.
+    // With less free space the daemon would not start.
     group.limits.free_bytes_min = disk_space::floor_bytes(config.disk_reserve_bytes);
     let salt = u32::try_from(random.number() >> 32).unwrap_or_default();
     // Seconds since 1970: no group holds as many elections.
@@ -267,8 +270,8 @@ pub(crate) async fn begin(
     Ok(Anew { staged, lineage, revision })
 }
 
-/// Refuses while another daemon of the region answers, as far as the state names them: what they acknowledge from now on
-/// would be lost.
+/// Fails while another daemon that the state's roster lists responds: any write that it acknowledged from now on would
+/// be lost.
 async fn none_runs(config: &Config, state: &State) -> Result<(), RestoreError> {
     let target = Target {
         federation: config.federation.clone(),
@@ -287,13 +290,13 @@ async fn none_runs(config: &Config, state: &State) -> Result<(), RestoreError> {
     if running.is_empty() { Ok(()) } else { Err(RestoreError::Running { names: running.join(" and ") }) }
 }
 
-/// An error of the disk at the path.
+/// Wraps an I/O error with its path.
 pub(crate) fn disk(path: &Path) -> impl FnOnce(io::Error) -> RestoreError {
     let path = path.to_owned();
     move |source| RestoreError::Disk { path, source }
 }
 
-/// Reads and checks all of the file. Blocks.
+/// Reads and verifies the whole file. Blocks.
 fn read(path: &Path, config: &Config, group: &GroupId) -> Result<(Head, State), RestoreError> {
     let file = File::open(path).map_err(|source| RestoreError::Open { path: path.to_owned(), source })?;
     let backup = |source| RestoreError::Backup { path: path.to_owned(), source };
@@ -309,14 +312,14 @@ fn read(path: &Path, config: &Config, group: &GroupId) -> Result<(Head, State), 
         return Err(RestoreError::Foreign { found, expected });
     }
     let state = snapshot::restore(&mut reader, group, HistoryLimits::default());
-    // Damage is told as what it is, not as what it makes of the state.
+    // Report damage to the file as such, not as the decoding error that it causes in the state.
     let rest = io::copy(&mut reader, &mut io::sink());
     rest.map_err(|error| backup(inner(error)))?;
     reader.finish().map_err(backup)?;
     Ok((head, state?))
 }
 
-/// The reader's own error in the error of a stream.
+/// Extracts the backup reader's error from an I/O error.
 fn inner(error: io::Error) -> BackupError {
     match error.downcast::<BackupError>() {
         Ok(error) => error,
@@ -335,7 +338,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path).and_then(|directory| directory.sync_all())
 }
 
-/// Clears away what an attempt that was interrupted has left.
+/// Removes the leftovers of an interrupted attempt.
 fn clear(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -354,7 +357,7 @@ fn tell(config: &Config, head: &Head, begun: Revision) -> io::Result<()> {
     what_next(config, &mut out)
 }
 
-/// How a region that has begun anew goes on.
+/// Prints the next steps after a restore or a recovery.
 pub(crate) fn what_next(config: &Config, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "next: hansed run --config {}", quoted(&config.path))?;
     writeln!(
@@ -363,7 +366,7 @@ pub(crate) fn what_next(config: &Config, out: &mut dyn Write) -> io::Result<()> 
     )
 }
 
-/// How far a restored group's term lies above its backup's, at least.
+/// The minimum distance between a restored group's term and its backup's.
 const TERM_MARGIN: u64 = 1 << 20;
-/// There must be room for revisions above it.
+/// The highest accepted revision; it leaves room for later ones.
 const REVISION_MAX: u64 = 1 << 62;

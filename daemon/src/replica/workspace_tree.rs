@@ -1,5 +1,5 @@
-//! The workspace tree as an administrator sees it: walked depth first in bounded pages, and digested, so that two
-//! replicas' trees can be compared at a glance.
+//! The administrator's view of the workspace tree: a depth-first walk in bounded pages, and a digest for comparing two
+//! replicas' trees.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,8 @@ pub(crate) struct Page {
     /// Path of the last of them, when more may follow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) next: Option<String>,
-    /// On the last page of the walk from `root`: paths of the workspaces that no walk from there reaches. Each is the start of another.
+    /// On the last page of a walk from `root`: the paths of workspaces that are unreachable from `root`. Each can start
+    /// another walk.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) orphans: Vec<String>,
 }
@@ -27,11 +28,11 @@ pub(crate) struct Page {
 /// One workspace.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Node {
-    /// Path by which it was reached. Where that would be longer than [`PATH_BYTES_MAX`], it begins anew with an id.
+    /// The path by which it was reached. A path that would exceed [`PATH_BYTES_MAX`] restarts from an id.
     pub(crate) path: String,
     /// Its logical cluster.
     pub(crate) id: ClusterId,
-    /// The group that it is at home in.
+    /// Its home group.
     pub(crate) home: String,
     /// Its name in its parent.
     pub(crate) name: String,
@@ -39,14 +40,14 @@ pub(crate) struct Node {
     pub(crate) conflict: bool,
     /// `Ready`, `Deleting`, ...
     pub(crate) phase: String,
-    /// Levels below the first segment of the path that was asked for.
+    /// Levels below the first segment of the requested path.
     pub(crate) depth: usize,
 }
 
-/// Walks the workspace at the path and everything below it, from behind `after` on.
+/// Walks the workspace at the path and its descendants, resuming after `after`.
 ///
 /// # Errors
-/// There is no such workspace; says what to do.
+/// There is no such workspace. The message says what to do.
 pub(crate) fn walk(state: &State, path: &str, after: Option<&str>, nodes_max: usize) -> Result<Page, String> {
     let mut page = descend(state, path, after, nodes_max)?;
     if path == ROOT && page.next.is_none() {
@@ -77,7 +78,7 @@ fn descend(state: &State, path: &str, after: Option<&str>, nodes_max: usize) -> 
     let (mut levels, mut id, mut at) = (Vec::new(), &start, path.to_owned());
     for name in names {
         levels.push(Level::new(state, id, at.clone(), depth + levels.len(), Some(name)));
-        // What was renamed or deleted since the page before is passed over, with what was below it.
+        // Skip a workspace that was renamed or deleted since the previous page, with its descendants.
         let Some(child) = state.tree().child(id, name) else { return Ok(fill(state, levels, Vec::new(), nodes_max)) };
         (id, at) = (child, path_of(&at, name, child));
     }
@@ -85,7 +86,7 @@ fn descend(state: &State, path: &str, after: Option<&str>, nodes_max: usize) -> 
     Ok(fill(state, levels, Vec::new(), nodes_max))
 }
 
-/// The names that lead from the start of a walk to a path that the walk has given.
+/// The names that lead from the start of a walk to a path that the walk has returned.
 fn names_below<'a>(state: &'a State, start: &ClusterId, start_path: &str, path: &'a str) -> Option<Vec<&'a str>> {
     if let Some(rest) = path.strip_prefix(start_path).filter(|rest| rest.is_empty() || rest.starts_with(':')) {
         return Some(rest.split(':').skip(1).collect());
@@ -164,7 +165,7 @@ pub(crate) fn ignored_rows(state: &State) -> BTreeMap<String, u64> {
     counts
 }
 
-/// How far each group's documents are held, own and others', by group.
+/// The position of this replica in each group's documents, including its own group's, sorted by group.
 pub(crate) fn heads(state: &State) -> Vec<Head> {
     let mut groups: Vec<&GroupId> = state.others().chain([state.group()]).collect();
     groups.sort();
@@ -183,7 +184,7 @@ pub(crate) fn heads(state: &State) -> Vec<Head> {
         .collect()
 }
 
-/// Live workspaces, and SHA-256 of everything that the tree says of all nodes.
+/// Returns the number of live workspaces, and a SHA-256 over all fields of all tree nodes.
 pub(crate) fn digest(state: &State) -> (u64, String) {
     let mut live = 0;
     let mut hash = Sha256::new();
@@ -205,9 +206,9 @@ pub(crate) fn digest(state: &State) -> (u64, String) {
 
 /// Nodes on one page.
 pub(crate) const PAGE_NODES_MAX: usize = 5_000;
-/// Of all paths on one page: `hanse` reads a response of limited size.
+/// Limit on the bytes of all paths on one page, because `hanse` reads a response of limited size.
 const PAGE_PATH_BYTES_MAX: usize = 8 << 20;
-/// Room for 256 levels with the longest names. A path comes back in a request, whose size is limited, too.
+/// Enough for 256 levels with the longest names. A path comes back in a request, whose size is also limited.
 const PATH_BYTES_MAX: usize = 17 << 10;
 const _: () = assert!(ROOT.len() == 4, "paths begin with `root` or an id");
 

@@ -17,7 +17,7 @@ use hanse_base::net::BoxFuture;
 use crate::config::audit::{self, AuditFile};
 use crate::keys::pki::{PkiError, SECRET, read_file, unusable};
 
-/// Reads the policy, and checks that the file can be written.
+/// Reads the audit policy, creates the sinks, and checks that the log file can be written.
 ///
 /// # Errors
 /// A file cannot be read, used or written.
@@ -57,7 +57,7 @@ fn append(log: &AuditFile, lines: &[u8]) -> io::Result<()> {
         rotate(log)?;
         (file, length) = (for_appending(&log.path)?, 0);
     }
-    // The batch is written again, so a full disk must not leave a part of it.
+    // The batch is retried, so a full disk must not leave a partial one behind.
     file.write_all(lines).inspect_err(|_| drop(file.set_len(length)))
 }
 
@@ -67,7 +67,7 @@ fn rotate(log: &AuditFile) -> io::Result<()> {
         name.push(format!(".{number}"));
         PathBuf::from(name)
     };
-    // Only up to the first gap: a rotation that fails and is repeated must not push all files out.
+    // Shift only up to the first gap, so that a failing rotation that is retried does not push out all files.
     let free = (1..log.kept).find(|number| !numbered(*number).exists()).unwrap_or(log.kept);
     (1..free).rev().try_for_each(|number| fs::rename(numbered(number), numbered(number + 1)))?;
     fs::rename(&log.path, numbered(1))

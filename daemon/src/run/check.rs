@@ -1,4 +1,5 @@
-//! `hansed check`: reads all that a start reads, and changes nothing. The daemon may run meanwhile.
+//! `hansed check`: reads the configuration and the files that it names as a start would, and changes nothing. The
+//! daemon may be running meanwhile.
 
 use std::sync::Arc;
 
@@ -13,10 +14,10 @@ use crate::keys::pki::read_file;
 use crate::keys::{api_certificate, key_files};
 use crate::replica::encrypted_disk::EncryptedDisk;
 
-/// What to print of a configuration that can start.
+/// Validates the files that the configuration names. Returns the text to print, with any warnings.
 ///
 /// # Errors
-/// The first file that cannot be used.
+/// The error of the first unusable file.
 pub(crate) fn check(config: &Config) -> Result<String, RunError> {
     let clients = key_files::client_verifier(config)?;
     key_files::root_ca(config)?;
@@ -26,7 +27,7 @@ pub(crate) fn check(config: &Config) -> Result<String, RunError> {
     if let Some(files) = &config.peers.authority {
         RegionAuthority::load(&files.certificate, &files.key, &config.federation, &config.region)?;
     }
-    // Opening the log would create it, as whoever types this.
+    // Opening the audit log would create it, owned by the user who runs this command.
     config.audit.clone().map(|audit| audit_log::open(&Audit { file: None, ..audit })).transpose()?;
     EncryptedDisk::of(config)?;
     let warning = api_certificate::unnamed_address(config, &read_file(&config.api.certificate)?).map(|host| {

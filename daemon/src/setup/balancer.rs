@@ -1,4 +1,5 @@
-//! The one address of a region that `hansed up` runs with several daemons. It passes TCP on, so client certificates work.
+//! The load balancer of a region that `hansed up` runs with several daemons. It proxies TCP, so client certificates
+//! work.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,10 +11,10 @@ use tokio::task::JoinSet;
 use crate::config::Config;
 use crate::setup::probe::Probe;
 
-/// From the API's port of a region's first daemon.
+/// The balancer's port, as an offset from the API port of the region's first daemon.
 pub(super) const PORT_OFFSET: u16 = 2;
 
-/// Serves each region whose URL names that port, until the set is dropped.
+/// Starts a balancer for each region whose URL names that port. They run until the set is dropped.
 pub(super) async fn start(daemons: &[Config], probe: &Probe) -> io::Result<JoinSet<()>> {
     let mut balancers = JoinSet::new();
     for region in daemons.chunk_by(|one, next| one.region == next.region) {
@@ -42,7 +43,8 @@ async fn serve(listener: TcpListener, daemons: Vec<SocketAddr>, probe: Probe) {
     }
 }
 
-/// To the first daemon that is ready. During an election none is: then to the first that answers.
+/// Proxies a connection to the first ready daemon. During an election none is ready; then it takes the first that
+/// responds.
 async fn pass(mut client: TcpStream, daemons: Vec<SocketAddr>, probe: Probe) -> io::Result<()> {
     let choose = move || {
         let mut answering =

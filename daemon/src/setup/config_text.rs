@@ -1,4 +1,4 @@
-//! The `hansed.toml` of `hansed init` and `hansed join`, written for a reader.
+//! Renders the commented `hansed.toml` of `hansed init` and `hansed join`.
 
 use std::io::{self, Write};
 
@@ -10,7 +10,7 @@ use crate::keys::pki::{SECRET, write_file};
 use crate::members::admission::Contact;
 use crate::setup::machine::Machine;
 
-/// A daemon's place in its federation.
+/// A daemon's identity within its federation.
 pub(super) struct Membership<'a> {
     pub(super) federation: &'a str,
     pub(super) region: &'a RegionName,
@@ -23,7 +23,7 @@ pub(super) struct Membership<'a> {
     pub(super) others: &'a [Contact],
 }
 
-/// Signs the API's certificate, and writes the configuration last: what has none has not joined.
+/// Signs the API's certificate, and writes the configuration last: a daemon without one has not joined.
 pub(super) fn write(machine: &Machine, membership: &Membership<'_>) -> anyhow::Result<Config> {
     let text = render(machine, membership);
     let config = Config::parse_with(&text, &machine.config, address::SYSTEM)?;

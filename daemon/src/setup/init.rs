@@ -1,4 +1,5 @@
-//! `hansed init`: the first daemon of a federation on a real machine. It keeps every file that it finds, so it can be repeated.
+//! `hansed init`: sets up the first daemon of a federation on a real machine. It keeps every existing file, so it can
+//! be repeated.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Write};
@@ -27,7 +28,7 @@ use crate::setup::machine::{ADMIN, Machine, MachineArgs};
 use crate::setup::prepare::check_regions;
 use crate::setup::up::parse_region;
 
-/// From the start of the service until its region has a leader.
+/// Timeout from the start of the service until its region has a leader and can create a token.
 const TOKEN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Flags of `hansed init`.
@@ -45,10 +46,11 @@ pub(crate) struct InitArgs {
     machine: MachineArgs,
 }
 
-/// Makes what is missing, starts the daemon, and says what to type next.
+/// Creates the missing files, starts the daemon, and prints the next commands.
 ///
 /// # Errors
-/// Says what is wrong, and what to do.
+/// The flags conflict with an existing installation, a file cannot be written, or the service does not start. The
+/// message says what to do.
 pub(crate) fn init(InitArgs { region, machine }: InitArgs) -> Result<()> {
     check_regions(std::slice::from_ref(&region)).map_err(anyhow::Error::msg)?;
     let machine = machine.machine(|_| format!("{region}-1"))?;
@@ -97,7 +99,7 @@ fn found(machine: &Machine, region: &RegionName, url: &str) -> Result<Config> {
     let (keys, admin) = (machine.keys(), machine.keys().join(ADMIN));
     fs::DirBuilder::new().recursive(true).mode(0o700).create(&admin)?;
     let root = Root::load_or_make(&admin)?;
-    // By the root, so that a repeat finds the same.
+    // Derived from the root, so that a repeated run gets the same id.
     let federation = &format!("{:x}", Sha256::digest(root.certificate_pem()))[..8];
     let authority = RegionAuthority::load_or_make(&root, &admin, federation, region)?;
     let clients = Authority::load_or_make(&admin, "client-ca", "hanse client authority")?;
@@ -141,7 +143,7 @@ fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
     Ok(())
 }
 
-/// As `hanse token create --role voter --ttl 1h`.
+/// Creates a join token, like `hanse token create --role voter --ttl 1h`.
 fn join_token(socket: &Path) -> Result<String> {
     let ask = || -> Result<Value> {
         let mut stream = UnixStream::connect(socket)?;

@@ -1,7 +1,8 @@
-//! `hansed join` and `hansed authority`: how a daemon gets its place in a federation.
+//! `hansed join` and `hansed authority`: the client side of joining a federation.
 //!
-//! The key is made first and kept, so that a repeat after a crash or a lost answer is the same joiner. Every other file is
-//! written once the answer is there, the configuration last: what has no configuration has not joined.
+//! The key is generated first and kept, so that a retry after a crash or a lost response is recognized as the same
+//! joiner. The remaining files are written once the response has arrived, the configuration last: a daemon without one
+//! has not joined.
 
 use std::fs;
 use std::io::{self, Write};
@@ -70,10 +71,11 @@ After an interruption, type the same command again.";
 const AUTHORITY_EXAMPLES: &str = "Example:
   hansed authority --region us --out us.pem";
 
-/// Makes the authority of a new region.
+/// Issues the authority of a new region.
 ///
 /// # Errors
-/// Says what is wrong, and what to do.
+/// The root is missing or unusable, the federation is unknown, or the output file exists or cannot be written. The
+/// message says what to do.
 pub(crate) fn authority(args: &AuthorityArgs) -> anyhow::Result<()> {
     let (certificate, key) = (args.root_dir.join("root.crt"), args.root_dir.join("root.key"));
     for path in [&certificate, &key] {
@@ -95,10 +97,11 @@ pub(crate) fn authority(args: &AuthorityArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Joins.
+/// Joins a federation with a token, and writes the daemon's files.
 ///
 /// # Errors
-/// Says what is wrong, and what to do.
+/// The token or the flags are invalid, no daemon accepts the request, a file cannot be written, or the service does not
+/// start. The message says what to do.
 pub(crate) async fn join(args: JoinArgs) -> anyhow::Result<()> {
     let invitation = Invitation::decode(&args.token)?;
     let region = invitation.new_region.as_ref().unwrap_or(&invitation.region);
@@ -119,7 +122,7 @@ pub(crate) async fn join(args: JoinArgs) -> anyhow::Result<()> {
         "{} has joined already: run it with hansed run --config {config_path}; if it was removed since, move its files away, and join anew",
         directory.display()
     );
-    // A token is not used for a daemon that could not start.
+    // Check first, so that the token is not spent on a daemon that could not start.
     machine.prepare()?;
     let key = own_key(&directory.join("peer.key"))?;
     let ask = Ask {
@@ -142,7 +145,7 @@ pub(crate) async fn join(args: JoinArgs) -> anyhow::Result<()> {
     };
     let mut admission = asked(ask.encode()).await?;
     if admission.as_ref().is_err_and(|why| *why == AdmissionError.to_string()) {
-        // A daemon of the first release.
+        // The responding daemon runs the first release.
         admission = asked(ask.encode_first()).await?;
     }
     let admission =
@@ -160,8 +163,8 @@ fn nobody(error: &JoinError, invitation: &Invitation) -> anyhow::Error {
     )
 }
 
-/// Makes sure that the others will believe and reach the first daemon of a new region, before anybody is asked: the answer
-/// uses the token, and takes the region's name for good.
+/// Checks that other regions will trust, and clients can reach, the first daemon of a new region. Runs before the join
+/// request, which spends the token and permanently takes the region's name.
 async fn check_founder(
     args: &JoinArgs,
     machine: &Machine,
@@ -188,7 +191,7 @@ async fn check_founder(
     Ok(())
 }
 
-/// Puts the certificate and the key of a region's authority in the directory, each into a file of its own.
+/// Splits a region's authority into a certificate file and a key file in the directory.
 fn place_authority(
     file: &Path,
     directory: &Path,
@@ -214,7 +217,7 @@ fn place_authority(
     })
 }
 
-/// The key that this daemon joins by: made once, and kept.
+/// The joining daemon's key: generated once, and kept.
 fn own_key(path: &Path) -> anyhow::Result<KeyPair> {
     if !exists(path)? {
         write_file(path, KeyPair::generate()?.serialize_pem().as_bytes(), SECRET)?;
@@ -222,7 +225,7 @@ fn own_key(path: &Path) -> anyhow::Result<KeyPair> {
     Ok(KeyPair::from_pem(&read_file(path)?)?)
 }
 
-/// Writes everything, the configuration last.
+/// Writes all files of the joined daemon, the configuration last.
 fn settle(args: &JoinArgs, machine: &Machine, federation: &str, admission: &Admission) -> anyhow::Result<()> {
     let directory = machine.keys();
     let renewable = |name: &str, text: &str| write_file(&machine.state.join(name), text.as_bytes(), PUBLIC);

@@ -1,13 +1,13 @@
-//! The kubeconfig of a federation that `hansed up` made.
+//! The kubeconfig of a federation that `hansed up` created.
 //!
-//! Contexts as kcp has them (`root`, `base`, `system:admin`, `shard-base`, for the first region) and one for each
-//! region, named like it. The same administrator in all.
+//! It has kcp's contexts (`root`, `base`, `system:admin`, `shard-base`) for the first region, and one context named
+//! after each region. All regions share the same administrator.
 
 use std::fmt::Write;
 
 use crate::keys::pki::{ADMIN_USER, Identity, SHARD_ADMIN_USER, inline};
 
-/// What a kubeconfig is made of.
+/// The inputs of a kubeconfig.
 pub(crate) struct Kubeconfig<'a> {
     /// Regions in the order of the command line, each with its external URL. The first has kcp's contexts.
     pub(crate) regions: &'a [(String, String)],
@@ -20,7 +20,7 @@ pub(crate) struct Kubeconfig<'a> {
 }
 
 impl Kubeconfig<'_> {
-    /// The file's text. Names are taken from checked grammars, so that nothing needs quoting but what is quoted here.
+    /// Renders the file. Names follow validated grammars, so they need no escaping beyond the quotes here.
     pub(crate) fn render(&self) -> String {
         let authority = inline(self.authority_pem);
         let first = self.regions.first().map_or("", |(_, url)| url.as_str());
@@ -60,8 +60,8 @@ impl Kubeconfig<'_> {
         text
     }
 
-    /// Whether a kubeconfig still opens this federation. One that does is kept as it is: its user may have chosen
-    /// another current context, or added some.
+    /// Whether an existing kubeconfig still has this federation's credentials and URLs. One that does is kept
+    /// unchanged, because its user may have switched or added contexts.
     pub(crate) fn is_served_by(&self, text: &str) -> bool {
         [
             inline(self.authority_pem),

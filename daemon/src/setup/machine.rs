@@ -1,4 +1,4 @@
-//! Where a new daemon lives: its name, its addresses and its directories, for `hansed init` and `hansed join`.
+//! The name, addresses and directories of a new daemon, for `hansed init` and `hansed join`.
 
 use std::fs;
 use std::io;
@@ -22,9 +22,9 @@ use crate::setup::prepare::{CONFIG_FILE, DEFAULT_PORT_BASE};
 
 /// The configuration of an installed daemon.
 pub(crate) const INSTALLED: &str = "/etc/hanse/hansed.toml";
-/// Beside the first daemon's configuration: what is the administrator's, and not the daemon's.
+/// The directory beside the first daemon's configuration for files that belong to the administrator, not to the daemon.
 pub(super) const ADMIN: &str = "admin";
-/// What Debian's `/etc/hosts` gives the machine's own name.
+/// The address that Debian's `/etc/hosts` assigns to the machine's own name.
 const OWN_NAME: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
 #[derive(Debug, Clone, Args)]
@@ -57,15 +57,15 @@ pub(super) struct MachineArgs {
 
 pub(super) struct Machine {
     pub(super) name: String,
-    /// Its own URL, and its region's where that was given.
+    /// The daemon's own URL; `url` is its region's, if given.
     pub(super) api: String,
     pub(super) url: Option<String>,
     pub(super) peers: Address,
     pub(super) api_listen: SocketAddr,
     pub(super) peers_listen: SocketAddr,
-    /// Keys lie beside it.
+    /// The configuration file. The keys are in the same directory.
     pub(super) config: PathBuf,
-    /// The directory of what the daemon writes.
+    /// The directory for the files that the daemon writes.
     pub(super) state: PathBuf,
     starts: bool,
 }
@@ -93,7 +93,8 @@ impl MachineArgs {
         let label = host.split('.').next().filter(|_| is_name(&api)).map(str::to_ascii_lowercase);
         let name = self.name.or(label).unwrap_or_else(|| unnamed(socket.ip()));
         ensure!(is_segment(&name), "name {name:?}: write lower case letters, digits and '-' with --name");
-        // A name can get another address, and one behind NAT is not the machine's own.
+        // Listen on all addresses for a name, whose address can change, and for an address behind NAT, which is not
+        // local.
         let api_listen = self.api_listen.map_or_else(
             || match api.socket.ip() {
                 own if own.is_loopback() || !is_name(&api) && UdpSocket::bind((own, 0)).is_ok() => api.socket,
@@ -136,7 +137,7 @@ impl Machine {
         Ok(url)
     }
 
-    /// Makes the directories, unless another daemon has lived there.
+    /// Creates the directories. Fails if they hold another daemon's data.
     pub(super) fn prepare(&self) -> Result<()> {
         for directory in [self.keys(), &self.state] {
             let is_new = !directory.exists();
@@ -149,7 +150,7 @@ impl Machine {
             }
         }
         let data = self.state.join("data");
-        // An attempt that was interrupted may have left the lineage there.
+        // An interrupted attempt may have left the lineage file there.
         let is_harmless = |entry: fs::DirEntry| {
             [lineage::FILE, "lost+found"].iter().any(|name| entry.file_name().to_string_lossy().starts_with(name))
         };
@@ -161,7 +162,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Gives the files to the daemon's user, who owns the directory of the state.
+    /// Gives the files to the daemon's user, who owns the state directory.
     pub(super) fn hand_over(&self) -> io::Result<()> {
         for entry in fs::read_dir(self.keys())?.chain(fs::read_dir(&self.state)?) {
             let path = entry?.path();
@@ -173,7 +174,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Starts the service. Where it does not, it returns the command that starts the daemon.
+    /// Starts the service, if it should. Otherwise returns the command that starts the daemon.
     pub(super) fn start(&self) -> Result<Option<String>> {
         if !self.starts {
             let by_hand = format!("hansed run --config {}", quoted(&self.config));

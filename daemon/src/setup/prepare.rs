@@ -1,7 +1,8 @@
-//! What `hansed up` finds or makes in its directory before any daemon starts.
+//! Prepares the directory of `hansed up` before any daemon starts.
 //!
-//! Everything is made once and kept: running it again on the same directory gives the same federation, and running it
-//! after an interruption finishes what was begun. `up.toml` is written first and says what the rest is made from.
+//! Every file is created once and kept: a second run on the same directory gives the same federation, and a run after
+//! an interruption completes the work. `up.toml` is written first and records the parameters that the other files
+//! derive from.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,7 +26,7 @@ use crate::process::lock::{LockError, ProcessLock};
 use crate::setup::balancer;
 use crate::setup::kubeconfig::Kubeconfig;
 
-/// What the command line asks for; what it leaves out is taken from the directory, or else from the defaults.
+/// The options from the command line. An omitted option comes from the directory, or else from the defaults.
 #[derive(Debug, Clone)]
 pub(crate) struct Wish {
     /// Regions; the first founds the federation.
@@ -34,7 +35,7 @@ pub(crate) struct Wish {
     pub(crate) daemons: Option<usize>,
     /// First port.
     pub(crate) port_base: Option<u16>,
-    /// Where the daemons listen.
+    /// The address that the daemons listen on.
     pub(crate) address: Option<IpAddr>,
     /// Whether the daemons are started here and now, so that their ports have to be free.
     pub(crate) starts: bool,
@@ -54,10 +55,10 @@ pub(crate) struct Prepared {
     _lock: ProcessLock,
 }
 
-/// Why the directory cannot be used. Each says what to do.
+/// The reason why the directory cannot be used. Each message says what to do.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PrepareError {
-    /// Another `hansed up` is at work there.
+    /// Another `hansed up` is using it.
     #[error("directory {directory} is in use by process {pid}: stop that `hansed up`, or give another --data-dir", directory = directory.display())]
     InUse {
         /// The directory.
@@ -80,9 +81,9 @@ pub(crate) enum PrepareError {
         directory: PathBuf,
         /// The flag.
         flag: &'static str,
-        /// What the directory was made with.
+        /// The value that the directory was created with.
         recorded: String,
-        /// What was asked for.
+        /// The requested value.
         wished: String,
     },
     /// A port is taken.
@@ -94,15 +95,15 @@ pub(crate) enum PrepareError {
         address: SocketAddr,
         /// TCP or UDP.
         protocol: &'static str,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
-        /// What to do.
+        /// The remedy.
         advice: &'static str,
     },
     /// The last daemon would get a port above 65535.
     #[error("--port-base {port_base} leaves no room for {daemons} daemons: give one of at most {most}")]
     PortBase {
-        /// What was asked for.
+        /// The requested first port.
         port_base: u16,
         /// How many daemons.
         daemons: usize,
@@ -114,18 +115,18 @@ pub(crate) enum PrepareError {
     DiskFull {
         /// The directory.
         directory: PathBuf,
-        /// What is left.
+        /// The free space.
         free_mib: u64,
     },
-    /// A file or directory cannot be made.
+    /// A file or directory cannot be created.
     #[error("{path} cannot be written: {source}: correct the permissions, free some space, or give another --data-dir", path = path.display())]
     Disk {
         /// The path.
         path: PathBuf,
-        /// What the disk says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// The path of an admin socket is longer than the system takes.
+    /// The path of an admin socket exceeds the system's limit.
     #[error("the path {path} is too long for a socket ({SOCKET_PATH_BYTES_MAX} bytes at most): give a shorter --data-dir", path = path.display())]
     SocketPath {
         /// The path.
@@ -136,17 +137,17 @@ pub(crate) enum PrepareError {
     Record {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The defect.
         why: String,
     },
-    /// A configuration from before regions had authorities, which somebody has changed since.
+    /// A configuration from before regions had authorities, which has been edited and cannot be migrated.
     #[error("{path} believes {ca} under [peers], and not {root}, which this directory's daemons are signed under: write ca = \"../pki/root.crt\", authority_certificate = \"../pki/region-{region}.crt\" and authority_key = \"../pki/region-{region}.key\" there", path = path.display(), ca = ca.display(), root = root.display())]
     Unsigned {
         /// The configuration.
         path: PathBuf,
-        /// What it believes.
+        /// The CA file that it names.
         ca: PathBuf,
-        /// What it should believe.
+        /// The root that it should name.
         root: PathBuf,
         /// The daemon's region.
         region: RegionName,
@@ -154,15 +155,16 @@ pub(crate) enum PrepareError {
     /// A daemon's configuration cannot be used.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// Keys or certificates cannot be made or used.
+    /// Keys or certificates cannot be created or used.
     #[error(transparent)]
     Pki(#[from] PkiError),
 }
 
-/// Locks the directory and makes whatever is missing in it.
+/// Locks the directory and creates the files that are missing in it.
 ///
 /// # Errors
-/// See [`PrepareError`]. Nothing is recorded before the ports were found free.
+/// A [`PrepareError`] if the directory is in use, damaged, unwritable or at odds with the options, or a port is taken.
+/// Nothing is recorded until the ports have been found free.
 pub(crate) fn prepare(directory: &Path, wish: &Wish) -> Result<Prepared, PrepareError> {
     make_directory(directory)?;
     let directory =
@@ -191,7 +193,7 @@ pub(crate) fn prepare(directory: &Path, wish: &Wish) -> Result<Prepared, Prepare
     Ok(Prepared { directory, daemons, kubeconfig, token: pki.tokens.kcp_admin, _lock: lock })
 }
 
-/// `up.toml`: what the directory was made from.
+/// `up.toml`: the parameters that the directory was created with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Record {
@@ -216,7 +218,7 @@ struct Plan {
 }
 
 struct Pki {
-    /// What clients of the API verify with, PEM.
+    /// The CA bundle with which clients verify the API, PEM.
     api_ca: String,
     /// Signs the API's certificates in directories of earlier versions; elsewhere the regions' authorities do.
     api: Option<Authority>,
@@ -277,7 +279,7 @@ impl Record {
         Ok(Self { federation, regions, daemons, port_base, address: wish.address, ids: ids.into_iter().collect() })
     }
 
-    /// The relations that [`Record::plans`] relies on.
+    /// Checks the invariants that [`Record::plans`] relies on.
     fn check(&self) -> Result<(), &'static str> {
         let count = self.regions.len().saturating_mul(self.daemons);
         if count == 0 || count > MEMBERS_OF_UP_MAX {
@@ -360,7 +362,8 @@ impl Pki {
     }
 }
 
-/// `calls_here` lets tenants' webhooks call this machine, in a configuration that is made now.
+/// Creates or completes one daemon's directory. With `calls_here`, a newly written configuration allows webhook calls
+/// to this machine.
 fn make_daemon(
     directory: &Path,
     record: &Record,
@@ -401,8 +404,8 @@ fn make_daemon(
     Ok(config)
 }
 
-/// Adds the key that signs service accounts' tokens to a configuration from before there was one. Returns whether it did: a file
-/// in another form is left as it is.
+/// Adds the service account signing key to a configuration that predates it. Returns whether it did; a file with
+/// another layout is left unchanged.
 fn name_signing_key(path: &Path) -> Result<bool, PrepareError> {
     const SECTION: &str = "\n[api]\n";
     let text = fs::read_to_string(path).map_err(|source| PrepareError::Disk { path: path.to_owned(), source })?;
@@ -414,8 +417,8 @@ fn name_signing_key(path: &Path) -> Result<bool, PrepareError> {
     Ok(true)
 }
 
-/// Puts the root and the region's authority in the place of the one authority that signed all daemons in earlier versions.
-/// Returns whether it did: a file in another form is left as it is.
+/// Replaces the single peer CA of earlier versions with the root and the region's authority. Returns whether it did; a
+/// file with another layout is left unchanged.
 fn name_authority(path: &Path, region: &RegionName) -> Result<bool, PrepareError> {
     let text = fs::read_to_string(path).map_err(|source| PrepareError::Disk { path: path.to_owned(), source })?;
     let named = text.replacen(FLAT_AUTHORITY, &authority_lines(region), 1);
@@ -458,7 +461,7 @@ fn make_kubeconfig(directory: &Path, record: &Record, daemons: &[Config], pki: &
     Ok(path)
 }
 
-/// The configuration file of a daemon, written for a reader.
+/// Renders a daemon's configuration file, with comments.
 fn render(record: &Record, plan: &Plan, calls_here: bool) -> String {
     let Plan { name, region, daemon, api, peers, shared } = plan;
     let federation = &record.federation;
@@ -532,10 +535,10 @@ fn check_ports(name: &str, api: SocketAddr, peers: SocketAddr, advice: &'static 
     Ok(())
 }
 
-/// Checks what the command line gives as regions.
+/// Validates the regions from the command line.
 ///
 /// # Errors
-/// Says what is wrong with them.
+/// There are none or too many, or a name is repeated, reserved or too long.
 pub(crate) fn check_regions(regions: &[RegionName]) -> Result<(), String> {
     if regions.is_empty() || regions.len() > REGIONS_OF_UP_MAX {
         return Err(format!("give 1 to {REGIONS_OF_UP_MAX} regions"));
@@ -563,11 +566,11 @@ fn join(regions: &[RegionName]) -> String {
 const KUBECONFIG: &str = "kubeconfig";
 /// The file of a daemon's configuration.
 pub(crate) const CONFIG_FILE: &str = "hansed.toml";
-/// Where a daemon's output goes.
+/// The file for a daemon's output.
 pub(crate) const LOG_FILE: &str = "hansed.log";
 /// Kubernetes' usual port.
 pub(crate) const DEFAULT_PORT_BASE: u16 = 6443;
-/// For trying webhooks on the machine that everything else is on.
+/// Allows trying webhooks that run on the same machine.
 const EGRESS: &str = r#"
 # Webhooks on this machine may be called; without this, only those elsewhere.
 [egress]
@@ -575,10 +578,10 @@ allow = ["127.0.0.0/8", "::1"]
 "#;
 /// The line that names the key for service accounts' tokens.
 const SIGNING_KEY: &str = r#"service_account_key = "../pki/service-account.key""#;
-/// What stood in the place of [`authority_lines`] before regions had authorities.
+/// The line that [`authority_lines`] replaces in configurations from before regions had authorities.
 const FLAT_AUTHORITY: &str = r#"ca = "../pki/peer-ca.crt""#;
 const DEFAULT_REGIONS: [&str; 3] = ["eu", "us", "ap"];
-/// From one daemon's ports to the next one's.
+/// The distance between the ports of consecutive daemons.
 const PORTS_EACH: usize = 10;
 /// Names of the kubeconfig's other contexts, and of directories beside the daemons'.
 const RESERVED: [&str; 4] = ["root", "base", "shard-base", "pki"];
@@ -587,7 +590,7 @@ const REGIONS_OF_UP_MAX: usize = 16;
 const MEMBERS_OF_UP_MAX: usize = 80;
 /// Less than this and the first snapshots would fill the disk.
 const FREE_MIB_MIN: u64 = 64;
-/// `sun_path` has 108 bytes, the last of which is zero; four are for the name under which the socket is made.
+/// `sun_path` has 108 bytes, the last of which is zero; four are reserved for the socket's temporary name.
 const SOCKET_PATH_BYTES_MAX: usize = 103;
 const ADVICE_NEW: &str = "give another --port-base, or stop what listens there";
 const ADVICE_KEPT: &str =
@@ -694,7 +697,7 @@ mod tests {
         assert_ne!(fs::read_to_string(at("us-1/peer.crt")).unwrap(), before);
         assert!(!pki.join("peer-ca.key").exists() && second.daemons[0].peers.authority.is_some());
         drop(second);
-        // What somebody has changed is not changed under them.
+        // A configuration that the user has edited is not rewritten.
         fs::write(&config, made.replace(&lines, r#"ca = "mine.crt""#)).unwrap();
         let error = refusal(directory.path(), &again);
         assert!(error.contains("us-1/hansed.toml believes") && error.contains("region-us.key"), "{error}");

@@ -1,4 +1,4 @@
-//! Asks a daemon over HTTPS whether it is ready: one small request, no client library, never longer than a second or two.
+//! A minimal HTTPS readiness probe: one small request, no client library, and timeouts of a second.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,17 +9,17 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-/// Asks daemons whose server certificates one authority has signed.
+/// Probes daemons whose server certificates one authority has signed.
 #[derive(Clone)]
 pub(crate) struct Probe {
     tls: Arc<ClientConfig>,
 }
 
 impl Probe {
-    /// Trusts the authority.
+    /// Creates a probe that trusts the authority.
     ///
     /// # Errors
-    /// The text holds no certificate.
+    /// A certificate in the text is invalid.
     pub(crate) fn new(authority_pem: &[u8]) -> io::Result<Self> {
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(authority_pem) {
@@ -34,7 +34,8 @@ impl Probe {
         Ok(Self { tls: Arc::new(tls) })
     }
 
-    /// The status of a GET, and the first line of its body. Blocks, for at most two [`STEP`]s without progress.
+    /// Sends a GET and returns the status and the first line of the body. Blocks, for at most two [`STEP`]s without
+    /// progress.
     ///
     /// # Errors
     /// Nothing listens, or what listens does not speak HTTP over TLS with a certificate of the authority.
@@ -50,7 +51,7 @@ impl Probe {
         stream.write_all(request.as_bytes())?;
         let mut answer = Vec::new();
         match stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer) {
-            // A server may close without saying so at the level of TLS; what came before is then judged by itself.
+            // A server may close without a TLS close_notify; the bytes received until then are parsed anyway.
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
             _ => {}
         }

@@ -1,9 +1,9 @@
-//! The daemons that `hansed up` has started: their processes, what became of them, and how they end.
+//! Supervises the daemon processes that `hansed up` has started: reports their exits and stops them.
 //!
-//! A daemon is a process of its own, in a process group of its own, so that Ctrl-C reaches only the parent, which ends
-//! its children in order. Each child holds the reading end of a pipe whose writing end is held here: when the parent
-//! ends for any reason, the pipe closes and the child stops by itself. A child that ends is reported, never restarted;
-//! one that was started again by hand is noticed by its lock, and ended with the others.
+//! Each daemon runs in its own process group, so that Ctrl-C reaches only the parent, which stops its children
+//! gracefully. Each child holds the read end of a pipe whose write end the parent holds: when the parent exits for any
+//! reason, the pipe closes and the child stops. A child that exits is reported, never restarted. A daemon that was
+//! restarted by hand is detected by its lock, and stopped with the others.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -26,7 +26,7 @@ use crate::setup::prepare::LOG_FILE;
 pub(crate) struct Daemons {
     executable: PathBuf,
     daemons: Vec<Daemon>,
-    /// One task for each child that runs; gives its position and how it ended.
+    /// One task for each running child; returns the child's position and exit status.
     children: JoinSet<(usize, io::Result<ExitStatus>)>,
 }
 
@@ -39,15 +39,15 @@ struct Daemon {
 enum State {
     /// The child runs. Signals go through its task, which knows whether the process is still ours to signal.
     Child { signals: mpsc::Sender<Signal>, _alive: ChildStdin },
-    /// The child has ended and nobody has started the daemon again.
+    /// The child has exited, and the daemon has not been restarted.
     Ended,
-    /// Somebody has started the daemon again by hand.
+    /// The daemon has been restarted by hand.
     ByHand(Pid),
 }
 
-/// How a child ended.
+/// The exit of a child.
 pub(crate) struct Ended {
-    /// Which daemon.
+    /// The daemon's index.
     pub(crate) position: usize,
     /// `exit status: 1`, or `signal: 9 (SIGKILL)`.
     pub(crate) how: String,
@@ -84,7 +84,7 @@ impl Daemons {
         self.daemons.len()
     }
 
-    /// Waits until a child ends. For ever, when none runs.
+    /// Waits until a child exits. Never returns if none is running.
     pub(crate) async fn ended(&mut self) -> Ended {
         loop {
             match self.children.join_next().await {
@@ -100,7 +100,7 @@ impl Daemons {
         }
     }
 
-    /// Looks for daemons that were started by hand, or ended again. Gives a line for each change.
+    /// Detects daemons that were restarted by hand or have exited again. Returns a line for each change.
     pub(crate) fn notice(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for daemon in &mut self.daemons {
@@ -125,7 +125,7 @@ impl Daemons {
         lines
     }
 
-    /// What to tell of a daemon that ended: the last lines of its log, and how to start it again.
+    /// The report on a daemon that has exited: the last lines of its log, and the command that restarts it.
     pub(crate) fn obituary(&self, ended: &Ended) -> String {
         let daemon = &self.daemons[ended.position];
         let log = daemon.directory.join(LOG_FILE);
@@ -163,7 +163,7 @@ impl Daemons {
             match &daemon.state {
                 // A full queue holds the same signals already.
                 State::Child { signals, .. } => drop(signals.try_send(signal)),
-                // The process may have ended since it was noticed; then there is nothing to end.
+                // The process may have exited since it was detected; then there is nothing to stop.
                 State::ByHand(pid) => kill_process(*pid, signal).unwrap_or_default(),
                 State::Ended => {}
             }
@@ -203,7 +203,7 @@ fn spawn(executable: &Path, config: &Config, directory: &Path) -> io::Result<Chi
         .spawn()
 }
 
-/// Waits for a child and passes signals on to it. Only here the process id is used, so it is never a recycled one.
+/// Waits for a child and forwards signals to it. Only this task uses the pid, so it never signals a recycled one.
 async fn attend(mut child: Child, mut orders: mpsc::Receiver<Signal>) -> io::Result<ExitStatus> {
     loop {
         tokio::select! {
@@ -211,7 +211,7 @@ async fn attend(mut child: Child, mut orders: mpsc::Receiver<Signal>) -> io::Res
             Some(signal) = orders.recv() => {
                 let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
                 if let Some(pid) = pid {
-                    // It may have ended in this moment; the next turn sees it.
+                    // The child may have just exited; the next iteration sees that.
                     kill_process(pid, signal).unwrap_or_default();
                 }
             }
@@ -219,7 +219,7 @@ async fn attend(mut child: Child, mut orders: mpsc::Receiver<Signal>) -> io::Res
     }
 }
 
-/// The last lines of a file, without reading all of it. Nothing when it cannot be read.
+/// The last lines of a file, without reading all of it. Empty if it cannot be read.
 fn last_lines(path: &Path) -> Vec<String> {
     let read = || -> io::Result<Vec<String>> {
         let mut file = File::open(path)?;
@@ -234,14 +234,14 @@ fn last_lines(path: &Path) -> Vec<String> {
     read().unwrap_or_default()
 }
 
-/// Between two looks at processes that are not children.
+/// Polling interval for processes that are not children.
 const POLL: Duration = Duration::from_millis(20);
-/// How long a killed process may take to disappear; longer means that the kernel holds it, and nobody can help.
+/// How long a killed process may take to exit. Beyond that it is stuck in the kernel, and waiting does not help.
 const KILLED_WITHIN: Duration = Duration::from_secs(2);
 const SIGNALS_MAX: usize = 4;
 const TAIL_LINES: usize = 5;
 const TAIL_BYTES: u64 = 8 * 1024;
-/// A longer log is set aside when its daemon is started, as `hansed.log.1`.
+/// A longer log is renamed to `hansed.log.1` when its daemon starts.
 const LOG_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 #[cfg(test)]

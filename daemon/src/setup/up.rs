@@ -59,7 +59,7 @@ When it says `ready`:
 
 Ctrl-C ends all daemons. The data stays in the directory.";
 
-/// Why a federation did not start.
+/// The reason why a federation did not start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UpError {
     /// The directory cannot be used.
@@ -85,7 +85,7 @@ pub(crate) enum UpError {
         name: String,
         /// How long it was given.
         seconds: u64,
-        /// What it answered last.
+        /// Its last response.
         why: String,
         /// Its log.
         log: PathBuf,
@@ -95,7 +95,7 @@ pub(crate) enum UpError {
 /// Runs a federation until a signal ends it.
 ///
 /// # Errors
-/// It cannot be started; whatever was started has been ended.
+/// The federation cannot be started. All daemons that were started have been stopped.
 pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
     let UpArgs { regions, daemons, port_base, address, .. } = args;
     let wish = Wish { regions, daemons, port_base, address, starts: !args.prepare_only };
@@ -134,7 +134,8 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
     started.map(|_| ())
 }
 
-/// What to say where daemons have joined in the directory: a region may have no majority without them.
+/// A hint about daemons that have joined in this directory, which `hansed up` does not start. A region may lack a
+/// majority without them.
 fn joined(prepared: &Prepared) -> Option<String> {
     let configs = std::fs::read_dir(&prepared.directory).ok()?.flatten().map(|entry| entry.path().join(CONFIG_FILE));
     let others = configs.filter(|path| path.is_file() && !prepared.daemons.iter().any(|own| own.path == *path));
@@ -150,7 +151,7 @@ fn joined(prepared: &Prepared) -> Option<String> {
     })
 }
 
-/// Waits until every daemon answers, and until every daemon knows the way to `root`.
+/// Waits until every daemon is ready and can serve a request for `root`.
 async fn wait_ready(daemons: &mut Daemons, prepared: &Prepared, probe: &Probe) -> Result<(), UpError> {
     let start = Instant::now();
     let mut waiting = JoinSet::new();
@@ -191,7 +192,7 @@ async fn wait_ready(daemons: &mut Daemons, prepared: &Prepared, probe: &Probe) -
     }
 }
 
-/// Asks until the answer is 200, or the time is over: then the last answer.
+/// Polls until the response is 200. On timeout returns the last response as the error.
 async fn answers(
     probe: &Probe,
     address: std::net::SocketAddr,
@@ -322,12 +323,12 @@ fn complain(line: &str) {
     drop(writeln!(io::stderr().lock(), "{line}"));
 }
 
-/// From the start of the processes until the last one is ready.
+/// Timeout from the start of the processes until the last one is ready.
 const READY_WITHIN: Duration = Duration::from_secs(30);
-/// From SIGTERM until SIGKILL.
+/// The grace period between SIGTERM and SIGKILL.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
-/// Between two looks at whether a daemon was started by hand.
+/// Polling interval for daemons that were started by hand.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// An object of `root`, answered by its home; a daemon elsewhere carries the request.
+/// An object of `root`. Its home serves it; a daemon of another region forwards the request.
 const ROOT_PATH: &str = "/clusters/root/api/v1/namespaces/default";
 const _: () = assert!(DEFAULT_PORT_BASE == 6443, "the help text names the default");

@@ -1,6 +1,7 @@
-//! Applies one transaction: checks what can refuse it, then does all of it or nothing.
+//! Applies one transaction atomically: checks everything that can refuse it, then performs all of its operations or
+//! none.
 //!
-//! Deterministic: the state and the transaction decide, nothing else.
+//! Deterministic: the result depends only on the state and the transaction.
 
 use std::sync::Arc;
 
@@ -20,13 +21,13 @@ use crate::state::{Cluster, ROOT, State};
 use crate::txn::{Exceeded, Operation, Outcome, Precondition, Refusal, Region, Txn};
 use crate::workspace::WORKSPACES;
 
-/// Groups whose documents are held, at most: a hostile peer must not fill the memory with groups.
+/// The maximum number of other groups whose documents are stored: a hostile peer must not fill the memory with groups.
 pub(crate) const GROUPS_MAX: usize = 1_024;
 
-/// Applies a transaction. Rows of the own documents wait for [`State::commit`].
+/// Applies a transaction. Rows of the group's own documents stay pending until [`State::commit`].
 ///
 /// # Panics
-/// When an invariant is broken: then the daemon has to stop, because its replica is not to be trusted any more.
+/// When an invariant is broken. The daemon must then stop, because its replica can no longer be trusted.
 pub(crate) fn apply(state: &mut State, txn: Txn) -> Outcome {
     let before = state.revision();
     state.history.advance(txn.time_ms);
@@ -62,8 +63,8 @@ fn checked(state: &mut State, txn: Txn) -> Result<(), Refusal> {
     if matches!(txn.operations.as_slice(), [Operation::CreateWorkspace(_)]) {
         return stepwise(state, txn);
     }
-    // Later steps build on earlier ones, so that not everything can be checked in advance: a copy takes all of them or
-    // is dropped. It costs a copy of what the steps touch.
+    // Later steps build on earlier ones, so not everything can be checked in advance. The steps run on a copy, which is
+    // dropped on refusal. Only the parts that the steps touch are copied.
     let mut next = state.clone();
     stepwise(&mut next, txn)?;
     *state = next;
@@ -80,11 +81,11 @@ fn stepwise(state: &mut State, txn: Txn) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The steps of a transaction under way.
+/// A transaction that is being applied step by step.
 pub(crate) struct Steps<'a> {
     pub(crate) state: &'a mut State,
     pub(crate) time_ms: u64,
-    /// Rows for the own documents, once nothing can be refused any more.
+    /// Rows to write to the group's own documents once no step can be refused any more.
     pub(crate) rows: Vec<Row>,
 }
 
@@ -172,7 +173,7 @@ impl Steps<'_> {
         Ok(())
     }
 
-    /// Makes a logical cluster with its first objects. A refusal changes nothing.
+    /// Creates a logical cluster with its initial objects. A refusal changes nothing.
     pub(crate) fn begin_cluster(&mut self, cluster: &ClusterId, objects: Vec<(Key, Draft)>) -> Result<(), Refusal> {
         for (key, draft) in &objects {
             if key.cluster_str() != cluster.as_str() {
@@ -187,28 +188,29 @@ impl Steps<'_> {
 }
 
 impl State {
-    /// Makes the rows that were put since the last commit part of the own documents. Whether there were any. Called once
-    /// for each entry of the log, on every replica alike.
+    /// Commits the pending rows to the group's own documents. Returns whether the documents changed. Every replica
+    /// calls it once per log entry.
     pub(crate) fn commit(&mut self) -> bool {
         let changes = self.own.commit();
         self.tree.share(&changes);
         std::mem::take(&mut self.restarted) || !changes.is_empty()
     }
 
-    /// Looks whether the preconditions hold in this state: what a dry run does instead of a transaction.
+    /// Checks the preconditions against this state. A dry run calls this instead of submitting the transaction.
     ///
     /// # Errors
-    /// What a transaction with these preconditions would be refused with.
+    /// The refusal that a transaction with these preconditions would get.
     pub fn rehearse(&self, preconditions: &[Precondition]) -> Result<(), Refusal> {
         preconditions.iter().try_for_each(|precondition| {
             self.expect(precondition).map_err(|refusal| self.with_whole_quota(refusal, preconditions))
         })
     }
 
-    /// The state that a transaction would make of this one: what a dry run looks at where operations can refuse it, too.
+    /// Returns the state that the transaction would produce. For dry runs of transactions whose operations can be
+    /// refused, too.
     ///
     /// # Errors
-    /// What the transaction would be refused with.
+    /// The refusal that the transaction would get.
     pub fn rehearsed(&self, txn: Txn) -> Result<Self, Refusal> {
         let mut next = self.clone();
         checked(&mut next, txn)?;
@@ -270,7 +272,8 @@ impl State {
         }
     }
 
-    /// What of a quota one more object would exceed; `None` for nothing, and for another precondition.
+    /// The quota item that one more object would exceed. `None` if there is none, or if the precondition is not
+    /// `CountBelow`.
     fn exceeded(&self, precondition: &Precondition) -> Option<Exceeded> {
         let Precondition::CountBelow { cluster, namespace, resource, limit, item, .. } = precondition else {
             return None;
@@ -280,7 +283,7 @@ impl State {
         (used >= *limit).then(|| Exceeded { item: item.clone(), used, limit: *limit })
     }
 
-    /// A refusal by a quota, with everything that is exceeded in the same quota.
+    /// Extends a quota refusal to all exceeded items of the same quota.
     fn with_whole_quota(&self, refusal: Refusal, preconditions: &[Precondition]) -> Refusal {
         let Refusal::OverQuota { quota, .. } = refusal else { return refusal };
         let same = preconditions
@@ -296,14 +299,15 @@ impl State {
         if self.is_home(id.as_str()) { Ok(()) } else { Err(Refusal::NotHome { cluster: id.clone() }) }
     }
 
-    /// Whether an object may stand at the key: in a logical cluster that is at home here, and not in the place of a
-    /// projected one.
+    /// Checks that an object may be stored at the key: its logical cluster is at home here, and the key is not that of
+    /// a projected Workspace.
     fn may_hold(&self, key: &Key) -> Result<(), Refusal> {
         not_projected(key)?;
         if self.is_home(key.cluster_str()) { Ok(()) } else { Err(Refusal::NotHome { cluster: key.cluster() }) }
     }
 
-    /// The common transaction: everything that can refuse it is looked at first, so that no copy is needed.
+    /// Applies the common transaction, which has only puts and deletes. Validates all operations first, so the state
+    /// need not be copied.
     fn change_objects(&mut self, operations: Vec<Operation>) -> Result<(), Refusal> {
         for operation in &operations {
             match operation {
@@ -325,7 +329,7 @@ impl State {
         Ok(())
     }
 
-    /// Takes in what another group says of its workspaces.
+    /// Merges changes of another group's tree document.
     fn merge_changes(&mut self, document: &DocumentId, first: u64, changes: &[Bytes]) -> Result<(), Refusal> {
         let group = &document.group;
         if *group == self.group {

@@ -1,10 +1,10 @@
-//! Workspaces as bytes: the body of a workspace's backup. (That of a region is a snapshot.)
+//! Encodes and decodes the body of a workspace backup. (The body of a region backup is a snapshot.)
 //!
 //! ```text
 //! "hanse workspace" 1 | length record | length record | ...    lengths: four bytes, little endian; records: postcard
 //! a cluster, its objects, the next cluster, ..., end: parents before their children
 //! ```
-//! Readers trust nothing in it: every length has a limit.
+//! The reader treats the input as untrusted: every length has a limit.
 
 use std::io::{self, Read, Write};
 
@@ -22,22 +22,22 @@ use crate::workspace::WORKSPACES;
 pub struct SavedCluster {
     /// Its id.
     pub id: ClusterId,
-    /// The logical cluster that it stood below.
+    /// Its parent at the time of the backup.
     pub parent: ClusterId,
-    /// The name that it had there.
+    /// Its name under that parent.
     pub name: String,
-    /// Its row's content: the Workspace object as JSON, without what each region adds.
+    /// Its row's content: the Workspace object as JSON, without the fields that each region adds.
     pub content: Bytes,
 }
 
-/// What comes next in a backup.
+/// One record of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Saved {
     /// A logical cluster; its objects follow.
     Cluster(SavedCluster),
-    /// An object of the last logical cluster.
+    /// An object of the most recent `Cluster` record.
     Object {
-        /// Where it stood.
+        /// The object's key at the time of the backup.
         key: Key,
         /// The object as JSON, with its revision.
         bytes: Bytes,
@@ -71,7 +71,7 @@ mod v1 {
         },
     }
 
-    /// Bytes that are written as bytes, not as a list of numbers.
+    /// Serializes a slice as a byte string, not as a sequence of numbers.
     mod serde_bytes_slice {
         use serde::{Deserialize, Deserializer, Serializer};
 
@@ -86,8 +86,8 @@ mod v1 {
 }
 
 impl State {
-    /// The logical cluster, and with `below` those at home here that stand below it, parents before their children. Those
-    /// whose parent is at home elsewhere are not among them.
+    /// Returns `top` and, with `below`, its descendants that are at home here, parents before children. Omits subtrees
+    /// below a workspace that is at home elsewhere.
     #[must_use]
     pub fn clusters_from(&self, top: &ClusterId, below: bool) -> Vec<ClusterId> {
         let mut found: Vec<ClusterId> = self.clusters.contains_key(top).then(|| top.clone()).into_iter().collect();
@@ -101,8 +101,8 @@ impl State {
         found
     }
 
-    /// How many objects a backup of the logical cluster has: all but the Workspaces of its children, which are made of
-    /// the tree.
+    /// The number of objects in a backup of the logical cluster: all except its children's Workspace objects, which are
+    /// projected from the tree.
     #[must_use]
     pub fn saved_objects(&self, cluster: &ClusterId) -> u64 {
         self.saved_keys(cluster).count() as u64
@@ -111,7 +111,7 @@ impl State {
     /// Writes the logical clusters, whose order must be that of [`State::clusters_from`].
     ///
     /// # Errors
-    /// The output refuses, or one of them is not at home here, or is `root`, which is no workspace.
+    /// The write fails, or a logical cluster is not at home here or is `root`, which is not a workspace.
     pub fn write_clusters(&self, clusters: &[ClusterId], output: &mut dyn Write) -> io::Result<()> {
         output.write_all(MAGIC)?;
         output.write_all(&[v1::VERSION])?;
@@ -166,10 +166,10 @@ pub struct ClusterReader<R> {
 }
 
 impl<R: Read> ClusterReader<R> {
-    /// Reads the beginning.
+    /// Reads the header.
     ///
     /// # Errors
-    /// See [`SnapshotError`].
+    /// [`SnapshotError`]: the read fails, the input is not a workspace backup, or its version is unknown.
     pub fn new(mut input: R) -> Result<Self, SnapshotError> {
         let mut start = [0; MAGIC.len() + 1];
         input.read_exact(&mut start)?;
@@ -183,10 +183,10 @@ impl<R: Read> ClusterReader<R> {
         Ok(Self { input, buffer: Vec::new(), cluster: None, clusters: 0, objects: 0, is_ended: false })
     }
 
-    /// The next cluster or object; `None` at the end.
+    /// Returns the next cluster or object; `None` at the end.
     ///
     /// # Errors
-    /// See [`SnapshotError`].
+    /// [`SnapshotError`]: the read fails, or a record is damaged or missing.
     pub fn next_saved(&mut self) -> Result<Option<Saved>, SnapshotError> {
         if self.is_ended {
             return Ok(None);
@@ -234,7 +234,7 @@ impl<R: Read> ClusterReader<R> {
             return Err(SnapshotError::Damaged("a record is too long"));
         }
         self.buffer.clear();
-        // The memory grows with what is there, not with what the length promises.
+        // Allocates for the bytes that actually arrive, not for the declared length.
         if (&mut self.input).take(u64::from(length)).read_to_end(&mut self.buffer)? != length as usize {
             return Err(SnapshotError::Io(io::ErrorKind::UnexpectedEof.into()));
         }
@@ -243,5 +243,5 @@ impl<R: Read> ClusterReader<R> {
 }
 
 const MAGIC: &[u8; 15] = b"hanse workspace";
-/// The longest record: an object has come in a transaction.
+/// The maximum record size. Every object arrived in a transaction, so the transaction limit bounds it.
 const RECORD_BYTES_MAX: usize = TXN_BYTES_MAX + 4096;

@@ -1,5 +1,5 @@
-//! How many objects there are of what, and where: so that a whole logical cluster or namespace is found without a
-//! look at anybody else's objects.
+//! Counts objects by resource, logical cluster and namespace. The counts serve as an index: they find the content of a
+//! logical cluster or namespace without scanning other tenants' objects.
 
 mod counts;
 
@@ -13,27 +13,28 @@ use smol_str::SmolStr;
 use crate::key::{Key, Scope};
 use counts::{Count, Counts};
 
-/// Numbers of objects, and when they changed. An entry that would be zero is absent.
+/// Object counts and the revisions of the last changes. Entries with a count of zero are removed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Content {
-    /// Of the whole group, by resource.
+    /// Counts for the whole group, by resource.
     totals: OrdMap<Arc<str>, u64>,
     places: OrdMap<Place, Counts>,
-    /// When a logical cluster last lost its last object of some resource: what is known of the changes of all resources
-    /// that it holds nothing of, in one number.
+    /// The revision at which each logical cluster last lost its last object of some resource. This one number bounds
+    /// the last change of all resources of which the cluster has no objects.
     emptied: OrdMap<SmolStr, Revision>,
-    /// The last change of each resource in the whole group. No snapshot holds it.
+    /// The last change of each resource in the whole group. Not stored in snapshots.
     newest: OrdMap<Arc<str>, Revision>,
 }
 
-/// Above so many entries, `newest` forgets a resource with its last object: tenants choose the names.
+/// Above this many entries, `newest` drops a resource when its last object is deleted, because tenants choose resource
+/// names.
 const NEWEST_KEPT_MAX: usize = 1_024;
 
 /// A logical cluster, and a namespace or [`WHOLE`].
 type Place = (SmolStr, SmolStr);
 const WHOLE: &str = "";
 
-/// What a logical cluster holds.
+/// The storage that a logical cluster uses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Objects of all resources.
@@ -43,7 +44,7 @@ pub struct Usage {
 }
 
 impl Content {
-    /// An object has come to stand at the key, by the event of the revision.
+    /// Counts an object that was created at the revision.
     pub(crate) fn add(&mut self, key: &Key, size: usize, revision: Revision) {
         let [resource, cluster, namespace, _] = key.parts();
         let resource =
@@ -64,8 +65,8 @@ impl Content {
         }
     }
 
-    /// The revision of a change of the resource in any logical cluster. It is the last one, unless that was a deletion before the
-    /// snapshot that this replica began with.
+    /// The revision of the resource's last change in any logical cluster. It may be an earlier one if the last change
+    /// was a deletion before the snapshot that this replica started from.
     pub(crate) fn newest(&self, resource: &str) -> Revision {
         self.newest.get(resource).copied().unwrap_or_default()
     }
@@ -82,10 +83,10 @@ impl Content {
         counts.set(by);
     }
 
-    /// The object at the key has been replaced, by the event of the revision.
+    /// Accounts for an object that was replaced at the revision.
     ///
     /// # Panics
-    /// When there was none.
+    /// When the object was not counted.
     pub(crate) fn change(&mut self, key: &Key, before: usize, after: usize, revision: Revision) {
         let [resource, cluster, ..] = key.parts();
         let counts = self.places.get_mut(&place(cluster, WHOLE)).expect("each object is counted");
@@ -96,10 +97,10 @@ impl Content {
         self.note(resource, revision);
     }
 
-    /// The object at the key has gone, by the event of the revision.
+    /// Accounts for an object that was deleted at the revision.
     ///
     /// # Panics
-    /// When there was none.
+    /// When the object was not counted.
     pub(crate) fn remove(&mut self, key: &Key, size: usize, revision: Revision) {
         let [resource, cluster, namespace, _] = key.parts();
         match self.totals.get_mut(resource).expect("each object is counted") {
@@ -130,7 +131,7 @@ impl Content {
         left
     }
 
-    /// A logical cluster that holds nothing is no more.
+    /// Drops the record of a removed logical cluster, which must be empty.
     pub(crate) fn forget(&mut self, cluster: &ClusterId) {
         self.emptied.remove(cluster.as_str());
     }
@@ -154,12 +155,13 @@ impl Content {
         }
     }
 
-    /// What a logical cluster holds.
+    /// The storage that a logical cluster uses.
     pub(crate) fn usage(&self, cluster: &ClusterId) -> Usage {
         self.at(cluster, WHOLE).map(Counts::usage).unwrap_or_default()
     }
 
-    /// When what changed, for a snapshot: every logical cluster that holds anything or has lost anything, in order.
+    /// The last-change revisions for a snapshot: one entry for each logical cluster that has or has had objects, in
+    /// order.
     pub(crate) fn changes(&self) -> Vec<Changes<'_>> {
         let mut all: BTreeMap<&str, Changes<'_>> = BTreeMap::new();
         for (cluster, emptied) in &self.emptied {
@@ -175,8 +177,8 @@ impl Content {
         all.into_values().collect()
     }
 
-    /// Takes back what [`Content::changes`] gave, for one logical cluster whose objects are counted already. Whether it
-    /// can be true, in a state of the given revision.
+    /// Restores one entry of [`Content::changes`], for a logical cluster whose objects are already counted. Returns
+    /// whether the entry is consistent with a state at the given revision.
     pub(crate) fn restore(&mut self, changes: &Changes<'_>, newest: Revision) -> bool {
         let mut none = Counts::default();
         let counts = self.places.get_mut(&place(changes.cluster, WHOLE)).unwrap_or(&mut none);
@@ -197,11 +199,11 @@ impl Content {
         !empty && changes.emptied <= newest
     }
 
-    /// That these are the numbers of the objects that `counted` was made from, and that none of them changed later than
-    /// is known here.
+    /// Checks that the counts equal those of `counted`, a recount of the objects, and that no object changed later than
+    /// recorded here.
     ///
     /// # Panics
-    /// When they are not.
+    /// When either check fails.
     pub(crate) fn check(&self, counted: &Self) {
         assert_eq!(self.totals, counted.totals, "the objects are counted");
         assert!(self.places.keys().eq(counted.places.keys()), "the objects are counted");
@@ -214,17 +216,17 @@ impl Content {
         }
     }
 
-    /// The group-resources that there are objects of, in order.
+    /// The group-resources that have objects, in order.
     pub(crate) fn resources(&self) -> impl Iterator<Item = &str> {
         self.totals.keys().map(|resource| &**resource)
     }
 
-    /// The group-resources that there are objects of in a logical cluster, in order.
+    /// The group-resources that have objects in a logical cluster, in order.
     pub(crate) fn cluster_resources(&self, cluster: &ClusterId) -> impl Iterator<Item = &str> {
         self.at(cluster, WHOLE).into_iter().flat_map(Counts::iter).map(|count| &*count.resource)
     }
 
-    /// The group-resources that there are objects of in a namespace, in order.
+    /// The group-resources that have objects in a namespace, in order.
     pub(crate) fn namespace_resources(&self, cluster: &ClusterId, namespace: &str) -> impl Iterator<Item = &str> {
         let counts = self.at(cluster, namespace).filter(|_| namespace != WHOLE);
         counts.into_iter().flat_map(Counts::iter).map(|count| &*count.resource)
@@ -239,13 +241,13 @@ impl Content {
     }
 }
 
-/// When what changed in one logical cluster.
+/// The last-change revisions of one logical cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Changes<'a> {
     pub(crate) cluster: &'a str,
     /// When it last lost its last object of some resource; zero for never.
     pub(crate) emptied: Revision,
-    /// When each resource that it holds objects of was last changed, in order.
+    /// The last change of each resource that has objects in it, ordered by resource.
     pub(crate) resources: Vec<(&'a str, Revision)>,
 }
 

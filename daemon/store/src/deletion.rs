@@ -1,12 +1,14 @@
-//! Which workspaces a deletion takes along: those that stood below its workspace when the order was given.
+//! Cascading deletion of workspaces: a deletion covers the workspaces that were descendants when it was requested.
 //!
-//! The place of a workspace does not prove that. A restore can put it back below a parent that it has left, and a region that is
-//! cut off can create or move one below a parent that is gone. So the commit that begins a deletion writes an `Order` into the
-//! row, with the placements of all descendants that its home knows. Each home deletes a workspace of its own when the parent's
-//! deletion has come to its content, and the order names the workspace at that place. All others stay, as *orphans*.
+//! A workspace's current position does not prove that. A restore can put it back below a parent that it has left, and a
+//! partitioned region can create or move one below a parent that is gone. So the commit that starts a deletion writes
+//! an `Order` into the row, with the placements of all descendants that its home knows. Each home deletes one of its
+//! own workspaces when the parent's deletion has reached the parent's content and the order names the workspace at that
+//! position. All other workspaces stay, as *orphans*.
 //!
-//! A deletion without an order takes all children that the workspace has until it ends. That is the deletion of an older format, and
-//! that of a subtree too large for one row, whose children then write orders of their own. A tombstone takes nothing.
+//! A deletion without an order covers all children that the workspace has until the deletion ends. That happens in
+//! older formats, and for a subtree too large for one row, whose children then write their own orders. A tombstone
+//! covers no children.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,20 +25,20 @@ use crate::format;
 use crate::state::State;
 use crate::workspace::{PHASE_LABEL, is_content_lost};
 
-/// Workspaces that one order names, at most.
+/// The maximum number of workspaces that one order names.
 pub const ORDER_NAMES_MAX: usize = 4_096;
 /// The field of a row's content that holds the order. No Workspace object shows it.
 const FIELD: &str = "deletion";
-/// Bytes of an order, and those of a row that stay free beside it for placements and conditions.
+/// The maximum size of an order. `SPARE_BYTES` of the row stay free for placements and conditions.
 const ORDER_BYTES_MAX: usize = ROW_BYTES_MAX / 2;
 const SPARE_BYTES: usize = ROW_BYTES_MAX / 8;
 
-/// Why a workspace is being deleted, and what goes with it.
+/// A deletion order: the workspace whose deletion caused this one, and the descendants that it covers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Order {
     /// The workspace that a client has deleted.
     of: ClusterId,
-    /// Its descendants, each with the lamport of its placement. Only the row of `of` has them.
+    /// Its descendants, each with the Lamport timestamp of its placement. Only the row of `of` lists them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     names: BTreeMap<ClusterId, u64>,
 }
@@ -48,24 +50,24 @@ impl State {
         self.tree.children(id).filter(|(_, child)| self.tree.get(child).is_some_and(|node| self.is_named(node))).count()
     }
 
-    /// Whether a workspace has children, or holds a name for one that another region is about to place below it.
+    /// Whether a workspace has children, or a name reservation for one that another region is about to place below it.
     #[must_use]
     pub fn expects_children(&self, id: &ClusterId) -> bool {
         self.tree.children(id).next().is_some() || self.reservations.any_below(id)
     }
 
-    /// Whether a restore has brought back the row of a workspace, and not its objects.
+    /// Whether a restore has brought back a workspace's row without its objects.
     #[must_use]
     pub fn is_content_lost(&self, id: &ClusterId) -> bool {
         self.tree.get(id).is_some_and(|node| is_content_lost(&node.row.content))
     }
 
-    /// The live workspaces below one that have their content, and whose deletion has not begun.
+    /// The live descendants of a workspace that have their content and are not being deleted.
     pub fn whole_descendants(&self, id: &ClusterId) -> impl Iterator<Item = &ClusterId> {
         self.live_descendants(id).map(|node| &node.row.id).filter(|id| !self.is_ending(id) && !self.is_content_lost(id))
     }
 
-    /// Whether the deletion of a workspace has come to its content, of which its children are a part.
+    /// Whether the deletion of a workspace has reached its content, which includes its children.
     pub(crate) fn takes_children(&self, id: &ClusterId) -> bool {
         let is_over = self.tree.get(id).is_some_and(|node| node.row.deleted) && !Mutant::DeletionTakesAll.lives();
         !is_over && self.is_ending(id) && !self.awaits_terminators(id)
@@ -76,7 +78,7 @@ impl State {
         object.is_some_and(|object| object.label(PHASE_LABEL) == Some("Terminating"))
     }
 
-    /// Whether a workspace has to go now, because its parent goes.
+    /// Whether a workspace must be deleted now because its parent is being deleted.
     pub(crate) fn goes_with_parent(&self, id: &ClusterId) -> bool {
         let node = self.tree.get(id);
         node.is_some_and(|node| {
@@ -93,7 +95,7 @@ impl State {
         }
     }
 
-    /// Updates the entry of a workspace in `orders`. Returns the workspaces that have to be judged again.
+    /// Updates the entry of a workspace in `orders`. Returns the workspaces for which `judge` must run again.
     pub(crate) fn index_order(&mut self, id: &ClusterId) -> Vec<ClusterId> {
         let new = self.order_in_row(id);
         if self.orders.get(id).map(Arc::as_ref) == new.as_ref() {
@@ -115,7 +117,8 @@ impl State {
         serde_json::from_slice::<Content>(&node.row.content).ok()?.deletion
     }
 
-    /// The content of a row whose deletion begins or goes on, with its order. No writer chooses, changes or drops that.
+    /// Adds the deletion order to the content of a row whose deletion starts or continues. Writers cannot set, change
+    /// or drop the order.
     pub(crate) fn with_order(&self, id: &ClusterId, content: Bytes) -> Bytes {
         let fields = (self.format >= format::WITH_ORDERS).then(|| serde_json::from_slice(&content).ok()).flatten();
         let Some(mut fields): Option<Map<String, Value>> = fields else { return content };
@@ -142,7 +145,7 @@ impl State {
         (names.len() <= ORDER_NAMES_MAX).then(|| Order { of: id.clone(), names })
     }
 
-    /// Whether the order of its parent names a workspace at the place that it has. A rename since then makes no difference.
+    /// Whether its parent's order names a workspace at its current position. A later rename makes no difference.
     fn is_named(&self, node: &Node) -> bool {
         let Some(parent) = &node.parent else { return false };
         let Some(order) = self.orders.get(parent).filter(|_| !Mutant::DeletionTakesAll.lives()) else { return true };
@@ -153,7 +156,7 @@ impl State {
         since.peek().is_some() && since.all(|placed| placed.parent == *parent)
     }
 
-    /// Depth first. Costs what it returns.
+    /// Iterates depth first. The cost is proportional to the nodes consumed.
     fn live_descendants(&self, id: &ClusterId) -> impl Iterator<Item = &Node> {
         let mut levels = vec![self.tree.children(id)];
         std::iter::from_fn(move || {

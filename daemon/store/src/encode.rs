@@ -1,4 +1,4 @@
-//! The encoding of an object, once: from its JSON value to the bytes that are stored and answered.
+//! Encodes an object once, from its JSON value to the bytes that are both stored and served.
 
 use std::io;
 
@@ -10,8 +10,8 @@ use serde_json::{Map, Value};
 use crate::object::{Draft, Labels, Owners};
 
 impl Draft {
-    /// The object with room for its revision, which stands behind the first fields of metadata, wherever the value has
-    /// one. `None` when the value has no metadata.
+    /// Encodes the object with a gap for its revision. The gap follows the first fields of the metadata, wherever the
+    /// value has its `resourceVersion`. `None` when the value has no metadata.
     #[must_use]
     pub fn of(object: &Value) -> Option<Self> {
         let mut writer = Writer(Vec::with_capacity(2048));
@@ -56,7 +56,7 @@ fn cut(uid: &str) -> &str {
     (0..=UID_BYTES_MAX.min(uid.len())).rev().find_map(|end| uid.get(..end)).unwrap_or_default()
 }
 
-/// JSON into a buffer; writing there cannot fail.
+/// Writes JSON to a buffer, which cannot fail.
 struct Writer(Vec<u8>);
 
 impl Writer {
@@ -73,7 +73,8 @@ impl Writer {
         self.0.push(b'}');
     }
 
-    /// Writes metadata with an empty revision in place of any; returns where its digits go.
+    /// Writes the metadata with an empty `resourceVersion` in place of any existing one. Returns the offset for its
+    /// digits.
     fn metadata(&mut self, metadata: &Map<String, Value>) -> usize {
         let mut at = None;
         self.0.push(b'{');
@@ -140,14 +141,14 @@ impl Formatter for AsGo {
     }
 }
 
-/// The finalizers that the garbage collector answers for (k8s.io/apimachinery/pkg/apis/meta/v1).
+/// The finalizers that the garbage collector handles (k8s.io/apimachinery/pkg/apis/meta/v1).
 const COLLECTOR_FINALIZERS: [&str; 2] = ["foregroundDeletion", "orphan"];
-/// An owner's uid is kept up to here. No object's own uid is as long, so that what is cut is nobody's uid either way, and
-/// a reference cannot make the index large.
+/// Owner uids are truncated to this length, so that a reference cannot bloat the index. No object's uid is this long,
+/// so a truncated uid matches no object, just like the original.
 const UID_BYTES_MAX: usize = 128;
 
-/// The fields of metadata that stand before the revision. (Where it stands is no part of the contract; it is fixed, so
-/// that equal objects have equal bytes.)
+/// The metadata fields that precede `resourceVersion`. Clients cannot rely on the position; it is fixed so that equal
+/// objects have equal bytes.
 const BEFORE_REVISION: [&str; 5] = ["name", "generateName", "namespace", "selfLink", "uid"];
 
 #[cfg(test)]

@@ -1,21 +1,23 @@
-//! Whether a transaction makes the state larger: what a group refuses first when its disk has little room.
+//! Decides whether a transaction grows the state. A group refuses such transactions first when disk space is low.
 //!
-//! Deletions, what finishes them, updates that add little, and what keeps the tree together are let through, so that tenants
-//! and controllers can make room. So are small objects in the copies of other regions' publications: a new one can be a revocation.
+//! Deletions, the writes that complete them, small updates and tree maintenance do not count as growth, so that tenants
+//! and controllers can free space. Neither do small objects in the copies of other regions' publications: a new one can
+//! be a revocation.
 
 use crate::state::State;
 use crate::txn::{Operation, Txn};
 
-/// Bytes that an update may add to an object and still count as one that adds nothing: a deletion timestamp, a condition.
+/// Bytes that an update may add to an object without counting as growth: enough for a deletion timestamp or a
+/// condition.
 pub const SLACK_BYTES: usize = 1024;
 
-/// How the names of the resources of copies begin.
+/// The prefix of the resource names under which copies of publications are stored.
 pub const COPY_PREFIX: &str = "published/";
-/// As [`SLACK_BYTES`], for a copy, whether it is new or not.
+/// Like [`SLACK_BYTES`], for an object in a publication's copy, whether new or updated.
 pub const COPY_SLACK_BYTES: usize = 4 * 1024;
 
 impl Txn {
-    /// Whether it makes the state larger than this one, as far as can be told before it is applied.
+    /// Estimates, before the transaction is applied, whether it grows this state.
     #[must_use]
     pub fn grows(&self, state: &State) -> bool {
         self.operations.iter().any(|operation| match operation {

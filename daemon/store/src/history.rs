@@ -1,5 +1,8 @@
-//! The recent past: every event of the group, consecutive in revision, as far back as the window reaches. Young events that
-//! leave the window are retained for their logical cluster and resource.
+//! The history window: the group's recent events, which serve watches and lists at past revisions.
+//!
+//! Each event takes the group's next revision, so the window is an array and a watch resumes by index. Recent events
+//! that leave the window are retained per logical cluster and resource. A revision that neither covers is `Compacted`
+//! (410 in the API).
 
 mod retained;
 
@@ -14,14 +17,14 @@ use crate::object::{Draft, Object};
 use crate::piece::Pool;
 use retained::Retained;
 
-/// What happened to an object.
+/// The kind of change to an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EventKind {
-    /// There was no object at the key.
+    /// The object was created.
     Added,
-    /// There was an object at the key.
+    /// An existing object was replaced.
     Modified,
-    /// There is no object at the key any more.
+    /// The object was deleted.
     Deleted,
 }
 
@@ -40,20 +43,20 @@ impl EventKind {
 /// One change of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// What happened.
+    /// The kind of change.
     pub kind: EventKind,
-    /// To what.
+    /// The object's key.
     pub key: Key,
-    /// The object as a watcher is shown it: for a deletion, the last object under the deletion's revision.
+    /// The object as watchers see it. For a deletion, its last state with the deletion's revision.
     pub object: Arc<Object>,
-    /// The object before; `None` when there was none.
+    /// The previous object; `None` for a creation.
     pub previous: Option<Arc<Object>>,
-    /// The group's revision since this event, and of no other event.
+    /// The group's revision after this event. No other event has it.
     pub revision: Revision,
 }
 
 impl Event {
-    /// The object of a draft comes to stand at the key. `None` when the draft has no place for the revision.
+    /// The event that stores a draft at the key. `None` when the draft has no gap for the revision.
     pub(crate) fn put(
         key: Key,
         draft: Draft,
@@ -66,7 +69,7 @@ impl Event {
         Some(Self { kind, key, object: Arc::new(object), previous, revision })
     }
 
-    /// The object at the key goes.
+    /// The event that deletes the object at the key.
     pub(crate) fn deleted(key: Key, previous: Arc<Object>, revision: Revision) -> Self {
         let object = Arc::new(previous.farewell(revision));
         Self { kind: EventKind::Deleted, key, object, previous: Some(previous), revision }
@@ -78,28 +81,28 @@ impl Event {
         self.object.body.line(self.kind)
     }
 
-    /// What the event counts for in the window's limit: its key and its object, once.
+    /// The bytes that count against the window's limit: the key and the object, once.
     fn bytes(&self) -> usize {
         self.key.as_bytes().len() + self.object.size()
     }
 }
 
-/// The revision that was asked for is older than the window: a client lists again (410 in the API).
+/// The requested revision is older than the window. The client must list again (410 in the API).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the past before revision {oldest} is compacted")]
 pub struct Compacted {
-    /// The oldest revision that can still be asked for.
+    /// The oldest revision that is still available.
     pub oldest: Revision,
 }
 
-/// The window's limits. What is older falls out at the far end.
+/// The window's limits. The oldest events are evicted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryLimits {
     /// Number of events.
     pub history_events_max: usize,
     /// Their bytes, each counted once.
     pub history_bytes_max: usize,
-    /// Bytes of the young events that are retained after they have left the window.
+    /// Bytes of recent events that are retained after they have left the window.
     pub retained_bytes_max: usize,
 }
 
@@ -109,7 +112,7 @@ impl Default for HistoryLimits {
     }
 }
 
-/// The window. Holds: the events' revisions are `oldest + 1 ..= newest`, without a gap.
+/// The history window. Invariant: the events' revisions are `oldest + 1 ..= newest`, without a gap.
 #[derive(Debug, Clone)]
 pub struct History {
     limits: HistoryLimits,
@@ -120,7 +123,7 @@ pub struct History {
 }
 
 impl History {
-    /// An empty window that begins at the revision.
+    /// An empty window that starts at the revision.
     #[must_use]
     pub fn new(oldest: Revision, limits: HistoryLimits) -> Self {
         Self { limits, oldest, events: Vector::new(), bytes: 0, retained: Retained::new(oldest) }
@@ -142,12 +145,12 @@ impl History {
         }
     }
 
-    /// Notes the time of the next transaction.
+    /// Records the time of the next transaction.
     pub(crate) fn advance(&mut self, time_ms: u64) {
         self.retained.advance(time_ms, self.newest());
     }
 
-    /// The oldest revision that can be asked for in every scope.
+    /// The oldest revision that is available in every scope.
     #[must_use]
     pub fn oldest(&self) -> Revision {
         self.oldest
@@ -170,7 +173,7 @@ impl History {
         self.limits
     }
 
-    /// The events behind a revision, in order; none when the revision is the newest or lies in the future.
+    /// The events after a revision, in order; none when the revision is the newest or lies in the future.
     ///
     /// # Errors
     /// The revision is older than the window.
@@ -182,8 +185,8 @@ impl History {
         Ok(self.events.focus().narrow(start..).into_iter())
     }
 
-    /// Events after a revision, in order: all of the scope, among others. Within one logical cluster it reaches further back than
-    /// [`History::after`].
+    /// Events after a revision, in order: a superset of the scope's events. For a scope within one logical cluster it
+    /// reaches further back than [`History::after`].
     pub(crate) fn covering(
         &self,
         scope: &Scope,
@@ -196,7 +199,7 @@ impl History {
         Ok(retained.into_iter().flatten().chain(window))
     }
 
-    /// The window's invariants.
+    /// Checks the window's invariants.
     ///
     /// # Panics
     /// When one is broken.

@@ -10,26 +10,26 @@ use crate::hub::Hub;
 use crate::state::State;
 use crate::txn::{Outcome, Txn};
 
-/// Why a group gave no answer.
+/// The reason why a read or a transaction on a group failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HomeError {
-    /// The group has no leader that can be reached: nothing happened, try again later.
+    /// The group has no reachable leader. Nothing was applied; the caller may retry later.
     #[error("group {group} is not available: {why}")]
     Unavailable {
         /// The group.
         group: GroupId,
-        /// What is known of the cause.
+        /// The cause, as far as it is known.
         why: String,
     },
-    /// The transaction was sent and its outcome is unknown: it may happen, or have happened.
+    /// The transaction was sent and its outcome is unknown: it may have been applied, or may still be.
     #[error("the outcome of a transaction on group {group} is unknown: {why}")]
     Unknown {
         /// The group.
         group: GroupId,
-        /// What is known of the cause.
+        /// The cause, as far as it is known.
         why: String,
     },
-    /// The transaction is larger than the log takes: nothing happened.
+    /// The transaction exceeds the log's size limit. Nothing was applied.
     #[error("the transaction has {bytes} bytes, more than {bytes_max}")]
     TooLarge {
         /// Its size.
@@ -37,56 +37,57 @@ pub enum HomeError {
         /// The limit.
         bytes_max: usize,
     },
-    /// The disk has no room for what the transaction adds: nothing happened. What makes the state no larger is still taken,
-    /// as long as there is a little.
+    /// The disk has no space for a transaction that grows the state. Nothing was applied. Other transactions are still
+    /// accepted while a little space remains.
     #[error("group {group} takes nothing more: {why}")]
     StorageFull {
         /// The group.
         group: GroupId,
-        /// What is known of the room.
+        /// Details about the free space.
         why: String,
     },
-    /// The replica has not reached the revision within the time given.
+    /// The replica did not reach the revision before the timeout.
     #[error("revision {wanted} is not reached: the replica is at {current}")]
     Behind {
-        /// What was asked for.
+        /// The requested revision.
         wanted: Revision,
-        /// What the replica has.
+        /// The replica's revision.
         current: Revision,
     },
 }
 
-/// One group, as this daemon reaches it. A view is a consistent picture that costs nothing to hold for a moment.
+/// Access to one group from this daemon. A view is a consistent, immutable snapshot of the state that is cheap to hold
+/// briefly.
 pub trait Home: Send + Sync + 'static {
     /// The group.
     fn group(&self) -> &GroupId;
 
-    /// The local replica's state, at once. Never older than a view that this daemon gave out before.
+    /// Returns the local replica's state without waiting. Never older than a view that this daemon returned before.
     fn view(&self) -> Arc<State>;
 
-    /// A state that holds everything that was acknowledged before the call, anywhere (linearizable).
+    /// A linearizable read: returns a state with every write that any daemon acknowledged before the call.
     ///
     /// # Errors
     /// [`HomeError::Unavailable`].
     fn read(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>>;
 
-    /// A state of the local replica that is not older than the revision; waits for it no longer than `patience`.
+    /// Returns a state of the local replica that is not older than the revision. Waits at most `patience` for it.
     ///
     /// # Errors
     /// [`HomeError::Behind`].
     fn read_from(&self, revision: Revision, patience: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>>;
 
-    /// Proposes a transaction and waits until it is applied and durable. On the leader the next view holds it.
+    /// Proposes a transaction and waits until it is applied and durable. On the leader, the next view includes it.
     ///
     /// # Errors
-    /// See [`HomeError`]; after [`HomeError::Unknown`] the caller must not assume either way.
+    /// Any [`HomeError`] except `Behind`. After [`HomeError::Unknown`] the transaction may or may not take effect.
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>>;
 
-    /// Whether [`Home::submit`] takes a transaction that grows the state ([`Txn::grows`]).
+    /// Whether [`Home::submit`] accepts a transaction that grows the state ([`Txn::grows`]).
     fn has_room(&self) -> bool {
         true
     }
 
-    /// Where watchers wait for events of the local replica.
+    /// The hub on which watchers wait for the local replica's events.
     fn hub(&self) -> &Arc<Hub>;
 }

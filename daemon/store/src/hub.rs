@@ -1,8 +1,10 @@
-//! Where readers of a replica find its newest state, and where watchers wait for the next event.
+//! Publishes a replica's newest state to readers and wakes its watchers.
 //!
-//! The one who applies stores the state, lays the new events into a small ring for each topic that somebody waits at,
-//! and wakes those. It waits for nobody, and keeps nothing for anybody: a watcher that comes too late for the ring reads
-//! the state's window, and is told when the window has moved past it, too.
+//! A watcher subscribes to a topic: one resource, in one logical cluster or in all. The applier stores the state,
+//! appends the new events to a small ring buffer for each topic that has subscribers, and wakes them. A topic without
+//! subscribers costs nothing. The applier never waits for a watcher and buffers nothing per watcher. A watcher that
+//! falls behind the ring reads the state's history window, and gets `Compacted` (410) when it has fallen behind that,
+//! too.
 //!
 //! ```text
 //! Machine::publish ──► state ─────────────────────► view()            (all readers)
@@ -23,12 +25,12 @@ use crate::key::Scope;
 use crate::roster::Membership;
 use crate::state::State;
 
-/// Events that a topic keeps for its subscribers. One who is further behind reads the state's window instead.
+/// The number of events in a topic's ring. A subscriber that is further behind reads the state's window instead.
 pub const RING_EVENTS_MAX: usize = 64;
-/// Events of the window that a late subscriber looks at before it lets others run.
+/// The number of window events that a lagging subscriber scans before it yields.
 pub const SCAN_EVENTS_MAX: usize = 1024;
 
-/// The newest state of a replica. Cheap to clone: all clones see the same.
+/// The newest state of a replica. Cheap to clone: all clones share it.
 #[derive(Debug, Clone)]
 pub struct Published(Arc<ArcSwap<State>>);
 
@@ -44,7 +46,7 @@ impl Published {
     }
 }
 
-/// The waiting room of one replica.
+/// Publishes a replica's newest state and wakes its watchers.
 #[derive(Debug)]
 pub struct Hub {
     published: Published,
@@ -52,13 +54,13 @@ pub struct Hub {
     /// All events up to here are in the rings, and in the published state.
     tip: AtomicU64,
     tip_changed: event_listener::Event,
-    /// How often the group's own documents have grown.
+    /// The number of times that the group's own documents have grown.
     documents: AtomicU64,
     documents_changed: event_listener::Event,
     membership_changed: event_listener::Event,
 }
 
-/// The topics that somebody waits at, by the prefix that their objects' keys begin with.
+/// The topics that have subscribers, by the key prefix of their objects.
 #[derive(Debug, Default)]
 struct Topics {
     by_prefix: BTreeMap<Box<[u8]>, Visited>,
@@ -79,12 +81,12 @@ struct Topic {
     arrived: event_listener::Event,
 }
 
-/// The topic's events behind `base`, all of them, in order.
+/// All of the topic's events after `base`, in order.
 #[derive(Debug)]
 struct Ring {
     base: Revision,
     events: VecDeque<Arc<Event>>,
-    /// Whether the topic is among those to be woken at the end of the publication that is under way.
+    /// Whether the current `publish` call has already listed the topic for waking.
     touched: bool,
 }
 
@@ -124,20 +126,20 @@ impl Hub {
         }
     }
 
-    /// Topics that somebody waits at, and all subscriptions to them.
+    /// The number of topics that have subscribers, and the total number of subscriptions.
     #[must_use]
     pub fn visited(&self) -> (usize, usize) {
         let topics = self.topics.lock().unwrap_or_else(PoisonError::into_inner);
         (topics.by_prefix.len(), topics.by_prefix.values().map(|visited| visited.subscriptions).sum())
     }
 
-    /// How often the group's own documents have grown since the daemon started.
+    /// The number of times that the group's own documents have grown since the daemon started.
     #[must_use]
     pub fn documents(&self) -> u64 {
         self.documents.load(Ordering::Acquire)
     }
 
-    /// Waits until [`Hub::documents`] is another number than the caller has seen, and returns it.
+    /// Waits until [`Hub::documents`] differs from `seen`, and returns it.
     pub async fn documents_changed(&self, seen: u64) -> u64 {
         loop {
             let listener = self.documents_changed.listen();
@@ -149,7 +151,7 @@ impl Hub {
         }
     }
 
-    /// Waits until the published state has another membership than the caller has seen, and returns it.
+    /// Waits until the published state's membership differs from `seen`, and returns it.
     pub async fn membership_changed(&self, seen: &Arc<Membership>) -> Arc<Membership> {
         loop {
             let listener = self.membership_changed.listen();
@@ -161,13 +163,13 @@ impl Hub {
         }
     }
 
-    /// A place to wait for the events of a scope behind a revision, which the caller has from a list or from an earlier
-    /// watch. It may lie in the future.
+    /// Subscribes to the events of a scope after a revision, which the caller has from a list or an earlier watch. The
+    /// revision may lie in the future.
     #[must_use]
     pub fn subscribe(self: &Arc<Self>, scope: Scope, after: Revision) -> Subscription {
         let prefix = scope.topic().into_boxed_slice();
         let mut topics = locked(&self.topics);
-        // The tip moves only under the lock of the topics: whatever comes later is laid into the new ring.
+        // The tip moves only under the lock of the topics, so every later event reaches the new ring.
         let base = self.tip();
         let visited = topics.by_prefix.entry(prefix.clone()).or_insert_with(|| {
             let ring = Mutex::new(Ring { base, events: VecDeque::new(), touched: false });
@@ -178,8 +180,8 @@ impl Hub {
         Subscription { hub: Arc::clone(self), topic: Arc::clone(&visited.topic), scope, position: after }
     }
 
-    /// Shows a state to readers, and the events since the state before it to those who wait. `None`: the events between
-    /// are not known (a snapshot was installed), so that late watchers find out from the window.
+    /// Publishes a state to readers, and the events since the previous state to subscribers. `None` means that those
+    /// events are unknown (a snapshot was installed); subscribers that are behind then fall back to the window.
     pub(crate) fn publish(&self, state: Arc<State>, events: Option<Vec<Arc<Event>>>) {
         let tip = state.revision();
         let membership = Arc::clone(state.membership());
@@ -202,7 +204,8 @@ impl Hub {
         }
     }
 
-    /// Wakes those who wait for the group's own documents. The state that holds them is published before.
+    /// Wakes the tasks that wait for the group's own documents. The caller publishes the state that contains them
+    /// first.
     pub(crate) fn documents_grew(&self) {
         self.documents.fetch_add(1, Ordering::AcqRel);
         self.documents_changed.notify(usize::MAX);
@@ -210,7 +213,7 @@ impl Hub {
 }
 
 impl Topics {
-    /// Lays each event into the rings of its two topics, where there are any. Returns the topics to wake.
+    /// Appends each event to the rings of its two topics, if they exist. Returns the topics to wake.
     fn hand_out(&mut self, events: &[Arc<Event>]) -> Vec<Arc<Topic>> {
         let mut touched = Vec::new();
         if self.by_prefix.is_empty() {
@@ -250,16 +253,17 @@ impl Topics {
     }
 }
 
-/// Events that a subscription was handed.
+/// Events delivered to a subscription.
 #[derive(Debug, Clone)]
 pub struct Batch {
-    /// In order. Empty when a late subscription has looked at [`SCAN_EVENTS_MAX`] events and found none of its own.
+    /// The events, in order. Empty when a lagging subscription has scanned [`SCAN_EVENTS_MAX`] events and found none in
+    /// its scope.
     pub events: Vec<Arc<Event>>,
-    /// The subscription has been handed every event of its scope up to this revision.
+    /// The subscription has received every event of its scope up to this revision.
     pub up_to: Revision,
 }
 
-/// One watcher's place: each event of its scope behind its position is handed to it once, in order.
+/// One watcher's cursor. Delivers each event of its scope after its position exactly once, in order.
 #[derive(Debug)]
 pub struct Subscription {
     hub: Arc<Hub>,
@@ -269,10 +273,10 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// Waits for events. Can be dropped and called again at any moment: nothing is lost by it.
+    /// Waits for events. Cancel safe: dropping the future loses no event.
     ///
     /// # Errors
-    /// The subscription is so late that the window has moved past it, or the replica has jumped over what lay between.
+    /// The subscription has fallen behind the window, or the replica has skipped the events by installing a snapshot.
     pub async fn next(&mut self) -> Result<Batch, Compacted> {
         loop {
             if let Some(batch) = self.take()? {
@@ -286,10 +290,10 @@ impl Subscription {
         }
     }
 
-    /// What is there already; `None` when there is nothing to hand over yet.
+    /// Returns the pending events without waiting; `None` when there are none.
     ///
     /// # Errors
-    /// As [`Subscription::next`].
+    /// The same as [`Subscription::next`].
     pub fn take(&mut self) -> Result<Option<Batch>, Compacted> {
         // Read before the ring: everything up to the tip is then in the ring, or has fallen out of it.
         let tip = self.hub.tip();
@@ -325,8 +329,8 @@ impl Subscription {
         Ok(Some(Batch { events, up_to: self.position }))
     }
 
-    /// The revision up to which the subscription has been handed everything: what a bookmark says. Where nothing of the
-    /// scope has happened, it goes along with the published state.
+    /// The revision up to which the subscription has received every event: the revision for a bookmark. While the scope
+    /// has no new events, it advances with the published state.
     pub fn position(&mut self) -> Revision {
         let tip = self.hub.tip();
         let ring = locked(&self.topic.ring);
@@ -350,7 +354,7 @@ impl Drop for Subscription {
     }
 }
 
-/// What a lock guards here is whole at every step, so a panic elsewhere does not spoil it.
+/// Ignores poisoning: the guarded data is consistent after every step, so a panic elsewhere cannot corrupt it.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,5 +1,5 @@
-//! Where an object stands: resource, logical cluster, namespace, name. Keys sort in this order, so that a list of one
-//! namespace, of one logical cluster and of all logical clusters are each one range.
+//! Object keys: resource, logical cluster, namespace, name. Keys sort in this order, so a list of one namespace, of one
+//! logical cluster or of all logical clusters is one key range.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -10,10 +10,10 @@ use hanse_base::id::ClusterId;
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The key of one object: one string of bytes, `resource NUL cluster NUL namespace NUL name`.
+/// The key of one object: the byte string `resource NUL cluster NUL namespace NUL name`.
 ///
 /// `resource` is Kubernetes' group-resource, for example `configmaps` or `workspaces.tenancy.kcp.io`. The namespace of
-/// an object without one is empty. No part holds a NUL; [`Key::new`] is the only way to make one from parts.
+/// a cluster-scoped object is empty. No part contains a NUL; [`Key::new`] is the only constructor from parts.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(Arc<[u8]>);
 
@@ -23,14 +23,14 @@ pub struct Key(Arc<[u8]>);
 pub struct KeyError(pub &'static str);
 
 const NUL: u8 = 0;
-/// The longest resource, namespace or name; Kubernetes' own limits are below.
+/// The maximum length of a resource, namespace or name. Kubernetes' own limits are lower.
 pub const KEY_PART_BYTES_MAX: usize = 512;
 
 impl Key {
     /// Joins the parts.
     ///
     /// # Errors
-    /// A part holds a NUL or is longer than [`KEY_PART_BYTES_MAX`], or the resource or name is empty.
+    /// A part contains a NUL or is longer than [`KEY_PART_BYTES_MAX`], or the resource or name is empty.
     pub fn new(resource: &str, cluster: &ClusterId, namespace: &str, name: &str) -> Result<Self, KeyError> {
         if resource.is_empty() || name.is_empty() {
             return Err(KeyError("the resource and the name must not be empty"));
@@ -52,22 +52,22 @@ impl Key {
         Ok(Self(Arc::from(bytes)))
     }
 
-    /// What comes before every key. Stands for no object.
+    /// A lower bound that sorts before every key. It identifies no object.
     pub(crate) fn lowest() -> Self {
         Self(Arc::from([]))
     }
 
-    /// The bytes that all keys of this key's resource begin with: a topic of the hub.
+    /// The prefix of all keys of this key's resource. It names a topic of the hub.
     pub(crate) fn resource_prefix(&self) -> &[u8] {
         &self.0[..=self.end_of(0)]
     }
 
-    /// The bytes that all keys of this key's resource and logical cluster begin with: a topic of the hub.
+    /// The prefix of all keys of this key's resource and logical cluster. It names a topic of the hub.
     pub(crate) fn cluster_prefix(&self) -> &[u8] {
         &self.0[..=self.end_of(1)]
     }
 
-    /// Where the zero byte behind a part stands.
+    /// The offset of the NUL that ends a part.
     fn end_of(&self, part: usize) -> usize {
         let zeros = self.0.iter().enumerate().filter(|(_, byte)| **byte == NUL);
         zeros.map(|(position, _)| position).nth(part).expect("a key has three zero bytes")
@@ -111,7 +111,7 @@ impl Key {
         self.part(1)
     }
 
-    /// The namespace, empty for an object without one.
+    /// The namespace; empty for a cluster-scoped object.
     #[must_use]
     pub fn namespace(&self) -> &str {
         self.part(2)
@@ -162,7 +162,7 @@ impl TryFrom<Vec<u8>> for Key {
     }
 }
 
-// Ordered as its bytes are, so that a map by key is asked with any slice of bytes.
+// A key sorts like its bytes, so a map of keys can be queried with any byte slice.
 impl Borrow<[u8]> for Key {
     fn borrow(&self) -> &[u8] {
         &self.0
@@ -217,13 +217,13 @@ pub struct Scope {
     pub resource: String,
     /// One logical cluster, or all of the group's (a wildcard request).
     pub cluster: Option<ClusterId>,
-    /// One namespace, or all. Only with a cluster, or with none and then meaning that namespace in each cluster.
+    /// One namespace, or all. Without a cluster, it selects that namespace in every logical cluster.
     pub namespace: Option<String>,
 }
 
 impl Scope {
-    /// The bytes that all keys of the scope begin with. A namespace in all logical clusters is not one prefix: such a
-    /// scope's prefix is the resource's, and [`Scope::contains`] decides.
+    /// The prefix of all keys of the scope. A namespace across all logical clusters has no prefix of its own: that
+    /// scope gets the resource's prefix, and [`Scope::contains`] must filter the keys.
     #[must_use]
     pub fn prefix(&self) -> Vec<u8> {
         let mut prefix = Vec::from(self.resource.as_bytes());
@@ -239,7 +239,7 @@ impl Scope {
         prefix
     }
 
-    /// The bytes that the hub's topic of this scope has for a name: the resource's prefix, or the logical cluster's.
+    /// The name of this scope's topic in the hub: the resource's prefix, or the logical cluster's.
     pub(crate) fn topic(&self) -> Vec<u8> {
         Self { resource: self.resource.clone(), cluster: self.cluster.clone(), namespace: None }.prefix()
     }
@@ -249,7 +249,7 @@ impl Scope {
     pub fn range(&self) -> (Bound<Key>, Bound<Key>) {
         let start = self.prefix();
         let mut end = start.clone();
-        // The prefix ends with a zero byte; the first key behind all that begin with it has a one there.
+        // The prefix ends with a zero byte. Replacing it with 1 gives the exclusive upper bound.
         if let Some(last) = end.last_mut() {
             *last = 1;
         }

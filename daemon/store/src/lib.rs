@@ -1,17 +1,28 @@
 //! The replicated state machine of a group.
 //!
 //! Promise: [`machine::Machine`] is deterministic. The same commands in the same order give the same bytes on every
-//! replica: no clock, no randomness, no I/O, no iteration over hashed maps. Readers hold [`state::State`], an immutable
-//! picture that shares its parts with the next one.
+//! replica: no clock, no randomness, no I/O, no iteration over hash maps.
 //!
-//! It must not know HTTP, Raft, tokio, disks or peers.
+//! The crate must not know HTTP, Raft, tokio, disks or peers.
 //!
 //! ```text
 //! Txn bytes ──► machine ──► apply ──► State (objects, counts, owners, history, tree, clusters) ──► Hub wakes watchers
 //!                              └─────► Outcome bytes
 //! ```
 //!
-//! Reading order: [`key`], [`object`], [`format`](mod@format), [`txn`], [`state`] with [`owned`], `apply`, [`machine`], [`hub`], [`home`].
+//! The whole state is in memory; there is no key-value store below it. [`state::State`] is an immutable snapshot made
+//! of persistent maps. The applier builds the next one, which shares its structure with the last, and publishes it. A
+//! reader holds a state for as long as it likes, without a lock.
+//!
+//! An object is stored as JSON with its `resourceVersion`, and GET, LIST and all watchers share those bytes. Objects of
+//! 8 KiB and more are deduplicated by content-defined chunking (`piece`). The small objects that every workspace has
+//! share a template (`skeleton`).
+//!
+//! Each event takes the group's next revision. The window of recent events (`history`) lets watches resume, and lets
+//! `continue` and `Exact` rebuild a list at a past revision (`past`).
+//!
+//! Reading order: [`key`], [`object`], [`format`](mod@format), [`txn`], [`state`] with [`owned`], `apply`, [`machine`],
+//! [`hub`], [`home`].
 
 mod encode;
 pub mod format;

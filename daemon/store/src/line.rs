@@ -1,4 +1,4 @@
-//! The line of a watch that tells of an object: `{"type":"ADDED","object":<object>}` and a line feed.
+//! The line that a watch sends for one event: `{"type":"ADDED","object":<object>}` and a line feed.
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -9,7 +9,7 @@ const START: &[u8] = b"{\"type\":\"";
 const MIDDLE: &[u8] = b"\",\"object\":";
 const END: &[u8] = b"}\n";
 
-/// The line of an event of this type, about the object that the parts make.
+/// Builds the line for an event of this type. The object is the concatenation of `parts`.
 #[must_use]
 pub fn of<'a>(event_type: &'a str, parts: impl Iterator<Item = &'a [u8]> + Clone) -> Vec<u8> {
     let parts = [START, event_type.as_bytes(), MIDDLE].into_iter().chain(parts).chain([END]);
@@ -18,12 +18,12 @@ pub fn of<'a>(event_type: &'a str, parts: impl Iterator<Item = &'a [u8]> + Clone
     line
 }
 
-/// Where the object stands in a line of so many bytes.
+/// The byte range of the object in a line of this length.
 pub(crate) fn object(event_type: &str, length: usize) -> Range<usize> {
     START.len() + event_type.len() + MIDDLE.len()..length - END.len()
 }
 
-/// A line that is in memory while some watcher holds it, and then once. A clone begins without it.
+/// A weakly cached line: one copy stays in memory as long as any watcher holds it. A clone starts empty.
 #[derive(Debug, Default)]
 pub(crate) struct InFlight(Mutex<Weak<Vec<u8>>>);
 
@@ -36,7 +36,7 @@ impl AsRef<[u8]> for Held {
 }
 
 impl InFlight {
-    /// `make` gives the same line at each call.
+    /// `make` must return the same line on every call.
     pub(crate) fn get(&self, make: impl FnOnce() -> Vec<u8>) -> Bytes {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let line = known.upgrade().unwrap_or_else(|| Arc::new(make()));

@@ -1,4 +1,4 @@
-//! The one who applies: takes commands from the log, and shows the result to readers.
+//! The state machine: applies commands from the log and publishes the resulting state to readers.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -21,9 +21,9 @@ pub struct Machine {
     state: State,
     published: Published,
     hub: Arc<Hub>,
-    /// Revision that was published last; `None` when the state has jumped since.
+    /// The last published revision; `None` when a snapshot has replaced the state since.
     shown: Option<Revision>,
-    /// Whether the own documents have grown since the last publication.
+    /// Whether the group's own documents have grown since the last `publish`.
     grown: bool,
 }
 
@@ -44,23 +44,23 @@ impl Machine {
         Self { state, published, hub, shown, grown: false }
     }
 
-    /// Applies the commands of one entry of the log, and returns the outcome of each. Readers see nothing of it before
+    /// Applies the commands of one log entry and returns the outcome of each. Readers see no change before
     /// [`Machine::publish`].
     ///
-    /// What is no transaction is refused as malformed, by every replica alike. For commands of newer programs that is not so: see
-    /// [`Machine::readable`].
+    /// Every replica refuses a command that does not decode as malformed. Replicas would disagree on a command of a
+    /// newer program, so the caller checks [`Machine::readable`] first.
     pub fn apply_batch(&mut self, commands: &[Bytes]) -> Vec<Bytes> {
         let outcomes = commands.iter().map(|command| self.apply(command).encode()).collect();
-        // One change of the documents for one entry: the entry is the same on all replicas, so the change is, too.
+        // One change of the documents per log entry. The entry is the same on all replicas, so the change is, too.
         self.grown |= self.state.commit();
         outcomes
     }
 
-    /// Whether this program can read all commands of an entry. If not, the replica must stop before it: it would refuse what others
-    /// apply.
+    /// Checks that this program can read all commands of an entry. If it cannot, the replica must stop before the
+    /// entry: it would refuse a command that other replicas apply.
     ///
     /// # Errors
-    /// One is in a newer format.
+    /// A command has a newer format.
     pub fn readable(commands: &[Bytes]) -> Result<(), TooNew> {
         commands.iter().try_for_each(|command| Txn::readable(command))
     }
@@ -72,7 +72,7 @@ impl Machine {
         }
     }
 
-    /// Shows everything that was applied to readers and wakes those who wait for it. Once for many entries is enough.
+    /// Publishes all applied changes to readers and wakes their watchers. One call may cover many entries.
     pub fn publish(&mut self) {
         let view = Arc::new(self.state.clone());
         let events = self.shown.and_then(|shown| view.events_after(shown).ok().map(|events| events.cloned().collect()));
@@ -83,10 +83,11 @@ impl Machine {
         }
     }
 
-    /// Replaces the state by a snapshot of the same group. [`Machine::publish`] shows it. On an error the state is as it was.
+    /// Replaces the state with a snapshot of the same group. Readers see it after [`Machine::publish`]. An error leaves
+    /// the state unchanged.
     ///
     /// # Errors
-    /// The input ends early, is not a snapshot, or is one of another group.
+    /// The input ends early, is not a snapshot, or is a snapshot of another group.
     pub fn restore(&mut self, input: &mut dyn Read) -> Result<(), SnapshotError> {
         self.state = restore(input, &self.state.group, self.state.history.limits())?;
         if Mutant::RestoreForgets.lives()
@@ -99,26 +100,26 @@ impl Machine {
         Ok(())
     }
 
-    /// The state as it is now, published or not, to be written as a snapshot beside the machine going on. Costs next to
-    /// nothing.
+    /// A cheap clone of the current state, published or not. The caller can write it as a snapshot while the machine
+    /// continues.
     #[must_use]
     pub fn picture(&self) -> State {
         self.state.clone()
     }
 
-    /// The state as it is now, published or not.
+    /// The current state, published or not.
     #[must_use]
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// What readers hold.
+    /// The handle through which readers get the published state.
     #[must_use]
     pub fn published(&self) -> &Published {
         &self.published
     }
 
-    /// Where watchers wait.
+    /// The hub on which watchers wait for events.
     #[must_use]
     pub fn hub(&self) -> &Arc<Hub> {
         &self.hub

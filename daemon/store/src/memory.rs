@@ -1,4 +1,4 @@
-//! A group in the memory of one process: for tests of rooms above.
+//! An in-memory group, for the tests of the crates above this one.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::machine::Machine;
 use crate::state::State;
 use crate::txn::{Outcome, TXN_BYTES_MAX, Txn};
 
-/// A group that is one machine: always there, never behind, gone with the process.
+/// A group that consists of one state machine: always available, never behind, not durable.
 #[derive(Debug)]
 pub struct MemoryHome {
     group: GroupId,
@@ -37,10 +37,10 @@ impl MemoryHome {
         Arc::new(Self { group, machine: Mutex::new(machine), hub })
     }
 
-    /// Applies the transactions as one entry of the log, publishes, and returns their outcomes.
+    /// Applies the transactions as one log entry, publishes the state, and returns their outcomes.
     ///
     /// # Panics
-    /// Never: what a machine answers can be decoded.
+    /// Never: the machine's outcomes always decode.
     pub fn apply(&self, txns: &[Txn]) -> Vec<Outcome> {
         let commands: Vec<Bytes> = txns.iter().map(Txn::encode).collect();
         let mut machine = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
@@ -63,7 +63,7 @@ impl Home for MemoryHome {
         Box::pin(async { Ok(self.view()) })
     }
 
-    /// There is no time here: a revision that is not reached yet is refused at once.
+    /// Ignores the timeout: a revision that has not been reached fails at once.
     fn read_from(&self, revision: Revision, _patience: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
         Box::pin(async move {
             let view = self.view();

@@ -1,4 +1,4 @@
-//! One stored object: the bytes that every reader is given, and the few facts that the store itself needs of them.
+//! One stored object: the bytes that are served to every reader, and the few fields that the store itself needs.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -12,45 +12,45 @@ use crate::history::EventKind;
 use crate::key::Key;
 use crate::piece::{Body, Pool};
 
-/// Labels as pairs, sorted by key, so that a selector needs no look into the JSON.
+/// Labels as pairs, sorted by key, so that a selector need not parse the JSON.
 pub type Labels = Box<[(Box<str>, Box<str>)]>;
 
-/// Uids of an object's owners, sorted, each once: what the index of dependents is made from.
+/// The uids of an object's owners, sorted and deduplicated. The index of dependents is built from them.
 pub type Owners = Box<[Box<str>]>;
 
-/// An object as a transaction brings it: whole JSON, but for its revision, which only `apply` knows.
+/// An object in a transaction: complete JSON except for its revision, which `apply` assigns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Draft {
     /// The JSON object, compact, with `"resourceVersion":""` in its metadata.
     pub bytes: Bytes,
-    /// Where the revision's digits go: the position between the two quotes. Checked by `apply`.
+    /// The offset for the revision's digits, between the two quotes. `apply` checks it.
     pub revision_at: u32,
     /// `metadata.labels`, sorted by key.
     pub labels: Labels,
     /// Whether `metadata.deletionTimestamp` is set.
     pub deleting: bool,
-    /// The uids in `metadata.ownerReferences`, sorted, each once.
+    /// The uids in `metadata.ownerReferences`, sorted and deduplicated.
     pub owners: Owners,
     /// Whether one of the garbage collector's finalizers, `foregroundDeletion` or `orphan`, is in `metadata.finalizers`.
     pub held: bool,
 }
 
 impl Draft {
-    /// The bytes with the revision in its place. `None` when that is not an empty pair of quotes.
+    /// The bytes with the revision inserted. `None` when `revision_at` is not inside an empty pair of quotes.
     #[must_use]
     pub fn at(&self, revision: Revision) -> Option<Bytes> {
         let (before, after) = self.bytes.split_at(self.place()?);
         Some([before, revision.to_string().as_bytes(), after].concat().into())
     }
 
-    /// Where the revision goes, when that is between two quotes.
+    /// The offset for the revision, if it lies between two quotes.
     pub(crate) fn place(&self) -> Option<usize> {
         let at = usize::try_from(self.revision_at).ok()?;
         (at > 0 && self.bytes.get(at - 1..=at) == Some(b"\"\"")).then_some(at)
     }
 }
 
-/// An object as it stands in the state. Its bytes are the answer's bytes: GET, LIST and all watchers share them.
+/// A stored object. Its bytes are the response body: GET, LIST and all watchers share them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Object {
     pub(crate) revision: Revision,
@@ -61,7 +61,7 @@ pub struct Object {
     pub(crate) held: bool,
 }
 
-/// What an object is found by. Other objects may hold it, too.
+/// The labels and owners by which an object is selected. Several objects may share one instance.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Relations {
     pub(crate) labels: Labels,
@@ -69,7 +69,7 @@ pub(crate) struct Relations {
 }
 
 impl Object {
-    /// Puts the revision into the draft's bytes. `None` when the place is not an empty pair of quotes.
+    /// Inserts the revision into the draft's bytes. `None` when `revision_at` is not inside an empty pair of quotes.
     #[must_use]
     pub fn new(draft: &Draft, revision: Revision) -> Option<Self> {
         let bytes = draft.at(revision)?;
@@ -78,7 +78,7 @@ impl Object {
         Some(Self { revision, body: Body::Whole(bytes), revision_at, relations, deleting, held })
     }
 
-    /// As [`Object::new`], for an event of this kind. The object shares with others what the pool finds.
+    /// Like [`Object::new`], for an event of this kind. Deduplicates the bytes, labels and owners through the pool.
     pub(crate) fn announced(draft: Draft, revision: Revision, kind: EventKind, pool: &Pool, key: &Key) -> Option<Self> {
         let (before, after) = draft.bytes.split_at(draft.place()?);
         let own = Body::in_line(kind, [before, revision.to_string().as_bytes(), after]);
@@ -88,7 +88,7 @@ impl Object {
         Some(Self { revision, body, revision_at, relations, deleting, held })
     }
 
-    /// The same object under the revision of its deletion.
+    /// The same object with the revision of its deletion.
     pub(crate) fn farewell(&self, revision: Revision) -> Self {
         let old = self.bytes();
         let (before, after) = self.around_revision(&old);
@@ -96,7 +96,7 @@ impl Object {
         Self { revision, body, relations: Arc::clone(&self.relations), ..*self }
     }
 
-    /// The object without its revision, as a transaction would bring it.
+    /// The object without its revision, as a transaction carries it.
     #[must_use]
     pub fn draft(&self) -> Draft {
         let bytes = self.bytes();
@@ -106,7 +106,7 @@ impl Object {
         Draft { bytes, revision_at: self.revision_at, labels, deleting: self.deleting, owners, held: self.held }
     }
 
-    /// Whether the object is what the draft would make, but for the revision.
+    /// Whether the object equals the draft, apart from the revision.
     #[must_use]
     pub fn is_of(&self, draft: &Draft) -> bool {
         let bytes = self.text();
@@ -121,7 +121,7 @@ impl Object {
             && self.held == draft.held
     }
 
-    /// The bytes before and behind the revision's digits.
+    /// The bytes before and after the revision's digits.
     fn around_revision<'a>(&self, bytes: &'a [u8]) -> (&'a [u8], &'a [u8]) {
         let at = usize::try_from(self.revision_at).expect("the constructors found the place in the bytes");
         let digits = self.revision.0.checked_ilog10().map_or(1, |log| log as usize + 1);
@@ -134,26 +134,27 @@ impl Object {
         self.revision
     }
 
-    /// The JSON object, `resourceVersion` included. Not copied, but for a large or repeated object, whose bytes are put together from
-    /// what it shares with others: whoever needs them twice keeps them.
+    /// The JSON object, `resourceVersion` included. Copies nothing, except for a large or repeated object, which each
+    /// call assembles from shared chunks. A caller that needs the bytes twice should keep them.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
         self.body.joined()
     }
 
-    /// As [`Object::bytes`], for one who does not keep them. It counts no reference, which in a long list waits for memory at each object.
+    /// Like [`Object::bytes`], but borrowed. Avoids the reference count, which costs a cache miss per object in a long
+    /// list.
     #[must_use]
     pub fn text(&self) -> Cow<'_, [u8]> {
         self.body.start(usize::MAX)
     }
 
-    /// Whether [`Object::bytes`] begin with these.
+    /// Whether [`Object::bytes`] starts with this prefix.
     #[must_use]
     pub fn begins_with(&self, start: &[u8]) -> bool {
         self.body.start(start.len()).starts_with(start)
     }
 
-    /// The length of [`Object::bytes`], without putting them together.
+    /// The length of [`Object::bytes`], without assembling them.
     #[must_use]
     pub fn size(&self) -> usize {
         self.body.len()
@@ -178,21 +179,21 @@ impl Object {
         self.deleting
     }
 
-    /// Uids of the owners that `metadata.ownerReferences` names, sorted, each once. One that is longer than any object's
-    /// uid is cut.
+    /// The uids in `metadata.ownerReferences`, sorted and deduplicated. A uid that is longer than any object's is
+    /// truncated.
     pub fn owners(&self) -> impl ExactSizeIterator<Item = &str> {
         self.relations.owners.iter().map(|uid| &**uid)
     }
 
-    /// Whether it waits for the garbage collector: its deletion has begun, and the finalizer `foregroundDeletion` or
-    /// `orphan` holds it.
+    /// Whether the object waits for the garbage collector: it is being deleted and has the finalizer
+    /// `foregroundDeletion` or `orphan`.
     #[must_use]
     pub fn awaits_collection(&self) -> bool {
         self.deleting && self.held
     }
 
-    /// `metadata.uid`. Costs next to nothing where the uid stands directly before the revision, as it does in every
-    /// object that the API server has encoded, and otherwise reading the whole object.
+    /// `metadata.uid`. Cheap when the uid directly precedes the revision, as in every object that the API server has
+    /// encoded. Otherwise parses the whole object.
     #[must_use]
     pub fn uid(&self) -> Option<String> {
         let at = usize::try_from(self.revision_at).ok()?;
@@ -208,8 +209,8 @@ impl Object {
         metadata.uid
     }
 
-    /// Whether the object begins with this `apiVersion`, as one does whose fields are sorted, unless another sorts before it, or
-    /// [`take_over`] has marked it. Costs next to nothing.
+    /// Whether the object's first field is this `apiVersion`. That holds for an object with sorted fields, unless
+    /// another field sorts first or [`take_over`] has marked the object. Cheap.
     #[must_use]
     pub fn begins_with_version(&self, version: &str) -> bool {
         begin_with_version(&self.body.start(BEFORE_VERSION.len() + version.len() + 1), version)
@@ -223,13 +224,14 @@ pub fn begin_with_version(bytes: &[u8], version: &str) -> bool {
     rest.is_some_and(|rest| rest.starts_with(b"\""))
 }
 
-/// Marks a stored object that is about to be written again by one who does not know its definition: where a deletion begins, an
-/// owner goes, a backup is restored.
+/// Marks a stored object before a writer that does not know its CRD rewrites it: to start a deletion, to remove an
+/// owner or to restore a backup.
 ///
-/// A custom resource that begins with its version and was written after its definition counts as written by that definition, and is
-/// served as it is stored. One that was only taken over may be older than the definition in all but its revision. So its version
-/// goes to its end, and readers bring it into the form of the day, until somebody writes it who knows the definition. Objects that
-/// do not begin with their version stay as they are, all built-in kinds among them.
+/// A custom resource that starts with `apiVersion` and was written after its CRD counts as conforming to that CRD, and
+/// is served as stored. An object that was only taken over gets a new revision, but its content may predate the CRD. So
+/// this function moves `apiVersion` to the end, and readers convert the object to the current schema until a writer
+/// that knows the CRD writes it. Objects that do not start with `apiVersion`, including all built-in kinds, stay
+/// unchanged.
 pub fn take_over(object: &mut Value) {
     let Some(fields) = object.as_object_mut() else { return };
     if fields.keys().next().is_some_and(|first| first == API_VERSION)
@@ -239,24 +241,24 @@ pub fn take_over(object: &mut Value) {
     }
 }
 
-/// The part of an object that says which one it is.
+/// The part of an object's JSON that identifies it.
 #[derive(Deserialize)]
 struct Identified {
     metadata: Identity,
 }
 
-/// As above.
+/// The `metadata` of `Identified`.
 #[derive(Deserialize)]
 struct Identity {
     uid: Option<String>,
 }
 
 const API_VERSION: &str = "apiVersion";
-/// How an object begins whose first field is its version.
+/// The prefix of an object whose first field is `apiVersion`.
 const BEFORE_VERSION: &[u8] = b"{\"apiVersion\":\"";
-/// What stands around the uid where it is the last field before the revision.
+/// The bytes before the uid's value, when the uid is the last field before the revision.
 const BEFORE_UID: &[u8] = b"\"uid\":\"";
-/// As above.
+/// The bytes between that uid's value and the revision's digits.
 const BEHIND_UID: &[u8] = b"\",\"resourceVersion\":\"";
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Who belongs to whom: what the garbage collector finds its work by. Only objects with owners, and objects that wait for
-//! the collector, cost anything.
+//! Indexes of owner references and pending collections. The garbage collector finds its work through them and keeps no
+//! graph of its own. Only objects that have owners or wait for the collector take up space.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ pub(crate) struct Owned {
     waiting: OrdSet<Key>,
 }
 
-/// One owner of one object.
+/// An index entry: one owner reference of one object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dependent {
-    /// `cluster NUL uid`: a logical cluster's id holds no zero byte, so that this is one owner's.
+    /// `cluster NUL uid`. A logical cluster's id contains no NUL, so the encoding is unambiguous.
     owner: Arc<[u8]>,
     key: Key,
 }
 
 impl Dependent {
-    /// The object that names an owner.
+    /// The key of the dependent object.
     #[must_use]
     pub fn key(&self) -> &Key {
         &self.key
@@ -35,7 +35,7 @@ impl Dependent {
 }
 
 impl Owned {
-    /// The object at the key is another one, has come, or has gone.
+    /// Updates the indexes after the object at the key was created, replaced or deleted.
     pub(crate) fn replace(&mut self, key: &Key, old: Option<&Object>, new: Option<&Object>) {
         if old.map(|old| &old.relations.owners) != new.map(|new| &new.relations.owners) {
             for uid in old.into_iter().flat_map(Object::owners) {
@@ -53,7 +53,7 @@ impl Owned {
         }
     }
 
-    /// The objects of a logical cluster that name an owner's uid, behind `after`, in order.
+    /// The dependents of an owner's uid in a logical cluster, in key order, starting after `after`.
     pub(crate) fn of<'a>(
         &'a self,
         cluster: &ClusterId,
@@ -66,7 +66,7 @@ impl Owned {
         found.take_while(move |dependent| dependent.owner == owner).map(|dependent| &dependent.key)
     }
 
-    /// All owners of all objects behind `after`, in order.
+    /// All owner references of all objects, in order, starting after `after`.
     pub(crate) fn all(&self, after: Option<&Dependent>) -> impl Iterator<Item = &Dependent> {
         let from = after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.clone()));
         self.dependents.range::<_, Dependent>((from, Bound::Unbounded))

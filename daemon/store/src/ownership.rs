@@ -1,8 +1,9 @@
-//! Which group's row counts for an id: that of the first group whose row arrived, and none for `root`.
+//! Decides which group owns a workspace id: the first group whose row arrived. No group owns `root`.
 //!
-//! Any group can write a row with any id into its own documents. If that row counted, the group would receive the workspace's
-//! requests with their credentials, or hide it by a tombstone. So such a row stays in the copy of its document, and never enters the
-//! tree. The order of arrival is no part of the documents: a snapshot lists the ignored rows.
+//! Any group can write a row with any id into its own documents. If that row counted, the group would receive the
+//! workspace's requests with their credentials, or could hide the workspace with a tombstone. So such a row stays in
+//! the copy of its document and never enters the tree. The documents do not record the order of arrival, so a snapshot
+//! lists the ignored rows.
 
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_base::mutant::Mutant;
@@ -17,7 +18,7 @@ impl State {
         self.ignored.iter()
     }
 
-    /// Decides whether a row that has arrived enters the tree, and records it otherwise.
+    /// Decides whether an incoming row enters the tree. Records it as ignored otherwise.
     pub(crate) fn accept_row(&mut self, group: &GroupId, id: &ClusterId) -> bool {
         if self.format < format::WITH_OWNERS || Mutant::AnyRowCounts.lives() {
             return true;
@@ -33,12 +34,13 @@ impl State {
         self.ignored.is_empty() || !self.ignored.contains(&(group.clone(), id.clone()))
     }
 
-    /// Those of a group's rows that are in the tree.
+    /// Filters a group's rows to those that are in the tree.
     pub(crate) fn counting(&self, group: &GroupId, rows: impl Iterator<Item = Row>) -> Vec<(GroupId, Row)> {
         rows.filter(|row| self.counts(group, &row.id)).map(|row| (group.clone(), row)).collect()
     }
 
-    /// Leaves one row for each id, when the group is raised to [`format::WITH_OWNERS`]: its own, or the one that has counted so far.
+    /// Keeps one row per id when the group is raised to [`format::WITH_OWNERS`]: the group's own, or else the one that
+    /// has counted so far.
     pub(crate) fn settle_owners(&mut self) {
         let mut losers = Vec::new();
         for (id, groups) in self.tree.claimants().filter(|(id, groups)| groups.len() > 1 || id.as_str() == ROOT) {

@@ -1,5 +1,5 @@
-//! The state as it was at an earlier revision, from the newest state and the window: pages of one list (`continue`)
-//! and `resourceVersionMatch=Exact` read it.
+//! Reconstructs the state at an earlier revision from the newest state and the history window. Paginated lists
+//! (`continue`) and `resourceVersionMatch=Exact` use it.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -14,9 +14,9 @@ use crate::object::Object;
 use crate::state::State;
 
 impl State {
-    /// The object at the key as it was at the revision. A revision in the future is taken for the newest.
+    /// The object at the key as of the revision. A future revision reads the newest state.
     ///
-    /// Costs a look at each event since.
+    /// Scans the events since the revision.
     ///
     /// # Errors
     /// The revision is older than the window.
@@ -26,7 +26,7 @@ impl State {
         Ok(changed.map_or_else(|| self.get(key).cloned(), |event| event.previous.clone()))
     }
 
-    /// How many objects the scope had at the revision. Nothing when that is older than the window.
+    /// The number of objects in the scope at the revision. `None` when the revision is older than the window.
     #[must_use]
     pub fn count_at(&self, scope: &Scope, revision: Revision) -> Option<u64> {
         let since = self.history.covering(scope, revision).ok()?.filter(|event| scope.contains(&event.key));
@@ -35,10 +35,10 @@ impl State {
         self.count(scope).checked_add_signed(lost.sum())
     }
 
-    /// At most `limit` objects of the scope behind `after` as they were at the revision, in order of their keys. A
-    /// revision in the future is taken for the newest.
+    /// At most `limit` objects of the scope as of the revision, in key order, starting after `after`. A future revision
+    /// reads the newest state.
     ///
-    /// Costs a look at each event since.
+    /// Scans the events since the revision.
     ///
     /// # Errors
     /// The revision is older than the window.
@@ -49,7 +49,7 @@ impl State {
         after: Option<&Key>,
         limit: usize,
     ) -> Result<Vec<(Key, Arc<Object>)>, Compacted> {
-        // The first event of a key since the revision knows what was there before.
+        // A key's first event after the revision has the object as of the revision.
         let mut before = BTreeMap::new();
         for event in self.history.covering(scope, revision)? {
             if scope.contains(&event.key)
@@ -64,7 +64,7 @@ impl State {
     }
 }
 
-/// Two sequences in order of their keys as one; where both have a key, `before` decides.
+/// Merges two sequences in key order. For a key in both, `before` wins.
 struct Merged<N: Iterator, B: Iterator> {
     now: Peekable<N>,
     before: Peekable<B>,

@@ -1,9 +1,11 @@
-//! The bytes of large objects, in pieces that equal objects share.
+//! Deduplicates large objects by content-defined chunking.
 //!
-//! A thousand logical clusters with the same definitions hold them once: an object's bytes are cut where their content says
-//! (so that a different uid or time near the beginning moves no later cut), and a piece that is held already is not held
-//! again. What an object is does not depend on it: the pieces of an object are its bytes, and nothing of the pool is written
-//! to a snapshot or asked when a transaction is applied.
+//! A thousand logical clusters with the same CRDs store them once. Chunk boundaries depend on the content, so a
+//! different uid or timestamp near the start moves no later boundary. A chunk that is already in the pool is reused.
+//! Readers assemble the bytes on demand, and watchers share one assembled copy while they send it.
+//!
+//! Deduplication is invisible: an object's chunks concatenate to its bytes, the pool is not written to snapshots, and
+//! no outcome of a transaction depends on it.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,37 +19,37 @@ use crate::line::{self, InFlight};
 use crate::object::Relations;
 use crate::skeleton;
 
-/// Objects of as many bytes are cut. Most are smaller, and cost what they did: one allocation, and no copy when they are
-/// read.
+/// Objects of at least this size are chunked. Most are smaller: they take one allocation and are read without a copy.
 pub(crate) const CUT_BYTES_MIN: usize = 8 * 1024;
-/// Bytes of a piece, but for an object's last.
+/// The minimum chunk size, except for an object's last chunk.
 const PIECE_BYTES_MIN: usize = 256;
-/// As above.
+/// The maximum chunk size.
 const PIECE_BYTES_MAX: usize = 8 * 1024;
-/// A cut is where the hash of the last 64 bytes has zeros here: on average after 1 KiB more than the least.
+/// A chunk ends where these bits of the hash of the last 64 bytes are zero: on average 1 KiB after the minimum size.
 const CUT_MASK: u64 = ((1 << 10) - 1) << 54;
-/// Pieces that are known before those that nobody holds any more are looked for.
+/// The pool sweeps dead entries only once it has at least this many.
 const SWEEP_PIECES_MIN: usize = 4_096;
-/// Skeletons that are tried before an object is taken apart. A new workspace has eight.
+/// The number of recent skeletons to try before an object is split. A new workspace has eight.
 const RECENT_SKELETONS_MAX: usize = 16;
-/// Relations that are remembered, and the labels and owners in one.
+/// The number of `Relations` that the pool caches. It shares only those with at most `SHARED_PARTS_MAX` labels and
+/// owners.
 const RELATIONS_MAX: usize = 256;
 const SHARED_PARTS_MAX: usize = 32;
 
-/// Bytes, whole or in pieces.
+/// An object's bytes, contiguous or in shared chunks.
 #[derive(Debug, Clone)]
 pub(crate) enum Body {
-    /// In one place.
+    /// Contiguous bytes.
     Whole(Bytes),
-    /// Inside the line of their event: there is one copy of them, however many readers and watchers hold it.
+    /// Bytes inside the watch line of their event. All readers and watchers share this one copy.
     Line(Bytes, EventKind),
-    /// In pieces that others may hold, too, with the line of their event.
+    /// Chunks that other objects may share, and the cached watch line of their event.
     Cut(Box<[Arc<Piece>]>, InFlight),
-    /// A [`skeleton`] that others may hold, too, and its values.
+    /// A [`skeleton`] that other objects may share, and this object's values.
     Filled(Arc<Piece>, Box<[u8]>),
 }
 
-/// A part of some objects' bytes.
+/// A chunk of the bytes of one or more objects.
 #[derive(Debug)]
 pub(crate) struct Piece(Box<[u8]>);
 
@@ -60,7 +62,7 @@ impl PartialEq for Body {
 impl Eq for Body {}
 
 impl Body {
-    /// The bytes that the parts make, for an event of this kind.
+    /// Concatenates the parts inside the watch line for an event of this kind.
     pub(crate) fn in_line(kind: EventKind, parts: [&[u8]; 3]) -> Self {
         Self::Line(line::of(kind.as_str(), parts.into_iter()).into(), kind)
     }
@@ -74,7 +76,7 @@ impl Body {
         }
     }
 
-    /// The bytes. Without a copy when they are in one place.
+    /// The bytes. Copies nothing when they are contiguous.
     pub(crate) fn joined(&self) -> Bytes {
         match self {
             Self::Whole(bytes) => bytes.clone(),
@@ -83,7 +85,7 @@ impl Body {
         }
     }
 
-    /// The first bytes, at least as many as asked for when there are as many. Borrowed when they are in one place.
+    /// A prefix of at least `length` bytes, or all bytes if there are fewer. Borrowed when they are contiguous.
     pub(crate) fn start(&self, length: usize) -> Cow<'_, [u8]> {
         match self {
             Self::Whole(bytes) => Cow::Borrowed(bytes),
@@ -113,24 +115,24 @@ impl Body {
     }
 }
 
-/// The pieces that a replica's objects are made of. Cheap to clone: all clones are one.
+/// The chunks of a replica's objects. Cheap to clone: all clones share one pool.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Pool(Arc<Mutex<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// By checksum and length. Of different pieces that agree in both, the first is shared.
+    /// Chunks by checksum and length. If different chunks collide, only the first is shared.
     pieces: BTreeMap<(u32, usize), Weak<Piece>>,
     /// The newest first.
     recent_skeletons: VecDeque<Weak<Piece>>,
-    /// The number of pieces at which those that are gone are forgotten.
+    /// The number of entries at which dead ones are swept.
     sweep_at: usize,
-    /// Of the last objects.
+    /// The labels and owners of recent objects.
     relations: BTreeSet<Arc<Relations>>,
 }
 
 impl Pool {
-    /// The body of an object that every workspace has alike; nothing for other objects.
+    /// The skeleton-based body of an object that every workspace has; `None` for other objects.
     fn filled(&self, key: &Key, bytes: &[u8]) -> Option<Body> {
         if !skeleton::is_repeated(key) {
             return None;
@@ -148,7 +150,7 @@ impl Pool {
         Some(Body::Filled(shared, values))
     }
 
-    /// Objects that come one after the other often have the same few labels and owners.
+    /// Interns labels and owners. Consecutive objects often have the same few.
     pub(crate) fn relations(&self, relations: Relations) -> Arc<Relations> {
         if relations.labels.len() + relations.owners.len() > SHARED_PARTS_MAX {
             return Arc::new(relations);
@@ -164,12 +166,12 @@ impl Pool {
         })
     }
 
-    /// The bytes in the form in which they share the most with others; nothing for bytes that share nothing.
+    /// The representation of the bytes that shares the most with other objects; `None` when nothing can be shared.
     pub(crate) fn shared(&self, key: &Key, bytes: &[u8]) -> Option<Body> {
         self.filled(key, bytes).or_else(|| self.cut(bytes))
     }
 
-    /// Large bytes in pieces; nothing for small ones.
+    /// Splits large bytes into chunks; `None` for small ones.
     fn cut(&self, bytes: &[u8]) -> Option<Body> {
         if bytes.len() < CUT_BYTES_MIN {
             return None;
@@ -180,7 +182,7 @@ impl Pool {
         Some(Body::Cut(pieces, InFlight::default()))
     }
 
-    /// How many different pieces are held.
+    /// The number of distinct live chunks.
     #[cfg(test)]
     fn held(&self) -> usize {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -203,7 +205,8 @@ impl Known {
         }
     }
 
-    /// Forgets pieces that nobody holds, when there may be as many of them as others: a small cost for each new piece.
+    /// Removes the entries of dead chunks when the map has doubled since the last sweep: a small amortized cost per new
+    /// chunk.
     fn sweep(&mut self) {
         if self.pieces.len() >= self.sweep_at.max(SWEEP_PIECES_MIN) {
             self.pieces.retain(|_, piece| piece.strong_count() > 0);
@@ -212,7 +215,8 @@ impl Known {
     }
 }
 
-/// Cuts bytes where a rolling hash of them says ("gear", as in Xia and others, "FastCDC", USENIX ATC 2016).
+/// Splits bytes at the boundaries that a rolling hash selects ("gear", as in Xia and others, "FastCDC", USENIX ATC
+/// 2016).
 struct Cuts<'a>(&'a [u8]);
 
 impl<'a> Iterator for Cuts<'a> {

@@ -1,5 +1,5 @@
-//! Keeps the Workspace objects equal to what the tree says: one object for each node that has a parent, below that
-//! parent, under the name that the node has there. They are ordinary objects with this group's own revisions.
+//! Projects the tree into Workspace objects: one for each node that has a parent, stored in that parent under the
+//! node's name. They are ordinary objects with this group's own revisions, so every region reads them locally.
 
 use std::sync::Arc;
 
@@ -13,14 +13,15 @@ use crate::state::State;
 use crate::workspace::{Facts, WORKSPACES, completed, is_deleting, render};
 
 impl State {
-    /// Brings the Workspace objects of these nodes up to the tree. An object whose bytes stay the same has no event.
+    /// Updates the Workspace objects of these nodes to match the tree. An object whose bytes stay the same gets no
+    /// event.
     pub(crate) fn project(&mut self, mut changed: Changed) {
         changed.nodes.append(&mut changed.paths);
         let before =
             changed.nodes.into_iter().map(|id| (self.shows_deletion(&id) && !self.awaits_terminators(&id), id));
         let before: Vec<(bool, ClusterId)> = before.collect();
         let wanted: Vec<Option<(Key, Draft)>> = before.iter().map(|(_, id)| self.render(id)).collect();
-        // Names may change hands: all places are left before any is taken.
+        // A name may pass from one workspace to another, so vacate all old keys before writing any new one.
         for ((_, id), wanted) in before.iter().zip(&wanted) {
             let key = wanted.as_ref().map(|(key, _)| key);
             if self.shown.get(id).is_some_and(|shown| Some(shown) != key)
@@ -45,15 +46,18 @@ impl State {
         concerned.iter().for_each(|id| self.judge(id));
     }
 
-    /// As [`State::project`], for all nodes: what is added to all objects has changed.
+    /// Like [`State::project`], for all nodes. Needed when the fields that the region adds to every Workspace have
+    /// changed.
     pub(crate) fn project_all(&mut self) {
         let nodes = self.shown.keys().cloned().collect();
         self.project(Changed { nodes, ..Changed::default() });
     }
 
-    /// Completes the workspaces of a snapshot that an older version has written with what this one adds to them. There are no
-    /// events, revisions stay, and so does all else, also where it would be rendered otherwise today: which write makes an event
-    /// must not depend on who has read a snapshot, and who has gone on from the log.
+    /// Adds the fields that this version renders to the Workspaces in an older version's snapshot.
+    ///
+    /// Emits no events and keeps the revisions. Keeps all other fields too, even those that would be rendered
+    /// differently today: whether a write causes an event must not depend on whether a replica loaded a snapshot or
+    /// replayed the log.
     pub(crate) fn complete_workspaces(&mut self) {
         for key in self.shown.values() {
             let Some(old) = self.objects.get(key) else { continue };
@@ -64,7 +68,7 @@ impl State {
         }
     }
 
-    /// Whether the deletion of a workspace has begun, as far as is known here, or is over.
+    /// Whether the deletion of a workspace has started or finished, as far as this group knows.
     pub(crate) fn is_ending(&self, id: &ClusterId) -> bool {
         if let Some(cluster) = self.clusters.get(id) {
             return cluster.deleting;
@@ -89,13 +93,13 @@ impl State {
         }
     }
 
-    /// Where a node's Workspace object stands; nowhere for one without a parent, and for a tombstone.
+    /// The key of a node's Workspace object; `None` for a node without a parent and for a tombstone.
     pub(crate) fn place(&self, node: &Node) -> Option<Key> {
         let parent = node.parent.as_ref().filter(|_| !node.row.deleted)?;
         Some(Key::new(WORKSPACES, parent, "", &node.name).expect("a node's name is one segment of a path"))
     }
 
-    /// The node's Workspace object, and where it stands.
+    /// The node's Workspace object and its key.
     fn render(&self, id: &ClusterId) -> Option<(Key, Draft)> {
         let node = self.tree.get(id)?;
         let (key, parent) = (self.place(node)?, node.parent.as_ref()?);

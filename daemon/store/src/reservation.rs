@@ -1,32 +1,32 @@
-//! Names that are held for workspaces on their way from another group.
+//! Name reservations for workspaces that another group is about to create or move below a parent that is at home here.
 
 use hanse_base::id::ClusterId;
 use imbl::{OrdMap, OrdSet};
 
 use crate::txn::RESERVATION_MS;
 
-/// Names that one group holds at a time, at most. When there are more, the one that was made first ends: its workspace
-/// may then meet another under its name, which the tree resolves.
+/// The maximum number of reservations in one group. Beyond it, the oldest is dropped. Its workspace may then have a
+/// name conflict, which the tree resolves.
 pub(crate) const RESERVATIONS_MAX: usize = 65_536;
 
-/// Names held below parents that are at home here. Holds: `by_time` has one entry for each of `by_name`.
+/// Names reserved below parents that are at home here. Invariant: `by_time` has one entry for each entry of `by_name`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Reservations {
     by_name: OrdMap<(ClusterId, Box<str>), Reservation>,
     by_time: OrdSet<(u64, ClusterId, Box<str>)>,
 }
 
-/// One name that is held.
+/// One reserved name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reservation {
-    /// The logical cluster that is to have the name.
+    /// The logical cluster for which the name is reserved.
     pub(crate) id: ClusterId,
-    /// Time of the transaction that made it.
+    /// The time of the transaction that created the reservation.
     pub(crate) made_ms: u64,
 }
 
 impl Reservations {
-    /// Holds the name; replaces who held it before. Those that have ended are let go.
+    /// Reserves the name, replacing any earlier reservation of it. Drops expired reservations.
     pub(crate) fn hold(&mut self, parent: &ClusterId, name: &str, reservation: Reservation) {
         let made_ms = reservation.made_ms;
         self.end(parent, name);
@@ -41,13 +41,13 @@ impl Reservations {
         self.by_name.insert((parent.clone(), name.into()), reservation);
     }
 
-    /// The logical cluster that the name is held for at this time.
+    /// The logical cluster for which the name is reserved at this time.
     pub(crate) fn holder(&self, parent: &ClusterId, name: &str, now_ms: u64) -> Option<&ClusterId> {
         let reservation = self.by_name.get(&(parent.clone(), Box::from(name)))?;
         (!ended(reservation.made_ms, now_ms)).then_some(&reservation.id)
     }
 
-    /// The workspace has come: its name need not be held any more.
+    /// Releases the reservation because its workspace has arrived.
     pub(crate) fn fulfil(&mut self, parent: &ClusterId, name: &str, id: &ClusterId) {
         if self.by_name.is_empty() {
             return;
@@ -57,13 +57,13 @@ impl Reservations {
         }
     }
 
-    /// Holds a name that a snapshot says is held.
+    /// Adds a reservation from a snapshot.
     pub(crate) fn restore(&mut self, parent: &ClusterId, name: &str, reservation: Reservation) {
         self.by_time.insert((reservation.made_ms, parent.clone(), name.into()));
         self.by_name.insert((parent.clone(), name.into()), reservation);
     }
 
-    /// The last in order of parent and name.
+    /// The last reservation, ordered by parent and name.
     pub(crate) fn last(&self) -> Option<(&ClusterId, &str)> {
         self.by_name.get_max().map(|((parent, name), _)| (parent, &**name))
     }
@@ -74,12 +74,12 @@ impl Reservations {
         }
     }
 
-    /// Whether any name is held below a parent, or was until lately.
+    /// Whether any name is reserved below a parent. Expired reservations count until they are dropped.
     pub(crate) fn any_below(&self, parent: &ClusterId) -> bool {
         self.by_name.get_next(&(parent.clone(), "".into())).is_some_and(|((held, _), _)| held == parent)
     }
 
-    /// All, in order of parent and name.
+    /// All reservations, ordered by parent and name.
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&ClusterId, &str, &Reservation)> {
         self.by_name.iter().map(|((parent, name), reservation)| (parent, &**name, reservation))
     }
@@ -95,8 +95,8 @@ impl Reservations {
     }
 }
 
-/// Whether a reservation made at one time has ended at another. One from a future that clocks have come back from ends
-/// as well, or it would stay for ever.
+/// Whether a reservation has expired. One that lies far in the future, because a clock was set back, expires too;
+/// otherwise it would stay forever.
 fn ended(made_ms: u64, now_ms: u64) -> bool {
     made_ms.abs_diff(now_ms) >= RESERVATION_MS
 }

@@ -1,11 +1,12 @@
-//! A group that was restored from a backup: how it comes to stand above everything that its clients have seen, and what
-//! it learns from others of the workspaces that were made after the backup.
+//! Restarts a group from a backup: moves its revision above any that clients have seen, and learns from other regions
+//! about the workspaces that were created after the backup.
 //!
-//! Other regions hold copies of the group's documents that are newer than the backup. A restored group that went on with
-//! its documents would write other changes under sequences that are taken. So it begins each document anew under a higher
-//! generation; a copy that sees this replaces the document as a whole. That would lose rows of workspaces that only the
-//! copies know: therefore a group gets no documents of a restored one before its copy was looked at. What the backup knows
-//! is as the backup has it; a row that it does not know is kept, and shown as what it is: a workspace whose content is lost.
+//! Other regions have copies of the group's documents that are newer than the backup. If the restored group continued
+//! its documents, it would write different changes under sequence numbers that are already used. So it restarts each
+//! document under a higher generation, and a copy that sees the new generation replaces the whole document. That would
+//! lose the rows that only the copies have. Therefore the restored group sends its documents to another group only
+//! after it has examined that group's copy. The backup wins for the rows that it has. Any other row is kept, and marked
+//! as a workspace whose content is lost.
 
 use std::sync::Arc;
 
@@ -26,31 +27,33 @@ use crate::state::{Cluster, ROOT, State};
 use crate::txn::Refusal;
 use crate::workspace::{is_deleting, lost};
 
-/// That a group was restored, and how far it is with it.
+/// The record of a group's restore from a backup, and of its progress in learning from other groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restored {
-    /// When, in milliseconds since 1970.
+    /// The time of the restore, in milliseconds since 1970.
     pub at_ms: u64,
-    /// The backup's revision. Everything up to it is here; everything between it and [`Restored::begun`] is lost.
+    /// The backup's revision. All changes up to it are present; all changes between it and [`Restored::begun`] are
+    /// lost.
     pub backup: Revision,
-    /// The revision that the group began again with.
+    /// The revision at which the group restarted.
     pub begun: Revision,
-    /// Workspaces that only others knew of.
+    /// The number of workspaces that only other groups knew.
     pub lost: u64,
-    /// The groups whose copies of the own documents were looked at.
+    /// The groups whose copies of this group's documents have been examined.
     pub(crate) learned: OrdSet<GroupId>,
 }
 
-/// A part of what another group's copy of the own documents holds. The first part tells how far the copy is; then come its
-/// rows, document by document; the last part has none.
+/// One part of another group's copy of this group's documents. The first part has the copy's position. The next parts
+/// have its rows, document by document. The last part has no rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Learned {
-    /// Whose copy it is.
+    /// The group that has the copy.
     pub group: GroupId,
-    /// Rows in the form of [`Row::encode`], of the last document in `seen`. Those that are known here change nothing.
+    /// Rows of the last document in `seen`, encoded by [`Row::encode`]. Rows that this group already knows change
+    /// nothing.
     #[serde(deserialize_with = "crate::txn::bounded")]
     pub rows: Vec<Bytes>,
-    /// How far the copy is: ordinal, generation and next sequence of documents.
+    /// The copy's position: the ordinal, generation and next sequence of each document.
     #[serde(deserialize_with = "crate::txn::bounded")]
     pub seen: Vec<(u32, u32, u64)>,
     /// Whether this is the last part.
@@ -58,9 +61,9 @@ pub struct Learned {
 }
 
 impl Learned {
-    /// What is to be learned of a copy that was pulled from a group, each part small enough for a transaction. `heads` is
-    /// how far the group says that it is: it may hold the beginning of a generation that has not come whole, of which the
-    /// copy shows nothing.
+    /// Splits a copy that was pulled from a group into parts that each fit in a transaction. `heads` is the position
+    /// that the group reports. It may be ahead of `copy`, which shows nothing of a generation that the group has
+    /// received only in part.
     #[must_use]
     pub fn parts(group: &GroupId, copy: &Documents, heads: &Cursor) -> Vec<Self> {
         let part = |rows, seen| Self { group: group.clone(), rows, seen, whole: false };
@@ -69,7 +72,7 @@ impl Learned {
             let seen = vec![(document.id().ordinal, document.id().generation, document.next_sequence())];
             let (mut rows, mut bytes) = (Vec::new(), 0);
             for row in document.rows() {
-                // A row of a document was decoded, and is within its limits.
+                // A document's row was decoded before, so it is within its limits.
                 let Ok(row) = row.encode() else { continue };
                 bytes += row.len();
                 rows.push(Bytes::from(row));
@@ -87,34 +90,34 @@ impl Learned {
     }
 }
 
-/// Rows and their bytes in one part.
+/// The maximum number of rows in one part. A part also ends once it has `PART_BYTES`.
 const PART_ROWS: usize = 1_000;
 const PART_BYTES: usize = 1 << 20;
-/// A group that begins anew goes on counting from the seconds since 1970, with room for a million steps in each of them.
+/// A restarted group derives its counters from the seconds since 1970, with about a million steps for each second.
 const STEPS_PER_SECOND: u64 = 1 << 20;
-/// Where the clock is behind what is known, it goes on this far above that.
+/// If the clock is behind the known value of a counter, the counter restarts this far above that value.
 const STEPS_MARGIN: u64 = 1 << 32;
-/// A copy that has more documents than these beyond the own ones is not one that this group has ever written: they would
-/// hold millions of workspaces that were made since the backup.
+/// A copy with more extra documents than this cannot come from this group: they would hold millions of workspaces
+/// created since the backup.
 const DOCUMENTS_AHEAD_MAX: usize = 1_024;
-/// A copy under a higher generation is not one that this group has ever written: a generation takes at least 64 KiB of
-/// changes.
+/// A copy with a higher generation cannot come from this group: a generation takes at least 64 KiB of changes.
 const GENERATION_MAX: u32 = 1 << 30;
 
-/// Where a count that others have seen goes on in a group that begins anew at a moment: above what is `known`, and by the
-/// clock alone if that is above it. So of two beginnings the later one is above all that the first has given out, whichever
-/// backups they are from: a margin on top of the clock would put the first above those that follow soon.
+/// The value at which an externally visible counter continues after a restart at `at_ms`. It is above `known`, and
+/// depends on the clock alone if that is above `known`. So a later restart is above every value that an earlier one has
+/// issued, whichever backups they used. A margin on top of the clock would put the earlier restart above those that
+/// follow soon.
 pub(crate) fn begun_above(known: u64, at_ms: u64) -> u64 {
     let by_clock = (at_ms / 1000).saturating_mul(STEPS_PER_SECOND);
     if by_clock > known { by_clock } else { known.saturating_add(STEPS_MARGIN) }
 }
 
 impl State {
-    /// Makes the state of a backup that of a group which begins anew: the revision lies above `above`, and above
-    /// everything that the group may have given out since the backup was taken, provided that the clock is not behind the
-    /// last time that it began anew; who watches or pages from before is told to list again.
+    /// Turns the state of a backup into that of a restarted group. The new revision is above `above`. It is also above
+    /// every revision that the group may have issued since the backup, provided that the clock is not behind the
+    /// previous restart. Clients that watch or paginate from an older revision must list again.
     ///
-    /// The objects keep their revisions. The daemon is the region's only member.
+    /// The objects keep their revisions. The daemon `own` becomes the region's only member.
     pub fn revive(&mut self, at_ms: u64, above: Revision, own: Member) {
         let backup = self.revision();
         let begun = Revision(begun_above(backup.0.max(above.0), at_ms));
@@ -126,38 +129,38 @@ impl State {
         self.tree.share(&self.own.restart_above(&[]));
     }
 
-    /// That the group was restored from a backup; `None` for one that never was.
+    /// The record of the group's restore; `None` if it was never restored from a backup.
     #[must_use]
     pub fn restored(&self) -> Option<&Restored> {
         self.restored.as_ref()
     }
 
-    /// Whether another group's copy of the own documents has to be looked at before it may follow them.
+    /// Whether this group must examine another group's copy of its documents before that group may pull them.
     #[must_use]
     pub fn must_learn_from(&self, group: &GroupId) -> bool {
         self.restored.as_ref().is_some_and(|restored| !restored.learned.contains(group))
     }
 
-    /// What the copy of another group's documents stands on.
+    /// The marks that identify the history of this group's copy of another group's documents.
     #[must_use]
     pub fn marks(&self, owner: &GroupId) -> Vec<Mark> {
         self.others.get(owner).map(Documents::marks).unwrap_or_default()
     }
 
-    /// What a copy with these marks is to the own documents.
+    /// The relation of a copy with these marks to this group's own documents.
     #[must_use]
     pub fn relation(&self, copy: &[Mark]) -> Relation {
         self.own.relation(copy)
     }
 
-    /// The state's relations with its restoration.
+    /// Checks the invariants of the restore record.
     pub(crate) fn check_restored(&self) {
         let Some(restored) = &self.restored else { return };
         assert!(restored.backup < restored.begun && restored.begun <= self.revision(), "a restored group stands above");
         assert!(!restored.learned.contains(&self.group) && restored.learned.len() <= GROUPS_MAX);
     }
 
-    /// Takes in what another group's copy of the own documents holds. All or nothing.
+    /// Atomically merges one part of another group's copy of this group's documents.
     pub(crate) fn learn(&mut self, learned: &Learned, time_ms: u64) -> Result<(), Refusal> {
         let Some(restored) = self.restored.clone() else {
             return Err(malformed("this group was not restored from a backup"));
@@ -178,7 +181,8 @@ impl State {
         Ok(())
     }
 
-    /// Steps above a copy of the own documents and keeps the rows that only it has. Gives the number of live ones.
+    /// Restarts the group's documents above a copy of them, and keeps the rows that only the copy has. Returns the
+    /// number of live rows kept.
     pub(crate) fn salvage(&mut self, learned: &Learned, (lost_ms, time_ms): (u64, u64)) -> Result<u64, Refusal> {
         let documents = self.own.documents().count() + DOCUMENTS_AHEAD_MAX;
         let sane = |(ordinal, generation, _): &(u32, u32, u64)| {
@@ -191,7 +195,8 @@ impl State {
         let rows = rows.map_err(|error| Refusal::Malformed { why: error.to_string() })?;
         let (rows, lost) = self.keep(rows, (lost_ms, time_ms))?;
         let seen = Cursor::new(learned.seen.iter().copied());
-        // Older daemons have logged `seen` with the last rows, which stand wherever there was room: that stays as it was.
+        // Older daemons logged `seen` with the last rows and put those rows in any document with space. Such commands
+        // must replay unchanged.
         let document = learned.seen.last().filter(|_| !learned.whole).map(|(ordinal, ..)| *ordinal);
         if document.is_some() {
             self.step_above(&seen);
@@ -209,7 +214,8 @@ impl State {
         Ok(lost)
     }
 
-    /// Keeps the rows that are not known here: what is to be put into the own documents, and how many live ones there were.
+    /// Keeps the rows that this group does not know. Returns the rows to put into its documents, and the number of live
+    /// ones.
     fn keep(&mut self, rows: Vec<Row>, (restored_ms, time_ms): (u64, u64)) -> Result<(Vec<Row>, u64), Refusal> {
         let mut count = 0;
         let mut steps = Steps { state: self, time_ms, rows: Vec::new() };
@@ -220,7 +226,7 @@ impl State {
                 steps.write(row)?;
                 continue;
             }
-            // Its name is claimed now, after all others: who has taken it since keeps it.
+            // Claims the name anew, after all other claims: a workspace that has taken the name since keeps it.
             let placement = Placement {
                 lamport: steps.state.tree.next_lamport(),
                 group: steps.state.group.clone(),
@@ -239,7 +245,7 @@ impl State {
         Ok((steps.rows, count))
     }
 
-    /// Begins the own documents anew, if a copy holds changes of these generations or of later ones.
+    /// Restarts the group's documents if a copy has changes of their current generations or of later ones.
     fn step_above(&mut self, seen: &Cursor) {
         let own = self.own.cursor();
         let taken = seen
@@ -263,7 +269,7 @@ fn lost_row(row: &Row, placement: Placement, restored_ms: u64) -> Row {
         content,
     };
     let marked = with(lost(&row.content, restored_ms));
-    // What no longer fits is given up for the mark.
+    // If the marked row is too large, drop its content and keep the mark.
     if marked.encode().is_ok() { marked } else { with(lost(b"{}", restored_ms)) }
 }
 

@@ -1,8 +1,8 @@
-//! Who belongs to the federation, as a group holds it.
+//! The federation's membership, as one group stores it.
 //!
-//! A region's group is the only writer of its region's roster: a list of members with the role that each is *wanted* in,
-//! and a version that grows by one at each change. Of other regions it holds copies. What Raft's membership is at a moment
-//! is Raft's to say; the daemon moves it towards the roster.
+//! A *roster* lists a region's members with their *desired* roles. Its version increases by one with each change. A
+//! region's group is the only writer of that region's roster, and keeps copies of the other regions' rosters. Raft owns
+//! the actual membership; the daemon reconciles it with the roster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,22 +14,22 @@ use crate::restored::begun_above;
 use crate::token::Token;
 use crate::txn::Refusal;
 
-/// The most daemons of one federation.
+/// The maximum number of daemons in one federation.
 pub const MEMBERS_MAX: usize = 256;
-/// The most members of one region that vote.
+/// The maximum number of voters in one region.
 pub const VOTERS_MAX: usize = 5;
-/// Removed daemons that a roster remembers, so that they can be told why they are not let in. The oldest are forgotten
-/// first; their ids were minted at random and come up no more.
+/// The number of removed daemons that a roster remembers, so that a rejected daemon can learn the reason. The oldest
+/// are dropped first; their ids are random and do not recur.
 pub const REMOVED_MAX: usize = 64;
-/// The highest version: no roster changes as often, so that a higher one is damage, or a lie.
+/// The highest version. No roster changes this often, so a higher one is corrupt or forged.
 const VERSION_MAX: u64 = 1 << 63;
-/// Regions that a federation remembers as removed. Their names are never used again.
+/// The maximum number of removed regions that a federation remembers. Their names are never used again.
 pub const REMOVED_REGIONS_MAX: usize = 256;
 
-/// What a member is wanted to do in its group.
+/// A member's desired role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum MemberRole {
-    /// It follows, and has no vote.
+    /// Replicates the log and does not vote.
     Learner,
     /// It votes.
     Voter,
@@ -42,56 +42,57 @@ pub struct Member {
     pub daemon: DaemonId,
     /// Its name, for people; unique in its region.
     pub name: String,
-    /// What it is wanted to do.
+    /// Its desired role.
     pub role: MemberRole,
-    /// Whether it is to be spared for the time being: it neither votes nor leads, whatever its role.
+    /// Whether it is drained: it temporarily neither votes nor leads, regardless of its role.
     pub drained: bool,
-    /// Where others reach its QUIC port.
+    /// The address at which peers reach its QUIC port.
     pub peers: SocketAddr,
     /// Its own API address.
     pub api: String,
 }
 
 impl Member {
-    /// Whether it is wanted as a voter now.
+    /// Whether it should vote now.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.role == MemberRole::Voter && !self.drained
     }
 }
 
-/// A daemon that belonged to a region once.
+/// A former member of a region.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removed {
     /// Its id.
     pub daemon: DaemonId,
     /// Its name.
     pub name: String,
-    /// Where others reached it: while it hands over, they still do.
+    /// Its peer address. Peers still use it during the handover.
     pub peers: SocketAddr,
     /// The time of the transaction that removed it.
     pub at_ms: u64,
 }
 
-/// What a region's group says of its own region.
+/// The members of a region, as the region's group records them.
 ///
-/// Relations: members are sorted by id, and no two share an id, a name or an address; a roster with a version has one to
-/// [`VOTERS_MAX`] voters; no member is among the removed.
+/// Invariants: members are sorted by id, and no two share an id, a name or an address; a roster with a non-zero version
+/// has one to [`VOTERS_MAX`] voters; no member is among the removed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
-    /// How often it has changed. 0: an introduction by somebody else, which says where to begin to ask.
+    /// The number of changes. Version 0 is an *introduction*: a list of first contacts that does not come from the
+    /// region's own group.
     pub version: u64,
     /// The members, by id.
     pub members: Vec<Member>,
-    /// Who was a member, oldest first.
+    /// Former members, oldest first.
     pub removed: Vec<Removed>,
 }
 
 impl Roster {
-    /// The first version of a roster, or with version 0 an introduction.
+    /// Creates the first version of a roster, or an introduction with version 0.
     ///
     /// # Errors
-    /// The members break the roster's relations.
+    /// The members violate the roster's invariants.
     pub fn new(version: u64, mut members: Vec<Member>) -> Result<Self, Refusal> {
         members.sort_by_key(|member| member.daemon);
         let roster = Self { version, members, removed: Vec::new() };
@@ -111,15 +112,15 @@ impl Roster {
         self.members.iter().find(|member| member.name == name)
     }
 
-    /// The members that are wanted as voters.
+    /// The desired voters.
     pub fn voters(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.is_voter())
     }
 
-    /// Whether the relations hold.
+    /// Checks the invariants.
     ///
     /// # Errors
-    /// Which does not.
+    /// `Refusal::Forbidden`, naming the violated invariant.
     pub fn sound(&self) -> Result<(), Refusal> {
         let forbidden = |why: String| Err(Refusal::Forbidden { why });
         if self.members.len() > MEMBERS_MAX || self.removed.len() > REMOVED_MAX {
@@ -156,7 +157,7 @@ impl Roster {
         Ok(())
     }
 
-    /// This roster with a member put or replaced.
+    /// This roster with a member added or replaced.
     fn with(&self, member: Member) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.members.retain(|other| other.daemon != member.daemon);
@@ -183,17 +184,17 @@ impl Roster {
     }
 }
 
-/// The own region's roster, those of the others, and who may join.
+/// This region's roster, the other regions' rosters, and the join tokens.
 ///
-/// Relations: all rosters are sound and have at most [`MEMBERS_MAX`] members together; the own region and the removed
-/// ones are no neighbours.
+/// Invariants: all rosters are valid and have at most [`MEMBERS_MAX`] members together; neither this region nor a
+/// removed one is a neighbour.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// Grows with every change that others hear of.
+    /// Increases with every change that is sent to other regions.
     pub(crate) version: u64,
-    /// The own region's roster; none until it is seeded.
+    /// This region's roster; `None` until it is seeded.
     pub(crate) roster: Option<Roster>,
-    /// Those of other regions, as far as they are known.
+    /// The known rosters of other regions.
     pub(crate) neighbours: BTreeMap<RegionName, Roster>,
     /// Regions that have left the federation.
     pub(crate) removed_regions: BTreeSet<RegionName>,
@@ -202,13 +203,13 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// How often something has changed that others hear of.
+    /// A counter of the changes that are sent to other regions.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// The own region's roster; none until it is seeded.
+    /// This region's roster; `None` until it is seeded.
     #[must_use]
     pub fn roster(&self) -> Option<&Roster> {
         self.roster.as_ref()
@@ -237,22 +238,22 @@ impl Membership {
         self.tokens.get(id)
     }
 
-    /// The membership of a group that begins again from a backup: its daemon is the only member, in a version above all that
-    /// others can have heard of, of an earlier beginning, too. Who was a member before is none: it may join anew. No token
-    /// from before is good.
+    /// The membership of a group that restarts from a backup. Its daemon is the only member. The version is above any
+    /// that other regions can have seen, even from an earlier restart. Former members are dropped and may join again.
+    /// All earlier tokens are revoked.
     pub(crate) fn revived(&self, own: Member, at_ms: u64) -> Self {
         let before = self.roster.clone().unwrap_or_default();
         let removed = before.removed.into_iter().filter(|removed| removed.daemon != own.daemon).collect();
-        // Of daemons that are restored within one second, the later one has the higher version, too.
+        // Of two restores within one second, the later one gets the higher version, too.
         let above = |version: u64| begun_above(version, at_ms).saturating_add((at_ms % 1000) << 10).min(VERSION_MAX);
         let roster = Roster { version: above(before.version), members: vec![own], removed };
         Self { version: above(self.version), roster: Some(roster), tokens: BTreeMap::new(), ..self.clone() }
     }
 
-    /// Whether the relations hold.
+    /// Checks the invariants.
     ///
     /// # Errors
-    /// Which does not.
+    /// `Refusal::Forbidden`, naming the violated invariant.
     pub fn sound(&self) -> Result<(), Refusal> {
         if self.version > VERSION_MAX {
             return Err(Refusal::Forbidden { why: format!("the membership's version {} is no version", self.version) });
@@ -276,11 +277,11 @@ impl Membership {
     }
 }
 
-/// A step of a transaction on who belongs to the federation.
+/// An operation that changes the federation's membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembershipChange {
-    /// The first roster of the region, and first contacts in others: what the founders' configuration says. No effect on
-    /// what is known already.
+    /// Sets the region's first roster and first contacts in other regions, from the founders' configuration. Overwrites
+    /// nothing that is already known.
     Seed {
         /// The founders.
         members: Vec<Member>,
@@ -291,25 +292,25 @@ pub enum MembershipChange {
     PutMember {
         /// The version of the roster that the writer saw.
         version: u64,
-        /// The member as it shall be.
+        /// The desired member.
         member: Member,
     },
-    /// Removes a member for ever.
+    /// Removes a member permanently.
     RemoveMember {
         /// The version of the roster that the writer saw.
         version: u64,
         /// The member.
         daemon: DaemonId,
     },
-    /// Lets somebody join.
+    /// Adds a join token.
     GrantToken(Token),
-    /// Takes a token back. A member that has joined by it stays.
+    /// Revokes a token. A member that has joined with it stays.
     RevokeToken {
         /// Its id.
         id: String,
     },
-    /// Joins by a token: adds a member in the token's role, or introduces the first member of a new region. By the same
-    /// key once more: no effect.
+    /// Redeems a join token: adds a member in the token's role, or introduces the first member of a new region. A
+    /// repeat with the same key has no effect.
     RedeemToken {
         /// The token's id.
         id: String,
@@ -317,17 +318,17 @@ pub enum MembershipChange {
         secret_hash: [u8; 32],
         /// SHA-256 of the joiner's public key.
         key: [u8; 32],
-        /// The member as it would be. The role is the token's.
+        /// The member to add. The token determines its role.
         member: Member,
     },
-    /// What another region's group says of its region. No effect when it is not newer than what is known.
+    /// Stores the roster that another region's group reports. No effect unless it is newer than the known one.
     SetNeighbour {
         /// The region.
         region: RegionName,
-        /// Its roster; with version 0, an introduction, which counts only while nothing better is known.
+        /// Its roster. An introduction (version 0) counts only while no roster of the region is known.
         roster: Roster,
     },
-    /// A region leaves the federation for ever.
+    /// Removes a region from the federation permanently.
     RemoveRegion {
         /// The region.
         region: RegionName,
@@ -335,7 +336,7 @@ pub enum MembershipChange {
 }
 
 impl Membership {
-    /// What comes of a change; `None` when it has no effect. `own` is the region of the group.
+    /// The membership after a change; `None` when the change has no effect. `own` is the group's region.
     pub(crate) fn changed(
         &self,
         own: &RegionName,
@@ -438,7 +439,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Adds who redeems a token. False when the same key has redeemed it before: nothing changes then.
+    /// Adds the member that redeems a token. Returns false, and changes nothing, when the same key has redeemed it
+    /// before.
     fn redeem(
         &mut self,
         id: &str,
@@ -468,7 +470,7 @@ impl Membership {
     }
 }
 
-/// A member's API address is a URL with a host; longer ones are none.
+/// The maximum length of a member's API address, which is a URL with a host.
 const API_BYTES_MAX: usize = 512;
 
 #[cfg(test)]

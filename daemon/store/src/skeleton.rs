@@ -1,11 +1,14 @@
-//! Small objects that every workspace has alike: what they have in common, and the few values in which they differ.
+//! Deduplicates the small objects that every workspace has. Each is split into a shared template, the *skeleton*, and
+//! the few values that differ.
 
 use crate::key::Key;
 use crate::workspace::WORKSPACES;
 
-/// Stands for a value in a skeleton, and ends one among the values. JSON has no such byte.
+/// The placeholder for a value in a skeleton, and the terminator of each value in the list of values. JSON never
+/// contains this byte.
 const HOLE: u8 = 0;
-/// What stands before a text that differs between such objects. Any list is right; a good one saves more.
+/// Suffixes of the JSON keys whose string values differ between such objects. Any list is correct; a good one saves
+/// more memory.
 const BEFORE_VALUES: [&[u8]; 12] = [
     b"\"uid",
     b"\"resourceVersion",
@@ -21,7 +24,7 @@ const BEFORE_VALUES: [&[u8]; 12] = [
     b"logicalcluster\"],\"name",
 ];
 
-/// Whether the server makes objects like this one in every workspace, or in every consumer of an export.
+/// Whether the server creates an object like this one in every workspace, or in every consumer of an export.
 pub(crate) fn is_repeated(key: &Key) -> bool {
     match key.resource() {
         "configmaps" => key.name() == "kube-root-ca.crt",
@@ -33,7 +36,7 @@ pub(crate) fn is_repeated(key: &Key) -> bool {
     }
 }
 
-/// The skeleton and the values; `None` for bytes that are no JSON.
+/// Splits the bytes into skeleton and values; `None` for bytes that cannot be JSON.
 pub(crate) fn split(bytes: &[u8]) -> Option<(Vec<u8>, Box<[u8]>)> {
     if bytes.contains(&HOLE) {
         return None;
@@ -56,7 +59,7 @@ pub(crate) fn split(bytes: &[u8]) -> Option<(Vec<u8>, Box<[u8]>)> {
     Some((skeleton, values.as_slice().into()))
 }
 
-/// The values with which the skeleton gives these bytes, if there are any.
+/// The values that fill the skeleton to give these bytes; `None` if the bytes do not match it.
 pub(crate) fn values(skeleton: &[u8], bytes: &[u8]) -> Option<Box<[u8]>> {
     let (mut values, mut rest, mut done) = (Vec::new(), bytes, 0);
     for hole in memchr::memchr_iter(HOLE, skeleton) {
@@ -70,7 +73,7 @@ pub(crate) fn values(skeleton: &[u8], bytes: &[u8]) -> Option<Box<[u8]>> {
     (*rest == skeleton[done..]).then(|| values.as_slice().into())
 }
 
-/// The opposite of [`split`].
+/// The inverse of [`split`].
 pub(crate) fn join(skeleton: &[u8], values: &[u8]) -> Vec<u8> {
     let (mut bytes, mut done) = (Vec::with_capacity(length(skeleton, values)), 0);
     for (hole, value) in memchr::memchr_iter(HOLE, skeleton).zip(values.split(|byte| *byte == HOLE)) {
@@ -82,7 +85,7 @@ pub(crate) fn join(skeleton: &[u8], values: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The length of [`join`].
+/// The length of the result of [`join`].
 pub(crate) fn length(skeleton: &[u8], values: &[u8]) -> usize {
     skeleton.len() + values.len() - 2 * memchr::memchr_iter(HOLE, values).count()
 }

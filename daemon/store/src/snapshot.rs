@@ -1,14 +1,14 @@
-//! The state as bytes. Readers of a snapshot trust nothing in it: every length has a limit, and what is not a state of
-//! the group is an error that says what is wrong.
+//! Encodes and decodes the state as a snapshot. The reader treats the input as untrusted: every length has a limit, and
+//! anything that is not a valid state of the group gives a descriptive error.
 //!
 //! ```text
 //! "hanse state" version | length record | length record | ...        lengths: four bytes, little endian; records: postcard
-//! head, membership, format, restoration, what waits, clusters, reservations, ignored rows, documents, objects, changes, end: in this order, each
-//! kind sorted
+//! header, membership, format, restore record, staged objects, clusters, reservations, ignored rows, documents,
+//! objects, changes, end: in this order, each kind sorted
 //! ```
 //!
-//! The window of events is no part of it: who watches across a restored snapshot lists again. What can be had from the
-//! rest (the tree, counts, indexes) is made anew.
+//! A snapshot omits the history window, so a client that watches across an installed snapshot must list again. Derived
+//! data (the tree, counts, indexes) is rebuilt on load.
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
@@ -25,35 +25,35 @@ mod v3;
 /// Why a snapshot cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// It cannot be read to its end.
+    /// The read failed or the input ended early.
     #[error("the snapshot cannot be read: {0}")]
     Io(#[from] io::Error),
-    /// It does not begin as a snapshot does.
+    /// The input lacks the magic bytes.
     #[error("this is not a snapshot of a group's state")]
     Foreign,
     /// It was written by a newer daemon, or by one older than the first release.
     #[error("the snapshot has the unknown version {0}; this daemon reads version {version}", version = v3::NEWEST)]
     Version(u8),
-    /// It is of a group that was raised by a newer daemon.
+    /// A newer daemon has raised the group to a format that this one cannot read.
     #[error(transparent)]
     Format(TooNew),
     /// It is the state of another group.
     #[error("the snapshot is of group {found}, not of {expected}")]
     Group {
-        /// Whose it is.
+        /// The snapshot's group.
         found: GroupId,
-        /// Whose it should be.
+        /// The expected group.
         expected: GroupId,
     },
-    /// Its parts do not fit together.
+    /// Its records are invalid or inconsistent.
     #[error("the snapshot is damaged: {0}")]
     Damaged(&'static str),
     /// A document of the tree in it is damaged.
     #[error("the snapshot is damaged in document {document}: {error}")]
     Document {
-        /// Which.
+        /// The group of the damaged document.
         document: String,
-        /// What is wrong with it.
+        /// The defect.
         error: DocumentError,
     },
 }
@@ -62,7 +62,7 @@ impl State {
     /// Writes the state. The same state gives the same bytes on every replica.
     ///
     /// # Errors
-    /// The output refuses.
+    /// A write to the output fails.
     pub fn write(&self, output: &mut dyn Write) -> io::Result<()> {
         let mut output = BufWriter::with_capacity(BUFFER_BYTES, output);
         output.write_all(MAGIC)?;
@@ -75,7 +75,8 @@ impl State {
 /// Reads a state of the group.
 ///
 /// # Errors
-/// See [`SnapshotError`].
+/// [`SnapshotError`]: the read fails, or the input is not a snapshot, is damaged, has an unknown version or format, or
+/// belongs to another group.
 pub fn restore(input: &mut dyn Read, group: &GroupId, limits: HistoryLimits) -> Result<State, SnapshotError> {
     let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let mut start = [0; MAGIC.len() + 1];

@@ -1,5 +1,6 @@
-//! Objects that wait for their workspace: a workspace that is restored from a backup comes to be in one commit, however
-//! many transactions its objects take to get here. Nobody sees them before; what is never finished, the controllers let go.
+//! Stages the objects of a workspace that is being restored from a backup. The objects arrive in any number of
+//! transactions, and one commit creates the workspace with all of them. They are invisible until then. The controllers
+//! discard a restore that never finishes.
 
 use std::collections::BTreeSet;
 
@@ -14,29 +15,30 @@ use crate::state::State;
 use crate::txn::{NewWorkspace, Refusal};
 use crate::workspace::WORKSPACES;
 
-/// How long objects wait for more of them, in milliseconds of the proposers' clocks.
+/// The time after the last upload at which staged objects expire, in milliseconds of the proposers' clocks.
 pub const STAGE_MS: u64 = 3_600_000;
-/// Workspaces that a group restores at a time, at most.
+/// The maximum number of workspaces that a group restores concurrently.
 pub const STAGES_MAX: usize = 8;
-/// Bytes of the objects of all of them, at most.
+/// The maximum total size of all staged objects.
 pub const STAGED_BYTES_MAX: u64 = 1 << 30;
 
-/// Objects on their way into a workspace that is not there yet.
+/// A batch of objects for a workspace that does not exist yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stage {
-    /// The logical cluster that they wait for; with it, those that come to be below it.
+    /// The logical cluster that is being restored. The objects of its restored descendants are staged under the same
+    /// id.
     pub id: ClusterId,
-    /// How many have come before. What has come already, as a repeat brings it, changes nothing.
+    /// The number of objects in earlier batches. Objects that are already staged are skipped, so a retry is harmless.
     pub position: u64,
     /// The objects.
     #[serde(deserialize_with = "crate::txn::bounded")]
     pub objects: Vec<(Key, Draft)>,
 }
 
-/// What waits for one workspace.
+/// The staged objects of one workspace.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Staged {
-    /// Time of the last transaction that brought some.
+    /// The time of the last transaction that staged objects.
     pub(crate) touched_ms: u64,
     /// Bytes of the objects.
     pub(crate) bytes: u64,
@@ -44,7 +46,7 @@ pub(crate) struct Staged {
 }
 
 impl Staged {
-    /// When it is over, if nobody brings more.
+    /// The time at which the objects expire unless more are staged.
     fn ends_ms(&self) -> u64 {
         self.touched_ms.saturating_add(STAGE_MS)
     }
@@ -56,18 +58,18 @@ impl Staged {
 }
 
 impl State {
-    /// How many objects wait for a workspace that is being restored.
+    /// The number of staged objects of a workspace that is being restored.
     #[must_use]
     pub fn staged(&self, id: &ClusterId) -> u64 {
         self.staged.get(id).map_or(0, |staged| staged.objects.len() as u64)
     }
 
-    /// The workspaces that objects wait for, and when each is over if nobody brings more.
+    /// The workspaces that have staged objects, each with the time at which they expire unless more are staged.
     pub fn stages(&self) -> impl Iterator<Item = (&ClusterId, u64)> {
         self.staged.iter().map(|(id, staged)| (id, staged.ends_ms()))
     }
 
-    /// The relations of what waits.
+    /// Checks the invariants of the staged objects.
     pub(crate) fn check_staged(&self) {
         assert!(self.staged.len() <= STAGES_MAX && staged_bytes(&self.staged) <= STAGED_BYTES_MAX);
         for staged in self.staged.values() {
@@ -110,7 +112,8 @@ impl Steps<'_> {
         Ok(())
     }
 
-    /// Makes the workspaces with all objects that have waited for them, the first one's and those below it.
+    /// Creates the workspaces with all objects that are staged under the first one's id. The other workspaces are its
+    /// descendants.
     pub(crate) fn create_staged(&mut self, workspaces: Vec<NewWorkspace>) -> Result<(), Refusal> {
         let first = workspaces.first().map(|workspace| workspace.id.clone());
         let ids: BTreeSet<ClusterId> = workspaces.iter().map(|workspace| workspace.id.clone()).collect();

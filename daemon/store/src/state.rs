@@ -1,5 +1,7 @@
-//! Everything that a group's log has made, at one revision. A picture: it never changes once readers hold it, and
-//! shares its parts with the pictures before and behind it, so that a copy costs next to nothing.
+//! The state that a group's log has produced, at one revision.
+//!
+//! A published state is an immutable snapshot. It is made of persistent maps and shares its structure with earlier and
+//! later states, so a clone is cheap and readers need no lock.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -35,64 +37,65 @@ pub const ROOT: &str = "root";
 
 /// The state of one group.
 ///
-/// Relations:
+/// Invariants:
 /// - the revision is that of the window's newest event; no object has a higher one;
-/// - `content` counts exactly the objects, and knows no earlier last change of any of them than their revisions;
+/// - `content` counts exactly the objects, and records no last change that is earlier than an object's revision;
 /// - `owned` has exactly the owners of the objects, and the objects that wait for the garbage collector;
-/// - every object's logical cluster is at home here or `system:`, but for Workspace objects: these are the projection of
-///   the tree, one for each node that has a parent, and `shown` says at which key;
-/// - the tree holds the rows of all documents, own and others', but for those in `ignored`;
-/// - `ending_namespaces`, `inactive`, `ending_clusters`, `doomed` and `orders` are what their names say of the objects, clusters and tree.
+/// - every object's logical cluster is at home here or `system:`, except for Workspace objects: these are the
+///   projection of the tree, one for each node that has a parent, and `shown` has their keys;
+/// - the tree has the rows of all documents, this group's and other groups', except those in `ignored`;
+/// - `ending_namespaces`, `inactive`, `ending_clusters`, `doomed` and `orders` are exact indexes of the objects,
+///   clusters and tree.
 #[derive(Debug, Clone)]
 pub struct State {
     pub(crate) group: GroupId,
-    /// What it writes: see [`crate::format`].
+    /// The format that the group writes: see [`crate::format`].
     pub(crate) format: u8,
     pub(crate) region: Option<Arc<Region>>,
     pub(crate) objects: OrdMap<Key, Arc<Object>>,
-    /// What large objects share. No part of what the state is.
+    /// The chunks that objects share. Not part of the logical state.
     pub(crate) pool: Pool,
     pub(crate) content: Content,
     pub(crate) owned: Owned,
     pub(crate) history: History,
-    /// Namespaces whose deletion has begun.
+    /// Namespaces that are being deleted.
     pub(crate) ending_namespaces: OrdSet<Key>,
     /// Logical clusters whose LogicalCluster has the phase `Inactive`.
     pub(crate) inactive: OrdSet<ClusterId>,
     /// Logical clusters at home here.
     pub(crate) clusters: OrdMap<ClusterId, Cluster>,
-    /// Those whose deletion has begun.
+    /// Logical clusters that are being deleted.
     pub(crate) ending_clusters: OrdSet<ClusterId>,
-    /// Those whose deletion has not begun, but that go with their parent.
+    /// Logical clusters whose deletion has not started, but that their parent's deletion covers.
     pub(crate) doomed: OrdSet<ClusterId>,
-    /// The orders in the rows of all groups.
+    /// The deletion orders in the rows of all groups.
     pub(crate) orders: OrdMap<ClusterId, Arc<Order>>,
     pub(crate) reservations: Reservations,
-    /// Who belongs to the federation.
+    /// The federation's membership.
     pub(crate) membership: Arc<Membership>,
-    /// Objects that wait for workspaces that are being restored.
+    /// The staged objects of workspaces that are being restored.
     pub(crate) staged: OrdMap<ClusterId, Staged>,
-    /// That the group was restored from a backup.
+    /// Set if the group was restored from a backup.
     pub(crate) restored: Option<Restored>,
     pub(crate) tree: Tree,
-    /// Rows of other groups' documents that claim an id which has an owner.
+    /// Rows of other groups' documents that claim an id which already has an owner.
     pub(crate) ignored: OrdSet<(GroupId, ClusterId)>,
     /// Key of the Workspace object of each logical cluster that has one.
     pub(crate) shown: OrdMap<ClusterId, Key>,
     /// The documents that this group writes.
     pub(crate) own: Documents,
-    /// Whether the own documents were begun anew since the last commit.
+    /// Whether the group's own documents were restarted under a new generation since the last commit.
     pub(crate) restarted: bool,
-    /// What is held of the documents of others.
+    /// The copies of other groups' documents.
     pub(crate) others: OrdMap<GroupId, Documents>,
 }
 
 /// A logical cluster that is at home in the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cluster {
-    /// How often it has changed its owner; 1 where it was made.
+    /// The ownership epoch: 1 in the group that created it, and one more with each change of owner.
     pub epoch: Epoch,
-    /// Whether its deletion has begun: it takes no new objects.
+    /// Whether it is being deleted. It then accepts no new objects.
     pub deleting: bool,
 }
 
@@ -151,7 +154,7 @@ impl State {
         Ok(())
     }
 
-    /// Updates `inactive` for the object that stands at a key now.
+    /// Updates `inactive` for the object that is now stored at the key.
     pub(crate) fn index_phase(&mut self, key: &Key, object: Option<&Object>) {
         if !key.as_bytes().starts_with(LOGICAL_CLUSTERS_PREFIX) {
             return;
@@ -189,13 +192,13 @@ impl State {
         self.format
     }
 
-    /// What the group knows of its region; `None` until it is founded.
+    /// The description of the group's region; `None` until the group is founded.
     #[must_use]
     pub fn region(&self) -> Option<&Region> {
         self.region.as_deref()
     }
 
-    /// Who belongs to the federation, and who may join it.
+    /// The federation's members and join tokens.
     #[must_use]
     pub fn membership(&self) -> &Arc<Membership> {
         &self.membership
@@ -213,10 +216,10 @@ impl State {
         self.objects.get(key)
     }
 
-    /// The objects of the scope behind `after`, in order of their keys.
+    /// The objects of the scope in key order, starting after `after`.
     ///
-    /// A namespace in all logical clusters costs a look at all objects of the resource; everything else costs what it
-    /// returns.
+    /// A namespace across all logical clusters scans all objects of the resource. For any other scope the cost is
+    /// proportional to the objects returned.
     pub fn list<'a>(
         &'a self,
         scope: &'a Scope,
@@ -241,34 +244,35 @@ impl State {
         self.objects.len() as u64
     }
 
-    /// The number of objects in the scope. At once, but for a namespace in all logical clusters, which is listed.
+    /// The number of objects in the scope. Reads a counter, except for a namespace across all logical clusters, which
+    /// needs a scan.
     #[must_use]
     pub fn count(&self, scope: &Scope) -> u64 {
         self.content.count(scope).unwrap_or_else(|| self.list(scope, None).count() as u64)
     }
 
-    /// What a logical cluster holds. Costs a look at each of its resources.
+    /// The storage that a logical cluster uses. The cost is at most proportional to the number of its resources.
     #[must_use]
     pub fn usage(&self, cluster: &ClusterId) -> Usage {
         self.content.usage(cluster)
     }
 
     /// A revision since which no object of the resource was created, changed or deleted in the logical cluster. Exact
-    /// while there are objects of the resource; where there are none, it moves with each resource that the cluster loses
-    /// the last object of. What is derived from all objects of a resource can be kept until it moves.
+    /// while the resource has objects there. Otherwise it advances whenever the cluster loses the last object of any
+    /// resource. A value derived from all objects of a resource can be cached until this revision changes.
     #[must_use]
     pub fn last_change(&self, cluster: &ClusterId, resource: &str) -> Revision {
         self.content.last_change(cluster, resource)
     }
 
-    /// The revision of the last change of a resource in the whole group. After a snapshot it can be that of an earlier change, so
-    /// replicas differ in it.
+    /// The revision of the last change of a resource in the whole group. After a snapshot is loaded it can be that of
+    /// an earlier change, so replicas may disagree on it.
     #[must_use]
     pub fn newest_change(&self, resource: &str) -> Revision {
         self.content.newest(resource)
     }
 
-    /// The keys of the objects that name an owner by its uid, behind `after`, in order; take as many as you need.
+    /// The keys of the objects that refer to an owner's uid, in order, starting after `after`. The iterator is lazy.
     pub fn dependents<'a>(
         &'a self,
         cluster: &ClusterId,
@@ -278,7 +282,7 @@ impl State {
         self.owned.of(cluster, uid, after)
     }
 
-    /// All objects that name owners, once for each owner, behind `after`, in an order of their own.
+    /// All objects that have owners, once per owner, in index order, starting after `after`.
     pub fn owned(&self, after: Option<&Dependent>) -> impl Iterator<Item = &Dependent> {
         self.owned.all(after)
     }
@@ -288,7 +292,7 @@ impl State {
         self.owned.waiting().iter()
     }
 
-    /// The group-resources that there are objects of, in order.
+    /// The group-resources that have objects, in order.
     pub fn resources(&self) -> impl Iterator<Item = &str> {
         self.content.resources()
     }
@@ -298,7 +302,8 @@ impl State {
         self.content.cluster_resources(cluster)
     }
 
-    /// A picture for one reader, with objects that nobody stores, as if they had always been there. Stored ones go first.
+    /// A private copy of the state with additional objects that are not stored, as if they had always existed. A stored
+    /// object takes precedence.
     #[must_use]
     pub fn with_implied(&self, implied: impl IntoIterator<Item = (Key, Draft)>) -> Self {
         let mut state = self.clone();
@@ -311,8 +316,8 @@ impl State {
         state
     }
 
-    /// The keys of all objects in a logical cluster behind `after`, in order; take as many as you need. Workspace
-    /// objects are among them: one for each child.
+    /// The keys of all objects in a logical cluster, in order, starting after `after`. The iterator is lazy. Includes
+    /// one Workspace object for each child.
     pub fn cluster_content<'a>(
         &'a self,
         cluster: &'a ClusterId,
@@ -322,7 +327,7 @@ impl State {
         self.content_of(resources, Some(cluster.clone()), None, after)
     }
 
-    /// The keys of all objects in a namespace behind `after`, in order; take as many as you need.
+    /// The keys of all objects in a namespace, in order, starting after `after`. The iterator is lazy.
     pub fn namespace_content<'a>(
         &'a self,
         cluster: &'a ClusterId,
@@ -353,7 +358,7 @@ impl State {
         })
     }
 
-    /// The events behind the revision, in order; none for a revision in the future.
+    /// The events after the revision, in order; none for a revision in the future.
     ///
     /// # Errors
     /// The revision is older than the window.
@@ -367,19 +372,19 @@ impl State {
         self.history.oldest()
     }
 
-    /// The window of the past.
+    /// The history window.
     #[must_use]
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// How many objects are kept here, of all logical clusters.
+    /// The number of objects in all logical clusters.
     #[must_use]
     pub fn object_count(&self) -> usize {
         self.objects.len()
     }
 
-    /// How many logical clusters are at home here.
+    /// The number of logical clusters that are at home here.
     #[must_use]
     pub fn cluster_count(&self) -> usize {
         self.clusters.len()
@@ -402,8 +407,8 @@ impl State {
         self.clusters.iter()
     }
 
-    /// The group that a logical cluster is at home in, as far as this group knows. `system:` clusters are every group's
-    /// own. One that has been deleted has none: its row stays, but nobody answers for it.
+    /// The home group of a logical cluster, as far as this group knows. Every group is the home of its own `system:`
+    /// clusters. A deleted logical cluster has no home: its row stays, but no group serves it.
     #[must_use]
     pub fn home_of(&self, id: &ClusterId) -> Option<&GroupId> {
         if self.is_home(id.as_str()) {
@@ -420,16 +425,16 @@ impl State {
         self.clusters.contains_key(cluster) || cluster.starts_with(SYSTEM_PREFIX)
     }
 
-    /// The logical cluster that a path leads to: `root:org:team`, or one that begins with any logical cluster's id.
+    /// Resolves a path to its logical cluster: `root:org:team`, or a path that starts with any logical cluster's id.
     #[must_use]
     pub fn resolve(&self, path: &str) -> Option<ClusterId> {
         let system = || ClusterId::new(path).ok().filter(|id| id.as_str().starts_with(SYSTEM_PREFIX));
         self.tree.resolve(path).or_else(system)
     }
 
-    /// A hash over all that the tree says, in hexadecimal digits. Groups that hold the same rows have the same.
+    /// A hash of the whole tree, in hexadecimal. Groups that have the same rows have the same hash.
     ///
-    /// Costs a look at every workspace.
+    /// Visits every workspace.
     ///
     /// # Panics
     /// Never: a row of the tree was decoded, or encoded before.
@@ -449,7 +454,7 @@ impl State {
         hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Namespaces whose deletion has begun.
+    /// Namespaces that are being deleted.
     pub fn ending_namespaces(&self) -> impl Iterator<Item = &Key> {
         self.ending_namespaces.iter()
     }
@@ -459,17 +464,18 @@ impl State {
         self.inactive.iter()
     }
 
-    /// Logical clusters at home here whose deletion has begun.
+    /// Logical clusters at home here that are being deleted.
     pub fn ending_clusters(&self) -> impl Iterator<Item = &ClusterId> {
         self.ending_clusters.iter()
     }
 
-    /// Logical clusters at home here whose deletion has not begun, but that go with their parent: see [`crate::deletion`].
+    /// Logical clusters at home here whose deletion has not started, but that their parent's deletion covers: see
+    /// [`crate::deletion`].
     pub fn doomed(&self) -> impl Iterator<Item = &ClusterId> {
         self.doomed.iter()
     }
 
-    /// The row behind a Workspace object: its logical cluster, and the version that it has here.
+    /// The row that a Workspace object is projected from: its logical cluster, and its version in this group.
     #[must_use]
     pub fn workspace_row(&self, key: &Key) -> Option<(ClusterId, u64)> {
         let [resource, parent, namespace, name] = key.parts();
@@ -486,7 +492,7 @@ impl State {
         self.shown.get(id)
     }
 
-    /// The logical cluster that has a name below a parent, or that the name is held for at this time.
+    /// The logical cluster that has a name below a parent, or for which the name is reserved at this time.
     #[must_use]
     pub fn name_holder(&self, parent: &ClusterId, name: &str, now_ms: u64) -> Option<&ClusterId> {
         self.tree.child(parent, name).or_else(|| self.reservations.holder(parent, name, now_ms))
@@ -498,20 +504,20 @@ impl State {
         self.tree.get(id).is_some_and(|node| node.row.version >= version)
     }
 
-    /// The changes of the own documents, for peers.
+    /// The change log of the group's own documents, for peers to pull.
     #[must_use]
     pub fn changes(&self) -> ChangeLog {
         self.own.log()
     }
 
-    /// The changes of the copy of another group's documents, for their owner, when it was restored.
+    /// The change log of this group's copy of another group's documents. Their owner pulls it after a restore.
     #[must_use]
     pub fn copy_of(&self, group: &GroupId) -> ChangeLog {
         let none = || Documents::new(group.clone(), ROWS_PER_DOCUMENT_MAX).log();
         self.others.get(group).map_or_else(none, Documents::log)
     }
 
-    /// How far the copy of another group's documents is, or how far the own ones are.
+    /// The position of this group's copy of a group's documents, or of the originals for this group itself.
     #[must_use]
     pub fn cursor(&self, group: &GroupId) -> Cursor {
         if *group == self.group {
@@ -520,12 +526,12 @@ impl State {
         self.others.get(group).map(Documents::cursor).unwrap_or_default()
     }
 
-    /// The groups whose documents are held, the own one not counted.
+    /// The other groups whose documents this group has copies of.
     pub fn others(&self) -> impl Iterator<Item = &GroupId> {
         self.others.keys()
     }
 
-    /// The state's relations. For tests: costs as much as the state is large.
+    /// Checks the state's invariants. For tests: the cost is proportional to the size of the state.
     ///
     /// # Panics
     /// When one is broken.
@@ -582,7 +588,7 @@ impl State {
     }
 }
 
-/// Whether a range is one that a map can be asked for.
+/// Whether the bounds form a valid range for a map.
 fn ordered(start: &Bound<Key>, end: &Bound<Key>) -> bool {
     match (start, end) {
         (Bound::Included(start) | Bound::Excluded(start), Bound::Excluded(end)) => start < end,

@@ -100,7 +100,7 @@ impl Steps<'_> {
         Ok(())
     }
 
-    /// A workspace may come to stand below the parent: it is `root`, or a workspace that is not on its way out.
+    /// Checks that the parent can take a new child: it is `root`, or a live workspace that is not being deleted.
     fn expect_parent(&self, parent: &ClusterId) -> Result<(), Refusal> {
         if parent.as_str() == ROOT {
             return Ok(());
@@ -112,7 +112,7 @@ impl Steps<'_> {
         if self.state.is_ending(parent) { Err(Refusal::Deleting { what: parent.to_string() }) } else { Ok(()) }
     }
 
-    /// No other workspace has the name below the parent, and it is held for no other.
+    /// Checks that no other workspace has or has reserved the name below the parent.
     fn expect_free(&self, parent: &ClusterId, name: &str, id: &ClusterId) -> Result<(), Refusal> {
         if !is_segment(name) {
             return Err(malformed("a workspace's name is not a segment of a path"));
@@ -125,7 +125,7 @@ impl Steps<'_> {
         Ok(())
     }
 
-    /// A placement of this group's, now. The parent's home needs nobody's leave to give a name.
+    /// A new placement by this group. The parent's home needs no reservation to assign a name.
     fn placement(&self, parent: &ClusterId, name: &str, reserved: bool) -> Placement {
         Placement {
             lamport: self.state.tree.next_lamport(),
@@ -148,14 +148,14 @@ impl Steps<'_> {
         Ok(Row::clone(&node.row))
     }
 
-    /// Writes a row of this group: into the tree now, into the documents when the transaction is through.
+    /// Writes a row of this group: to the tree now, and to the documents once the transaction has succeeded.
     pub(crate) fn write(&mut self, row: Row) -> Result<(), Refusal> {
         expect_storable(&row)?;
         if let Some(placement) = row.placements.last() {
             self.state.reservations.fulfil(&placement.parent, &placement.name, &row.id);
         }
         let mut changed = self.state.tree.put(&self.state.group, row.clone());
-        // What the group itself knows of the cluster counts too, and is no part of the tree.
+        // The projection also depends on the group's own record of the cluster, which is not part of the tree.
         changed.nodes.insert(row.id.clone());
         self.state.project(changed);
         self.rows.push(row);

@@ -1,4 +1,4 @@
-//! Tokens to join by: short-lived, for one key, kept as hashes.
+//! Join tokens: short-lived, redeemable by one key, stored as hashes.
 
 use hanse_base::id::{DaemonId, RegionName};
 use serde::{Deserialize, Serialize};
@@ -6,42 +6,42 @@ use serde::{Deserialize, Serialize};
 use crate::roster::MemberRole;
 use crate::txn::Refusal;
 
-/// Tokens that a group holds at a time.
+/// The maximum number of tokens in a group.
 pub const TOKENS_MAX: usize = 64;
-/// The longest life of a token.
+/// The maximum lifetime of a token.
 pub const TOKEN_MS_MAX: u64 = 3_600_000;
 
 /// Lets the bearer of a secret join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
-    /// What it is called by; no secret.
+    /// Its id, which is not secret.
     pub id: String,
     /// SHA-256 of its secret.
     pub secret_hash: [u8; 32],
-    /// When it ends, by the clock of transactions.
+    /// Its expiry time, compared with the transactions' timestamps.
     pub expires_ms: u64,
     /// The role that its bearer gets.
     pub role: MemberRole,
-    /// The region that its bearer founds; otherwise it joins the group's own.
+    /// The region that its bearer founds. With `None`, the bearer joins this group's region.
     pub new_region: Option<RegionName>,
-    /// Who has redeemed it.
+    /// Set once it has been redeemed.
     pub redeemed: Option<Redeemed>,
 }
 
-/// Who has redeemed a token.
+/// The redemption of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Redeemed {
-    /// SHA-256 of its public key.
+    /// SHA-256 of the joiner's public key.
     pub key: [u8; 32],
-    /// The daemon that it became.
+    /// The joiner's daemon id.
     pub daemon: DaemonId,
-    /// When.
+    /// The time of the redemption.
     pub at_ms: u64,
 }
 
 impl Token {
-    /// Whether it is held no longer. One that was redeemed stays as long again, so that a joiner that was interrupted gets
-    /// its answer.
+    /// Whether the token can be dropped. A redeemed one stays for `TOKEN_MS_MAX` after it expires, so that an
+    /// interrupted joiner can retry.
     pub(crate) fn is_stale(&self, time_ms: u64) -> bool {
         time_ms >= self.expires_ms.saturating_add(if self.redeemed.is_some() { TOKEN_MS_MAX } else { 0 })
     }
@@ -70,7 +70,7 @@ impl Token {
         Err(Refusal::Forbidden { why: "the token's id is none".to_owned() })
     }
 
-    /// Notes who redeems it. False when this key has done so before.
+    /// Records the redemption. Returns false when this key has redeemed the token before.
     pub(crate) fn redeem(
         &mut self,
         secret_hash: [u8; 32],
@@ -79,7 +79,7 @@ impl Token {
         time_ms: u64,
     ) -> Result<bool, Refusal> {
         let forbidden = |why: &str| Err(Refusal::Forbidden { why: why.to_owned() });
-        // Hashes are compared: how long it takes tells nothing about the secret.
+        // This compares hashes, so its timing reveals nothing about the secret.
         if self.secret_hash != secret_hash {
             return forbidden("the token's secret is wrong");
         }

@@ -1,7 +1,7 @@
-//! What the log carries: a transaction, and what came of it.
+//! The commands of the log and their results: transactions and outcomes.
 //!
-//! A transaction is all or nothing. Everything that replicas must agree on (uids, times, generated names) was chosen
-//! before it was proposed and is part of it. Each event takes the next revision, in the order of the operations.
+//! A transaction is atomic. The proposer chooses every value that replicas must agree on (uids, times, generated names)
+//! and includes it in the transaction. Each event takes the next revision, in the order of the operations.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -28,7 +28,7 @@ pub struct Txn {
     /// All must hold, or nothing happens.
     #[serde(deserialize_with = "bounded")]
     pub preconditions: Vec<Precondition>,
-    /// Happen in this order.
+    /// Applied in this order.
     #[serde(deserialize_with = "bounded")]
     pub operations: Vec<Operation>,
 }
@@ -49,11 +49,12 @@ impl Txn {
     /// The bytes are from a newer version, are not a transaction, or break a limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let (format, txn): (u8, Self) = decoded(bytes)?;
-        // An older program finds junk where a newer operation stands in an old form: so must all.
+        // An older program cannot decode a newer operation under an older version byte, so every program must reject
+        // it.
         if txn.format() == format { Ok(txn) } else { Err(DecodeError::Junk) }
     }
 
-    /// Whether this program can read a command, as far as its first byte tells.
+    /// Checks by the version byte that this program can read a command.
     ///
     /// # Errors
     /// It is in a newer format.
@@ -64,10 +65,10 @@ impl Txn {
         }
     }
 
-    /// The oldest format that has all that the transaction holds: it is written in that one.
+    /// The oldest format that can express the transaction. The transaction is encoded in that format.
     fn format(&self) -> u8 {
         let of = |operation: &Operation| match operation {
-            // Who cannot read the format that the group is raised to cannot read this either.
+            // A program that cannot read the target format must not be able to read this command either.
             Operation::RaiseFormat { to, .. } => (*to).max(WITH_RAISING),
             Operation::Salvage(_) => format::WITH_SALVAGE,
             _ => format::FIRST,
@@ -87,32 +88,32 @@ pub enum Precondition {
     Live(Key),
     /// The group is the home of the logical cluster, and the cluster is not being deleted.
     ClusterLive(ClusterId),
-    /// The group is the home of the logical cluster, which may be on its way out.
+    /// The group is the home of the logical cluster, whether or not the cluster is being deleted.
     ClusterHome(ClusterId),
     /// No object of any resource is left in the namespace.
     NamespaceEmpty(ClusterId, String),
     /// One more object of the resource keeps the namespace within a quota.
     ///
-    /// Exact whoever else creates objects at the same time: the objects are counted when the transaction is applied. All
-    /// items of one quota that are exceeded are told in one [`Refusal::OverQuota`].
+    /// Exact under concurrent creations, because the objects are counted when the transaction is applied. One
+    /// [`Refusal::OverQuota`] reports all exceeded items of a quota.
     CountBelow {
         /// The logical cluster.
         cluster: ClusterId,
         /// The namespace.
         namespace: String,
-        /// Group-resource of what is counted.
+        /// The group-resource to count.
         resource: String,
         /// The number of objects that the quota allows, the new one included.
         limit: u64,
         /// The quota's name, for the message.
         quota: String,
-        /// What the quota calls the resource (`count/configmaps`, `configmaps`), for the message.
+        /// The quota's name for the resource (`count/configmaps`, `configmaps`), for the message.
         item: String,
     },
     /// No object of the resource was created, changed or deleted in the logical cluster after the revision.
     ///
-    /// Never holds wrongly. Where there is no such object, it may be refused (as [`Refusal::Changed`]) because the
-    /// cluster has lost its last object of another resource since: see `State::last_change`.
+    /// Never passes wrongly. If the resource has no objects, it may fail spuriously (as [`Refusal::Changed`]) because
+    /// the cluster has since lost its last object of another resource: see `State::last_change`.
     ResourceUnchanged {
         /// The logical cluster.
         cluster: ClusterId,
@@ -128,7 +129,7 @@ pub enum Precondition {
         /// Group-resource.
         resource: String,
     },
-    /// Exactly so many objects wait for a workspace that is being restored.
+    /// Exactly this many objects are staged for a workspace that is being restored.
     Staged(ClusterId, u64),
 }
 
@@ -139,20 +140,21 @@ pub enum Operation {
     Put(Key, Draft),
     /// Removes an object: event DELETED with its last bytes. No effect (and no revision) when it is absent.
     Delete(Key),
-    /// Makes a logical cluster at home in this group: its row in the tree, its first objects, all in one commit.
+    /// Creates a logical cluster at home in this group, with its row in the tree and its initial objects, in one
+    /// commit.
     CreateWorkspace(NewWorkspace),
-    /// Replaces what users may put on a Workspace object. Takes effect only at the workspace's home.
+    /// Replaces the user-writable content of a Workspace object. Takes effect only at the workspace's home.
     UpdateWorkspace {
         /// The logical cluster behind the workspace.
         id: ClusterId,
-        /// The row's version that the writer saw; the transaction is refused when it is another.
+        /// The row's version that the writer saw. The transaction is refused if the row has another version.
         version: u64,
-        /// The Workspace object as JSON, without what each region adds to it (name, resourceVersion, URL).
+        /// The Workspace object as JSON, without the fields that each region adds (name, resourceVersion, URL).
         content: Bytes,
-        /// Whether its deletion has begun: the cluster then refuses new objects.
+        /// Whether it is being deleted. The cluster then refuses new objects.
         deleting: bool,
     },
-    /// Renames a workspace, or moves it below another parent. Without effect where it would close a cycle.
+    /// Renames a workspace, or moves it below another parent. Has no effect if it would create a cycle.
     MoveWorkspace {
         /// The logical cluster behind the workspace.
         id: ClusterId,
@@ -165,66 +167,69 @@ pub enum Operation {
         /// Whether the new parent's home has reserved the name.
         reserved: bool,
     },
-    /// Ends a workspace whose deletion has begun and which holds no object and no child that goes with it: only its tombstone stays.
+    /// Completes the deletion of a workspace that has no objects left, and no child that the deletion covers. Only its
+    /// tombstone stays.
     FinishWorkspace {
         /// The logical cluster behind the workspace.
         id: ClusterId,
     },
-    /// Holds a child's name for a workspace that is about to be created in another group. Only at the parent's home.
-    /// Ends when the row arrives, or [`RESERVATION_MS`] after it was made.
+    /// Reserves a child's name for a workspace that is about to be created in another group. Valid only at the parent's
+    /// home. The reservation ends when the row arrives, or after [`RESERVATION_MS`].
     ReserveName {
         /// The parent's logical cluster.
         parent: ClusterId,
         /// The name below it.
         name: String,
-        /// The logical cluster that is to have it.
+        /// The logical cluster for which the name is reserved.
         id: ClusterId,
     },
-    /// Changes of another group's document, as its owner wrote them.
+    /// Merges changes of another group's document, as its owner wrote them.
     ///
-    /// Stands alone in its transaction. Changes behind one that is malformed are left out: the transaction is refused
-    /// only when the first that is not held yet is malformed.
+    /// Must be the only operation of its transaction. A malformed change and all later ones are dropped. It causes a
+    /// refusal only if it is the first in `changes`.
     MergeChanges {
         /// The document. Its group is not this one.
         #[serde(with = "WrittenDocumentId")]
         document: DocumentId,
         /// Sequence of the first change.
         sequence: u64,
-        /// Consecutive changes. Those already held are skipped.
+        /// Consecutive changes. Those already merged are skipped.
         #[serde(deserialize_with = "bounded")]
         changes: Vec<Bytes>,
     },
-    /// What this group is: written once when the group is founded, and when its address changes.
+    /// Describes the group's region. Written when the group is founded and when its address changes.
     Describe(Region),
-    /// Makes the logical cluster `root` at home in this group, with its first objects.
+    /// Creates the logical cluster `root` at home in this group, with its initial objects.
     FoundRoot(#[serde(deserialize_with = "bounded")] Vec<(Key, Draft)>),
-    /// Changes who belongs to the federation, or may join it.
+    /// Changes the federation's members or join tokens.
     Membership(MembershipChange),
-    /// What another group's copy of this group's documents holds, after this group was restored from a backup. Stands
-    /// alone in its transaction.
+    /// Merges another group's copy of this group's documents, after this group was restored from a backup. Must be the
+    /// only operation of its transaction.
     Learn(Learned),
-    /// Brings objects of a workspace that is being restored.
+    /// Stages objects of a workspace that is being restored.
     Stage(Stage),
-    /// Lets objects go that wait for a workspace.
+    /// Discards the staged objects of a workspace.
     Unstage {
-        /// The logical cluster that they wait for.
+        /// The logical cluster for which they were staged.
         id: ClusterId,
     },
-    /// Makes workspaces with the objects that have waited for the first of them, in one commit. The others stand below it.
-    /// How many there have to be, [`Precondition::Staged`] says: they may have gone since they were brought.
+    /// Creates workspaces with the objects that are staged for the first of them, in one commit. The others are its
+    /// descendants. Staged objects can expire, so [`Precondition::Staged`] must assert their number.
     CreateStaged(#[serde(deserialize_with = "bounded")] Vec<NewWorkspace>),
-    /// From now on the group writes this format: all of its members read it. Without effect where it does already.
+    /// Raises the format that the group writes, once all members can read it. Has no effect if the group is already at
+    /// that format or a newer one.
     RaiseFormat {
         /// The format.
         to: u8,
-        /// Version of the roster whose members were asked: refused when there are others by now.
+        /// The version of the roster whose members were asked. The transaction is refused if the roster has changed
+        /// since.
         roster: u64,
     },
     /// As [`Operation::Learn`], in a group that has lost changes without a restore. Since [`format::WITH_SALVAGE`].
     Salvage(Learned),
 }
 
-/// A workspace to be made.
+/// A workspace to create.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewWorkspace {
     /// The logical cluster's id, chosen by the proposer. A second creation with the same id is refused as `Exists`.
@@ -235,14 +240,14 @@ pub struct NewWorkspace {
     pub name: String,
     /// Whether the parent's home has reserved the name for this id. (It need not, when this group is the parent's home.)
     pub reserved: bool,
-    /// The Workspace object as JSON, without what each region adds to it (name, resourceVersion, URL).
+    /// The Workspace object as JSON, without the fields that each region adds (name, resourceVersion, URL).
     pub content: Bytes,
-    /// What the logical cluster holds from its first moment.
+    /// The logical cluster's initial objects.
     #[serde(deserialize_with = "bounded")]
     pub objects: Vec<(Key, Draft)>,
 }
 
-/// What a group knows of itself, for the objects that it projects.
+/// The description of a group's region, which the group needs to project Workspace objects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Region {
     /// The region's name.
@@ -253,7 +258,7 @@ pub struct Region {
     pub founder: GroupId,
 }
 
-/// How a [`DocumentId`] is written.
+/// The serialized form of a [`DocumentId`].
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "DocumentId")]
 struct WrittenDocumentId {
@@ -262,26 +267,26 @@ struct WrittenDocumentId {
     generation: u32,
 }
 
-/// How long a reserved name waits for its workspace, in milliseconds of the proposers' clocks.
+/// The lifetime of a name reservation, in milliseconds of the proposers' clocks.
 pub const RESERVATION_MS: u64 = 60_000;
 
-/// What came of a transaction.
+/// The result of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// All of it happened. The operations that made events have consecutive revisions, `first` to `last`; without an
-    /// event both are the group's revision.
+    /// The transaction was applied. Its events have consecutive revisions, `first` to `last`. Without events, both are
+    /// the group's revision.
     Done {
         /// Revision of the first event.
         first: Revision,
         /// Revision of the last event.
         last: Revision,
     },
-    /// Nothing of it happened.
+    /// The transaction was refused and changed nothing.
     Refused(Refusal),
 }
 
 impl Outcome {
-    /// The outcome as the log's answer: a version byte, and the fields in postcard.
+    /// Encodes the outcome as the response to a command: a version byte, and the fields in postcard.
     ///
     /// # Panics
     /// Never: writing to memory cannot fail.
@@ -290,7 +295,7 @@ impl Outcome {
         encoded(format::FIRST, self)
     }
 
-    /// Reads an answer.
+    /// Decodes the response to a command.
     ///
     /// # Errors
     /// The bytes are from a newer version, or are not an outcome.
@@ -299,19 +304,19 @@ impl Outcome {
     }
 }
 
-/// Why nothing happened.
+/// The reason why a transaction was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// An object, a workspace or a name is already there.
+    /// An object, a workspace or a name already exists.
     #[error("it already exists")]
     Exists {
         /// The precondition's or operation's key or name, for the message.
         what: String,
     },
-    /// The object, workspace or parent is not there.
+    /// The object, workspace or parent does not exist.
     #[error("it does not exist")]
     Missing {
-        /// As above.
+        /// Its key or name, for the message.
         what: String,
     },
     /// The object or row has been changed since it was read.
@@ -323,7 +328,7 @@ pub enum Refusal {
     /// The namespace, workspace or parent is being deleted.
     #[error("{what} is being deleted")]
     Deleting {
-        /// As above.
+        /// Its key or name, for the message.
         what: String,
     },
     /// The group is not the home of the logical cluster (any more).
@@ -332,10 +337,10 @@ pub enum Refusal {
         /// The logical cluster.
         cluster: ClusterId,
     },
-    /// Something that had to be empty still holds something.
+    /// A namespace, workspace or resource that had to be empty still has objects.
     #[error("{what} is not empty")]
     NotEmpty {
-        /// As above.
+        /// Its name, for the message.
         what: String,
     },
     /// A move would make a workspace its own ancestor.
@@ -344,10 +349,10 @@ pub enum Refusal {
         /// The workspace.
         id: ClusterId,
     },
-    /// The command's bytes mean nothing to this daemon, or break an invariant: the proposer is broken or newer.
+    /// The command cannot be decoded or violates an invariant: the proposer is faulty or newer.
     #[error("the transaction is malformed: {why}")]
     Malformed {
-        /// What is wrong with it.
+        /// The defect.
         why: String,
     },
     /// A new object would exceed a quota.
@@ -355,25 +360,25 @@ pub enum Refusal {
     OverQuota {
         /// The quota's name.
         quota: String,
-        /// Everything of this quota that is exceeded, in order of the items' names.
+        /// All exceeded items of this quota, sorted by name.
         exceeded: Vec<Exceeded>,
     },
-    /// The rules of membership do not allow it: a token that is used up, a roster without voters, too many daemons.
+    /// The change violates a membership rule: a token that is used up, a roster without voters, too many daemons.
     #[error("{why}")]
     Forbidden {
-        /// Which rule, and what to do.
+        /// The violated rule, and the remedy.
         why: String,
     },
 }
 
-/// One number of a quota that a new object would exceed.
+/// One item of a quota that a new object would exceed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Exceeded {
-    /// What the quota calls the resource.
+    /// The quota's name for the resource.
     pub item: String,
-    /// How many objects there are.
+    /// The current number of objects.
     pub used: u64,
-    /// How many the quota allows.
+    /// The number that the quota allows.
     pub limit: u64,
 }
 
@@ -398,7 +403,7 @@ pub const TXN_LIST_MAX: usize = 16_384;
 
 /// The first format that a group can be raised to.
 const WITH_RAISING: u8 = 2;
-/// The version byte of the first format is the one after this.
+/// The offset from a format to its version byte.
 const BEFORE_FIRST: u8 = 1;
 
 fn encoded<T: Serialize>(format: u8, value: &T) -> Bytes {
@@ -407,7 +412,7 @@ fn encoded<T: Serialize>(format: u8, value: &T) -> Bytes {
     Bytes::from(postcard::to_extend(value, start).expect("writing to memory cannot fail"))
 }
 
-/// The value, and the format that it is in.
+/// Decodes a value, and returns its format with it.
 fn decoded<T: DeserializeOwned>(bytes: &[u8]) -> Result<(u8, T), DecodeError> {
     if bytes.len() > TXN_BYTES_MAX {
         return Err(DecodeError::TooLarge(bytes.len()));

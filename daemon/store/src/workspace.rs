@@ -1,8 +1,8 @@
-//! The Workspace object as a region shows it: the row's content, as its home wrote it, and what only the reader's side
-//! knows: the name it has here, where it stands, who owns it, how to reach it.
+//! Renders a region's Workspace object from the row's content, as its home wrote it, and from facts that the reading
+//! region adds: name, parent, owner and URL.
 //!
-//! A row comes from another region, which may be broken or hostile. One object that typed clients cannot decode would
-//! spoil their whole list, so what does not have the shape of a Workspace is left out.
+//! A row may come from another region, which may be faulty or hostile. One object that typed clients cannot decode
+//! would break their whole list, so fields that do not match the shape of a Workspace are dropped.
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
@@ -13,7 +13,7 @@ use crate::object::{Draft, Labels, Object};
 /// Group-resource of Workspace objects.
 pub const WORKSPACES: &str = "workspaces.tenancy.kcp.io";
 
-/// What the reader's side knows of a workspace.
+/// The facts that the reading region adds to a Workspace.
 #[derive(Debug)]
 pub(crate) struct Facts<'a> {
     /// The logical cluster behind it.
@@ -26,15 +26,15 @@ pub(crate) struct Facts<'a> {
     pub(crate) owner: &'a str,
     /// Name of the owner's region.
     pub(crate) region: &'a str,
-    /// Where clients of this region reach it.
+    /// The URL at which this region's clients reach it.
     pub(crate) url: String,
-    /// The name that it was given and that another workspace has, with that one's id.
+    /// On a name conflict: the name that it claimed, and the id of the workspace that has that name.
     pub(crate) conflict: Option<(&'a str, Option<&'a ClusterId>)>,
     /// Whether its parent is deleted.
     pub(crate) is_orphan: bool,
 }
 
-/// The Workspace object.
+/// Renders the Workspace object.
 pub(crate) fn render(facts: &Facts<'_>, content: &[u8]) -> Draft {
     let mut object = parse(content);
     let mut metadata = taken(&mut object, "metadata");
@@ -43,7 +43,7 @@ pub(crate) fn render(facts: &Facts<'_>, content: &[u8]) -> Draft {
     metadata.remove("resourceVersion");
     metadata.remove("namespace");
     metadata.insert("name".into(), facts.name.into());
-    // Clients tell objects apart by their uid.
+    // Clients identify objects by their uid.
     metadata.entry("uid").or_insert_with(|| facts.id.as_str().into());
     let mut annotations = taken(&mut metadata, "annotations");
     annotations.insert("kcp.io/cluster".into(), facts.parent.as_str().into());
@@ -66,12 +66,12 @@ pub(crate) fn render(facts: &Facts<'_>, content: &[u8]) -> Draft {
     set_conflict(&mut status, facts, &created);
     let deleting = metadata.contains_key("deletionTimestamp");
     let (bytes, revision_at) = written(&metadata, &spec, &status);
-    // A workspace ends where its row is, never by an owner that this region's objects know of.
+    // No owners: a workspace is deleted through its row at its home, never by this region's garbage collector.
     Draft { bytes, revision_at, labels, deleting, ..Draft::default() }
 }
 
-/// A Workspace object of a version that did not add the conditions that are implied, with them. Nothing for what no version
-/// has rendered.
+/// Adds the implied conditions to a Workspace object that an older version rendered without them. `None` for bytes that
+/// no version has rendered.
 pub(crate) fn completed(object: &Object) -> Option<Draft> {
     let mut value = serde_json::from_slice(&object.bytes()).ok()?;
     let mut metadata = taken(&mut value, "metadata");
@@ -79,7 +79,7 @@ pub(crate) fn completed(object: &Object) -> Option<Draft> {
     let mut status = taken(&mut value, "status");
     metadata.shift_remove("resourceVersion");
     let created = created(&metadata);
-    // It comes last, as in `render`.
+    // The conflict condition comes last, as in `render`.
     let conflict = taken_conflict(&mut status);
     set_implied(&mut status, &created);
     if let Some(conflict) = conflict {
@@ -95,7 +95,7 @@ pub fn is_inactive(object: &Object) -> bool {
     object.label(PHASE_LABEL) == Some("Inactive")
 }
 
-/// Whether a row's content says that the workspace is being deleted.
+/// Whether a row's content marks the workspace as being deleted.
 pub(crate) fn is_deleting(content: &[u8]) -> bool {
     taken(&mut parse(content), "metadata").contains_key("deletionTimestamp")
 }
@@ -107,7 +107,7 @@ pub(crate) fn is_content_lost(content: &[u8]) -> bool {
         && Value::Object(parse(content))["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_marked))
 }
 
-/// The content of a row that only others knew of after its group was restored from a backup.
+/// Marks a row's content as lost. For rows that only other groups knew after their group was restored from a backup.
 pub(crate) fn lost(content: &[u8], restored_ms: u64) -> Bytes {
     let mut object = parse(content);
     let mut status = taken(&mut object, "status");
@@ -133,7 +133,7 @@ pub(crate) fn lost(content: &[u8], restored_ms: u64) -> Bytes {
     Bytes::from(Value::Object(object).to_string())
 }
 
-/// The content as far as it has a Workspace's shape: at worst nothing.
+/// Parses the content and drops fields that do not match a Workspace's shape. The result may be empty.
 fn parse(content: &[u8]) -> Map<String, Value> {
     let mut value = serde_json::from_slice(content).unwrap_or(Value::Null);
     match (WORKSPACE.fit(&mut value), value) {
@@ -156,20 +156,20 @@ fn sorted(labels: &Map<String, Value>) -> Labels {
     labels.into_boxed_slice()
 }
 
-/// Since when the conditions hold that a region adds.
+/// The `lastTransitionTime` of the conditions that a region adds.
 fn created(metadata: &Map<String, Value>) -> Value {
     metadata.get("creationTimestamp").cloned().unwrap_or_else(|| "1970-01-01T00:00:00Z".into())
 }
 
-/// Whether a condition is one that every region adds to a workspace that is ready: rows need not hold it. `created` is the
-/// workspace's `creationTimestamp`.
+/// Whether a condition is one that every region adds to a ready workspace, so that rows need not store it. `created` is
+/// the workspace's `creationTimestamp`.
 #[must_use]
 pub fn is_implied(condition: &Value, created: &str) -> bool {
     let known = IMPLIED.iter().any(|name| condition["type"] == *name);
     known && condition["status"] == "True" && condition["lastTransitionTime"] == created
 }
 
-/// A workspace is scheduled and initialized by the commit that makes it, unless its row says otherwise.
+/// The commit that creates a workspace also schedules and initializes it, unless its row has other conditions.
 fn set_implied(status: &mut Map<String, Value>, created: &Value) {
     if status.get("phase").is_none_or(|phase| phase != "Ready") {
         return;
@@ -200,7 +200,7 @@ fn parent_deleted(Facts { parent, name, .. }: &Facts<'_>, created: &Value) -> Va
     })
 }
 
-/// The condition `NameConflict` stands exactly where there is a conflict.
+/// Sets the condition `NameConflict` if there is a conflict, and removes it otherwise.
 fn set_conflict(status: &mut Map<String, Value>, facts: &Facts<'_>, created: &Value) {
     drop(taken_conflict(status));
     let Some((claimed, winner)) = &facts.conflict else { return };
@@ -221,13 +221,13 @@ fn taken_conflict(status: &mut Map<String, Value>) -> Option<Value> {
     conditions.extract_if(.., |condition| condition["type"] == CONFLICT).last()
 }
 
-/// The object's bytes, with the place for its revision, which is where the metadata begin.
+/// The object's bytes, and the offset for its revision, which is the first field of the metadata.
 fn written(metadata: &Map<String, Value>, spec: &Map<String, Value>, status: &Map<String, Value>) -> (Bytes, u32) {
     let start = r#"{"apiVersion":"tenancy.kcp.io/v1alpha1","kind":"Workspace","metadata":{"resourceVersion":""#;
     let mut bytes = Vec::with_capacity(1024);
     bytes.extend_from_slice(start.as_bytes());
     bytes.extend_from_slice(b"\",");
-    // A map has text for keys, so that writing it to memory cannot fail.
+    // The map's keys are strings, so writing it to memory cannot fail.
     let json = |map: &Map<String, Value>| serde_json::to_vec(map).expect("a JSON value can be written");
     bytes.extend_from_slice(&json(metadata)[1..]);
     bytes.extend_from_slice(b",\"spec\":");
@@ -240,14 +240,14 @@ fn written(metadata: &Map<String, Value>, spec: &Map<String, Value>, status: &Ma
 
 /// The label that repeats `status.phase`.
 pub const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
-/// The condition of an orphan. Each region adds it: no row holds it.
+/// The condition of an orphan. Each region adds it; no row stores it.
 pub const PARENT_DELETED: &str = "ParentDeleted";
 const CONFLICT: &str = "NameConflict";
 /// See [`is_implied`]; kcp's names.
 const IMPLIED: [&str; 2] = ["WorkspaceScheduled", "WorkspaceInitialized"];
 const CONTENT_LOST: &str = "ContentLost";
 
-/// What a JSON value must be for typed clients to decode it. Fields that are not named are no concern of theirs.
+/// The type that a JSON value must have for typed clients to decode it. They ignore fields that are not listed.
 enum Shape {
     Text,
     Time,
@@ -261,7 +261,7 @@ enum Shape {
 }
 
 impl Shape {
-    /// Takes out what does not fit; whether anything of the value is left to stand.
+    /// Removes the parts of the value that do not match. Returns false if the value itself must be removed.
     fn fit(&self, value: &mut Value) -> bool {
         match self {
             Self::Text => value.is_string(),

@@ -1,11 +1,13 @@
-//! Time does not travel: what one client sees of an object never gets older, nor what one daemon serves, not even to those who
-//! take whatever is at hand (`read-any`, `list-any`: `resourceVersion=0`, or "not older than"). G5 of the reliability page.
+//! Monotonic reads: neither a client nor a daemon observes an older revision of an object after a newer one. For a
+//! daemon this also covers reads that allow stale data (`read-any`, `list-any`: `resourceVersion=0`, or "not older
+//! than").
 //!
-//! What a write is answered with comes from the leader; the daemon that passed it on may not have applied it yet, and promises it
-//! to nobody but the client. So writes count as sights of clients only.
+//! The response to a write comes from the leader. The daemon that forwarded the write may not have applied it yet, so
+//! writes count as observations of the client only.
 //!
-//! A daemon that was started again begins anew: what it may serve then is what it has read back from its disk. A daemon of another
-//! region than the logical cluster's passes requests on to any daemon there: of what it serves so only clients' sights count.
+//! A restart resets a daemon's lower bound: the daemon may then serve the state that it read back from its disk. A
+//! daemon outside the logical cluster's region forwards requests to any daemon of that region, so its responses count
+//! only as observations of the client.
 
 use std::collections::HashMap;
 
@@ -18,13 +20,13 @@ use crate::verdict::{Check, Status};
 /// The checker's name.
 pub const NAME: &str = "backwards";
 
-/// Faults that end no process: after all others the floors of daemons are forgotten.
+/// Faults that end no process. Every other fault resets the daemons' lower bounds.
 const HARMLESS: [&str; 7] = ["partition", "slow", "loss", "pause", "stall", "clock", "heal"];
 
-/// Whose sight it is: a client or a daemon, of an object or (with an empty key) of the whole logical cluster.
+/// The key of an observation: a client or a daemon, and an object or (with an empty key) the whole logical cluster.
 type Sight<'a> = (String, &'a str, String);
 
-/// The newest that was seen, and by which operation.
+/// The newest revision observed, and the operation that observed it.
 type Floors<'a> = HashMap<Sight<'a>, (u64, Operation<'a>)>;
 
 /// Checks clients and daemons.
@@ -59,7 +61,7 @@ fn walk<'a>(operations: &[Operation<'a>], restarts: &[u64]) -> Result<u64, (Stri
     }
     events.sort_unstable();
     let (mut floors, mut seen) = (Floors::new(), 0);
-    // The floors that hold for an operation are those of its beginning.
+    // An operation is checked against the lower bounds at its invocation.
     let mut held: HashMap<usize, Vec<(u64, Operation<'a>)>> = HashMap::new();
     for (_, is_end, place) in events {
         let operation = operations[place];
@@ -95,7 +97,7 @@ fn walk<'a>(operations: &[Operation<'a>], restarts: &[u64]) -> Result<u64, (Stri
 
 const DAEMON: &str = "daemon ";
 
-/// Everything that an operation shows, and under which revision.
+/// Lists every observation of an operation, with its revision.
 fn sights<'a>(operation: &Operation<'a>) -> Vec<(Sight<'a>, u64)> {
     let op = operation.invoke;
     let (Some(cluster), Some(revision)) = (op.cluster.as_deref(), operation.revision()) else { return Vec::new() };
@@ -112,7 +114,7 @@ fn sights<'a>(operation: &Operation<'a>) -> Vec<(Sight<'a>, u64)> {
     let is_any = op.f.ends_with("-any");
     let client = (!is_any).then(|| format!("client {}", serde_json::to_string(&op.process).unwrap_or_default()));
     let serves_itself = |daemon: &&String| {
-        // Workspaces are called by their region, and daemons by their region and a number.
+        // A workspace's name ends with its region. A daemon's name is its region and a number.
         let region = daemon.rsplit_once('-').map_or(daemon.as_str(), |(region, _)| region);
         cluster.rsplit('-').next() == Some(region)
     };

@@ -1,9 +1,10 @@
-//! Availability: how long, at worst, nobody got a good answer although somebody was asking.
+//! Availability: the longest time in which clients sent requests and none succeeded.
 //!
-//! A gap ends with a good answer of a logical cluster, and begins when somebody waits for one that did not get it at once. A time in
-//! which nobody asks counts for nothing: where many logical clusters are asked in turns (`names`, `tree`), a gap whose client has
-//! long turned to others ends with what it heard last. A refusal that says what the object is (404, 409) is neither waited for
-//! nor a good answer: it may come from whoever was asked. The gap of a fault is the longest that touches the time in which it was there.
+//! A gap starts when a client begins to wait and ends with a successful response for that logical cluster. Time without
+//! requests does not count: when clients use many logical clusters in turn (`names`, `tree`) and have long moved on to
+//! others, the gap ends with the last result. A rejection that reports the object's state (404, 409) counts neither as
+//! waiting nor as success, because any daemon may have produced it. A fault's gap is the longest one that overlaps the
+//! fault's window.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,52 +14,52 @@ use serde_json::Value;
 use super::pair::{Operation, operations};
 use crate::history::{Kind, Op, Process};
 
-/// A fault and when it was there.
+/// A fault and the interval in which it was active.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Window {
-    /// The nemesis' word.
+    /// The name of the nemesis.
     pub fault: String,
-    /// What it did, in its own form.
+    /// The fault's details, in the nemesis' own format.
     pub detail: String,
-    /// When it was begun.
+    /// The time when the fault started.
     pub begin_ns: u64,
-    /// When it was undone, or the history's end.
+    /// The time when the fault was undone, or the end of the history.
     pub end_ns: u64,
 }
 
-/// A time without a good answer.
+/// An interval without a successful response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Gap {
-    /// When somebody began to wait.
+    /// The time when a client began to wait.
     pub begin_ns: u64,
-    /// When somebody got a good answer again.
+    /// The time when a client got a successful response again.
     pub end_ns: u64,
 }
 
-/// Gaps of several faults of a kind, in order of length.
+/// The gaps of several faults of one kind, sorted by length.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Gaps(Vec<Duration>);
 
-/// What a run says of availability.
+/// The availability measured in a run.
 #[derive(Debug, Clone, Default)]
 pub struct Availability {
-    /// The longest without a good answer to a write.
+    /// The longest gap for writes.
     pub write: Option<Gap>,
-    /// The longest without a good answer to a read.
+    /// The longest gap for reads.
     pub read: Option<Gap>,
-    /// For each kind of fault, the write gap of each time that it was there.
+    /// The write gap of each occurrence, by kind of fault.
     pub by_fault: BTreeMap<String, Gaps>,
 }
 
-/// Words of operations that change something.
+/// Names of the operations that write.
 const WRITES: [&str; 4] = ["create", "update", "delete", "move"];
-/// Words of operations that take whatever is at hand, or wait for long: no measure of a service.
+/// Names of the operations that accept stale data or wait long. They do not measure availability.
 const LOOSE: [&str; 4] = ["watch", "tree", "resolve", "converge"];
-/// Who has not asked for so long has turned to others.
+/// A client that has sent no request for this long has moved on to other logical clusters.
 const QUIET_NS: u64 = 1_000_000_000;
 
 impl Gap {
-    /// How long it was.
+    /// Returns the length of the gap.
     #[must_use]
     pub fn length(&self) -> Duration {
         Duration::from_nanos(self.end_ns.saturating_sub(self.begin_ns))
@@ -66,36 +67,36 @@ impl Gap {
 }
 
 impl Gaps {
-    /// How many.
+    /// Returns the number of gaps.
     #[must_use]
     pub fn count(&self) -> usize {
         self.0.len()
     }
 
-    /// The shortest that is not below so many percent of them.
+    /// Returns the gap at this percentile (nearest rank).
     #[must_use]
     pub fn percentile(&self, percent: usize) -> Option<Duration> {
         let place = (self.0.len() * percent).div_ceil(100).max(1) - 1;
         self.0.get(place).copied()
     }
 
-    /// The longest.
+    /// Returns the longest gap.
     #[must_use]
     pub fn max(&self) -> Option<Duration> {
         self.0.last().copied()
     }
 
-    /// Adds one.
+    /// Adds a gap.
     pub fn add(&mut self, length: Duration) {
         let place = self.0.partition_point(|own| *own <= length);
         self.0.insert(place, length);
     }
 }
 
-/// The faults of a history, in the order in which they were begun.
+/// Lists the faults of a history in the order of their start.
 ///
-/// A nemesis of the name `kill` records `invoke` and `info` of `start-kill`, with what it did, and of `stop-kill` when that is
-/// undone; `fail` when it did nothing. `heal` undoes everything.
+/// A nemesis named `kill` records `invoke` and `info` of `start-kill`, with the details of the fault, and of
+/// `stop-kill` when it undoes the fault. It records `fail` if it did nothing. `heal` undoes every fault.
 #[must_use]
 pub fn windows(history: &[Op]) -> Vec<Window> {
     let mut windows: Vec<Window> = Vec::new();
@@ -130,7 +131,7 @@ pub fn windows(history: &[Op]) -> Vec<Window> {
     windows
 }
 
-/// What was done, and to whom.
+/// Describes a fault and its targets.
 fn detail(op: &Op) -> String {
     let targets: Vec<&str> = op.value["targets"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let leader = if op.value["leader"] == true { ", a leader" } else { "" };
@@ -159,7 +160,7 @@ pub fn availability(history: &[Op]) -> Availability {
     Availability { write: longest(&writes), read: longest(&reads), by_fault }
 }
 
-/// The gaps between good answers, logical cluster by logical cluster.
+/// Computes the gaps between successful responses, for each logical cluster.
 fn gaps(operations: &[Operation<'_>]) -> Vec<Gap> {
     let mut clusters: BTreeMap<&str, Vec<&Operation<'_>>> = BTreeMap::new();
     for operation in operations {
@@ -169,7 +170,7 @@ fn gaps(operations: &[Operation<'_>]) -> Vec<Gap> {
     for mut operations in clusters.into_values() {
         operations.sort_by_key(|operation| operation.last().time_ns);
         let mut answered_ns: Option<u64> = None;
-        // The first beginning among the operations that have ended since.
+        // The earliest invocation among the operations that have completed since.
         let mut waiting_ns = u64::MAX;
         let mut heard_ns = 0;
         for operation in operations.into_iter().filter(|operation| operation.refusal().is_none()) {

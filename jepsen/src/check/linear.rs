@@ -1,19 +1,19 @@
-//! Linearizability of one object, by the search of Wing and Gong as Lowe refined it ("Testing for linearizability", 2017):
-//! calls and returns stand in one list in the order of time; a call before the first return may take effect next; whoever
-//! has come to a set of effects and a state that was seen before goes back at once.
+//! Linearizability of one object, by the search of Wing and Gong as Lowe refined it ("Testing for linearizability",
+//! 2017). Calls and returns form one list in time order. Any call before the first return may take effect next. The
+//! search backtracks at once when it reaches a pair of linearized calls and state that it has seen before.
 //!
-//! Calls whose outcome is unknown have no return: they may take effect at any time after they were made, or never. The
-//! search is exhaustive, so it has a budget, and [`Search::Unknown`] says that it is spent.
+//! A call with an unknown outcome has no return: it may take effect at any time after its invocation, or never. The
+//! search is exhaustive, so it has a budget, and returns [`Search::Unknown`] when the budget is spent.
 //!
-//! What was seen is kept as 128 bits of hash and not as sets, so that long histories fit into memory. Two different pairs
-//! with one hash would hide a part of the search; with the largest memo the chance of that is below 2^-80.
+//! The memo stores 128-bit hashes instead of sets, so that long histories fit into memory. A hash collision would hide
+//! a part of the search; with the largest memo its probability is below 2^-80.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, Hash, RandomState};
 
-/// What an object is.
+/// The sequential specification of an object.
 pub trait Model {
-    /// What is remembered between calls.
+    /// The object's state between calls.
     type State: Clone + Eq + Hash;
     /// A call with the outcome that its client saw.
     type Action;
@@ -21,27 +21,27 @@ pub trait Model {
     /// The state before the first call.
     fn initial(&self) -> Self::State;
 
-    /// The state after the action; `None` when no such object could have answered so.
+    /// Returns the state after the action, or `None` if the model does not allow this outcome.
     fn step(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State>;
 }
 
 /// One call.
 #[derive(Debug, Clone)]
 pub struct Call<A> {
-    /// When it was made.
+    /// The time of the invocation.
     pub invoked_ns: u64,
-    /// When its answer came; `None` when its outcome is unknown.
+    /// The time of the response; `None` if the outcome is unknown.
     pub returned_ns: Option<u64>,
-    /// What it did.
+    /// The call's action and observed outcome.
     pub action: A,
 }
 
-/// How long a search may take.
+/// The limits of a search.
 #[derive(Debug, Clone, Copy)]
 pub struct Budget {
-    /// Steps of the model. Above it the search gives up.
+    /// The search gives up after this many steps of the model.
     pub steps_max: u64,
-    /// Pairs of effects and state that are remembered, 32 bytes each. Above it the search gives up.
+    /// The search gives up above this many memo entries (pairs of linearized calls and state, 32 bytes each).
     pub memo_entries_max: usize,
 }
 
@@ -52,28 +52,28 @@ impl Default for Budget {
     }
 }
 
-/// What a search has come to.
+/// The result of a search.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Search {
-    /// In this order the calls explain all answers. Positions in the slice that was searched.
+    /// An order of the calls that explains all responses, as indices into the searched slice.
     Linearizable(Vec<usize>),
-    /// No order does.
+    /// No order explains all responses.
     Violation {
-        /// The longest order that was found before the search was stuck.
+        /// The longest order found before the search got stuck.
         longest: Vec<usize>,
-        /// The call whose return could not be passed then.
+        /// The call whose return blocked the search at that point.
         stuck: usize,
     },
     /// The budget was spent first.
     Unknown(&'static str),
 }
 
-/// Searches for an order of the calls' effects that explains all answers.
+/// Searches for an order of the calls' effects that explains all responses.
 pub fn search<M: Model>(model: &M, calls: &[Call<M::Action>], budget: Budget) -> Search {
     Searcher::new(model, calls, budget).run()
 }
 
-/// One place in the list: a call, or the return of one.
+/// One node of the linked list: a call or its return.
 #[derive(Debug, Clone, Copy)]
 struct Entry {
     call: usize,
@@ -86,9 +86,9 @@ struct Searcher<'a, M: Model> {
     model: &'a M,
     calls: &'a [Call<M::Action>],
     budget: Budget,
-    /// The first is the list's head, and its end points back to it.
+    /// A circular list; the first entry is its head.
     entries: Vec<Entry>,
-    /// Where the return of a call stands.
+    /// For each call, the index of its return entry.
     return_of: Vec<Option<usize>>,
     returns_left: usize,
     /// Entries of calls that took effect, with the state before each.
@@ -163,7 +163,7 @@ impl<'a, M: Model> Searcher<'a, M> {
                 }
                 continue;
             }
-            // A return, or the end: what was tried first did not lead on.
+            // A return or the end of the list: this branch is a dead end, so backtrack.
             if self.stack.len() >= longest.len() && place != HEAD {
                 longest = self.order();
                 stuck = entry.call;
@@ -176,7 +176,7 @@ impl<'a, M: Model> Searcher<'a, M> {
         Search::Linearizable(self.order())
     }
 
-    /// The state after the call, when it can have its outcome here and this has not been tried before.
+    /// Returns the state after the call, if the model allows its outcome here and the memo does not hold the pair yet.
     fn taking_effect(&mut self, state: &M::State, call: usize) -> Option<M::State> {
         let next = self.model.step(state, &self.calls[call].action)?;
         let pair = self.effects ^ self.hash(&("call", call)) ^ self.hash(&next);
@@ -198,7 +198,7 @@ impl<'a, M: Model> Searcher<'a, M> {
         }
     }
 
-    /// Puts them back, in the reverse order.
+    /// Puts a call and its return back into the list, in reverse order.
     fn unlift(&mut self, place: usize) {
         let call = self.entries[place].call;
         if let Some(place) = self.return_of[call] {

@@ -1,10 +1,10 @@
-//! Every object, for itself, is linearizable. Linearizability is local (Herlihy and Wing 1990): a history is linearizable when
-//! its part on each object is, so each object is searched alone.
+//! Checks that each object is linearizable. Linearizability is local (Herlihy and Wing 1990): a history is linearizable
+//! if its subhistory on each object is, so the checker searches each object separately.
 //!
-//! Reads: `read` (value, or null for 404; its revision) and `list` (`{key: [value, revision]}`). Writes: `create`, `update` and
-//! `delete`, with the precondition in the revision of the `invoke`. Values are written once in a history, so a value that was
-//! seen tells the revision of its write, whatever became of that. What those see who take whatever is at hand (`read-any`,
-//! `list-any`) may be old, and says nothing of the order; but it does tell revisions.
+//! Reads are `read` (the value, or null for 404, and its revision) and `list` (`{key: [value, revision]}`). Writes are
+//! `create`, `update` and `delete`; the revision of the `invoke` is the precondition. Each value is written once in a
+//! history, so an observed value reveals the revision of its write, whatever that write's outcome. Reads that allow
+//! stale data (`read-any`, `list-any`) do not constrain the order, but they do reveal revisions.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -23,13 +23,13 @@ pub const NAME: &str = "linearizable";
 /// A call on one object, and the operation behind it.
 pub(crate) type Step<'a> = (Operation<'a>, Call<Action>);
 
-/// The part of a history that is about one object.
+/// The subhistory of one object.
 #[derive(Debug, Default)]
 pub(crate) struct Part<'a> {
     pub(crate) steps: Vec<Step<'a>>,
 }
 
-/// A rule that is broken, with the operations that show it.
+/// A violated rule, with the operations that show the violation.
 #[derive(Debug)]
 pub(crate) struct Violation<'a> {
     pub(crate) what: String,
@@ -76,24 +76,24 @@ pub(crate) fn searched(part: &Part<'_>, budget: Budget) -> Search {
     search(&Object { begin: Cell::Absent }, &calls, budget)
 }
 
-/// What an operation has seen or done of one object: value and revision.
+/// The value and revision that an operation read or wrote for one object.
 pub(crate) type Seen<'a> = Option<(&'a Value, u64)>;
 
-/// Everything that a history says of one object.
+/// All operations of a history on one object.
 #[derive(Default)]
 struct Gathered<'a> {
     reads: Vec<(Operation<'a>, Seen<'a>)>,
-    /// What was seen that may have been old.
+    /// Reads that may have been stale.
     glimpses: Vec<(Operation<'a>, Seen<'a>)>,
     writes: Vec<Operation<'a>>,
 }
 
-/// Cluster and key, as a name.
+/// Joins logical cluster and key into the object's name.
 pub(crate) fn object_name(op: &Op) -> Option<String> {
     Some(format!("{}/{}", op.cluster.as_deref().unwrap_or_default(), op.key.as_deref()?))
 }
 
-/// The history cut into objects.
+/// Splits the history by object.
 pub(crate) fn parts<'a>(operations: &[Operation<'a>]) -> BTreeMap<String, Result<Part<'a>, Violation<'a>>> {
     let mut objects: BTreeMap<String, Gathered<'a>> = BTreeMap::new();
     for operation in operations {
@@ -125,7 +125,7 @@ fn seen_by_read<'a>(operation: &Operation<'a>) -> Seen<'a> {
     Some((&end.value, end.revision.unwrap_or(0)))
 }
 
-/// What a list shows of a key: `[value, revision]`.
+/// The entry of a key in a list result: `[value, revision]`.
 pub(crate) fn seen_by_list<'a>(operation: &Operation<'a>, key: &str) -> Seen<'a> {
     let item = operation.end?.value.get(key)?;
     Some((item.get(0)?, item.get(1)?.as_u64()?))
@@ -160,10 +160,10 @@ impl<'a> Gathered<'a> {
         Ok(Part { steps })
     }
 
-    /// The revision of each value, as answers tell it.
+    /// Derives the revision of each value from the responses.
     ///
     /// # Errors
-    /// A value was seen that nobody wrote, or whose write failed, or one under two revisions.
+    /// A client observed a value that was never written, a value whose write failed, or one value at two revisions.
     fn revisions(
         &self,
         values: &HashMap<&'a Value, ValueId>,
@@ -201,7 +201,7 @@ fn call(operation: &Operation<'_>, action: Action) -> Call<Action> {
     Call { invoked_ns: operation.invoke.time_ns, returned_ns: operation.returned_ns(), action }
 }
 
-/// How a write ended; `None` when it certainly did nothing, and saw nothing.
+/// Returns the outcome of a write, or `None` if it certainly had no effect and observed nothing.
 fn ending(operation: &Operation<'_>, known: Option<u64>) -> Option<Ending> {
     if operation.is_ok() {
         return Some(Ending::Done(operation.revision().or(known)));

@@ -1,36 +1,36 @@
-//! One object as Kubernetes promises it: created once, read, replaced (perhaps only at a revision), deleted. A [`Model`] for
-//! the search of linearizability.
+//! The Kubernetes semantics of one object: create, read, update (optionally with a revision as precondition) and
+//! delete. A [`Model`] for the linearizability search.
 //!
-//! Each write makes a new `resourceVersion`, larger than all before. A write whose outcome is unknown and whose value nobody
-//! has ever seen has no known revision; if it happened, nothing that names a revision can meet its state.
+//! Each write gets a new `resourceVersion`, larger than all earlier ones. A write with an unknown outcome whose value
+//! was never observed has no known revision. If it took effect, no operation that names a revision can match its state.
 
 use super::linear::Model;
 use super::pair::Refusal;
 
-/// Number of a value that somebody wrote.
+/// Identifies a written value.
 pub type ValueId = u32;
 
-/// What stands in the object.
+/// The content of the object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cell {
-    /// There is no object.
+    /// The object does not exist.
     Absent,
-    /// There is one. The revision is `None` where nobody ever saw it.
+    /// The object exists. The revision is `None` if no client observed it.
     Present(ValueId, Option<u64>),
-    /// Not known: a part of a history begins here.
+    /// Unknown: the initial state of a history whose start was cut off.
     Anything,
 }
 
-/// The object, and how far revisions have come.
+/// The object and the highest known revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct State {
-    /// What stands in it.
+    /// The object's content.
     pub cell: Cell,
     /// The highest revision that a write is known to have had.
     pub floor: u64,
 }
 
-/// What a client does with the object.
+/// A client's write to the object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Verb {
     /// POST.
@@ -41,30 +41,30 @@ pub enum Verb {
     Delete,
 }
 
-/// How a write ended.
+/// The outcome of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ending {
-    /// It happened, at this revision where the answer tells it.
+    /// The write took effect, at this revision if the response reports one.
     Done(Option<u64>),
-    /// It was refused for what the object was.
+    /// The server rejected the write because of the object's state.
     Refused(Refusal),
-    /// Nobody knows; the revision is the one under which its value was seen.
+    /// The outcome is unknown. The revision is the one at which a client observed the value.
     Unknown(Option<u64>),
 }
 
 /// A call with the outcome that its client saw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// A read, and what it saw.
+    /// A read and its result.
     Read(Option<(ValueId, u64)>),
-    /// A write: what, at which revision only, and how it ended.
+    /// A write: verb, precondition revision and outcome.
     Write(Verb, Option<u64>, Ending),
 }
 
-/// One object that begins absent, or in a state that is not known.
+/// One object, initially absent or in an unknown state.
 #[derive(Debug, Clone, Copy)]
 pub struct Object {
-    /// What stands in it at the beginning.
+    /// The object's initial content.
     pub begin: Cell,
 }
 
@@ -118,7 +118,7 @@ fn refused(cell: Cell, expect: Option<u64>, refusal: Refusal) -> bool {
         (_, Cell::Anything) => true,
         (Refusal::Missing, cell) => cell == Cell::Absent,
         (Refusal::Exists, cell) => cell != Cell::Absent,
-        // Without a precondition a conflict says only that others came between, again and again.
+        // Without a precondition, a conflict only means that concurrent writes exhausted the server's retries.
         (Refusal::Conflict, Cell::Present(_, own)) => expect.is_none() || own != expect,
         (Refusal::Conflict, Cell::Absent) => false,
     }

@@ -1,12 +1,13 @@
-//! A logical cluster as a whole: `resourceVersion` is one order of all its writes, and that order is the one which clients saw.
+//! Checks a logical cluster as a whole: `resourceVersion` totally orders its writes, and clients observed that order.
 //!
-//! Every answer is given a position in the order: a write has its revision, a list the revision that it says, a read lies
-//! between the write that it saw and the next on the object, a deletion between the object's last revision and its next life.
-//! Who began after another had ended stands behind it. The least positions that obey are computed (each rule only ever pushes
-//! upwards); a position above its bound is a violation, and the chain of rules that pushed it there is the evidence.
+//! Every response gets a position in the order. A write has its revision, and a list the revision that it reports. A
+//! read lies between the write that it observed and the object's next write. A deletion lies between the object's last
+//! revision and its re-creation. An operation that starts after another has completed comes after it. The checker
+//! computes the least positions that satisfy these rules (each rule only raises a position). A position above its bound
+//! is a violation, and the chain of rules that raised it is the evidence.
 //!
-//! Objects for themselves are checked by [`super::linearizable`]; this adds what only several together show: lists that are no
-//! picture of any one moment, and revisions that do not follow real time.
+//! [`super::linearizable`] checks single objects. This checker adds the anomalies that span objects: lists that are not
+//! a consistent snapshot, and revisions that contradict real time.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +19,9 @@ use crate::verdict::{Check, Status};
 /// The checker's name.
 pub const NAME: &str = "order";
 
-/// A place in the order: a revision, and how far behind it, before the next.
+/// A position in the order: a revision, and an offset between it and the next revision.
 type Position = (u64, u64);
-/// The position below which something must stay: the object's next version or a list, and whose that is.
+/// An exclusive upper bound on a position, and the node that sets it: the object's next version or a list.
 type Bound = (Position, Option<usize>);
 
 /// Checks every logical cluster.
@@ -55,14 +56,14 @@ pub fn check(history: &[Op]) -> Check {
 
 type Violation<'a> = (String, Vec<Operation<'a>>);
 
-/// What an operation is in the order.
+/// The role of an operation in the order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
-    /// A write, or a list: where it is, is known.
+    /// A write or a list, whose position is known.
     Fixed,
-    /// It saw the version of an object.
+    /// The operation read a version of an object.
     Reads,
-    /// It ended the version of an object.
+    /// The operation deleted a version of an object.
     Deletes,
 }
 
@@ -72,19 +73,19 @@ struct Node<'a> {
     role: Role,
     position: Position,
     bound: Option<Bound>,
-    /// The node that pushed it where it is.
+    /// The node that raised this one to its position.
     pushed_by: Option<usize>,
 }
 
 /// One version of an object.
 #[derive(Debug, Default, Clone)]
 struct Version {
-    /// Who wrote it, if that is in the history.
+    /// The operation that wrote it, if that is in the history.
     writer: Option<usize>,
-    /// Who deleted it, if that is certain.
+    /// The operation that deleted it, if that is certain.
     deleter: Option<usize>,
     readers: Vec<usize>,
-    /// The first list that showed no such object although this was its newest version, with its revision.
+    /// The first list that lacked the object although this was its newest version, with the list's revision.
     missed_by: Option<(u64, usize)>,
 }
 
@@ -139,20 +140,20 @@ impl<'a> Order<'a> {
     }
 
     fn add_read(&mut self, operation: &Operation<'a>) {
-        // A read of nothing could stand in any time without the object; `linearizable` looks at those.
+        // A read of an absent object fits any interval without the object; `linearizable` checks those reads.
         let Some(revision) = operation.revision() else { return };
         let node = self.add(operation, Role::Reads, (revision, 1));
         self.version(operation, revision).readers.push(node);
     }
 
     fn add_deletion(&mut self, operation: &Operation<'a>) {
-        // Only one that names its version can be placed.
+        // Only a deletion with a revision as precondition can be positioned.
         let Some(expect) = operation.invoke.revision.filter(|_| operation.outcome() == Kind::Ok) else { return };
         let node = self.add(operation, Role::Deletes, (expect, 1));
         self.version(operation, expect).deleter = Some(node);
     }
 
-    /// A list is a picture of its revision: of each object it shows the newest version up to there.
+    /// Adds a list. A list is a snapshot at its revision: it shows each object's newest version up to that revision.
     fn add_list(&mut self, operation: &Operation<'a>, keys: &[String]) {
         let Some(revision) = operation.revision() else { return };
         let node = self.add(operation, Role::Fixed, (revision, u64::MAX));
@@ -177,7 +178,8 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// What saw or deleted a version stands before the next one of the object; a deletion before lists that show it.
+    /// Sets upper bounds: a read or deletion of a version precedes the object's next version, and a deletion precedes
+    /// the lists that reflect it.
     fn bound(&mut self) {
         for versions in self.versions.values() {
             let nexts = versions.iter().skip(1).map(|(revision, version)| Some(((*revision, 0), version.writer)));
@@ -194,7 +196,7 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// Pushes positions upwards until all rules hold.
+    /// Raises positions until all rules hold.
     fn settle(&mut self) -> Result<(), Violation<'a>> {
         if let Some(broken) = self.broken.take() {
             return Err(broken);
@@ -210,7 +212,7 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// Who began after another had ended stands behind it.
+    /// Enforces real-time order: an operation that started after another had ended comes after it.
     fn follow_time(&mut self) -> Result<(), Violation<'a>> {
         let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(2 * self.nodes.len());
         for (place, node) in self.nodes.iter().enumerate() {
@@ -223,7 +225,8 @@ impl<'a> Order<'a> {
         for (_, is_end, place) in events {
             if !is_end {
                 if let Some(highest) = highest {
-                    // A deletion changes something, so it is behind; the others may see the same moment.
+                    // A deletion changes the state, so it comes strictly later. Other operations may share the
+                    // position.
                     let position = self.nodes[highest].position;
                     let changes = self.nodes[place].role == Role::Deletes;
                     self.push(place, if changes { behind(position) } else { position }, highest)?;
@@ -235,7 +238,7 @@ impl<'a> Order<'a> {
         Ok(())
     }
 
-    /// A deletion stands behind all that saw what it deleted.
+    /// Positions each deletion after all readers of the deleted version.
     fn follow_readers(&mut self) -> Result<(), Violation<'a>> {
         let pairs: Vec<(usize, usize)> = self
             .versions
@@ -276,7 +279,7 @@ impl<'a> Order<'a> {
         Err((format!("at revision {revision} or later something was seen or done that had ended before {next}"), chain))
     }
 
-    /// The operations that pushed one where it is.
+    /// Returns the chain of operations that raised a node to its position.
     fn chain(&self, place: usize) -> Vec<Operation<'a>> {
         let mut chain = Vec::new();
         let mut next = Some(place);
@@ -292,7 +295,7 @@ fn behind((revision, behind): Position) -> Position {
     if behind == u64::MAX { (revision + 1, 0) } else { (revision, behind + 1) }
 }
 
-/// Operations of evidence. A chain that is longer is cut: its last links are what matters.
+/// The most operations in the evidence. A longer chain keeps its last links, which matter most.
 const CHAIN_MAX: usize = 20;
 
 #[cfg(test)]

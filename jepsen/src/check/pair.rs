@@ -1,4 +1,4 @@
-//! Operations: the two records of each put together.
+//! Pairs the invocation and the completion record of each operation.
 
 use std::collections::HashMap;
 
@@ -7,13 +7,13 @@ use crate::history::{Kind, Op, Process};
 /// An operation of a client.
 #[derive(Debug, Clone, Copy)]
 pub struct Operation<'a> {
-    /// Its beginning.
+    /// The invocation.
     pub invoke: &'a Op,
-    /// Its end; `None` when the history ends first, which is an unknown outcome.
+    /// The completion; `None` if the history ends first, which makes the outcome unknown.
     pub end: Option<&'a Op>,
 }
 
-/// A definite answer of the server about the state that it saw.
+/// A definite rejection that reports the object's state on the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Refusal {
     /// 409: the name is taken.
@@ -24,43 +24,44 @@ pub enum Refusal {
     Missing,
 }
 
-/// What the text of an error begins with, where the error is a statement about the object. The workloads write it so.
+/// Prefixes of the errors that describe the object's state, as the workloads write them.
 pub const REFUSALS: [(&str, Refusal); 3] =
     [("409 AlreadyExists", Refusal::Exists), ("409 Conflict", Refusal::Conflict), ("404 NotFound", Refusal::Missing)];
 
 impl<'a> Operation<'a> {
-    /// How it ended.
+    /// Returns the outcome.
     #[must_use]
     pub fn outcome(&self) -> Kind {
         self.end.map_or(Kind::Info, |end| end.kind)
     }
 
-    /// Whether it certainly had its effect.
+    /// Whether the operation certainly took effect.
     #[must_use]
     pub fn is_ok(&self) -> bool {
         self.outcome() == Kind::Ok
     }
 
-    /// Whether nobody knows if it had an effect.
+    /// Whether the outcome is unknown.
     #[must_use]
     pub fn is_unknown(&self) -> bool {
         self.outcome() == Kind::Info
     }
 
-    /// When its effect cannot come any more: the time of its end, unless the outcome is unknown.
+    /// Returns the latest time at which the operation can have taken effect: its completion, or `None` if the outcome
+    /// is unknown.
     #[must_use]
     pub fn returned_ns(&self) -> Option<u64> {
         self.end.filter(|end| end.kind != Kind::Info).map(|end| end.time_ns)
     }
 
-    /// What the server said of the object when it refused.
+    /// The object's state as reported by the server's rejection, if any.
     #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {
         let error = self.end.filter(|end| end.kind == Kind::Fail)?.error.as_deref()?;
         REFUSALS.iter().find(|(text, _)| error.starts_with(text)).map(|(_, refusal)| *refusal)
     }
 
-    /// The record that says most: the end, or the beginning.
+    /// Returns the completion record, or the invocation if there is none.
     #[must_use]
     pub fn last(&self) -> &'a Op {
         self.end.unwrap_or(self.invoke)
@@ -74,21 +75,21 @@ impl<'a> Operation<'a> {
         records
     }
 
-    /// The revision of the answer of a success.
+    /// Returns the revision in a successful response.
     #[must_use]
     pub fn revision(&self) -> Option<u64> {
         self.end.filter(|end| end.kind == Kind::Ok)?.revision
     }
 }
 
-/// The operations of all clients, in the order in which they began.
+/// Returns the operations of all clients, in the order of invocation.
 #[must_use]
 pub fn operations(history: &[Op]) -> Vec<Operation<'_>> {
     let mut open: HashMap<Process, usize> = HashMap::new();
     let mut operations: Vec<Operation<'_>> = Vec::new();
     for op in history.iter().filter(|op| op.process != Process::NEMESIS) {
         if op.kind == Kind::Invoke {
-            // A process that begins anew without an end has left the outcome unknown.
+            // If a process invokes again without a completion, the earlier outcome stays unknown.
             open.insert(op.process, operations.len());
             operations.push(Operation { invoke: op, end: None });
         } else if let Some(place) = open.remove(&op.process) {

@@ -1,5 +1,5 @@
-//! A simulated store with clients and delays: histories that are right, for the tests of checkers, and with one bug histories
-//! that are wrong.
+//! A simulated store with clients and delays, for the checkers' tests. It generates valid histories, and invalid ones
+//! when a bug is injected.
 
 #![expect(clippy::cast_possible_truncation, reason = "numbers of clients are small")]
 
@@ -12,37 +12,37 @@ use super::sample::History;
 use crate::history::Op;
 use crate::random::Random;
 
-/// What is wrong with the store.
+/// The bug injected into the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Bug {
-    /// A write is acknowledged and never happens.
+    /// A write is acknowledged and never applied.
     LostWrite,
-    /// A read shows what was there a while ago.
+    /// A read returns an earlier state.
     StaleRead,
-    /// A list shows one object as it was a while ago.
+    /// A list shows an earlier state of one object.
     TornList,
-    /// A replacement looks at no precondition.
+    /// An update ignores its precondition.
     BlindUpdate,
-    /// A create replaces what is there.
+    /// A create overwrites an existing object.
     BlindCreate,
     /// A deletion is acknowledged, and the object comes back.
     Resurrection,
-    /// A write that was refused as unavailable happens all the same.
+    /// A write that was rejected as unavailable takes effect anyway.
     RefusedAndDone,
-    /// A write gets a revision that was given before.
+    /// A write reuses a revision.
     RevisionAgain,
 }
 
-/// How a history is made.
+/// The parameters of a generated history.
 #[derive(Debug, Clone)]
 pub(crate) struct Simulation {
     pub(crate) seed: u64,
     pub(crate) clients: u64,
     pub(crate) keys: u64,
     pub(crate) operations: u64,
-    /// How many of a thousand outcomes are unknown.
+    /// The share of unknown outcomes, per mille.
     pub(crate) unknown_permille: u64,
-    /// The bug, with the chance of a thousand that an operation shows it.
+    /// The bug, with the chance per mille that an operation triggers it.
     pub(crate) bug: Option<(Bug, u64)>,
 }
 
@@ -61,23 +61,23 @@ enum Event {
     Return(u64),
 }
 
-/// Value and revision, or why not.
+/// The value and revision, or the error.
 type Answered = Result<(Value, Option<u64>), &'static str>;
 
 struct World {
     random: Random,
     history: History,
     objects: BTreeMap<String, (Value, u64)>,
-    /// What each key was before its last change.
+    /// The value of each key before its last change.
     past: BTreeMap<String, Option<(Value, u64)>>,
     revision: u64,
-    /// By client: its process number, its plan, the answer.
+    /// Indexed by client: its process number, its plan and its response.
     processes: Vec<u64>,
     plans: Vec<Plan>,
     answers: Vec<Option<Answered>>,
     seen: BTreeMap<(u64, String), u64>,
     values: u64,
-    /// How often the bug has shown itself.
+    /// The number of times that the bug triggered.
     shown: u64,
 }
 
@@ -99,7 +99,7 @@ impl Simulation {
         self.run().0
     }
 
-    /// The history, and how often the bug has shown itself.
+    /// Returns the history and the number of times that the bug triggered.
     pub(crate) fn run(&self) -> (Vec<Op>, u64) {
         let mut world = World {
             random: Random::new(self.seed),
@@ -218,7 +218,7 @@ impl World {
         self.revision
     }
 
-    /// What the plan does, and its answer.
+    /// Executes the plan, and returns its response.
     fn effect(&mut self, plan: &Plan) -> Answered {
         let own = self.objects.get(&plan.key).cloned();
         let conflicts =
@@ -241,7 +241,7 @@ impl World {
         }
     }
 
-    /// The same, perhaps with the bug.
+    /// Like `effect`, but may trigger the bug.
     fn faulty(&mut self, bug: Option<(Bug, u64)>, plan: &Plan) -> Answered {
         let Some((bug, permille)) = bug else { return self.effect(plan) };
         if self.random.below(1000) >= permille {

@@ -1,4 +1,4 @@
-//! Histories written by hand, for the tests of checkers.
+//! A builder of explicit histories, for the checkers' tests.
 
 #![expect(clippy::too_many_arguments, reason = "histories of tests are tables: one line an operation")]
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::history::{Kind, Op, Process};
 
-/// A history in the making.
+/// A history under construction.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct History {
     pub(crate) ops: Vec<Op>,
@@ -59,7 +59,7 @@ impl History {
         self.end(process, time_ns, Kind::Info).error = Some(error.to_owned());
     }
 
-    /// One whole operation of a process.
+    /// Adds a complete, successful operation of a new process.
     pub(crate) fn whole(&mut self, f: &str, key: &str, from: u64, to: u64, seen: Value, revision: u64) {
         let process = self.ops.len() as u64 + 100;
         let written = if f.starts_with("read") || f == "list" { Value::Null } else { seen.clone() };
@@ -67,7 +67,7 @@ impl History {
         self.ok(process, to, seen, Some(revision).filter(|revision| *revision > 0));
     }
 
-    /// The records in the order of their times, as a recorder would have them.
+    /// Returns the records in time order, as a recorder would.
     pub(crate) fn sorted(mut self) -> Vec<Op> {
         self.ops.sort_by_key(|op| op.time_ns);
         for (index, op) in self.ops.iter_mut().enumerate() {

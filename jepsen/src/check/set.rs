@@ -1,12 +1,12 @@
-//! A set of names: each is created once and never deleted.
+//! Checks a grow-only set of names: each is created once and never deleted.
 //!
-//! - **lost**: the creation was acknowledged before a list began, and the list lacks the name
-//! - **vanished**: a list showed the name before another began, and that lacks it
-//! - **phantom**: a list shows a name that nobody created, or whose creation failed for good
+//! - **lost**: a list lacks a name whose creation was acknowledged before the list started
+//! - **vanished**: a list lacks a name that another list showed before this one started
+//! - **phantom**: a list shows a name that no client created, or whose creation definitely failed
 //! - **duplicate**: one list shows a name twice, or two creations of one name were acknowledged
 //!
-//! `create` has the name as its key; the value of `list` is an array of names. A list that was answered in pages counts as
-//! what it says it is: one picture.
+//! `create` has the name as its key; the value of `list` is an array of names. A paginated list counts as one snapshot,
+//! as the API promises.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -19,14 +19,14 @@ use crate::verdict::{Check, Status};
 /// The checker's name.
 pub const NAME: &str = "set";
 
-/// Names of evidence. Above it they are counted.
+/// The most names shown in the evidence. Further names are only counted.
 const NAMES_SHOWN_MAX: usize = 10;
 
-/// What is known of a name.
+/// The operations seen so far for one name.
 #[derive(Default)]
 struct Name<'a> {
     creations: Vec<Operation<'a>>,
-    /// The end of the first list that showed it.
+    /// The first list that showed the name, with its completion time.
     listed: Option<(u64, Operation<'a>)>,
 }
 
@@ -103,7 +103,7 @@ fn listed<'a>(list: &Operation<'a>) -> impl Iterator<Item = &'a str> {
     list.end.and_then(|end| end.value.as_array()).into_iter().flatten().filter_map(Value::as_str)
 }
 
-/// What a list shows that it must not.
+/// Finds duplicate and phantom names in a list.
 fn shown<'a>(names: &mut HashMap<&'a str, Name<'a>>, list: &Operation<'a>) -> Vec<Violation> {
     let mut broken = Vec::new();
     let mut seen = HashMap::new();
@@ -125,7 +125,7 @@ fn shown<'a>(names: &mut HashMap<&'a str, Name<'a>>, list: &Operation<'a>) -> Ve
     broken
 }
 
-/// What a list lacks that it must show.
+/// Finds names that a list must show and lacks.
 fn missing<'a>(names: &HashMap<&'a str, Name<'a>>, list: &Operation<'a>) -> Option<Violation> {
     let shown: std::collections::HashSet<&str> = listed(list).collect();
     let began = list.invoke.time_ns;
@@ -148,7 +148,7 @@ fn missing<'a>(names: &HashMap<&'a str, Name<'a>>, list: &Operation<'a>) -> Opti
     Some((format!("a list of {daemon} lacks {} names; {first:?} {word} before it began", lost.len()), records))
 }
 
-/// The records of a list with the names that matter in place of all.
+/// Returns the records of a list, reduced to the relevant names.
 fn short(list: &Operation<'_>, names: &[&str]) -> Vec<Op> {
     let count = listed(list).count();
     let mut records = list.records();

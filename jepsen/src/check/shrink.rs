@@ -1,12 +1,14 @@
-//! The smallest part of an object's history that still cannot be explained.
+//! Shrinks an object's non-linearizable history to a small counterexample.
 //!
-//! Each step keeps what a person may conclude: a part is wrong only if the whole is.
+//! Each step is sound: the shrunk history is invalid only if the whole history is.
 //!
-//! 1. The end is cut: what began later is left out, what ended later becomes unknown. The earliest end that is still wrong.
-//! 2. The beginning is cut: what ended before is left out, and the object begins as anything. The latest such beginning.
-//! 3. Reads and refusals are left out, one after another; a write is left out together with all that saw its value, and
-//!    only where it replaces an object: so whether there is one does not change. Conflicts go with it, as it may be their
-//!    cause.
+//! 1. Cut the end, at the earliest time that leaves the history invalid. Operations that start later are dropped, and
+//!    those that complete later become unknown.
+//! 2. Cut the start, at the latest such time. Operations that completed earlier are dropped, and the object's initial
+//!    state is unknown.
+//! 3. Drop reads and rejections, one after another. Drop a write only together with all operations that observed its
+//!    value, and only if it is an update, so that the object's existence does not change. Conflicts are dropped with
+//!    it, because it may have caused them.
 
 use std::collections::HashSet;
 
@@ -15,12 +17,12 @@ use super::linearizable::{Part, Step, Violation};
 use super::object::{Action, Cell, Ending, Object, Verb};
 use super::pair::{Operation, Refusal};
 
-/// Searches while shrinking one violation. Above it the part found so far is the evidence.
+/// The most searches for shrinking one violation. After that, the history shrunk so far is the evidence.
 const SEARCHES_MAX: u32 = 3_000;
-/// The budget of each: what takes longer counts as explained, so that evidence is never made up.
+/// The budget of each search. A search that exceeds it counts as linearizable, so that the evidence is never false.
 const BUDGET: Budget = Budget { steps_max: 200_000, memo_entries_max: 200_000 };
 
-/// Makes evidence of a part that cannot be explained. `stuck` is where the search stopped.
+/// Builds the evidence for a non-linearizable subhistory. `stuck` is the call at which the search stopped.
 pub(crate) fn smallest<'a>(part: &Part<'a>, stuck: usize) -> Violation<'a> {
     let mut shrinking = Shrinking { steps: part.steps.clone(), begin: Cell::Absent, searches: 0 };
     shrinking.cut_end();
@@ -40,7 +42,8 @@ pub(crate) fn smallest<'a>(part: &Part<'a>, stuck: usize) -> Violation<'a> {
     Violation { what, operations }
 }
 
-/// The operations of the steps, and for those who read it the writes of what was seen, which may have been cut off.
+/// Returns the steps' operations and, to help the reader, the writes of the observed values, which may have been cut
+/// off.
 fn with_writers<'a>(steps: &[Step<'a>], part: &Part<'a>) -> Vec<Operation<'a>> {
     let seen: HashSet<_> = steps
         .iter()
@@ -54,7 +57,7 @@ fn with_writers<'a>(steps: &[Step<'a>], part: &Part<'a>) -> Vec<Operation<'a>> {
         _ => false,
     };
     let writers = part.steps.iter().filter(|(_, call)| is_writer(call.action)).map(|(operation, _)| *operation);
-    // Those that are in both are shown once: see `pair::evidence`.
+    // `pair::evidence` removes the duplicates.
     steps.iter().map(|(operation, _)| *operation).chain(writers).collect()
 }
 
@@ -74,7 +77,7 @@ impl<'a> Shrinking<'a> {
         matches!(search(&Object { begin }, &calls, BUDGET), Search::Violation { .. })
     }
 
-    /// The operation that ended last: what it saw is what cannot be explained.
+    /// Returns the operation that completed last. Its result is the one that no order explains.
     fn last_word(&self) -> Option<Operation<'a>> {
         let ended = self.steps.iter().filter_map(|(operation, call)| Some((call.returned_ns?, *operation)));
         ended.max_by_key(|(returned_ns, _)| *returned_ns).map(|(_, operation)| operation)
@@ -84,7 +87,7 @@ impl<'a> Shrinking<'a> {
         let mut ends: Vec<u64> = self.steps.iter().filter_map(|(_, call)| call.returned_ns).collect();
         ends.sort_unstable();
         let all = self.steps.clone();
-        // The first end with which the part is wrong: with all of them it is.
+        // Bisect for the earliest end at which the history is invalid. The full history is invalid.
         let (mut low, mut high) = (0, ends.len().saturating_sub(1));
         while low < high {
             let middle = usize::midpoint(low, high);
@@ -103,7 +106,7 @@ impl<'a> Shrinking<'a> {
         let mut begins: Vec<u64> = self.steps.iter().map(|(_, call)| call.invoked_ns).collect();
         begins.sort_unstable();
         let all = self.steps.clone();
-        // The last beginning with which the part is wrong; perhaps with none but the true one it is.
+        // Bisect for the latest start at which the history is invalid. That may be the original start.
         let (mut low, mut high) = (0, begins.len());
         while low + 1 < high {
             let middle = usize::midpoint(low, high);
@@ -118,7 +121,7 @@ impl<'a> Shrinking<'a> {
         }
     }
 
-    /// Leaves out halves, quarters, ... and single operations, as long as what is left is wrong.
+    /// Drops halves, quarters, ... and single operations, as long as the rest stays invalid.
     fn leave_out(&mut self) {
         let mut size = self.steps.len().div_ceil(2);
         while size > 0 {
@@ -167,13 +170,13 @@ fn ended_by<'a>(steps: &[Step<'a>], end_ns: u64) -> Vec<Step<'a>> {
     known.collect()
 }
 
-/// The steps from a time on. A write that goes on at that time stays: it may take effect later.
+/// Returns the steps from a given time on. A write in flight at that time stays, because it may take effect later.
 fn begun_at<'a>(steps: &[Step<'a>], begin_ns: u64) -> Vec<Step<'a>> {
     let rest = steps.iter().filter(|(_, call)| call.returned_ns.is_none_or(|returned_ns| returned_ns >= begin_ns));
     let rest = rest.filter_map(|(operation, call)| {
         let action = match call.action {
             action if call.invoked_ns >= begin_ns => action,
-            // It may have taken effect before: then it does nothing here.
+            // The write may have taken effect before the cut, so it becomes optional.
             Action::Write(verb, expect, Ending::Done(revision) | Ending::Unknown(revision)) => {
                 Action::Write(verb, expect, Ending::Unknown(revision))
             }
@@ -185,7 +188,7 @@ fn begun_at<'a>(steps: &[Step<'a>], begin_ns: u64) -> Vec<Step<'a>> {
     rest.collect()
 }
 
-/// The steps without those of a range that may be left out, and without what saw the values of these.
+/// Drops the droppable steps of a range, and the steps that observed their values.
 fn without<'a>(steps: &[Step<'a>], range: std::ops::Range<usize>) -> Vec<Step<'a>> {
     let mut values = HashSet::new();
     let mut revisions = HashSet::new();
@@ -203,7 +206,7 @@ fn without<'a>(steps: &[Step<'a>], range: std::ops::Range<usize>) -> Vec<Step<'a
             Action::Write(..) => {}
         }
     }
-    // Who depends on what is left out goes with it; where that cannot be left out, nothing of this is.
+    // Drop the dependent steps too. If one of them cannot be dropped, drop nothing.
     for (place, (_, call)) in steps.iter().enumerate() {
         match call.action {
             Action::Read(Some((value, _))) if values.contains(&value) => {

@@ -1,17 +1,18 @@
-//! The tree of workspaces. Promise 2 of the design, G6 of the reliability page:
+//! Checks the tree of workspaces. The rules:
 //!
-//! - **unique**: no tree, at any time, shows two workspaces under one name below one parent
-//! - **one tree**: in the end all daemons show the same
-//! - **lost**: a workspace whose creation was acknowledged is there, unless somebody may have deleted it or one above it
-//! - **risen**: a workspace whose deletion was acknowledged is gone in the end
-//! - **phantom**: what is there was created by somebody
-//! - **misplaced**: a workspace stands where somebody put it, and where the last acknowledged move put it when nothing was done
-//!   to it at the same time; only when its name is marked as conflicting may it be another
-//! - **cycle**: whoever goes up comes to the top
-//! - **path**: in the end a path leads to the workspace that the tree shows there
+//! - **unique**: no tree ever shows two workspaces with the same name under one parent
+//! - **one tree**: at the end, all daemons show the same tree
+//! - **lost**: a workspace whose creation was acknowledged exists, unless a client may have deleted it or an ancestor
+//! - **risen**: a workspace whose deletion was acknowledged is gone at the end
+//! - **phantom**: a client created every workspace that exists
+//! - **misplaced**: a workspace has a parent and a name that a client gave it: those of the last acknowledged move, if
+//!   no operation on it was concurrent. The name may differ only if it is marked as conflicting
+//! - **cycle**: following the parents always reaches the root
+//! - **path**: at the end, a path resolves to the workspace that the tree shows there
 //!
-//! `create` (cluster: the parent; key: the name), `move` and `delete` name the id of their workspace in the value, as does the
-//! answer, which counts. The value of `tree` is an array of [`Node`]. `resolve` has a path as its key and gives an id.
+//! `create` (cluster: the parent; key: the name), `move` and `delete` give their workspace's id in the value. So does
+//! the response, which takes precedence. The value of `tree` is an array of [`Node`]. `resolve` has a path as its key
+//! and returns an id.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -30,11 +31,11 @@ pub const NAME: &str = "tree";
 pub struct Node {
     /// Its logical cluster.
     pub id: String,
-    /// The logical cluster that it stands in.
+    /// The logical cluster of its parent.
     pub parent: String,
-    /// Its name there.
+    /// Its name in the parent.
     pub name: String,
-    /// Whether it says that its name is not the one it claims.
+    /// Whether it reports a name conflict: its name is not the one that it claims.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub conflict: bool,
     /// Whether it is being deleted.
@@ -86,7 +87,7 @@ pub fn check(history: &[Op]) -> Check {
     Check::new(NAME, Status::Ok, summary)
 }
 
-/// Whether the history's last trees were read: else nothing is known of the end.
+/// Counts the daemons whose tree was read. Without any, the final state is unknown.
 #[must_use]
 pub fn daemons_seen(history: &[Op]) -> usize {
     let trees = history.iter().filter(|op| op.f == "tree" && op.kind == Kind::Ok);
@@ -115,7 +116,7 @@ fn daemon(operation: &Operation<'_>) -> String {
 
 type Tree<'a, 't> = (Operation<'a>, &'t [Node]);
 
-/// Those that were read after the last write: a daemon that was not there any more has no word in it.
+/// Returns each daemon's last tree read after the last write. A daemon that had left by then does not count.
 fn last_of_each_daemon<'a, 't>(trees: &'t [(Operation<'a>, Vec<Node>)], end_ns: u64) -> Vec<Tree<'a, 't>> {
     let mut lasts: BTreeMap<&str, Tree<'a, 't>> = BTreeMap::new();
     for (tree, nodes) in trees.iter().filter(|(tree, _)| tree.invoke.time_ns >= end_ns) {
@@ -145,25 +146,25 @@ fn agree<'a>(finals: &[Tree<'a, '_>]) -> Option<Violation<'a>> {
     })
 }
 
-/// What was done to one workspace.
+/// The operations on one workspace.
 #[derive(Default)]
 struct Life<'a> {
     creation: Option<Operation<'a>>,
     moves: Vec<Operation<'a>>,
     deletions: Vec<Operation<'a>>,
-    /// Everything that somebody wanted it to be, whether that happened or not.
+    /// Every parent and name that a client requested, whether or not the request took effect.
     parents: BTreeSet<String>,
     names: BTreeSet<String>,
 }
 
-/// What was done to all.
+/// The operations on all workspaces.
 struct Past<'a> {
     created: BTreeMap<String, Life<'a>>,
-    /// Creations of which nobody knows the id.
+    /// Creations whose id is unknown.
     unknown: Vec<Operation<'a>>,
-    /// Moves of unknown outcome. They name their workspace by its place, so it may have been another that was there.
+    /// Moves of unknown outcome. A move names its workspace by path, so it may have hit another workspace at that path.
     unknown_moves: Vec<Operation<'a>>,
-    /// Logical clusters that something was put into.
+    /// Logical clusters that were the parent in a creation or a move.
     parents: HashSet<String>,
 }
 
@@ -171,7 +172,7 @@ fn text<'v>(value: &'v Value, field: &str) -> Option<&'v str> {
     value.get(field)?.as_str()
 }
 
-/// The workspace that an operation is about, by its answer, or by what the client meant.
+/// Returns the id of an operation's workspace: from the response, or else from the invocation.
 fn id_of(operation: &Operation<'_>) -> Option<String> {
     let answered = operation.end.and_then(|end| text(&end.value, "id"));
     answered.or_else(|| text(&operation.invoke.value, "id")).map(str::to_owned)
@@ -223,7 +224,8 @@ impl<'a> Past<'a> {
         }
     }
 
-    /// Moves of unknown outcome that may have met the workspace: by a name that it had, or may have had by such a move.
+    /// Returns the moves of unknown outcome that may have hit the workspace: under a name that it had, or may have got
+    /// from such a move.
     fn maybe_meant(&self, life: &Life<'a>) -> Vec<Operation<'a>> {
         let mut names = life.names.clone();
         loop {
@@ -237,7 +239,7 @@ impl<'a> Past<'a> {
         }
     }
 
-    /// Whether somebody may have deleted the workspace, or one that it ever may have stood below.
+    /// Whether a client may have deleted the workspace or any of its possible ancestors.
     fn may_be_deleted(&self, id: &str) -> bool {
         let (mut seen, mut next) = (HashSet::new(), vec![id]);
         while let Some(id) = next.pop() {
@@ -252,7 +254,7 @@ impl<'a> Past<'a> {
     }
 }
 
-/// One daemon's last tree against the past.
+/// Checks one daemon's final tree against the recorded operations.
 struct Last<'p, 'a> {
     past: &'p Past<'a>,
     tree: Operation<'a>,
@@ -317,8 +319,8 @@ impl<'a> Last<'_, 'a> {
         None
     }
 
-    /// A move with nothing at the same time must have had its effect. Of a workspace that others may have stood below, a
-    /// move can be taken back, when it would have closed a cycle.
+    /// A move without concurrent operations must have taken effect. A workspace that may have had children is exempt:
+    /// the tree reverts a move that would close a cycle.
     fn moved_away(&self, node: &Node, life: &Life<'a>) -> Option<Violation<'a>> {
         let last = life.moves.iter().max_by_key(|operation| operation.invoke.time_ns)?;
         let before = life.creation.iter().chain(&life.moves).filter(|other| other.invoke.index != last.invoke.index);
@@ -327,7 +329,7 @@ impl<'a> Last<'_, 'a> {
             return None;
         }
         let (parent, name) = (text(&last.invoke.value, "parent")?, text(&last.invoke.value, "name")?);
-        // A move of unknown outcome that names this place may have come afterwards.
+        // A move of unknown outcome that names this path may have followed.
         let moves_on = |order: &Operation<'_>| {
             order.invoke.cluster.as_deref() == Some(parent)
                 && order.invoke.key.as_deref().is_some_and(|key| key.starts_with(name))
@@ -385,7 +387,7 @@ impl<'a> Last<'_, 'a> {
     }
 }
 
-/// Paths that were resolved after the last trees were read.
+/// Checks the paths that were resolved after the final trees were read.
 fn paths<'a>(operations: &[Operation<'a>], tree: Operation<'a>, nodes: &[Node]) -> Option<Violation<'a>> {
     let ids: HashMap<(&str, &str), &str> =
         nodes.iter().map(|node| ((node.parent.as_str(), node.name.as_str()), node.id.as_str())).collect();
@@ -408,7 +410,7 @@ fn paths<'a>(operations: &[Operation<'a>], tree: Operation<'a>, nodes: &[Node]) 
     })
 }
 
-/// Trees of evidence show only the workspaces concerned.
+/// Reduces the trees in the evidence to the workspaces concerned.
 fn shortened(mut evidence: Vec<Op>, ids: &BTreeSet<String>) -> Vec<Op> {
     for op in evidence.iter_mut().filter(|op| op.f == "tree") {
         if let Some(nodes) = op.value.as_array_mut() {

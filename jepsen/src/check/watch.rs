@@ -1,18 +1,19 @@
-//! Watches, by the rules that etcd names and Kubernetes' clients rely on. A violation says which is broken:
+//! Checks watches against the guarantees that etcd names and Kubernetes clients rely on. A violation names its rule:
 //!
-//! - **ordered**: revisions grow within a stream, and stay above where it began
-//! - **unique**: no event comes twice
-//! - **reliable**: no event is left out between a stream's beginning and the last that it showed
-//! - **resumable**: the same holds for a stream that goes on where another has ended, at any daemon
-//! - **bookmarkable**: behind a bookmark comes nothing older, and before it nothing was left out
-//! - **consistent**: one revision is one event for everybody, with the value that was written; a stream's initial events are the
-//!   objects as they were at its mark; an object is added when it is not there, and changed or deleted when it is
-//! - **catching up**: in the end every stream comes to the last write
+//! - **ordered**: revisions increase within a stream and stay above its start revision
+//! - **unique**: no event is delivered twice
+//! - **reliable**: no event is skipped between a stream's start and its last event
+//! - **resumable**: the same holds for a stream that resumes where another ended, at any daemon
+//! - **bookmarkable**: no older event follows a bookmark, and no event before it was skipped
+//! - **consistent**: a revision is the same event for all clients and has the written value; a stream's initial events
+//!   are the objects at its mark; an object is added only when absent, and modified or deleted only when present
+//! - **catching up**: at the end, every stream reaches the last write
 //!
-//! What there was to be seen is the union of what all streams saw and of the writes that were acknowledged.
+//! The expected events are the union of all streams' events and the acknowledged writes.
 //!
-//! `watch`: the revision of the `invoke` is where it goes on, none where it begins with what there is. The value of the `ok` is
-//! [`Stream`]. A stream may always end with 410: that is told, not judged, for only the server knows what it has kept.
+//! For `watch`, the revision of the `invoke` is the resume point; without one the stream starts with the current
+//! objects. The value of the `ok` is a [`Stream`]. A stream may always end with 410. The checker reports that and does
+//! not judge it, because only the server knows which events it has retained.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -26,18 +27,18 @@ use crate::verdict::{Check, Status};
 /// The checker's name.
 pub const NAME: &str = "watch";
 
-/// What a client saw of one stream.
+/// The events that a client received on one stream.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Stream {
-    /// In the order in which they came.
+    /// The events, in order of arrival.
     pub events: Vec<Event>,
-    /// Where the initial events end: how many there are, and the revision of their mark.
+    /// The end of the initial events: their number, and the revision of their mark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<(usize, u64)>,
-    /// How many events had come, and the revision of the bookmark.
+    /// For each bookmark: the number of events before it, and its revision.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bookmarks: Vec<(usize, u64)>,
-    /// Why it ended.
+    /// The reason why the stream ended.
     pub end: End,
 }
 
@@ -46,7 +47,7 @@ pub struct Stream {
 pub struct Event(
     /// `ADDED`, `MODIFIED` or `DELETED`.
     pub String,
-    /// The object.
+    /// The object's key.
     pub String,
     /// Its value.
     pub Value,
@@ -54,30 +55,30 @@ pub struct Event(
     pub u64,
 );
 
-/// Why a stream ended.
+/// The reason why a stream ended.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum End {
-    /// The client had enough.
+    /// The client closed it.
     #[default]
     Left,
     /// The server ended it.
     Closed,
     /// The connection broke.
     Broken,
-    /// 410: what should come next is no longer kept.
+    /// 410: the server no longer retains the next event.
     Expired,
-    /// It did not come to the last write although there was time.
+    /// It did not reach the last write in time.
     Behind,
 }
 
-/// What is wrong, the operations that show it, and the revision around which to look.
+/// A description of the violation, the operations that show it, and the revision around which to look.
 type Violation<'a> = (String, Vec<Operation<'a>>, u64);
 
-/// What happened at one revision, and who says so.
+/// The change at one revision, and the operation that reported it.
 struct Fact<'a> {
     key: String,
-    /// `None` where nobody saw the event, only the state after it.
+    /// The event type; `None` if clients saw only the resulting state.
     word: Option<String>,
     value: Value,
     by: Operation<'a>,
@@ -181,7 +182,8 @@ impl<'a> Cluster<'a> {
         (broken, sums)
     }
 
-    /// The answer to a deletion tells no revision: but it lies between the version deleted and what was written afterwards.
+    /// Checks that no stream skips a deletion. The response to a deletion has no revision, but the deletion lies
+    /// between the deleted version and the next write.
     fn check_deletions(&self) -> Result<(), Violation<'a>> {
         let deletions = self.operations.iter().filter(|deletion| deletion.invoke.f == "delete" && deletion.is_ok());
         for deletion in deletions {
@@ -212,7 +214,7 @@ impl<'a> Cluster<'a> {
         self.operations.iter().filter(|write| matches!(write.invoke.f.as_str(), "create" | "update"))
     }
 
-    /// Everything that happened, by revision, as far as anybody knows.
+    /// Collects all known changes by revision.
     fn facts(&self) -> (Facts<'a>, Vec<Violation<'a>>) {
         let (mut facts, mut broken) = (Facts::new(), Vec::new());
         let mut written: HashSet<&Value> = HashSet::new();
@@ -226,7 +228,7 @@ impl<'a> Cluster<'a> {
         for (operation, stream) in &self.streams {
             let initial = stream.mark.map_or(0, |(count, _)| count);
             for (place, Event(word, key, value, revision)) in stream.events.iter().enumerate() {
-                // An initial event says that the object has this revision, and not what happened then.
+                // An initial event gives the object's revision, but not the event type at that revision.
                 let word = Some(word.clone()).filter(|_| place >= initial);
                 let fact = Fact { key: key.clone(), word, value: value.clone(), by: *operation };
                 broken.extend(note(&mut facts, *revision, fact).err());
@@ -239,7 +241,7 @@ impl<'a> Cluster<'a> {
         (facts, broken)
     }
 
-    /// Initial events are those of a picture that holds everything that was acknowledged before.
+    /// Checks that the initial events come from a snapshot that includes every write acknowledged earlier.
     fn check_mark(&self, operation: &Operation<'a>, stream: &Stream) -> Result<(), Violation<'a>> {
         let Some((_, mark)) = stream.mark else { return Ok(()) };
         let mut writes = self.writes().filter(|write| write.last().time_ns < operation.invoke.time_ns);
@@ -252,10 +254,10 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// Adds a fact to what is known of a revision.
+/// Records a fact about a revision.
 ///
 /// # Errors
-/// Somebody else says otherwise.
+/// The fact contradicts an earlier one.
 fn note<'a>(facts: &mut Facts<'a>, revision: u64, fact: Fact<'a>) -> Result<(), Violation<'a>> {
     let Some(known) = facts.get_mut(&revision) else {
         facts.insert(revision, fact);
@@ -280,7 +282,7 @@ fn note<'a>(facts: &mut Facts<'a>, revision: u64, fact: Fact<'a>) -> Result<(), 
     Ok(())
 }
 
-/// One stream against what is known.
+/// Checks one stream against the known facts.
 struct OfStream<'s, 'a> {
     operation: Operation<'a>,
     stream: &'s Stream,
@@ -291,7 +293,7 @@ impl<'a> OfStream<'_, 'a> {
     fn check(&self) -> Result<(), Violation<'a>> {
         let (initial, begin) = match self.stream.mark {
             Some((count, mark)) => (count.min(self.stream.events.len()), mark),
-            // Without a mark and without a revision nothing is known of where it began.
+            // Without a mark or a revision, the stream's start is unknown.
             None => (0, self.operation.invoke.revision.unwrap_or(u64::MAX)),
         };
         if begin == u64::MAX {
@@ -319,7 +321,8 @@ impl<'a> OfStream<'_, 'a> {
         Ok(())
     }
 
-    /// The objects of the initial events: what is known to have been there at the mark, and nothing twice.
+    /// Returns the objects of the initial events. Checks that they match the known state at the mark and have no
+    /// duplicates.
     fn initial(&self, count: usize, mark: u64) -> Result<BTreeMap<String, Option<Value>>, Violation<'a>> {
         let mut shown: BTreeMap<&str, u64> = BTreeMap::new();
         let mut objects = BTreeMap::new();
@@ -344,7 +347,7 @@ impl<'a> OfStream<'_, 'a> {
             let own = shown.get(key).copied();
             let deleted = fact.word.as_deref() == Some("DELETED");
             let stale = own.is_some_and(|own| own < revision);
-            // A newest write that is not shown may have been deleted by somebody whose event nobody saw.
+            // A missing object is no violation: it may have been deleted by an event that no stream saw.
             if stale || (own.is_some() && deleted) {
                 let what =
                     format!("consistent: the initial events of {mark} show {key:?} at {own:?}, not at {revision}");
@@ -354,7 +357,7 @@ impl<'a> OfStream<'_, 'a> {
         Ok(objects)
     }
 
-    /// Goes on to a revision: it must be later, and nothing that happened in between may be left out.
+    /// Advances to a revision. The revision must be later, and no event in between may be skipped.
     fn pass(&self, position: u64, revision: u64, is_bookmark: bool) -> Result<u64, Violation<'a>> {
         if revision <= position && !(is_bookmark && revision == position) {
             let rule = match (is_bookmark, revision == position) {
@@ -381,7 +384,7 @@ impl<'a> OfStream<'_, 'a> {
         }
     }
 
-    /// What an event may be depends on what its stream has shown of the object.
+    /// Checks that an event is consistent with the earlier events of its stream for the same object.
     fn transition(
         &self,
         objects: &mut BTreeMap<String, Option<Value>>,
@@ -417,7 +420,7 @@ impl<'a> OfStream<'_, 'a> {
     }
 }
 
-/// Records of streams with only the events around a revision.
+/// Reduces the streams in the evidence to the events around a revision.
 fn shortened(mut evidence: Vec<Op>, revision: u64) -> Vec<Op> {
     for op in &mut evidence {
         let Ok(mut stream) = serde_json::from_value::<Stream>(op.value.clone()) else { continue };
@@ -431,7 +434,7 @@ fn shortened(mut evidence: Vec<Op>, revision: u64) -> Vec<Op> {
     evidence
 }
 
-/// Events of evidence on each side of what is wrong.
+/// The number of events that the evidence shows on each side of a violation.
 const EVENTS_AROUND: usize = 3;
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! The files of a cluster: `hansed up --prepare-only` makes them, and the addresses in them are changed to those of the
-//! namespaces.
+//! The files of a cluster. `hansed up --prepare-only` writes them, and this module rewrites their addresses to those of
+//! the network namespaces.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -12,14 +12,14 @@ use crate::cluster::Plan;
 use crate::doctor::NetKind;
 use crate::ground::{Ground, ip};
 
-/// Where each daemon is.
+/// The addresses and directories of all daemons.
 #[derive(Debug, Clone)]
 pub struct Layout {
     /// The daemons, region by region.
     pub places: Vec<Place>,
 }
 
-/// Where one daemon is.
+/// The address and directory of one daemon.
 #[derive(Debug, Clone)]
 pub struct Place {
     /// `<region>-<n>`.
@@ -41,13 +41,13 @@ impl Place {
         (self.address, self.port).into()
     }
 
-    /// Host and port where other daemons reach it.
+    /// Host and port of its peer listener.
     #[must_use]
     pub fn peers(&self) -> SocketAddr {
         (self.address, self.port + 1).into()
     }
 
-    /// Where its disk is mounted.
+    /// The mount point of its disk.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.directory.join("data")
@@ -55,7 +55,7 @@ impl Place {
 }
 
 impl Layout {
-    /// Makes the files.
+    /// Writes the files.
     ///
     /// # Errors
     /// `hansed up --prepare-only` fails, or its files are not understood.
@@ -89,7 +89,8 @@ impl Layout {
         Ok(layout)
     }
 
-    /// Where another daemon of a region is that joins later, when so many numbers have been given out.
+    /// The address and directory for a daemon that joins a region later. `number` is the count of daemon numbers
+    /// already used.
     ///
     /// # Errors
     /// There is no such region, or no place is left.
@@ -105,7 +106,7 @@ impl Layout {
         Ok(Place { directory: plan.directory.join(&name), name, region: region.to_owned(), address, port })
     }
 
-    /// In a namespace that has all addresses, so that they can be bound while the files are made.
+    /// Writes the files inside a namespace that has all addresses, so that they can be bound meanwhile.
     fn make_apart(&self, plan: &Plan, ports: u16) -> Result<()> {
         let ground = Ground::isolated("prepare")?;
         let (plan, places) = (plan.clone(), self.places.clone());
@@ -125,7 +126,7 @@ impl Layout {
                 }
                 ensure!(!text.contains("127.0.0.1:"), "{} names addresses that are not known", path.display());
                 fs::write(&path, text)?;
-                // They are for the old address; the next run makes others.
+                // These are for the old address; the next `prepare` issues new ones.
                 for file in ["api.crt", "api.key"] {
                     fs::remove_file(place.directory.join(file)).with_context(|| format!("{}: {file}", place.name))?;
                 }
@@ -134,14 +135,14 @@ impl Layout {
         })
     }
 
-    /// Where a daemon is.
+    /// The IP address of a daemon.
     #[must_use]
     pub fn daemon_address(region: usize, daemon: usize) -> Ipv4Addr {
         let byte = |number: usize| u8::try_from(number + 1).unwrap_or(u8::MAX);
         Ipv4Addr::new(10, byte(region), byte(daemon), 1)
     }
 
-    /// Where clients of a region are.
+    /// The IP address of a region's clients.
     #[must_use]
     pub fn client_address(region: usize) -> Ipv4Addr {
         Ipv4Addr::new(10, u8::try_from(region + 1).unwrap_or(u8::MAX), 200, 1)
@@ -161,7 +162,7 @@ fn prepare(plan: &Plan, ports: u16) -> Result<()> {
     Ok(())
 }
 
-/// In namespaces all ports are free; on the machine some have to be found.
+/// Picks the base port. In namespaces all ports are free; on the host, free ones must be found.
 fn ports(plan: &Plan) -> Result<u16> {
     if plan.net == NetKind::Switch {
         return Ok(FIRST_PORT);
@@ -169,7 +170,8 @@ fn ports(plan: &Plan) -> Result<u16> {
     free_ports(FOUNDERS_PORTS, u16::try_from(plan.regions.len() * plan.daemons * 10)?)
 }
 
-/// The first of so many ports of this machine, of which every tenth and the one after it are free.
+/// Finds a range of `span` ports on this host in which every tenth port and its successor are free. Returns the first
+/// port.
 fn free_ports(first: u16, span: u16) -> Result<u16> {
     let offset = u16::try_from(std::process::id() % 89)? * 110;
     for attempt in 0..200_u16 {
@@ -186,11 +188,11 @@ fn free_ports(first: u16, span: u16) -> Result<u16> {
 }
 
 const FIRST_PORT: u16 = 6443;
-/// On the machine itself, below the ports that the system gives out: daemons that are there from the beginning, and those that
-/// join later, which must not take the ports of one that is down just now.
+/// Port ranges on the host, below the ephemeral ports. Founding daemons and later joiners have separate ranges, so that
+/// a joiner does not take the ports of a daemon that is down.
 const FOUNDERS_PORTS: u16 = 21_000;
 const LATER_PORTS: u16 = 8_000;
 /// Both ranges end below the ports of `tests/harness/ports.rs`.
 const PORTS: u16 = 5_000;
-/// Addresses of a region below that of its clients.
+/// The most daemon addresses in a region. They lie below the address of its clients.
 const DAEMONS_MAX: usize = 190;

@@ -1,4 +1,4 @@
-//! One daemon: a process that is started, killed, paused, and loses its power.
+//! One daemon process, which the harness starts, kills, pauses and powers off.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::process::CommandExt;
@@ -19,11 +19,11 @@ use crate::random::Random;
 
 /// One daemon.
 pub struct Member {
-    /// Where it is.
+    /// Its address and directory.
     pub place: Place,
-    /// Its disk, where it is one of ours.
+    /// Its FUSE disk, if it has one.
     pub disk: Option<Arc<Disk>>,
-    /// Its wall clock, where it may be wrong.
+    /// Its wall clock, if that can be skewed.
     clock: Option<WallClock>,
     ground: Arc<Ground>,
     program: PathBuf,
@@ -34,16 +34,16 @@ pub struct Member {
 struct Process {
     child: Option<Child>,
     paused: bool,
-    /// It was told to end: that it does is no surprise.
+    /// The harness sent SIGTERM, so an exit is expected.
     stopping: bool,
     /// It is never started again.
     retired: bool,
-    /// The version that was installed over its first one.
+    /// The executable that replaced its first one.
     installed: Option<PathBuf>,
 }
 
 impl Process {
-    /// The child, while it runs. Afterwards its number may be another's, and no signal must be sent there.
+    /// Returns the child while it runs. After it exits its pid may be reused and must not be signalled.
     fn running(&mut self) -> Option<&Child> {
         let child = self.child.as_mut()?;
         matches!(child.try_wait(), Ok(None)).then_some(&*child)
@@ -57,21 +57,21 @@ impl Member {
         Self { place, disk, clock: None, ground, program, process: Mutex::default() }
     }
 
-    /// The same daemon, whose wall clock may be wrong.
+    /// Gives the daemon a wall clock that can be skewed.
     #[must_use]
     pub fn with_clock(mut self, clock: Option<WallClock>) -> Self {
         self.clock = clock;
         self
     }
 
-    /// Another daemon in the place of this one, which is retired: of the same name, with its host and its disk.
+    /// Returns a replacement for this retired daemon, with the same name, host and disk.
     #[must_use]
     pub fn heir(&self) -> Self {
         Self::new(self.place.clone(), Arc::clone(&self.ground), self.disk.clone(), self.program.clone())
             .with_clock(self.clock.clone())
     }
 
-    /// Its next start runs this program.
+    /// Sets the executable for the next start.
     pub fn install(&self, program: PathBuf) {
         self.process().installed = Some(program);
     }
@@ -80,14 +80,14 @@ impl Member {
         self.process.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts it, unless it runs or is retired. One that has ended by itself is started only after [`Member::reap`], so that
-    /// its end is known before it serves again.
+    /// Starts the daemon, unless it is running or retired. A daemon that exited by itself starts only after
+    /// [`Member::reap`], so that its exit is recorded before it serves again.
     ///
     /// # Errors
     /// The process cannot be started.
     pub fn start(&self) -> Result<()> {
         let mut process = self.process();
-        // Whoever told it to end may have waited for less time than it took.
+        // `stop` may have timed out before the process exited.
         if process.stopping && process.running().is_none() {
             process.child = None;
         }
@@ -100,41 +100,42 @@ impl Member {
         command.args(["--pdeathsig", "KILL"]).arg(process.installed.as_ref().unwrap_or(&self.program));
         command.arg("run").arg("--config").arg(self.place.directory.join("hansed.toml"));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        // In a group of its own: when the shell ends that the harness was started from, the system hangs up on all of a group in
-        // which one is paused.
+        // Use a separate process group: when the harness's shell exits, the kernel sends SIGHUP to every group that has
+        // a stopped process.
         command.process_group(0);
         if let Some(clock) = &self.clock {
             clock.apply(&mut command);
         }
-        // The child is where the thread is that makes it.
+        // The child inherits the network namespace of the thread that spawns it.
         let child = self.ground.run(move || command.spawn());
         process.child = Some(child.context("`setpriv` cannot be run: install util-linux")?);
         (process.paused, process.stopping) = (false, false);
         Ok(())
     }
 
-    /// kill -9; returns when it is gone.
+    /// Sends SIGKILL and waits for the exit.
     ///
     /// # Errors
-    /// It survives that.
+    /// The process cannot be killed or awaited.
     pub fn kill(&self) -> Result<()> {
         self.end(&mut self.process())
     }
 
-    /// kill -9, and nobody starts it again.
+    /// Sends SIGKILL and prevents any restart.
     ///
     /// # Errors
-    /// It survives that.
+    /// The process cannot be killed or awaited.
     pub fn retire(&self) -> Result<()> {
         let mut process = self.process();
         process.retired = true;
         self.end(&mut process)
     }
 
-    /// Deletes its files, and what is on its disk; its log stays. It must be retired: it would not know itself.
+    /// Deletes the daemon's files and the contents of its disk, but keeps its log. The daemon must be retired, because
+    /// it loses its identity.
     ///
     /// # Errors
-    /// The system refuses.
+    /// The daemon is not retired, or a file cannot be deleted.
     pub fn wipe(&self) -> Result<()> {
         ensure!(self.process().retired, "{} may be started again", self.place.name);
         let data = self.place.data();
@@ -152,11 +153,11 @@ impl Member {
         Ok(())
     }
 
-    /// Lets it join by a token, with the command of an operator, which writes its configuration. The same again, after an
-    /// interruption, is the same joiner.
+    /// Runs `hansed join` with a token, as an operator would; that writes the configuration. A retry after an
+    /// interruption counts as the same joiner.
     ///
     /// # Errors
-    /// It is not let in; says why.
+    /// The join fails or times out. The error gives the reason.
     pub async fn join(&self, token: &str) -> Result<()> {
         let place = &self.place;
         let mut command = tokio::process::Command::new(&self.program);
@@ -179,7 +180,7 @@ impl Member {
         process.paused = false;
         let Some(mut child) = process.child.take() else { return Ok(()) };
         child.kill()?;
-        // A process that waits for a stalled disk ends when the disk goes on; nothing of it runs again.
+        // A process blocked on a stalled disk exits only when the disk resumes. None of its code runs again.
         if let Some(disk) = &self.disk {
             disk.go_on();
         }
@@ -187,10 +188,10 @@ impl Member {
         Ok(())
     }
 
-    /// SIGTERM; returns when it has ended in order.
+    /// Sends SIGTERM and waits for the graceful exit.
     ///
     /// # Errors
-    /// It does not within the time.
+    /// The process does not exit within the timeout.
     pub fn stop(&self, patience: Duration) -> Result<()> {
         let told = {
             let mut process = self.process();
@@ -201,7 +202,8 @@ impl Member {
             told
         };
         let begin = Instant::now();
-        // Not under the lock: whoever asks after the daemon meanwhile would wait, clients that it lets finish among them.
+        // Wait outside the lock. Otherwise all callers would block, including clients whose requests the daemon is
+        // draining.
         while !self.has_ended(told)? {
             ensure!(begin.elapsed() < patience, "{} does not end on SIGTERM", self.place.name);
             std::thread::sleep(Duration::from_millis(2));
@@ -211,7 +213,7 @@ impl Member {
 
     fn has_ended(&self, told: Pid) -> Result<bool> {
         let mut process = self.process();
-        // Another may have been started in its place meanwhile.
+        // The daemon may have been restarted meanwhile.
         let Some(child) = process.child.as_mut().filter(|child| Pid::from_child(child) == told) else {
             return Ok(true);
         };
@@ -247,34 +249,35 @@ impl Member {
         Ok(())
     }
 
-    /// Makes its wall clock wrong, or right again, in the words of libfaketime.
+    /// Skews or resets its wall clock. Takes libfaketime's syntax.
     ///
     /// # Errors
-    /// Its clock is the machine's.
+    /// The daemon uses the host's clock.
     pub fn set_clock(&self, wrong: &str) -> Result<()> {
         self.clock.as_ref().with_context(|| format!("{} has the machine's clock", self.place.name))?.set(wrong)
     }
 
-    /// The power goes: the process dies at once, and its disk loses what was not synced. Returns how many changes were lost.
+    /// Simulates a power loss: kills the process and drops its disk's unsynced changes. Returns the number of these
+    /// changes.
     ///
     /// # Errors
-    /// It has no disk that can lose anything, or survives.
+    /// The daemon has no FUSE disk, or cannot be killed.
     pub fn lose_power(&self, loss: Loss, random: &mut Random) -> Result<usize> {
         let disk = self.disk.as_ref().with_context(|| format!("{} has a plain disk", self.place.name))?;
-        // Under the lock, so that nobody starts it in between.
+        // Hold the lock, so that the daemon cannot be restarted in between.
         let mut process = self.process();
         self.end(&mut process)?;
         Ok(disk.lose(loss, random))
     }
 
-    /// Whether it runs and is not paused. One that has ended by itself does not.
+    /// Whether the process is running and is neither paused nor stopping.
     #[must_use]
     pub fn answers(&self) -> bool {
         let mut process = self.process();
         process.running().is_some() && !process.paused && !process.stopping
     }
 
-    /// Says how, if it has ended by itself since it was started; it can be started again then.
+    /// Returns the exit status if the process exited by itself since its start. It can then be started again.
     pub fn reap(&self) -> Option<ExitStatus> {
         let mut process = self.process();
         if process.stopping {

@@ -1,4 +1,4 @@
-//! What `hanse status -o json` shows, asked over the admin socket. Unknown fields are ignored.
+//! The output of `hanse status -o json`, requested over the admin socket. Unknown fields are ignored.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub struct Region {
     pub daemons: Vec<Daemon>,
 }
 
-/// One daemon; without an answer of it, nearly all is missing.
+/// One daemon. Nearly all fields are missing if it did not respond.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Daemon {
     /// Its name.
@@ -35,7 +35,7 @@ pub struct Daemon {
     /// Raft's term.
     #[serde(default)]
     pub term: Option<u64>,
-    /// What its state holds.
+    /// The index of the last applied log entry.
     #[serde(default)]
     pub applied: Option<u64>,
     /// The tree that it holds.
@@ -64,7 +64,7 @@ impl Status {
     }
 }
 
-/// Asks a daemon; `None` if it does not answer in time.
+/// Requests a daemon's status. Returns `None` if it does not respond in time.
 pub async fn ask(socket: &Path) -> Option<Status> {
     let exchange = async {
         let mut stream = UnixStream::connect(socket).await.ok()?;
@@ -76,6 +76,6 @@ pub async fn ask(socket: &Path) -> Option<Status> {
     timeout(PATIENCE, exchange).await.ok().flatten()
 }
 
-/// A daemon asks all others for a second at most.
+/// The timeout. A daemon itself waits at most a second for the others.
 const PATIENCE: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u64 = 8 << 20;

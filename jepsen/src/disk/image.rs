@@ -1,20 +1,20 @@
-//! A file system that remembers what would survive a loss of power.
+//! An in-memory file system that tracks which data would survive a power loss.
 //!
-//! Each file has its contents and its durable contents, and the changes between them in their order; each directory likewise
-//! with its names. `fsync` of a file makes its contents durable, not its name: that takes `fsync` of its directory (stricter than
-//! ext4, allowed by POSIX). Pure: no clock, no kernel.
+//! Each file has its current contents, its durable contents and the ordered changes between them. Each directory has
+//! the same for its entries. `fsync` of a file makes its contents durable but not its name; that needs `fsync` of its
+//! directory (stricter than ext4, allowed by POSIX). Pure: no clock, no kernel.
 
 use std::collections::BTreeMap;
 
 use crate::random::Random;
 
-/// The number of a file or directory.
+/// The inode number of a file or directory.
 pub type Number = u64;
 
-/// The top directory.
+/// The root directory.
 pub const ROOT: Number = 1;
 
-/// Why an operation is refused.
+/// The error of a file system operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
     /// There is nothing of that name or number.
@@ -31,14 +31,14 @@ pub enum Refusal {
     Full,
 }
 
-/// What a loss of power does to changes that were not synced.
+/// The effect of a power loss on changes that were not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
     /// All of them are lost.
     All,
-    /// Of each file's changes, the first ones are kept, and of the last of these only some sectors.
+    /// A prefix of each file's changes survives, the last of them only with some sectors.
     Tear,
-    /// Of each file's changes, any pages are kept: those between read as zeros.
+    /// Arbitrary pages of each file's changes survive. The holes between them read as zeros.
     Reorder,
 }
 
@@ -49,22 +49,22 @@ pub struct Image {
     next: Number,
     /// Bytes of all files.
     bytes: u64,
-    /// More than this is refused.
+    /// The capacity: growth beyond it is refused.
     pub bytes_max: u64,
 }
 
 /// A file or directory.
 #[derive(Debug, Clone)]
 pub struct Node {
-    /// What is in it.
+    /// The node's content.
     pub content: Content,
     /// Permissions.
     pub mode: u16,
-    /// Processes that have it open, which keep it after its last name is gone.
+    /// The number of open handles. They keep the node alive after its last name is removed.
     opens: u64,
 }
 
-/// What is in a node.
+/// The content of a node.
 #[derive(Debug, Clone)]
 pub enum Content {
     /// A file.
@@ -144,10 +144,10 @@ impl Default for Image {
 }
 
 impl Image {
-    /// The node of a number.
+    /// Returns the node with this number.
     ///
     /// # Errors
-    /// There is none.
+    /// There is no such node.
     pub fn node(&self, number: Number) -> Result<&Node, Refusal> {
         self.nodes.get(&number).ok_or(Refusal::Absent)
     }
@@ -163,10 +163,10 @@ impl Image {
         }
     }
 
-    /// The names of a directory.
+    /// Returns the entries of a directory.
     ///
     /// # Errors
-    /// It is none.
+    /// The node is absent or not a directory.
     pub fn names(&self, number: Number) -> Result<&BTreeMap<String, Number>, Refusal> {
         match &self.node(number)?.content {
             Content::Directory(directory) => Ok(&directory.names),
@@ -174,15 +174,15 @@ impl Image {
         }
     }
 
-    /// The node of a name.
+    /// Looks up a name in a directory.
     ///
     /// # Errors
-    /// There is none.
+    /// There is no such entry.
     pub fn find(&self, parent: Number, name: &str) -> Result<Number, Refusal> {
         self.names(parent)?.get(name).copied().ok_or(Refusal::Absent)
     }
 
-    /// Makes an empty file or directory.
+    /// Creates an empty file or directory.
     ///
     /// # Errors
     /// The name is taken.
@@ -202,7 +202,7 @@ impl Image {
     /// Removes the name of a file or of an empty directory.
     ///
     /// # Errors
-    /// There is none, it is of the other kind, or not empty.
+    /// The entry is absent, has the other type, or is a non-empty directory.
     pub fn remove(&mut self, parent: Number, name: &str, directory: bool) -> Result<(), Refusal> {
         let number = self.find(parent, name)?;
         match &self.node(number)?.content {
@@ -218,10 +218,10 @@ impl Image {
         Ok(())
     }
 
-    /// Renames, over what has the new name.
+    /// Renames an entry and replaces any entry with the new name.
     ///
     /// # Errors
-    /// There is nothing of the old name, or a directory has the new one.
+    /// The source is absent, or the target is a non-empty directory.
     pub fn rename(&mut self, from: (Number, &str), to: (Number, &str)) -> Result<(), Refusal> {
         let node = self.find(from.0, from.1)?;
         if let Ok(other) = self.find(to.0, to.1)
@@ -273,7 +273,7 @@ impl Image {
         self.change(number, Change::Write { offset, bytes: bytes.to_vec() })
     }
 
-    /// Cuts or lengthens a file.
+    /// Truncates or extends a file.
     ///
     /// # Errors
     /// It is no file, or the disk is full.
@@ -281,7 +281,7 @@ impl Image {
         self.change(number, Change::Resize { length: usize::try_from(length).unwrap_or(usize::MAX) })
     }
 
-    /// Reads at most so many bytes.
+    /// Reads at most `length` bytes.
     ///
     /// # Errors
     /// It is no file.
@@ -316,7 +316,7 @@ impl Image {
         Ok(())
     }
 
-    /// Counts a process that opens it.
+    /// Counts an open handle.
     ///
     /// # Errors
     /// There is no such node.
@@ -325,7 +325,7 @@ impl Image {
         Ok(())
     }
 
-    /// Counts one that closes it.
+    /// Releases an open handle.
     pub fn close(&mut self, number: Number) {
         if let Ok(node) = self.node_mut(number) {
             node.opens = node.opens.saturating_sub(1);
@@ -333,7 +333,7 @@ impl Image {
         self.sweep();
     }
 
-    /// Changes that are not durable.
+    /// Counts the changes that are not durable.
     #[must_use]
     pub fn unsynced(&self) -> usize {
         let pending = |node: &Node| match &node.content {
@@ -349,7 +349,7 @@ impl Image {
         self.bytes
     }
 
-    /// The power goes: what was not synced is lost as the loss says. No process may be using it.
+    /// Simulates a power loss: drops unsynced changes as `loss` specifies. No process may be using the image.
     pub fn lose(&mut self, loss: Loss, random: &mut Random) {
         for node in self.nodes.values_mut() {
             node.opens = 0;
@@ -361,7 +361,7 @@ impl Image {
                 }
                 Content::Directory(directory) => {
                     let pending = std::mem::take(&mut directory.pending);
-                    // A journal keeps the order of names: the first ones survive.
+                    // A journal keeps directory changes in order, so a prefix survives.
                     let kept = if loss == Loss::All { 0 } else { random.below(pending.len() as u64 + 1) };
                     for naming in pending.iter().take(usize::try_from(kept).unwrap_or(0)) {
                         naming.apply(&mut directory.durable);
@@ -374,7 +374,7 @@ impl Image {
         self.bytes = self.nodes.values().map(Node::length).sum();
     }
 
-    /// Forgets what has neither a name nor a process that uses it, now or after a loss of power.
+    /// Frees the nodes that have no open handle and no name, neither now nor after a power loss.
     fn sweep(&mut self) {
         let mut named = std::collections::BTreeSet::from([ROOT]);
         for node in self.nodes.values() {
@@ -402,7 +402,7 @@ impl Node {
     }
 }
 
-/// Applies what survives of a file's changes to its durable contents.
+/// Applies the surviving changes of a file to its durable contents.
 fn survive(durable: &mut Vec<u8>, pending: &[Change], loss: Loss, random: &mut Random) {
     match loss {
         Loss::All => {}

@@ -1,4 +1,4 @@
-//! What a loss of power takes, and what it must leave.
+//! Tests of which data a power loss may drop and which it must keep.
 
 use super::{Content, Directory, File, Image, Loss, ROOT, Refusal};
 use crate::random::Random;

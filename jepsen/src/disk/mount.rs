@@ -1,7 +1,7 @@
-//! A daemon's disk: an [`Image`] mounted by FUSE, with faults on command.
+//! A daemon's disk: an [`Image`] mounted by FUSE, with fault injection.
 //!
-//! Reads and writes go to the image at once; what a loss of power leaves is the image's business. The mount dies with the
-//! process: a harness that is killed leaves at most a mount point, and not even that where it has a mount namespace of its own.
+//! Reads and writes go straight to the image, which decides what survives a power loss. The mount ends with the
+//! process: a killed harness leaves at most a mount point, and not even that if it has its own mount namespace.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -18,29 +18,29 @@ use fuser::{
 use crate::disk::image::{Content, Directory, File, Image, Loss, Number, Refusal};
 use crate::random::Random;
 
-/// What is wrong with a disk.
+/// The active faults of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Faults {
-    /// Nothing that changes or syncs comes back until this ends.
+    /// Every change and sync blocks until the stall ends.
     pub stalls: bool,
     /// Added to each sync.
     pub sync_takes: Duration,
-    /// The next sync fails, once; what was written before it is not made durable.
+    /// The next sync fails, once, and does not make the earlier writes durable.
     pub fails_next_sync: bool,
 }
 
-/// What a disk has done.
+/// The operation counters of a disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Writes.
     pub writes: u64,
     /// Syncs of files and directories that succeeded.
     pub syncs: u64,
-    /// Changes that losses of power found unsynced.
+    /// Changes that were unsynced at a power loss.
     pub lost: u64,
-    /// Operations that stood still in a stall.
+    /// Operations that blocked in a stall.
     pub stalled: u64,
-    /// Syncs that failed on command.
+    /// Injected sync failures.
     pub failed_syncs: u64,
 }
 
@@ -53,7 +53,7 @@ pub struct Disk {
 
 struct Shared {
     state: Mutex<State>,
-    /// Wakes who stands still.
+    /// Wakes the operations that block in a stall.
     goes_on: Condvar,
 }
 
@@ -69,7 +69,7 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The state, as soon as the disk does not stall.
+    /// Locks the state, blocking while the disk stalls.
     fn moving(&self) -> MutexGuard<'_, State> {
         let mut state = self.lock();
         if state.faults.stalls {
@@ -81,10 +81,10 @@ impl Shared {
 }
 
 impl Disk {
-    /// Mounts an empty disk on a directory, which is made.
+    /// Creates a directory and mounts an empty disk on it.
     ///
     /// # Errors
-    /// The system refuses: it takes `/dev/fuse`, and root or `fusermount`.
+    /// The mount fails: it needs `/dev/fuse`, and root or `fusermount`.
     pub fn mount(point: &Path) -> Result<Self> {
         std::fs::create_dir_all(point)?;
         let shared = Arc::new(Shared { state: Mutex::default(), goes_on: Condvar::new() });
@@ -102,24 +102,24 @@ impl Disk {
         Ok(Self { shared, session: Some(session), point: point.to_owned() })
     }
 
-    /// Sets what is wrong with it.
+    /// Sets the active faults.
     pub fn set(&self, faults: Faults) {
         self.shared.lock().faults = faults;
         self.shared.goes_on.notify_all();
     }
 
-    /// Ends a stall, and nothing else.
+    /// Ends a stall and keeps the other faults.
     pub fn go_on(&self) {
         self.shared.lock().faults.stalls = false;
         self.shared.goes_on.notify_all();
     }
 
-    /// How much it holds at most.
+    /// Sets the capacity.
     pub fn limit(&self, bytes_max: u64) {
         self.shared.lock().image.bytes_max = bytes_max;
     }
 
-    /// The power goes. The daemon must be dead. Returns how many changes were not synced.
+    /// Simulates a power loss. The daemon must be dead. Returns the number of unsynced changes.
     pub fn lose(&self, loss: Loss, random: &mut Random) -> usize {
         let mut state = self.shared.lock();
         let unsynced = state.image.unsynced();
@@ -128,7 +128,7 @@ impl Disk {
         unsynced
     }
 
-    /// What it has done.
+    /// The disk's operation counters.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.shared.lock().counts
@@ -427,10 +427,10 @@ impl Filesystem for Served {
     }
 }
 
-/// The kernel keeps no names and sizes: after a loss of power they are others.
+/// The kernel must not cache names and sizes, because a power loss changes them.
 const NEVER: Duration = Duration::ZERO;
-/// Requests served side by side; a stall holds all of them, as a stalled disk does.
+/// The number of requests served concurrently. A stall blocks all of them, as a stalled disk does.
 const THREADS: usize = 4;
-/// What the disk says it holds where it has no limit.
+/// The capacity that the disk reports when it has no limit.
 const CAPACITY_BYTES: u64 = 64 << 30;
 const BLOCK_BYTES: u64 = 4096;

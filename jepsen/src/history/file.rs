@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use super::{Kind, Op, Process};
 
-/// A line of a history file. Above it the file is refused: no record is so long.
+/// The longest line of a history file. No record is longer, so a file with a longer line is refused.
 pub const LINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// Records of a history. Above it the file is refused: they would not fit into memory.
+/// The most records in a history. A file with more is refused, because they would not fit into memory.
 pub const OPS_MAX: usize = 20_000_000;
 
 /// Writes one record a line.
@@ -44,10 +44,11 @@ fn create(path: &Path) -> anyhow::Result<BufWriter<File>> {
     Ok(BufWriter::new(file))
 }
 
-/// Reads what [`write_json`] wrote.
+/// Reads a file that [`write_json`] wrote.
 ///
 /// # Errors
-/// The file cannot be read, a line is too long or no record, or there are too many; the line's number is told.
+/// The file cannot be read, a line is too long or not a record, or there are too many records. The error gives the line
+/// number.
 pub fn read(path: &Path) -> anyhow::Result<Vec<Op>> {
     let file = File::open(path).with_context(|| format!("open {}", path.display()))?;
     read_from(BufReader::new(file), &path.display().to_string())
@@ -106,14 +107,14 @@ pub fn edn(op: &Op) -> String {
     text
 }
 
-/// A keyword, where the word is one; else a string.
+/// Formats a word as an EDN keyword if it is a valid one, otherwise as a string.
 fn keyword(word: &str) -> String {
     let is_plain = word.starts_with(|first: char| first.is_ascii_alphabetic())
         && word.chars().all(|char| char.is_ascii_alphanumeric() || "-_.".contains(char));
     if is_plain { format!(":{word}") } else { string(word) }
 }
 
-/// EDN knows fewer escapes than JSON, and takes other characters as they are.
+/// Quotes a string. EDN has fewer escapes than JSON and takes other characters literally.
 fn string(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');

@@ -1,8 +1,8 @@
-//! Members that come and go, with the commands that an operator types.
+//! Membership churn, driven by the commands that an operator runs.
 //!
-//! One change after the other, in turns: a daemon joins and gets a vote; a daemon is killed, its disk is wiped, and another takes
-//! its place; a daemon is removed, alive or killed. So a region has as many daemons after three changes as before them, but
-//! not the same.
+//! The nemesis cycles through three changes, one at a time: a daemon joins and is promoted to voter; a daemon is
+//! killed, its disk is wiped, and another replaces it; a daemon is removed, running or killed. After three changes a
+//! region has as many daemons as before, but different ones.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,21 +14,21 @@ use crate::nemesis::membership::hanse;
 use crate::nemesis::{Arena, Landing, Nemesis, has_heirs};
 use crate::port::BoxFuture;
 
-/// See the head of the file.
+/// The nemesis that adds, replaces and removes members in turn.
 #[derive(Default)]
 pub struct Churn {
-    /// Changes that were tried.
+    /// The number of changes attempted.
     tried: usize,
     rest: Option<Rest>,
 }
 
-/// What is still to be done of a change.
+/// The remaining step of a membership change.
 enum Rest {
-    /// It is dead and has no disk any more: it is to be removed, and another joins in its place.
+    /// The daemon is dead and its disk is wiped: remove it and join a replacement.
     Replace(Arc<Member>),
-    /// Whether it was removed, or let in, is not known: it is to be removed.
+    /// The outcome of its removal or its join is unknown: remove it.
     Remove(Arc<Member>),
-    /// It was removed, and runs on: it is to be stopped.
+    /// The daemon was removed and is still running: stop it.
     Stop(Arc<Member>),
 }
 
@@ -56,7 +56,7 @@ impl Nemesis for Churn {
 }
 
 impl Churn {
-    /// One more.
+    /// Adds a daemon.
     async fn join(&mut self, arena: &mut Arena, region: &str) -> Result<Landing> {
         let member = arena.cluster.make_room(region)?;
         let name = member.place.name.clone();
@@ -68,7 +68,7 @@ impl Churn {
         Ok(Landing::Installed { fault: "joins and votes".to_owned(), targets: vec![name], leader: false })
     }
 
-    /// One is dead, and its disk lost.
+    /// Kills a daemon and wipes its disk.
     async fn lose(&mut self, arena: &mut Arena, region: &str) -> Result<Landing> {
         let (member, leader) = victim(arena, region).await?;
         let name = member.place.name.clone();
@@ -79,7 +79,7 @@ impl Churn {
         Ok(Landing::Installed { fault: "kill -9, and the disk is wiped".to_owned(), targets: vec![name], leader })
     }
 
-    /// One less.
+    /// Removes a daemon.
     async fn remove(&mut self, arena: &mut Arena, region: &str) -> Result<Landing> {
         let (member, leader) = victim(arena, region).await?;
         let name = member.place.name.clone();
@@ -102,7 +102,7 @@ impl Churn {
         Ok(Landing::Installed { fault: fault.to_owned(), targets: vec![name], leader })
     }
 
-    /// Does what is left to be done.
+    /// Completes the pending change.
     async fn settle(&mut self, arena: &mut Arena) -> Result<()> {
         let Some(Rest::Replace(member) | Rest::Remove(member) | Rest::Stop(member)) = &self.rest else { return Ok(()) };
         let member = Arc::clone(member);
@@ -121,7 +121,7 @@ impl Churn {
         Ok(())
     }
 
-    /// Lets a daemon join that has nothing yet, starts it, and gives it a vote.
+    /// Joins an empty daemon, starts it and promotes it to voter.
     async fn admit(&mut self, arena: &mut Arena, member: Arc<Member>, token: &str) -> Result<()> {
         let name = member.place.name.clone();
         self.rest = Some(Rest::Remove(Arc::clone(&member)));
@@ -133,7 +133,7 @@ impl Churn {
         self.rest = None;
         arena.cluster.take_in(Arc::clone(&member));
         member.start()?;
-        // Clients come when it is ready, as they do behind a load balancer.
+        // Clients get the daemon only when it is ready, as behind a load balancer.
         let probe = arena.cluster.client()?;
         while !probe.is_ready(&name).await {
             ensure!(Instant::now() < end, "it is not ready after {} s:\n{}", INSIST_MAX.as_secs(), member.log_end());
@@ -145,7 +145,7 @@ impl Churn {
     }
 }
 
-/// The leader in half of the cases, else any daemon of the region. Says whether it leads.
+/// Picks the leader half of the time, otherwise any daemon of the region. Also returns whether it is the leader.
 async fn victim(arena: &mut Arena, region: &str) -> Result<(Arc<Member>, bool)> {
     let leader = arena.cluster.leader(region).await;
     let members = arena.cluster.members_of(region);
@@ -167,7 +167,8 @@ async fn insist_on_removal(arena: &mut Arena, member: &Member) -> Result<()> {
     insist(arena, member, &removal(name), &gone).await.map(drop)
 }
 
-/// Types a command about a daemon again and again, until it is done, or a refusal says so, or the time is over.
+/// Retries an admin command about a daemon until it succeeds, its error contains one of the `done` texts, or time runs
+/// out.
 async fn insist(arena: &mut Arena, about: &Member, arguments: &[&str], done: &[String]) -> Result<String> {
     let end = Instant::now() + INSIST_MAX;
     loop {
@@ -180,7 +181,7 @@ async fn insist(arena: &mut Arena, about: &Member, arguments: &[&str], done: &[S
     }
 }
 
-/// Types a command about a daemon once, at any other of its region that runs.
+/// Runs an admin command about a daemon once, against another running daemon of its region.
 async fn ask(arena: &mut Arena, about: &Member, arguments: &[&str]) -> Result<String> {
     let others: Vec<Arc<Member>> = arena.cluster.members_of(&about.place.region);
     let others: Vec<_> =
@@ -190,12 +191,12 @@ async fn ask(arena: &mut Arena, about: &Member, arguments: &[&str]) -> Result<St
 }
 
 const TOKEN: [&str; 2] = ["token", "create"];
-/// What a refusal says that keeps the region able to write.
+/// Fragments of the messages with which a change is refused to protect the region's quorum.
 const QUORUM: [&str; 2] = ["which is no majority", "is the only voter"];
-/// With fewer voters, the loss of one is the loss of the region.
+/// With fewer voters, losing one loses the quorum.
 const MEMBERS_MIN: usize = 3;
-/// A region has no more voters.
+/// The most voters that a region can have.
 const MEMBERS_MAX: usize = 5;
-/// How long a command is tried again: other faults come and go meanwhile.
+/// The time for which a command is retried, while other faults start and heal.
 const INSIST_MAX: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);

@@ -21,7 +21,7 @@ impl Nemesis for Clock {
             let (words, wrong) = *arena.random.pick(&FAULTS).context("there are some")?;
             self.0 = Some(Arc::clone(&member));
             member.set_clock(wrong)?;
-            // A wrong clock is no reason to lose the lead.
+            // A skewed clock must not cost a leader its leadership.
             Ok(installed(words, &member, false))
         })
     }
@@ -31,7 +31,8 @@ impl Nemesis for Clock {
     }
 }
 
-/// What is wrong, and how libfaketime is told. A rate counts from the daemon's start: it makes the clock jump, too.
+/// Each fault's description and its libfaketime setting. A rate counts from the daemon's start, so it also makes the
+/// clock jump.
 const FAULTS: [(&str, &str); 6] = [
     ("an hour ahead", "+3600"),
     ("an hour late", "-3600"),

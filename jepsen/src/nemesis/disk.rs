@@ -12,20 +12,20 @@ use crate::nemesis::process::{installed, nobody};
 use crate::nemesis::{Arena, Landing, Nemesis, has_heirs};
 use crate::port::BoxFuture;
 
-/// The power goes: processes die and unsynced changes are lost.
+/// A power loss: processes die and unsynced changes are lost.
 pub struct Power {
     whole_region: bool,
     dark: Vec<Arc<Member>>,
 }
 
 impl Power {
-    /// Of one daemon.
+    /// Cuts the power of one daemon.
     #[must_use]
     pub fn one() -> Self {
         Self { whole_region: false, dark: Vec::new() }
     }
 
-    /// Of all daemons of a region at once.
+    /// Cuts the power of all daemons of a region at once.
     #[must_use]
     pub fn region() -> Self {
         Self { whole_region: true, dark: Vec::new() }
@@ -60,7 +60,7 @@ impl Nemesis for Power {
     }
 }
 
-/// A disk that stands still, or takes long to sync.
+/// A disk that stalls or syncs slowly.
 #[derive(Default)]
 pub struct Stall(Option<Arc<Member>>);
 
@@ -78,7 +78,7 @@ impl Nemesis for Stall {
                 format!("a sync takes {} ms", sync_takes.as_millis())
             };
             self.0 = Some(Arc::clone(&member));
-            // A slow disk costs a leader its place only if the product says so: nothing is demanded of it here.
+            // Only a stall counts as disabling the leader. Whether a slow disk does is up to the product.
             let leader = leads && has_heirs(&arena.cluster, &member) && fault.starts_with("disk");
             Ok(installed(&fault, &member, leader))
         })
@@ -145,5 +145,5 @@ impl Nemesis for Full {
     }
 }
 
-/// What is left on a disk that fills up.
+/// The most free space that is left on a disk that fills up.
 const FREE_BYTES_MAX: u64 = 64 << 10;

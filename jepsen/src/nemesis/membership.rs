@@ -1,4 +1,4 @@
-//! Changes of who belongs to a region, with the commands that an operator types.
+//! Membership changes, driven by the commands that an operator runs.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use crate::cluster::member::Member;
 use crate::nemesis::{Arena, Landing, Nemesis};
 use crate::port::BoxFuture;
 
-/// `hanse drain` and its undoing, and `hanse members transfer-leader`.
+/// `hanse drain`, `hanse drain --undo` and `hanse members transfer-leader`.
 #[derive(Default)]
 pub struct Membership {
-    /// The region and the daemon that is spared.
+    /// The region and name of the drained daemon.
     drained: Option<(String, String)>,
 }
 
@@ -34,12 +34,12 @@ impl Nemesis for Membership {
             let arguments: Vec<&str> = if transfers {
                 vec!["members", "transfer-leader", &name]
             } else {
-                // Set before it is tried: what was refused in the end may have been begun.
+                // Set this first: a drain that fails may still have started.
                 self.drained = Some((region.clone(), name.clone()));
                 vec!["drain", &name, "--timeout", "10s"]
             };
             let fault = format!("hanse {}", arguments.join(" "));
-            // Refused or begun and not ended: nobody knows, and it is undone in either case.
+            // After an error the drain may have been rejected or left half done. `heal` undoes it in either case.
             any(&arena.cluster, &region, &arguments).await.with_context(|| fault.clone())?;
             Ok(Landing::Installed { fault, targets: vec![name], leader: transfers })
         })
@@ -61,14 +61,14 @@ impl Nemesis for Membership {
     }
 }
 
-/// Asks the first daemon of the region that runs.
+/// Runs the admin client against the first running daemon of the region.
 async fn any(cluster: &Cluster, region: &str, arguments: &[&str]) -> Result<()> {
     let members = cluster.members_of(region);
     let asked = members.iter().find(|member| member.answers()).context("no daemon of the region runs")?;
     hanse(cluster, asked, arguments).await.map(drop)
 }
 
-/// Runs the admin client against a daemon; gives what it prints. The error is the last line that it says.
+/// Runs the admin client against a daemon and returns its output. The error is the last line of its stderr.
 pub(crate) async fn hanse(cluster: &Cluster, asked: &Member, arguments: &[&str]) -> Result<String> {
     let child = Command::new(&cluster.plan.programs.hanse)
         .arg("--socket")

@@ -13,20 +13,20 @@ use crate::port::BoxFuture;
 #[derive(Default)]
 pub struct Partition(Option<OverlayId>);
 
-/// Makes links slow or narrow.
+/// Adds delay to links or limits their bandwidth.
 #[derive(Default)]
 pub struct Slow(Option<OverlayId>);
 
-/// Makes links lose, double, overtake and damage packets.
+/// Makes links drop, duplicate, reorder and corrupt packets.
 #[derive(Default)]
 pub struct Lossy(Option<OverlayId>);
 
-/// Halves, a region apart, a ring, and the leader cut off in five ways.
+/// The partition shapes: halves, an isolated region, a ring, and five that isolate the leader.
 const SHAPES: u64 = 8;
-/// The first two of them.
+/// The first two shapes, which also work between regions.
 const SHAPES_BETWEEN_REGIONS: u64 = 2;
 
-/// Which links are cut, and what that is called.
+/// The links to cut, and a description of the partition.
 struct Cut {
     fault: String,
     targets: Vec<String>,
@@ -38,7 +38,7 @@ impl Nemesis for Partition {
     fn install<'a>(&'a mut self, arena: &'a mut Arena) -> BoxFuture<'a, Result<Landing>> {
         Box::pin(async move {
             let (regions, daemons) = (arena.cluster.plan.regions.len(), arena.cluster.members().len());
-            // Where each daemon is a region of its own there is nothing to cut within one.
+            // With one daemon per region there is no link to cut inside a region.
             let shapes = if daemons > regions { SHAPES } else { SHAPES_BETWEEN_REGIONS };
             let shape = arena.random.below(shapes);
             let cut = match shape {
@@ -126,7 +126,7 @@ fn all(arena: &Arena) -> Vec<Link> {
     pairs.filter(|(one, other)| one != other).collect()
 }
 
-/// All daemons in two parts of nearly equal size, wherever they are.
+/// Splits all daemons into two random halves, regardless of region.
 async fn halves(arena: &mut Arena) -> Cut {
     let mut names = names(arena);
     arena.random.shuffle(&mut names);
@@ -142,15 +142,15 @@ async fn halves(arena: &mut Arena) -> Cut {
     Cut { fault: "halves".to_owned(), targets: these.to_vec(), links, leader }
 }
 
-/// Whether a cut around some daemons leaves a majority of a region without its leader.
+/// Whether isolating these daemons separates a region's majority from its leader.
 fn deposes(these: &[String], members: &[&str], leader: &str) -> bool {
     let is_here = |name: &str| these.iter().any(|here| here == name);
     let without = members.iter().filter(|name| is_here(name) != is_here(leader)).count();
     without * 2 > members.len()
 }
 
-/// Each daemon of a region hears its two neighbours only; with three or fewer, a chain: the ends do not hear each other. With five
-/// or fewer, each still hears a majority: whoever leads can stay.
+/// Each daemon of a region reaches only its two neighbours. With three daemons this is a chain whose ends cannot reach
+/// each other. With up to five, each still reaches a majority, so the leader can stay.
 fn ring(arena: &mut Arena) -> Option<Cut> {
     let region = arena.region();
     let mut names: Vec<String> =
@@ -173,7 +173,7 @@ fn ring(arena: &mut Arena) -> Option<Cut> {
     Some(Cut { fault: format!("ring in {region}"), targets: names, links, leader: false })
 }
 
-/// A region from all others.
+/// Isolates one region from all others.
 fn apart(arena: &mut Arena) -> Option<Cut> {
     let region = arena.region();
     let (mut these, mut those) = (Vec::new(), Vec::new());
@@ -188,7 +188,7 @@ fn apart(arena: &mut Arena) -> Option<Cut> {
     Some(Cut { fault: format!("region {region} alone"), targets: these, links, leader: false })
 }
 
-/// A leader from the other daemons of its region: both ways, or one of them; and sometimes its clients from it.
+/// Isolates a leader from the other daemons, in one or both directions. Sometimes also cuts its link to its clients.
 async fn isolate(arena: &mut Arena, shape: u64) -> Option<Cut> {
     let region = arena.region();
     let leader = arena.cluster.leader(&region).await?;

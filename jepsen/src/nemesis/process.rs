@@ -50,7 +50,7 @@ impl Nemesis for KillRegion {
     }
 }
 
-/// SIGTERM, and a start as soon as it has ended.
+/// SIGTERM, and a restart as soon as the process has exited.
 #[derive(Default)]
 pub struct Restart(Option<Arc<Member>>);
 
@@ -71,7 +71,7 @@ impl Nemesis for Restart {
     }
 }
 
-/// A rolling upgrade that is never finalized, and the way back, in turns.
+/// Alternates between a rolling upgrade, which is never finalized, and a rolling downgrade.
 #[derive(Default)]
 pub struct Upgrade {
     steps: usize,
@@ -131,5 +131,5 @@ pub(crate) fn nobody() -> Landing {
     Landing::Skipped { why: "no daemon runs".to_owned() }
 }
 
-/// How long a daemon may take to stop in order: it gives itself 30 s.
+/// The timeout for a graceful stop. The daemon's own limit is 30 s.
 const STOP_MAX: Duration = Duration::from_secs(35);

@@ -1,18 +1,18 @@
-//! What packets suffer on a link, and the table of all links.
+//! Packet faults on a link, and the table of all links.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// What packets suffer in one direction between two ports.
+/// The packet faults in one direction between two ports.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rule {
-    /// Without it, every packet is lost.
+    /// If false, every packet is dropped.
     pub up: bool,
-    /// From one port to the other.
+    /// The one-way delay.
     pub delay: Duration,
-    /// Added to the delay, between none and this.
+    /// The upper bound of a random addition to the delay.
     pub jitter: Duration,
     /// Probability that a packet is lost.
     pub loss: f64,
@@ -22,7 +22,7 @@ pub struct Rule {
     pub reorder: f64,
     /// Probability that one of its bits is wrong.
     pub corrupt: f64,
-    /// How much fits through; 0 is without limit.
+    /// The bandwidth; 0 means unlimited.
     pub bytes_per_second: u64,
 }
 
@@ -48,7 +48,7 @@ impl Rule {
         Self { up: false, ..Self::default() }
     }
 
-    /// What packets suffer that suffer both.
+    /// Combines the faults of two rules.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         let either = |one: f64, other: f64| 1.0 - (1.0 - one) * (1.0 - other);
@@ -72,11 +72,11 @@ impl Rule {
 /// One direction between two ports, by their names.
 pub type Link = (String, String);
 
-/// A fault that lies over links.
+/// Identifies a fault overlay on some links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OverlayId(u64);
 
-/// The rules of all links: what the distance between two ports costs, and the faults that lie over it.
+/// The rules of all links: a base rule for the distance between two ports, and fault overlays on top.
 #[derive(Debug, Default)]
 pub struct Matrix {
     state: Mutex<State>,
@@ -105,7 +105,7 @@ impl Matrix {
         result
     }
 
-    /// Sets what the distance costs, in both directions.
+    /// Sets the base rule between two ports, in both directions.
     pub fn distance(&self, one: &str, other: &str, rule: Rule) {
         self.with(|state| {
             state.base.insert((one.to_owned(), other.to_owned()), rule);
@@ -113,7 +113,7 @@ impl Matrix {
         });
     }
 
-    /// Lays a fault over links, until it is lifted.
+    /// Adds a fault overlay to links. It stays until it is removed.
     pub fn lay(&self, links: Vec<(Link, Rule)>) -> OverlayId {
         self.with(|state| {
             state.next += 1;
@@ -123,12 +123,12 @@ impl Matrix {
         })
     }
 
-    /// Lifts a fault.
+    /// Removes a fault overlay.
     pub fn lift(&self, id: OverlayId) {
         self.with(|state| state.overlays.remove(&id));
     }
 
-    /// Lifts all faults.
+    /// Removes all fault overlays.
     pub fn heal(&self) {
         self.with(|state| state.overlays.clear());
     }

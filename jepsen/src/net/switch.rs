@@ -1,4 +1,4 @@
-//! The switch: a thread that takes packets from one interface and hands them to another, as the rules say.
+//! The switch: a thread that forwards packets between interfaces according to the links' rules.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
@@ -63,10 +63,10 @@ impl Switch {
         Ok(Self { matrix, shared, thread: Some(thread) })
     }
 
-    /// Makes an interface with this address where the ground is, and plugs it in.
+    /// Creates an interface with this address in the namespace of `ground` and connects it to the switch.
     ///
     /// # Errors
-    /// The system refuses the interface: it takes root and `/dev/net/tun`.
+    /// The interface cannot be created: that needs root and `/dev/net/tun`.
     pub fn plug(&self, name: &str, ground: &Ground, address: Ipv4Addr) -> Result<()> {
         let device = ground.run(move || -> Result<SyncDevice> {
             let device = DeviceBuilder::new()
@@ -85,7 +85,7 @@ impl Switch {
         Ok(())
     }
 
-    /// What became of the packets of each link, as of a moment ago.
+    /// The packet counters of each link, as of a moment ago.
     #[must_use]
     pub fn counts(&self) -> BTreeMap<Link, Counts> {
         self.shared.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
@@ -96,13 +96,13 @@ impl Drop for Switch {
     fn drop(&mut self) {
         self.shared.stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
-            // It ends by itself within a round; a panic in it has been printed.
+            // The thread exits within a round. A panic in it has already been printed.
             thread.join().ok();
         }
     }
 }
 
-/// A packet that is on its way.
+/// A delayed packet in flight.
 type Late = Reverse<(u64, u64, usize, Vec<u8>)>;
 
 struct Core {
@@ -112,7 +112,7 @@ struct Core {
     shared: Arc<Shared>,
     ports: Vec<Arc<Port>>,
     places: HashMap<Ipv4Addr, usize>,
-    /// By place of the sender, then of the receiver.
+    /// Indexed by sender, then by receiver.
     rules: Vec<Vec<Rule>>,
     wires: HashMap<(usize, usize), Wire>,
     version: u64,
@@ -142,7 +142,7 @@ impl Core {
         u64::try_from(self.begin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Takes over what has changed: ports and rules.
+    /// Picks up changes of ports and rules.
     fn refresh(&mut self) {
         let version = self.matrix.version();
         let ports = self.shared.ports.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -151,7 +151,7 @@ impl Core {
             return;
         }
         if !same {
-            // Packets on their way to other places are lost, as when a machine is unplugged.
+            // Packets in flight are lost, as when a machine is unplugged.
             self.tell();
             self.late.clear();
             self.wires.clear();
@@ -168,7 +168,7 @@ impl Core {
         self.version = version;
     }
 
-    /// Waits for packets, or until one that is on its way is due. Returns the places of the ports that have some.
+    /// Waits until a packet arrives or a delayed one is due. Returns the indices of the readable ports.
     fn wait(&self) -> Vec<usize> {
         let mut polled: Vec<PollFd<'_>> =
             self.ports.iter().map(|port| PollFd::from_borrowed_fd(port.device.as_fd(), PollFlags::IN)).collect();
@@ -193,7 +193,7 @@ impl Core {
         }
     }
 
-    /// What an interface does not take is lost: its queue is full, or its daemon's namespace is gone.
+    /// Delivers a packet. It is lost if the interface's queue is full, or its daemon's namespace is gone.
     fn hand(&self, to: usize, packet: &[u8]) {
         self.ports[to].device.send(packet).ok();
     }
@@ -238,7 +238,7 @@ fn flip(packet: &mut [u8], bit: Option<u64>) {
     }
 }
 
-/// Where an IPv4 packet goes.
+/// The destination address of an IPv4 packet.
 fn destination(packet: &[u8]) -> Option<Ipv4Addr> {
     let version = packet.first()? >> 4;
     let bytes: [u8; 4] = packet.get(16..20)?.try_into().ok()?;
@@ -250,7 +250,7 @@ const NETWORK_BITS: u8 = 8;
 const PACKET_BYTES: u16 = 1500;
 /// Packets taken from one port before others get their turn.
 const BURST_PACKETS: usize = 64;
-/// Packets on their way at once; above it they are lost.
+/// The most packets in flight. Further packets are dropped.
 const LATE_PACKETS_MAX: usize = 65_536;
-/// The longest that the thread waits, and how often it tells its counts.
+/// The thread's longest wait, and the interval at which it publishes its counters.
 const ROUND: Duration = Duration::from_millis(50);

@@ -1,4 +1,5 @@
-//! One direction of a link: when, how often and how whole a packet arrives. Pure: time comes in, decisions come out.
+//! One direction of a link: decides a packet's delay, loss, duplication and corruption. Pure: the caller passes the
+//! time in.
 
 use std::time::Duration;
 
@@ -9,31 +10,31 @@ use crate::random::Random;
 #[derive(Debug)]
 pub struct Wire {
     random: Random,
-    /// No packet that keeps its place arrives before this.
+    /// The earliest arrival of the next packet that is not reordered.
     last_ns: u64,
-    /// When what was sent before has left, where the rate is limited.
+    /// With limited bandwidth, the time when all earlier packets have been sent.
     free_ns: u64,
-    /// What became of packets.
+    /// The link's packet counters.
     pub counts: Counts,
 }
 
-/// What became of the packets of a link.
+/// The packet counters of a link.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Handed on, at whatever time.
+    /// Forwarded, with any delay.
     pub passed: u64,
     /// Lost because the link was cut.
     pub cut: u64,
-    /// Lost by chance, or because too much waited.
+    /// Dropped at random, or because the backlog was full.
     pub lost: u64,
 }
 
 /// One arrival of a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Arrival {
-    /// When.
+    /// The time of arrival.
     pub due_ns: u64,
-    /// The bit that is wrong.
+    /// The flipped bit, if any.
     pub wrong_bit: Option<u64>,
 }
 
@@ -49,7 +50,7 @@ impl Wire {
         }
     }
 
-    /// Decides what becomes of a packet: no arrival, one or two.
+    /// Decides a packet's arrivals: none, one or two.
     pub fn pass(&mut self, rule: &Rule, now_ns: u64, bytes: usize) -> [Option<Arrival>; 2] {
         if !rule.up {
             self.counts.cut += 1;
@@ -91,9 +92,9 @@ fn nanoseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// What waits longer before a narrow link is lost, as in a router with a short queue.
+/// A packet that would queue longer than this for a rate-limited link is dropped, as in a router with a short queue.
 const BACKLOG_MAX: Duration = Duration::from_millis(200);
-/// How late a packet is that lost its place.
+/// The extra delay of a reordered packet.
 const OVERTAKEN_BY: Duration = Duration::from_millis(4);
 
 #[cfg(test)]

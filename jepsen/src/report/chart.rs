@@ -1,4 +1,4 @@
-//! One drawing over time: faults, latencies of writes and reads on a logarithmic scale, rates, and every daemon's answers.
+//! The timeline chart: faults, write and read latencies on a logarithmic scale, rates, and each daemon's responses.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
@@ -8,7 +8,7 @@ use crate::check::gap::{Availability, Gap, Window};
 use crate::check::pair::Operation;
 use crate::history::Kind;
 
-/// What is drawn.
+/// The data of the chart.
 pub(crate) struct Chart<'a> {
     pub(crate) operations: &'a [Operation<'a>],
     pub(crate) windows: &'a [Window],
@@ -20,13 +20,13 @@ const LATENCY_HEIGHT: f64 = 190.0;
 const RATE_HEIGHT: f64 = 110.0;
 const LANE_HEIGHT: f64 = 15.0;
 const GAP_HEIGHT: f64 = 34.0;
-/// Latencies below are drawn at the bottom, those above at the top: 0.1 ms to 100 s.
+/// The latency range, 0.1 ms to 100 s. Values outside it are clamped.
 const DECADES: (i32, i32) = (-4, 2);
 const WRITES: [&str; 4] = ["create", "update", "delete", "move"];
-/// Operations that last as long as their client likes.
+/// Operations whose duration the client chooses.
 const LONG: [&str; 2] = ["watch", "converge"];
 
-/// Colours of faults, in the order in which they first come.
+/// Colours of faults, in order of first occurrence.
 const COLOURS: [&str; 8] = ["#8e6bbf", "#4a9d8e", "#c46a4a", "#5b7fb5", "#a8894a", "#b35f8d", "#6b9b4e", "#7a7f88"];
 
 /// The colour of each fault.
@@ -80,7 +80,7 @@ impl Chart<'_> {
         drawing.finish(bottom + 24.0)
     }
 
-    /// A lane for each kind of fault, and a shadow of each fault through everything below.
+    /// Draws a lane for each kind of fault, and shades each fault's window in the panels below.
     fn bands(&self, drawing: &mut Drawing, time: Time, top: f64, bottom: f64, colours: &BTreeMap<&str, &str>) {
         for (place, (fault, colour)) in colours.iter().enumerate() {
             let y = top + float(place as u64) * LANE_HEIGHT;
@@ -124,7 +124,7 @@ impl Chart<'_> {
         }
         for outcome in OUTCOMES {
             let mut dots = String::new();
-            // Marks that would fall on one another are drawn once.
+            // Overlapping marks are drawn once.
             let mut drawn = HashSet::new();
             for operation in self.operations.iter().filter(wanted).filter(|own| own.outcome() == outcome) {
                 let Some(end) = operation.end else { continue };
@@ -138,7 +138,7 @@ impl Chart<'_> {
         }
     }
 
-    /// Answers in a second.
+    /// Draws the responses per second.
     fn rates(&self, drawing: &mut Drawing, time: Time, top: f64) {
         drawing.text(("title", "start"), LEFT, top - 8.0, "answers in a second");
         let mut rates: BTreeMap<&str, BTreeMap<u64, u64>> = BTreeMap::new();
@@ -167,7 +167,7 @@ impl Chart<'_> {
         }
     }
 
-    /// For each daemon, whether it gave good answers, bad ones or none.
+    /// Draws a lane for each daemon that shows successful, failed or no responses.
     fn lanes(&self, drawing: &mut Drawing, time: Time, top: f64, lanes: &[&str]) {
         drawing.text(("title", "start"), LEFT, top - 8.0, "answers of each daemon (strength: how many)");
         let mut cells: BTreeMap<(usize, u64), [u64; 3]> = BTreeMap::new();

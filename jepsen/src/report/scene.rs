@@ -1,4 +1,5 @@
-//! Evidence as a drawing: who did what, and what overlapped. Time is by rank: what came first stands first, however long it took.
+//! Draws the evidence: each process's operations and their overlaps. The time axis shows the order of records, not
+//! durations.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +9,12 @@ use crate::check::pair::{Operation, operations};
 use crate::history::{Kind, Op, Process};
 
 const ROW_HEIGHT: f64 = 26.0;
-/// Operations that are drawn. Above it the table must do.
+/// The most operations that are drawn. Larger evidence gets only the table.
 const OPERATIONS_MAX: usize = 40;
 /// Characters of a label.
 const LABEL_CHARS_MAX: usize = 60;
 
-/// The drawing; nothing where there is nothing to be seen.
+/// Returns the drawing, or `None` if there are no operations or too many.
 pub(crate) fn svg(evidence: &[Op]) -> Option<String> {
     let operations = operations(evidence);
     if operations.is_empty() || operations.len() > OPERATIONS_MAX {
@@ -42,7 +43,7 @@ pub(crate) fn svg(evidence: &[Op]) -> Option<String> {
         let row = rows.iter().position(|process| *process == operation.invoke.process).unwrap_or(0);
         let y = float(row as u64) * ROW_HEIGHT + ROW_HEIGHT;
         let from = x(operation.invoke.index);
-        // What never returned may come at any time.
+        // An operation that never returned may take effect at any time.
         let to = operation.returned_ns().and(operation.end).map_or(WIDTH - 14.0, |end| x(end.index));
         let outcome = class(operation.outcome());
         let paint = format!(r#"class="f-{outcome} s-{outcome}" fill-opacity="0.25" rx="3""#);

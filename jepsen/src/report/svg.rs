@@ -1,14 +1,14 @@
-//! Scales and marks: the little of drawing that the charts share.
+//! The scales and SVG primitives that the charts share.
 
 use std::fmt::Write as _;
 
 /// Width of every drawing; pages scale it.
 pub(crate) const WIDTH: f64 = 1120.0;
-/// Left of it stand the labels of the vertical axis.
+/// The left margin, which holds the labels of the vertical axis.
 pub(crate) const LEFT: f64 = 74.0;
 const RIGHT: f64 = 12.0;
 
-/// Time from left to right.
+/// The horizontal time scale.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Time {
     end_ns: f64,
@@ -20,7 +20,7 @@ impl Time {
         Self { end_ns: float(end_ns.max(1)) }
     }
 
-    /// Where a time is drawn.
+    /// The x coordinate of a time.
     pub(crate) fn x(self, time_ns: u64) -> f64 {
         LEFT + (float(time_ns) / self.end_ns).min(1.0) * (WIDTH - LEFT - RIGHT)
     }
@@ -34,7 +34,7 @@ impl Time {
     }
 }
 
-/// A number for drawing.
+/// Converts a number to `f64` for drawing.
 pub(crate) fn float(number: u64) -> f64 {
     // Exact below 2^53, which is a hundred days of nanoseconds.
     let (high, low) = (number >> 32, number & 0xffff_ffff);
@@ -42,7 +42,7 @@ pub(crate) fn float(number: u64) -> f64 {
     half(high) * 4_294_967_296.0 + half(low)
 }
 
-/// Text as it may stand in a page.
+/// Escapes text for HTML.
 pub(crate) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for char in text.chars() {
@@ -57,7 +57,7 @@ pub(crate) fn escape(text: &str) -> String {
     escaped
 }
 
-/// A drawing in the making.
+/// An SVG drawing under construction.
 #[derive(Debug, Default)]
 pub(crate) struct Drawing {
     body: String,
@@ -74,7 +74,7 @@ impl Drawing {
         self.add(format_args!(r#"<text class="{class}" text-anchor="{anchor}" x="{x:.1}" y="{y:.1}">{text}</text>"#));
     }
 
-    /// A rectangle with a text that a pointer shows. `paint` are attributes.
+    /// Adds a rectangle with a tooltip. `paint` holds SVG attributes.
     pub(crate) fn rectangle(&mut self, paint: &str, x: f64, y: f64, width: f64, height: f64, title: &str) {
         let title = if title.is_empty() { String::new() } else { format!("<title>{}</title>", escape(title)) };
         let width = width.max(1.0);

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::objects;
 use crate::port::{Request, Run};
 
-/// Where workspaces below a logical cluster are.
+/// The URL path of the workspaces below a logical cluster.
 pub(crate) fn path(cluster: &str) -> String {
     format!("/clusters/{cluster}/apis/tenancy.kcp.io/v1alpha1/workspaces")
 }
@@ -41,7 +41,7 @@ fn name(workload: &str, region: &str) -> String {
     format!("{workload}-{region}")
 }
 
-/// Makes a workspace in each region, and waits until every daemon serves all of them. What is there already is taken.
+/// Creates a workspace in each region, or reuses an existing one, and waits until every daemon serves all of them.
 pub(crate) async fn make(run: &Run, workload: &str) -> anyhow::Result<()> {
     for region in regions(run) {
         make_one(run, "root", &name(workload, &region), &region).await?;
@@ -56,7 +56,7 @@ pub(crate) async fn make(run: &Run, workload: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes one workspace by way of any daemon; gives its object.
+/// Creates one workspace through any daemon and returns its object.
 pub(crate) async fn make_one(run: &Run, parent: &str, name: &str, region: &str) -> anyhow::Result<Value> {
     let end = Instant::now() + PATIENCE;
     let mut last = String::from("no daemon is there");
@@ -78,7 +78,7 @@ pub(crate) async fn make_one(run: &Run, parent: &str, name: &str, region: &str) 
     bail!("the workspace {name} below {parent} could not be made in {region}: {last}")
 }
 
-/// Asks one daemon until it answers with 200.
+/// Retries a request at one daemon until it responds with 200.
 pub(crate) async fn until_answered(run: &Run, daemon: &str, request: Request) -> anyhow::Result<Value> {
     let end = Instant::now() + PATIENCE;
     loop {
@@ -94,7 +94,7 @@ pub(crate) async fn until_answered(run: &Run, daemon: &str, request: Request) ->
     }
 }
 
-/// How long a healthy, or healed, federation may take for one thing.
+/// The timeout for one step on a healthy or healed federation.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two questions.
+/// The delay between retries.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);

@@ -1,4 +1,4 @@
-//! Whether a run did enough to have shown anything: else it is unproven, however right it looks.
+//! Checks that a run did enough work to be meaningful. Otherwise it is unproven, even without a violation.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,18 @@ use crate::verdict::{Check, Status};
 /// The check's name.
 const NAME: &str = "coverage";
 
-/// What a run must have done.
+/// The minimum activity that makes a run conclusive.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Floors {
-    /// Good answers in a second, over the whole run.
+    /// Successful responses per second, over the whole run.
     pub(crate) ok_per_second: f64,
-    /// Good answers to each operation.
+    /// Successful responses for each kind of operation.
     pub(crate) of_each: &'static [(&'static str, u64)],
-    /// Operations that the server refused for what the object was: without them nobody competed.
+    /// Operations that the server rejected because of the object's state. Without them there was no contention.
     pub(crate) refused_min: u64,
 }
 
-/// Checks the floors. Every daemon that was asked must have answered something, too.
+/// Checks the minimums. Also, every daemon that got a request must have served one successfully.
 pub(crate) fn check(history: &[Op], floors: &Floors) -> Check {
     let (mut ok, mut refused) = (0_u64, 0_u64);
     let mut of_each: BTreeMap<&str, u64> = BTreeMap::new();

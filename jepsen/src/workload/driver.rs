@@ -1,4 +1,4 @@
-//! One loop of operations: when the next is due, which daemon it asks, and how it is recorded.
+//! Drives one client loop: paces its operations, chooses the daemon and records them.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::history::{Call, Outcome, Session};
 use crate::port::{Answer, Request, Run, Target};
 use crate::random::Random;
 
-/// A client that is asked in turns: it keeps to the rate, and hops from daemon to daemon.
+/// A client loop that keeps to the rate and hops from daemon to daemon.
 pub(crate) struct Driver<'a> {
     pub(crate) run: &'a Run,
     pub(crate) random: Random,
@@ -25,7 +25,7 @@ pub(crate) struct Driver<'a> {
 const STAYS_MAX: u64 = 20;
 
 impl<'a> Driver<'a> {
-    /// The loop at a place; `concurrency` loops share the rate.
+    /// Creates the loop with index `place`. `concurrency` loops share the rate.
     pub(crate) fn new(run: &'a Run, place: u64, concurrency: u64) -> Self {
         let mut random = Random::of(run.seed, &format!("loop {place}"));
         let per_loop = run.rate / f64::from(u32::try_from(concurrency.max(1)).unwrap_or(u32::MAX));
@@ -52,7 +52,7 @@ impl<'a> Driver<'a> {
         self.run.goes_on()
     }
 
-    /// Goes to another daemon.
+    /// Switches to a random daemon.
     pub(crate) fn hop(&mut self) {
         let targets = self.run.client.targets();
         if let Some(target) = self.random.pick(&targets) {
@@ -61,24 +61,24 @@ impl<'a> Driver<'a> {
         self.stays = self.random.range(1, STAYS_MAX + 1);
     }
 
-    /// Goes to this daemon, and stays there.
+    /// Switches to this daemon and stops hopping.
     pub(crate) fn go_to(&mut self, target: &Target) {
         self.daemon = target.clone();
         self.stays = u64::MAX;
     }
 
-    /// The daemon that is asked.
+    /// Returns the current daemon.
     pub(crate) fn daemon(&self) -> &Target {
         &self.daemon
     }
 
-    /// Records that an operation begins, at the daemon that is asked.
+    /// Records an invocation at the current daemon.
     pub(crate) fn begin(&self, call: &mut Call) {
         call.daemon = Some(self.daemon.name.clone());
         self.run.recorder.begin(&self.session, call);
     }
 
-    /// Records how it ended. A client whose answer did not come goes to another daemon, as people do.
+    /// Records the outcome. After a failure the client may switch to another daemon, as a user would.
     pub(crate) fn end(&mut self, call: &Call, outcome: Outcome) {
         if !matches!(outcome, Outcome::Ok { .. }) && self.stays != u64::MAX && self.random.chance(0.5) {
             self.stays = 0;
@@ -89,12 +89,13 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Sends a request to the daemon that is asked, unrecorded.
+    /// Sends a request to the current daemon without recording it.
     pub(crate) async fn send(&self, request: Request) -> Result<Answer, crate::port::NoAnswer> {
         self.run.client.request(&self.daemon.name, request).await
     }
 
-    /// One recorded operation of one request. `about` is the object that a 404 must be about; `seen` reads the answer.
+    /// Sends one request and records it as an operation. `about` is the object that a 404 must refer to; `seen` parses
+    /// the response.
     pub(crate) async fn operation(
         &mut self,
         mut call: Call,
@@ -106,7 +107,7 @@ impl<'a> Driver<'a> {
         self.begin(&mut call);
         let result = self.send(request).await;
         let outcome = match result {
-            // That it is not there is what a read saw, not a failure.
+            // An absent object is a successful read, not a failure.
             Ok(answer) if effect == Effect::Read && outcome::is_missing(&answer, about.0, about.1) => {
                 Outcome::Ok { value: serde_json::Value::Null, revision: None }
             }

@@ -1,5 +1,5 @@
-//! Daemons that are no daemons: one store in memory behind the port of clients, which loses answers. The workloads run on it in
-//! tests, so that what they do and what the checkers expect of it fit together.
+//! Fake daemons: one in-memory store behind the `Client` trait, which also drops responses. Tests run the workloads on
+//! it to verify that workloads and checkers fit together.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,14 +11,14 @@ use tokio::sync::watch;
 use crate::port::{Answer, BoxFuture, Client, Events, NoAnswer, Opened, Request, Target};
 use crate::random::Random;
 
-/// What is wrong with the store.
+/// The bug injected into the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flaw {
-    /// Now and then a write is acknowledged and never happens.
+    /// Sometimes a write is acknowledged and never applied.
     LosesWrites,
-    /// Now and then a watch leaves out an event.
+    /// Sometimes a watch skips an event.
     LosesEvents,
-    /// Reads of one daemon show what was there a while ago.
+    /// One daemon serves stale reads.
     IsStale,
     /// Two workspaces may have one name.
     SharesNames,

@@ -1,4 +1,4 @@
-//! Final reads: tried again until they are answered, each attempt recorded.
+//! Final reads: retried until they succeed, with each attempt recorded.
 
 use anyhow::bail;
 use tokio::time::Instant;
@@ -8,7 +8,7 @@ use super::driver::Driver;
 use crate::history::{Call, Outcome};
 use crate::port::{Answer, Request};
 
-/// Sends a read until it is answered.
+/// Retries a read until it succeeds.
 pub(crate) async fn until_ok(
     driver: &mut Driver<'_>,
     call: &Call,

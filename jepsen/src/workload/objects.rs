@@ -1,4 +1,4 @@
-//! Requests on ConfigMaps, and what their answers show.
+//! Builds requests for ConfigMaps and parses their responses.
 
 use serde_json::{Map, Value, json};
 
@@ -10,7 +10,7 @@ use crate::port::{Answer, Request};
 pub(crate) const RESOURCE: &str = "configmaps";
 const LABEL: &str = "jepsen";
 
-/// Where the objects of a logical cluster are.
+/// The URL path of a logical cluster's ConfigMaps.
 pub(crate) fn path(cluster: &str) -> String {
     format!("/clusters/{cluster}/api/v1/namespaces/default/configmaps")
 }
@@ -42,7 +42,7 @@ pub(crate) fn delete(cluster: &str, key: &str, expect: Option<u64>) -> Request {
     Request::new("DELETE", format!("{}/{key}", path(cluster)), body)
 }
 
-/// A read; at a revision or later where one is given, with 0 for "whatever is at hand".
+/// A read. With `not_older` it asks for that revision or a later one; 0 accepts any state.
 pub(crate) fn read(cluster: &str, key: &str, not_older: Option<u64>) -> Request {
     let query = not_older.map_or(String::new(), |revision| format!("?resourceVersion={revision}"));
     Request::new("GET", format!("{}/{key}{query}", path(cluster)), Value::Null)
@@ -53,7 +53,7 @@ pub(crate) fn list(workload: &str, cluster: &str, query: &str) -> Request {
     Request::new("GET", list_path(workload, cluster, query), Value::Null)
 }
 
-/// The path of a list, which is a watch's, too.
+/// The path of a list or a watch.
 pub(crate) fn list_path(workload: &str, cluster: &str, query: &str) -> String {
     format!("{}?labelSelector={LABEL}%3D{workload}{query}", path(cluster))
 }
@@ -69,12 +69,12 @@ pub(crate) fn name(object: &Value) -> &str {
     object.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default()
 }
 
-/// The outcome of a read or a write that is answered with the object.
+/// The outcome of a read or a write whose response is the object.
 pub(crate) fn seen(answer: &Answer) -> Outcome {
     Outcome::Ok { value: value(&answer.body), revision: revision(&answer.body) }
 }
 
-/// The outcome of a deletion: its answer tells no revision.
+/// The outcome of a deletion, whose response has no revision.
 pub(crate) fn deleted(_: &Answer) -> Outcome {
     Outcome::Ok { value: Value::Null, revision: None }
 }
@@ -86,14 +86,14 @@ pub(crate) fn listed(answer: &Answer) -> Outcome {
     for object in objects {
         let item = json!([value(object), revision(object)]);
         if items.insert(name(object).to_owned(), item).is_some() {
-            // One name twice cannot be shown in a map: it is shown as a key that nobody wrote.
+            // A map cannot hold a name twice, so record the duplicate as a key that no client wrote.
             items.insert(format!("{} twice", name(object)), Value::Null);
         }
     }
     Outcome::Ok { value: Value::Object(items), revision: revision(&answer.body) }
 }
 
-/// A good answer that is no list says nothing of what there is.
+/// The outcome of a successful response that is not a list, and so reveals no state.
 pub(crate) fn no_list() -> Outcome {
     Outcome::Fail { error: "the answer is no list".to_owned() }
 }

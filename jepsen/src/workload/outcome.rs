@@ -1,21 +1,22 @@
-//! What an answer says of an operation: done, not done, or unknown. `jepsen/OUTCOMES.md` has the reasons.
+//! Classifies a response: the operation was done, not done, or its outcome is unknown. `jepsen/OUTCOMES.md` has the
+//! reasons.
 
 use serde_json::Value;
 
 use crate::history::Outcome;
 use crate::port::{Answer, NoAnswer};
 
-/// Whether an operation changes anything. A read that was not answered has certainly had no effect.
+/// Whether an operation changes anything. A read without a response certainly had no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     Read,
     Write,
 }
 
-/// The answer where there is a good one, or how the operation ended.
+/// Returns a successful response, or else the outcome of the failed operation.
 ///
-/// 4xx says that nothing happened, and so does 503, by the server's own word: a write of which it says so and which is seen all
-/// the same is a violation. Every other 5xx, and no answer at all, leave a write's outcome unknown.
+/// 4xx and 503 mean that the request had no effect; the server guarantees this for 503, so observing such a write is a
+/// violation. Any other 5xx, or a missing response, leaves a write's outcome unknown.
 pub(crate) fn judged(result: Result<Answer, NoAnswer>, effect: Effect) -> Result<Answer, Outcome> {
     let error = match &result {
         Ok(answer) => words(answer),
@@ -40,13 +41,13 @@ pub(crate) fn words(answer: &Answer) -> String {
     format!("{} {}: {message}", answer.status, text("reason"))
 }
 
-/// Whether a refusal says that the object itself is not there, and not its logical cluster or namespace.
+/// Whether a response is a 404 for the object itself, and not for its logical cluster or namespace.
 pub(crate) fn is_missing(answer: &Answer, resource: &str, name: &str) -> bool {
     let detail = |field: &str| answer.body.pointer(&format!("/details/{field}")).and_then(Value::as_str);
     answer.status == 404 && detail("kind") == Some(resource) && detail("name") == Some(name)
 }
 
-/// The refusal in words; a 404 that is not about the object is none about its state.
+/// Like `judged`, but marks a 404 that is not about the object, so that checkers do not take it for the object's state.
 pub(crate) fn judged_for(
     result: Result<Answer, NoAnswer>,
     effect: Effect,
@@ -64,7 +65,7 @@ pub(crate) fn revision(object: &Value) -> Option<u64> {
     object.pointer("/metadata/resourceVersion")?.as_str()?.parse().ok()
 }
 
-/// What is kept of a message in the history.
+/// Maximum length of a message in the history.
 const MESSAGE_BYTES_MAX: usize = 300;
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! `register`: a few ConfigMaps in a workspace of each region, created, read, replaced (mostly at the revision that was seen),
-//! deleted and listed through any daemon.
+//! `register`: clients create, read, update (mostly with the last observed revision as precondition), delete and list a
+//! few ConfigMaps in a workspace of each region, through any daemon.
 //!
-//! Keys are used up: after `KEY_WRITES_MAX` writes a new one takes the place of the old, so that no object's part of the
-//! history is too long to be searched.
+//! After `KEY_WRITES_MAX` writes a new key replaces the old one, so that each object's subhistory stays short enough to
+//! search.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,19 +27,19 @@ const LOOPS: u64 = 16;
 const KEYS: u64 = 5;
 /// Writes of an object before another takes its place.
 const KEY_WRITES_MAX: u64 = 120;
-/// What a run must have done to have shown anything.
+/// The minimum activity that makes a run conclusive.
 const FLOORS: Floors = Floors {
     ok_per_second: 5.0,
     of_each: &[("create", 5), ("read", 50), ("update", 50), ("delete", 5), ("list", 5)],
     refused_min: 5,
 };
 
-/// See the head of the file.
+/// The `register` workload.
 #[derive(Debug, Default)]
 pub struct Register {
-    /// Values given out, so that each is written once.
+    /// Counts the values issued, so that each is written once.
     values: AtomicU64,
-    /// Writes in all.
+    /// The total number of writes.
     writes: AtomicU64,
 }
 
@@ -54,10 +54,10 @@ impl Register {
     }
 }
 
-/// What one loop remembers.
+/// The state of one client loop.
 struct Memory {
     clusters: Vec<String>,
-    /// The revision under which it saw an object last.
+    /// The last revision that the loop observed of each object.
     seen: HashMap<(String, String), u64>,
     /// The newest revision that it saw in a logical cluster.
     newest: HashMap<String, u64>,

@@ -24,10 +24,10 @@ const LOOPS: u64 = 16;
 const LIST_PERMILLE: u64 = 15;
 /// Names on a page of a list.
 const PAGE: u64 = 500;
-/// What a run must have done to have shown anything.
+/// The minimum activity that makes a run conclusive.
 const FLOORS: Floors = Floors { ok_per_second: 5.0, of_each: &[("create", 100), ("list", 5)], refused_min: 0 };
 
-/// See the head of the file.
+/// The `set` workload.
 #[derive(Debug, Default)]
 pub struct Set {
     names: AtomicU64,
@@ -95,7 +95,7 @@ impl Workload for Set {
     }
 }
 
-/// One list, page by page: one operation. Whether it was answered.
+/// Records a paginated list as one operation. Returns whether it succeeded.
 async fn list(driver: &mut Driver<'_>, cluster: &str) -> bool {
     let mut call = Call { f: "list", cluster: Some(cluster.to_owned()), ..Call::default() };
     driver.begin(&mut call);

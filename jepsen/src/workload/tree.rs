@@ -1,8 +1,8 @@
-//! `names` and `tree`: workspaces created, renamed, moved and deleted from all regions.
+//! `names` and `tree`: clients in all regions create, rename, move and delete workspaces.
 //!
-//! `names` has everybody want the same few names below one parent in each region. `tree` moves workspaces below one another, so
-//! that moves made apart could close cycles. What is deleted never has anything below it. At the end all daemons must show one
-//! tree, and every path must lead where that says.
+//! In `names`, all clients compete for the same few names under one parent in each region. In `tree`, they move
+//! workspaces under one another, so that concurrent moves could close cycles. Only workspaces without children are
+//! deleted. At the end all daemons must show the same tree, and every path must resolve according to it.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -24,16 +24,16 @@ use crate::verdict::{Check, Status, Verdict};
 const LOOPS: u64 = 9;
 /// The resource, as a `Status` names it.
 const RESOURCE: &str = "workspaces";
-/// Names that are wanted in `names`.
+/// The number of names that clients compete for in `names`.
 const NAMES: u64 = 6;
-/// Workspaces that are there at a time. Above it none is created.
+/// The most workspaces that exist at a time. At this limit none is created.
 const WORKSPACES_MAX: usize = 120;
 /// A move may wait for two other regions.
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// The list of all workspaces of the federation, as a daemon's own region shows it.
 const ALL: &str = "/clusters/*/apis/tenancy.kcp.io/v1alpha1/workspaces";
 
-/// See the head of the file.
+/// The `names` and `tree` workloads.
 #[derive(Debug)]
 pub struct Tree {
     name: &'static str,
@@ -42,7 +42,7 @@ pub struct Tree {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Ids of the workspaces that everything is below, one for each region.
+    /// The ids of the top-level workspaces, one for each region. All others are their descendants.
     tops: Vec<String>,
     nodes: Vec<Seen>,
 }
@@ -54,11 +54,11 @@ struct Seen {
     uid: String,
     parent: String,
     name: String,
-    /// Whether it may be deleted: then nothing is put below it.
+    /// Whether it may be deleted. Such a workspace never gets children.
     is_leaf: bool,
 }
 
-/// What a loop does next.
+/// The next operation of a loop.
 enum Step {
     Create { parent: String, name: String, region: String },
     Delete(Seen),
@@ -68,13 +68,13 @@ enum Step {
 }
 
 impl Tree {
-    /// Everybody wants the same names.
+    /// The `names` workload: all clients compete for the same names.
     #[must_use]
     pub fn of_names() -> Self {
         Self { name: "names", known: Mutex::default() }
     }
 
-    /// Workspaces move below one another.
+    /// The `tree` workload: workspaces move under one another.
     #[must_use]
     pub fn of_moves() -> Self {
         Self { name: "tree", known: Mutex::default() }
@@ -170,7 +170,7 @@ impl Workload for Tree {
     }
 }
 
-/// What a run must have done to have shown anything.
+/// The minimum activity that makes a run conclusive.
 const NAMES_FLOORS: Floors = Floors {
     ok_per_second: 2.0,
     of_each: &[("create", 20), ("delete", 10), ("move", 5), ("resolve", 5), ("tree", 2)],
@@ -204,7 +204,7 @@ fn names_step(known: &Known, regions: &[String], random: &mut Random) -> Option<
         (40..=64, Some(node)) => Step::Delete(node),
         (65..=82, Some(node)) => Step::Move { node, parent, name },
         (83..=96, _) => Step::Resolve { parent, name },
-        // Also where nothing is known: all names may be taken by workspaces whose makers never heard that they are there.
+        // Also when no workspace is known: all names may be taken by creations whose responses were lost.
         _ => Step::Look,
     })
 }
@@ -225,7 +225,7 @@ fn tree_step(known: &Known, regions: &[String], fresh: String, random: &mut Rand
         (30..=38, Some(node)) if node.is_leaf => Step::Delete(node),
         (83..=96, Some(node)) => Step::Resolve { parent: node.parent, name: node.name },
         (97..=99, _) => Step::Look,
-        // Half of the moves keep the name, half take one that others take, too.
+        // Half of the moves keep the name; the others take a contended one.
         (choice, Some(node)) if node.id != parent => {
             let name = if choice % 2 == 0 { node.name.clone() } else { format!("m{}", random.below(NAMES)) };
             Step::Move { node, parent, name }
@@ -245,7 +245,7 @@ impl Tree {
         }
     }
 
-    /// A look at the whole tree, from which all clients learn where things are.
+    /// Lists the whole tree and updates the clients' shared knowledge of it.
     async fn look(&self, driver: &mut Driver<'_>) {
         let mut items = Vec::new();
         let call = Call { f: "tree", ..Call::default() };
@@ -262,7 +262,7 @@ impl Tree {
             let Node { id, parent, name, .. } = node;
             self.with(|known| match known.nodes.iter_mut().find(|own| own.id == id) {
                 Some(own) => (own.parent, own.name) = (parent, name),
-                // In `tree` it may have others below it, whoever made it.
+                // In `tree` it may have children, whichever client created it.
                 None => known.nodes.push(Seen { id, uid, parent, name, is_leaf: self.name == "names" }),
             });
         }
@@ -276,14 +276,14 @@ impl Tree {
             Call { f: "create", cluster: Some(parent.clone()), key: Some(name.clone()), value, ..Call::default() };
         let outcome = driver.operation(call, request, (RESOURCE, &name), placed).await;
         if let Some(node) = seen(&outcome, parent) {
-            // Half of the workspaces of `tree` last, and may have others below them.
+            // Most workspaces of `tree` are never deleted and may have children.
             let is_leaf = self.name == "names" || driver.random.chance(0.4);
             self.with(|known| known.nodes.push(Seen { is_leaf, ..node }));
         }
     }
 
     async fn delete(&self, driver: &mut Driver<'_>, node: Seen) {
-        // By its uid: its name may be another's by now.
+        // Use the uid as precondition: another workspace may have taken the name.
         let body = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": node.uid}});
         let path = format!("{}/{}", clusters::path(&node.parent), node.name);
         let request = Request { timeout: TIMEOUT, ..Request::new("DELETE", path, body) };
@@ -297,7 +297,7 @@ impl Tree {
         };
         let seen = |_: &Answer| Outcome::Ok { value: value.clone(), revision: None };
         driver.operation(call, request, (RESOURCE, &node.name), seen).await;
-        // Deleted, renamed by another, or unknown: this client has no business with it any more.
+        // Forget the workspace, whether it was deleted, was renamed by another client, or the outcome is unknown.
         self.with(|known| known.nodes.retain(|own| own.id != node.id));
     }
 
@@ -321,14 +321,14 @@ impl Tree {
                 (own.parent, own.name) = (moved.parent, moved.name);
             }
             (None, Some(_)) if matches!(outcome, Outcome::Ok { .. }) => {}
-            // Where it is now is not known; a look at the tree could tell, and others will be created.
+            // Its location is unknown now. A list of the tree can find it again, and new workspaces keep being created.
             (_, Some(_)) if node.is_leaf => known.nodes.retain(|own| own.id != node.id),
             _ => {}
         });
     }
 }
 
-/// A path: the parent's id, and the name below it.
+/// Resolves a path, given as the parent's id and a name.
 async fn resolve(driver: &mut Driver<'_>, parent: String, name: String) {
     let path = format!("{}/{name}", clusters::path(&parent));
     let call = Call { f: "resolve", cluster: Some(parent), key: Some(name.clone()), ..Call::default() };
@@ -340,7 +340,7 @@ fn text(object: &Value, pointer: &str) -> String {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
-/// The outcome of a write that is answered with the workspace.
+/// The outcome of a write whose response is the workspace.
 fn placed(answer: &Answer) -> Outcome {
     let object = &answer.body;
     let value = json!({
@@ -357,7 +357,7 @@ fn seen(outcome: &Outcome, parent: String) -> Option<Seen> {
     Some(Seen { id: text("id")?, uid: text("uid")?, parent, name: text("name")?, is_leaf: true })
 }
 
-/// The outcome of a list of all workspaces: the workspaces but those at the top.
+/// The outcome of a list of all workspaces, without the top-level ones.
 fn shown(answer: &Answer) -> Outcome {
     let Some(items) = answer.body["items"].as_array() else { return objects::no_list() };
     let mut nodes: Vec<Node> = items.iter().map(node).filter(|node| node.parent != "root").collect();
@@ -377,7 +377,7 @@ fn node(object: &Value) -> Node {
     }
 }
 
-/// Whether all daemons come to show one tree with nothing left to delete.
+/// Waits until all daemons show the same tree with no pending deletion. Returns whether that happened in time.
 async fn agreed(run: &Run, end: Instant) -> bool {
     loop {
         let mut trees = Vec::new();

@@ -1,5 +1,6 @@
-//! `watch`: writers change a few ConfigMaps in a workspace of each region; watchers follow them, at one daemon after the other,
-//! and go on where they were, after a list, or with what there is. At the end every watcher must come to the last write.
+//! `watch`: writers change a few ConfigMaps in a workspace of each region. Watchers follow them at one daemon after
+//! another. They resume from their last revision, from a list, or with initial events. At the end every watcher must
+//! reach the last write.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,22 +29,22 @@ const WRITERS: u64 = 6;
 const WATCHERS: u64 = 12;
 /// Objects of a workspace that are in use at a time.
 const KEYS: u64 = 6;
-/// Writes after which other objects are used.
+/// The number of writes after which new keys are used.
 const GENERATION: u64 = 1_500;
-/// A stream is left after at most so long.
+/// The longest that a client keeps a stream open.
 const STREAM_MS_MAX: u64 = 8_000;
-/// What a run must have done to have shown anything.
+/// The minimum activity that makes a run conclusive.
 const FLOORS: Floors = Floors {
     ok_per_second: 5.0,
     of_each: &[("create", 10), ("update", 50), ("delete", 5), ("watch", 50)],
     refused_min: 0,
 };
 
-/// See the head of the file.
+/// The `watch` workload.
 #[derive(Debug, Default)]
 pub struct Watch {
     values: AtomicU64,
-    /// Where each watcher is: its logical cluster and the revision that it saw last.
+    /// The position of each watcher: its logical cluster and the last revision that it saw.
     positions: Mutex<BTreeMap<u64, (String, u64)>>,
 }
 
@@ -162,7 +163,7 @@ impl Watch {
         while run.goes_on() {
             driver.hop();
             if position.is_none() || driver.random.chance(0.15) {
-                // Begin anew: half of the time with a list, as old clients do.
+                // Start over: half of the time with a list, as older clients do.
                 position = if driver.random.chance(0.5) { list(&mut driver, cluster).await } else { None };
             }
             let length = Duration::from_millis(200 + driver.random.below(STREAM_MS_MAX));
@@ -179,8 +180,8 @@ impl Watch {
         }
     }
 
-    /// One recorded stream until a time, or until it has come to a revision. Where the client is afterwards: `None` when it must
-    /// begin anew.
+    /// Reads and records one stream, until a deadline or until it reaches a revision. Returns the client's new
+    /// position, or `None` if it must start over.
     async fn stream(
         &self,
         driver: &mut Driver<'_>,
@@ -203,7 +204,7 @@ impl Watch {
         while reading.stream.end == End::Left
             && until.is_none_or(|until| reading.position.is_none_or(|own| own < until))
         {
-            // Looks up now and then whether the run is over.
+            // Wake up regularly to check whether the run is over.
             let pause = end.min(Instant::now() + PAUSE);
             match timeout_at(pause, reading.next()).await {
                 Ok(()) => {}
@@ -223,7 +224,7 @@ impl Watch {
         reached.filter(|_| !expired)
     }
 
-    /// A last write that everybody must come to see. Its revision.
+    /// Makes a last write that every watcher must see, and returns its revision.
     async fn last_word(&self, driver: &mut Driver<'_>, cluster: &str) -> anyhow::Result<u64> {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -250,7 +251,7 @@ impl Watch {
         }
     }
 
-    /// Streams until the last write is seen. One that is answered and does not come there is `behind`.
+    /// Streams until the last write is seen. A stream that opens but does not reach it ends as `behind`.
     async fn catch_up(&self, driver: &mut Driver<'_>, cluster: &str, position: Option<u64>, last: u64) {
         let end = Instant::now() + PATIENCE;
         let mut position = position;
@@ -262,10 +263,10 @@ impl Watch {
     }
 }
 
-/// How long a stream may take to come to the last write when everything is well.
+/// The time in which a stream must reach the last write on a healthy cluster.
 const CATCH_UP_PATIENCE: Duration = Duration::from_secs(15);
 
-/// A list to go on from: its revision.
+/// Lists the objects and returns the revision to watch from.
 async fn list(driver: &mut Driver<'_>, cluster: &str) -> Option<u64> {
     let call = Call { f: "list", cluster: Some(cluster.to_owned()), ..Call::default() };
     let request = objects::list(NAME, cluster, "");
@@ -340,7 +341,7 @@ impl Reading {
             }
             ("ERROR", _) if object["code"] == 410 => self.stream.end = End::Expired,
             ("ERROR", _) => self.stream.end = End::Broken,
-            // What is neither an event nor a known end is shown as an event that nobody has written.
+            // Record anything that is neither an event nor a known end as an event that no client wrote.
             _ => {
                 self.stream.events.push(Event(word.to_owned(), String::new(), event.clone(), 0));
                 self.stream.end = End::Closed;
@@ -350,7 +351,7 @@ impl Reading {
 
     fn outcome(mut self) -> Outcome {
         if self.beginning {
-            // Where it was is not known before the mark: nothing can be said of these.
+            // Before the mark the stream's position is unknown, so these events cannot be checked.
             self.stream.events.clear();
         }
         let value = serde_json::to_value(&self.stream).unwrap_or_else(|error| json!(error.to_string()));
@@ -358,5 +359,5 @@ impl Reading {
     }
 }
 
-/// How long a watch may take to be answered.
+/// The timeout for opening a watch.
 const OPEN_PATIENCE: Duration = Duration::from_secs(5);

@@ -87,21 +87,21 @@ impl<T> Histogram<T> {
 pub struct PercentileStats {
     /// How many numbers were seen.
     pub samples: u64,
-    /// What a thousandth does not exceed.
+    /// The 0.1th percentile.
     pub p0_1: u64,
-    /// What a hundredth does not exceed.
+    /// The 1st percentile.
     pub p1: u64,
-    /// What a twentieth does not exceed.
+    /// The 5th percentile.
     pub p5: u64,
-    /// What a tenth does not exceed.
+    /// The 10th percentile.
     pub p10: u64,
-    /// What half does not exceed.
+    /// The median.
     pub p50: u64,
-    /// What nine tenths do not exceed.
+    /// The 90th percentile.
     pub p90: u64,
-    /// What all but a hundredth do not exceed.
+    /// The 99th percentile.
     pub p99: u64,
-    /// What all but a thousandth do not exceed.
+    /// The 99.9th percentile.
     pub p99_9: u64,
 }
 

@@ -1,4 +1,5 @@
-//! The slots of the log in memory: adding, cutting at either end, dropping what a file holds, finding what is read.
+//! Operations on the log's in-memory slots: append, truncate, purge, evict cached entries, and locate entries for a
+//! read.
 
 use std::io;
 use std::ops::Range;
@@ -49,7 +50,7 @@ impl State {
         }
     }
 
-    /// Drops the oldest entries from memory that a file holds, while too much is cached.
+    /// Evicts the oldest cached entries that are already in a file, until the cache is within its limit.
     pub(super) fn evict(&mut self, bytes_max: usize) {
         while self.cached_bytes > bytes_max {
             let oldest = self.slots.len() - self.cached;

@@ -1,8 +1,9 @@
-//! The index that a read must wait for, and the proof that its leader still leads (Ongaro 2014, §6.4).
+//! The index that a read must wait for, and the proof that its leader still leads (Ongaro's 2014 thesis, §6.4).
 //!
-//! No other leader was elected before a read began, if a majority was still in the leader's term after that. Among three voters the
-//! leader and one witness are a majority. A follower that asks is its own witness, and a leader asks one follower: one message and its
-//! answer, where the engine's round to all voters takes two or three. The proof needs no clock.
+//! No other leader was elected before a read started, if a majority was still in the leader's term after that. Among
+//! three voters the leader and one witness are a majority. A follower that asks is its own witness, and a leader asks
+//! one follower. That takes one request and its response, where the engine's round to all voters takes two or three.
+//! The proof needs no clock.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,17 +18,17 @@ use crate::consensus::Vote;
 use crate::frame::{Answer, Appended, Refusal, Request};
 use crate::replica::Replica;
 
-/// A replica that was in a term after the read had begun.
+/// A replica that was in a term after the read had started.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Witness {
     pub(crate) daemon: DaemonId,
     pub(crate) term: u64,
 }
 
-/// Asks the leader.
+/// Requests the read index from the leader.
 pub(super) async fn from_leader(replica: &Replica, leader: DaemonId) -> Option<LogIndex> {
     let (wait, older) = (patience(replica), &replica.read_ways.term_of_older_leader);
-    // The log has a vote before any other daemon hears of it. The engine's metrics may have it later.
+    // The log has a vote before any other daemon learns of it. The engine's metrics may lag.
     let term = replica.log.vote().map(|vote| vote.leader_id.term);
     if let Some(term) = term.filter(|term| *term != older.load(Ordering::Relaxed) && !replica.is_retired()) {
         match replica.links.ask(leader, &Request::WitnessedReadIndex { term }, wait).await {
@@ -42,7 +43,7 @@ fn index_in(answer: Answer) -> Option<LogIndex> {
     if let Answer::ReadIndex(index) = answer { Some(LogIndex(index)) } else { None }
 }
 
-/// The index, if this replica leads a majority.
+/// The read index, if this replica leads a majority.
 pub(crate) async fn as_leader(replica: &Replica, witness: Option<Witness>) -> Option<LogIndex> {
     let lease_end_ms = &replica.read_ways.lease_end_ms;
     let asked_ms = Mutant::WallClockLease.lives().then(|| replica.clock.wall_ms());
@@ -52,7 +53,7 @@ pub(crate) async fn as_leader(replica: &Replica, witness: Option<Witness>) -> Op
     if replica.is_retired() {
         return None;
     }
-    // An engine that waits for its disk does not answer at all.
+    // An engine that is blocked on its disk does not respond at all.
     let index = timeout(patience(replica), proven(replica, witness)).await.ok()??;
     if let Some(asked_ms) = asked_ms {
         lease_end_ms.store(asked_ms + 1, Ordering::Relaxed);
@@ -61,7 +62,7 @@ pub(crate) async fn as_leader(replica: &Replica, witness: Option<Witness>) -> Op
 }
 
 async fn proven(replica: &Replica, witness: Option<Witness>) -> Option<LogIndex> {
-    // This asks nobody. It says what is committed and in which term; that the engine's lease holds is not relied on.
+    // Sends no message. It only returns the commit index and its term; the proof does not rely on the engine's lease.
     let Ok(unproven) = replica.raft.get_read_linearizer(ReadPolicy::LeaseRead).await else {
         return by_round(replica).await;
     };
@@ -87,9 +88,10 @@ async fn proven(replica: &Replica, witness: Option<Witness>) -> Option<LogIndex>
     by_others
 }
 
-/// The voters of which each is a majority with this replica. None while the membership changes.
+/// The voters that each form a majority with this replica. Empty while the membership changes.
 ///
-/// The metrics can be one change behind the engine. Majorities of neighbouring memberships overlap (Ongaro 2014, §4.1).
+/// The metrics can be one change behind the engine. Majorities of consecutive memberships overlap (Ongaro's 2014
+/// thesis, §4.1).
 fn witnesses(replica: &Replica) -> Vec<DaemonId> {
     let here = replica.config.daemon;
     replica.with_metrics(|metrics| {
@@ -103,7 +105,7 @@ fn witnesses(replica: &Replica) -> Vec<DaemonId> {
     })
 }
 
-/// Whether the daemon takes a heartbeat of this replica's term.
+/// Whether the daemon accepts a heartbeat of this replica's term.
 async fn follows(replica: &Replica, daemon: DaemonId, term: u64) -> bool {
     let vote = Vote::new_committed(term, replica.config.daemon);
     let heartbeat = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
@@ -111,16 +113,17 @@ async fn follows(replica: &Replica, daemon: DaemonId, term: u64) -> bool {
     matches!(answer, Ok(Answer::Append(Appended::Success)))
 }
 
-/// Has the engine ask all voters.
+/// Confirms leadership by the engine's round to all voters.
 async fn by_round(replica: &Replica) -> Option<LogIndex> {
     let linearizer = replica.raft.get_read_linearizer(ReadPolicy::ReadIndex).await.ok()?;
     Some(LogIndex(linearizer.read_log_id().index()))
 }
 
-/// A leader that cannot reach a majority says so after its lease at the latest.
+/// The timeout of one attempt. A leader that cannot reach a majority reports that when its lease expires, at the
+/// latest.
 fn patience(replica: &Replica) -> Duration {
     Duration::from_millis(replica.config.election_ms_max * 2)
 }
 
-/// After so long all voters are asked. If they are faster, the next read has another witness.
+/// The time to wait for the witness before asking all voters. If they are faster, the next read uses another witness.
 const WITNESS_PATIENCE: Duration = Duration::from_millis(5);

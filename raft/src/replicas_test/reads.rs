@@ -1,4 +1,4 @@
-//! Who is asked for a read.
+//! Tests which replicas a linearizable read contacts.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ fn calls(trio: &Trio) -> u64 {
     ALL.iter().flat_map(|from| ALL.map(|to| trio.hub.calls(*from, to))).sum()
 }
 
-/// The calls that 200 reads make, one after the other. Time stands still while a replica has work.
+/// The number of calls that 200 sequential reads make. Time is paused while a replica has work.
 async fn calls_for_reads(trio: &Trio, daemon: DaemonId) -> u64 {
     pause();
     let before = calls(trio);
@@ -73,7 +73,7 @@ async fn only_a_voter_in_the_leaders_term_is_a_witness() {
     let term = trio.group(leader).status().term.0;
     pause();
     sleep(Duration::from_millis(100)).await;
-    // The leader's lease still holds, and nobody else can vouch for it.
+    // The leader's lease still holds, and no other replica can confirm its leadership.
     trio.hub.isolate(leader, &ALL, true);
     let address = Address { group: GroupId::new("eu").unwrap(), target: leader };
     let ask = async |from, term| {

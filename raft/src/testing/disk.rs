@@ -8,21 +8,21 @@ use std::time::Duration;
 
 use hanse_base::disk::{Disk, DiskFile};
 
-/// What a crash does to everything that was never synced.
+/// The effect of a crash on unsynced data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Crash {
     /// All of it is lost.
     LoseAll,
-    /// Of each file a part is kept, decided by the number.
+    /// Each file keeps a prefix of it, whose length the seed determines.
     KeepPart(u64),
-    /// As before, and pages within the part are zero, as when a file system writes them in another order.
+    /// Like `KeepPart`, and some pages within the prefix are zeroed, as when a file system reorders writes.
     Tear(u64),
-    /// The process was killed; the machine lives, so nothing is lost, but what was not synced still can be later.
+    /// Only the process was killed. Nothing is lost, but a later crash can still lose unsynced data.
     KeepAll,
 }
 
-/// Clones are the same disk. Each is what a machine sees of it from then until the next crash: what a thread does
-/// afterwards that lived through a crash reaches the disk no more than the thread of a dead machine would.
+/// Clones share the disk. A clone is valid until the next crash: afterwards its operations fail, so a thread that
+/// outlives a simulated crash cannot reach the disk.
 #[derive(Default)]
 pub(crate) struct FaultDisk {
     state: Arc<Mutex<State>>,
@@ -55,7 +55,7 @@ struct State {
 struct File {
     data: Vec<u8>,
     durable: Vec<u8>,
-    /// What a failed sync was to keep: it is seen and never durable.
+    /// The range that a failed sync should have persisted: it stays readable but never becomes durable.
     lost: Option<std::ops::Range<usize>>,
 }
 
@@ -70,12 +70,12 @@ impl FaultDisk {
         act(&mut self.state.lock().unwrap())
     }
 
-    /// Does something to names, unless the machine has crashed.
+    /// Runs an operation, or fails if the machine has crashed since this clone was made.
     fn alive<T>(&self, act: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
         self.with(|state| if state.epoch == self.epoch { act(state) } else { Err(crashed()) })
     }
 
-    /// Ends every use of the disk, and loses what the crash loses.
+    /// Invalidates all open handles, and discards the data that this kind of crash loses.
     pub(crate) fn crash(&self, crash: Crash) {
         self.with(|state| {
             state.epoch += 1;
@@ -106,7 +106,7 @@ impl FaultDisk {
         });
     }
 
-    /// A disk with the same contents and a life of its own.
+    /// An independent disk with the same contents.
     pub(crate) fn copy(&self) -> Self {
         self.with(|state| {
             let (names, files) = (state.names.clone(), state.files.clone());
@@ -128,12 +128,12 @@ impl FaultDisk {
         self.with(|state| state.sync_takes = takes);
     }
 
-    /// Makes every append and sync hang, until it is told to go on.
+    /// Makes every append and sync hang, until it is called again with `false`.
     pub(crate) fn stall(&self, is_stalled: bool) {
         self.with(|state| state.is_stalled = is_stalled);
     }
 
-    /// Hangs while the disk does; not beyond a crash.
+    /// Blocks while the disk is stalled, or until a crash.
     fn wait(&self) {
         while self.with(|state| state.is_stalled && state.epoch == self.epoch) {
             std::thread::sleep(Duration::from_millis(5));
@@ -144,12 +144,12 @@ impl FaultDisk {
         self.with(|state| state.fails_sync = true);
     }
 
-    /// Fails appends to files with this ending.
+    /// Fails appends to files with this extension.
     pub(crate) fn fail_appends_of(&self, ending: Option<&'static str>) {
         self.with(|state| state.fails_append_of = ending);
     }
 
-    /// Leaves so many bytes free from now on, or any number.
+    /// Limits the free space to `bytes` from now on; `None` removes the limit.
     pub(crate) fn leave_free(&self, bytes: Option<u64>) {
         self.with(|state| state.space = bytes.map(|bytes| bytes + state.used()));
     }

@@ -8,7 +8,7 @@ use hanse_base::id::LogIndex;
 
 use crate::machine::{Machine, MachineError, Snapshot};
 
-/// What readers see. Clones are the same.
+/// The published list of commands. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct Seen(Arc<Mutex<Vec<Bytes>>>);
 
@@ -22,12 +22,12 @@ impl Seen {
     }
 }
 
-/// The machine. A command `panic` makes it panic. An outcome is the command's place in the list.
+/// The machine. The command `panic` makes it panic. An outcome is the command's position in the list.
 #[derive(Default)]
 pub(crate) struct ListMachine {
     list: Vec<Bytes>,
     published: usize,
-    /// How many commands were applied since the start, in contrast to restored.
+    /// The number of commands applied since the start, not counting restored ones.
     pub(crate) applied: Arc<std::sync::atomic::AtomicUsize>,
     pub(crate) seen: Seen,
 }

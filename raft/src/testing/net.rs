@@ -1,4 +1,4 @@
-//! A net in memory between replicas of one process, whose links can be cut.
+//! An in-memory network between replicas of one process, whose links can be cut.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Read};
@@ -11,7 +11,7 @@ use hanse_base::net::{BoxFuture, Net, NetError};
 
 use crate::group::Group;
 
-/// All daemons and links. Clones are the same.
+/// All daemons and links. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Hub(Arc<Mutex<State>>);
 
@@ -21,10 +21,10 @@ struct State {
     cut: BTreeSet<(DaemonId, DaemonId)>,
     calls: BTreeMap<(DaemonId, DaemonId), u64>,
     uploads: u64,
-    /// Leaders' offers of their place are lost, and how many were.
+    /// Whether leadership transfer requests are dropped; `offers_lost` counts them.
     loses_offers: bool,
     offers_lost: u64,
-    /// Leaders are of a version that knows no witnessed reads, and how many of those they have refused.
+    /// When set, leaders act like a version without witnessed reads. Counts the reads that they have refused.
     refused_witnesses: Option<u64>,
 }
 
@@ -47,7 +47,7 @@ impl Hub {
         self.0.lock().unwrap().groups.remove(&daemon);
     }
 
-    /// Cuts or mends both ways between a daemon and all others.
+    /// Cuts or restores both directions between a daemon and the others.
     pub(crate) fn isolate(&self, daemon: DaemonId, others: &[DaemonId], is_cut: bool) {
         let mut state = self.0.lock().unwrap();
         for other in others.iter().filter(|other| **other != daemon) {
@@ -61,7 +61,7 @@ impl Hub {
         }
     }
 
-    /// Cuts the ways from all others to a daemon, which is heard by them and hears nobody.
+    /// Cuts the links from the others to a daemon, so that it can send but not receive.
     pub(crate) fn deafen(&self, daemon: DaemonId, others: &[DaemonId]) {
         let others = others.iter().filter(|other| **other != daemon);
         self.0.lock().unwrap().cut.extend(others.map(|other| (*other, daemon)));
@@ -71,7 +71,7 @@ impl Hub {
         self.0.lock().unwrap().calls.get(&(from, to)).copied().unwrap_or(0)
     }
 
-    /// Loses the offers that leaders make of their place, or no more of them.
+    /// Starts or stops dropping leadership transfer requests.
     pub(crate) fn lose_offers(&self, are_lost: bool) {
         self.0.lock().unwrap().loses_offers = are_lost;
     }
@@ -89,7 +89,7 @@ impl Hub {
         self.0.lock().unwrap().refused_witnesses
     }
 
-    /// The request as its receiver understands it.
+    /// The request as its receiver sees it: a witnessed read gets an unknown kind while those are refused.
     fn understood(&self, request: Bytes) -> Bytes {
         let mut state = self.0.lock().unwrap();
         let Some(refused) = state.refused_witnesses.as_mut().filter(|_| request[1] == WITNESSED_READ) else {
@@ -142,7 +142,7 @@ impl Net for HubNet {
                 return Err(NetError::Unanswered { daemon: to, why: "it hung up".to_owned() });
             }
             if self.hub.is_cut(to, self.here) {
-                // Nothing tells the caller that its answer is lost.
+                // The caller learns of the lost response only by its timeout.
                 tokio::time::sleep(wait).await;
                 return Err(NetError::Unanswered { daemon: to, why: "no answer".to_owned() });
             }
@@ -167,7 +167,7 @@ impl Net for HubNet {
     }
 }
 
-/// The kind of request that offers a leader's place.
+/// The kind byte of a leadership transfer request.
 const TAKE_OVER: u8 = 4;
 /// The kind of request in which a follower is the witness of its own read.
 const WITNESSED_READ: u8 = 9;

@@ -63,7 +63,7 @@ impl Authority {
         Arc::clone(made)
     }
 
-    /// What a daemon of this name proves itself with.
+    /// Valid credentials for this daemon.
     pub fn identity(&self, daemon: u64, region: &str) -> Identity {
         self.identity_for(daemon, region, Duration::from_secs(3600))
     }
@@ -74,13 +74,13 @@ impl Authority {
         self.signed(&daemon_parameters(daemon, region, life), &authority, &[&authority])
     }
 
-    /// What the authority of another region says of a daemon.
+    /// Credentials for a daemon, signed by the authority of another region.
     pub fn identity_by(&self, authority: &str, daemon: u64, region: &str) -> Identity {
         let authority = self.of(authority);
         self.signed(&daemon_parameters(daemon, region, Duration::from_secs(3600)), &authority, &[&authority])
     }
 
-    /// What the root itself says of a daemon, with the authority of its region beside it or without.
+    /// Credentials signed directly by the root, with or without the region's authority in the chain.
     pub fn identity_by_root(&self, daemon: u64, region: &str, beside: bool) -> Identity {
         let authority = self.of(region);
         let chain = if beside { &[&authority][..] } else { &[] };
@@ -91,7 +91,8 @@ impl Authority {
         )
     }
 
-    /// What a region says of itself that has made an authority of another region with its own key, and shows its real one behind.
+    /// Forged credentials: a region creates an authority for another region with its own key, and presents its real
+    /// authority after it.
     pub fn identity_by_pretence(&self, authority: &str, daemon: u64, region: &str) -> Identity {
         let real = self.of(authority);
         let pretended = issuer(Some(&format!("spiffe://hansa/region/{region}")), 0);

@@ -24,7 +24,7 @@ fn main() {
     }
 }
 
-/// Creations committed alone, as the home of all workspaces makes them, with a reader that holds a picture.
+/// Creations with one commit each, all at one home, while a reader holds a snapshot.
 fn creations(count: u32) {
     let group = group();
     let empty = resident();

@@ -1,4 +1,4 @@
-//! What goes from the owner of documents to those who hold copies: where a copy stands, and the changes after that.
+//! The data that the owner of documents exchanges with holders of copies: a copy's cursor, and the changes after it.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ impl NewChange {
     /// The rows that it writes. Their contents are parts of its bytes.
     pub(crate) fn rows(&self) -> impl Iterator<Item = Row> + '_ {
         let writes = change::read(&self.bytes).into_iter().flat_map(|claims| claims.writes);
-        // Forgotten rows and the beginning of a generation are writes that are no rows.
+        // Writes that forget a row or start a generation do not decode as rows, and are skipped.
         writes.filter_map(|(_, value)| Row::decode_shared(&self.bytes.slice(value)).ok())
     }
 }
@@ -40,7 +40,7 @@ pub struct Batch {
     pub more: bool,
 }
 
-/// How far a copy of a group's documents is: the generation and the next sequence of each document.
+/// The position of a copy of a group's documents: the generation and the next sequence of each document.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor {
     pub(crate) documents: BTreeMap<u32, (u32, u64)>,
@@ -64,14 +64,14 @@ impl Cursor {
         self.documents.iter().map(|(ordinal, (generation, next))| (*ordinal, *generation, *next))
     }
 
-    /// Bytes for the way: a version byte and the documents in postcard.
+    /// Encodes the cursor for the wire: a version byte, then the documents in postcard.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let documents = self.documents.iter().map(|(ordinal, (generation, next))| (*ordinal, *generation, *next));
         write(&v1::Cursor { documents: documents.collect() }, 1 + 12 * self.documents.len())
     }
 
-    /// Reads the bytes of a cursor; they may come from anybody.
+    /// Decodes a cursor from untrusted bytes.
     ///
     /// # Errors
     /// The bytes are not a cursor.
@@ -90,7 +90,7 @@ impl Cursor {
         self.documents.get(&ordinal).copied()
     }
 
-    /// Whether a copy that stands here holds the change.
+    /// Whether a copy at this cursor holds the change.
     #[must_use]
     pub fn holds(&self, change: &NewChange) -> bool {
         self.get(change.document.ordinal).is_some_and(|(generation, next)| {
@@ -101,8 +101,8 @@ impl Cursor {
 }
 
 impl Batch {
-    /// Bytes for the way: a version byte and the changes in postcard. All changes of a batch are of one group, which
-    /// is not part of the bytes.
+    /// Encodes the batch for the wire: a version byte, then the changes in postcard. All changes of a batch belong to
+    /// one group, which is not encoded.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let size = 2 + self.changes.iter().map(|change| 16 + change.bytes.len()).sum::<usize>();
@@ -113,7 +113,7 @@ impl Batch {
         write(&v1::Batch { changes: changes.collect(), more: self.more }, size)
     }
 
-    /// Reads the bytes of a batch of this group's changes; they may come from anybody, and the caller bounds them.
+    /// Decodes a batch of this group's changes from untrusted bytes. The caller bounds their length.
     ///
     /// # Errors
     /// The bytes are not a batch.
@@ -131,14 +131,14 @@ impl Batch {
     }
 }
 
-/// A picture of all changes of a group's documents, for readers beside the writer. A copy costs next to nothing.
+/// A snapshot of all changes of a group's documents, for readers that run concurrently with the writer. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct ChangeLog {
     pub(crate) documents: OrdMap<u32, Document>,
 }
 
 impl ChangeLog {
-    /// How far this picture is.
+    /// The cursor at the end of this snapshot.
     #[must_use]
     pub fn cursor(&self) -> Cursor {
         let position = |document: &Document| (document.id().generation, document.next_sequence());

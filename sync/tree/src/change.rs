@@ -24,7 +24,7 @@ pub(crate) struct Write<'a> {
     pub(crate) replaces: Option<u64>,
 }
 
-/// Where a change stands in its document.
+/// The position of a change in its document.
 pub(crate) struct Position<'a> {
     /// The document's one actor.
     pub(crate) actor: &'a ActorId,
@@ -59,7 +59,7 @@ pub(crate) fn encode(position: &Position<'_>, writes: &[Write<'_>]) -> Change {
     })
 }
 
-/// What a change says of itself. Only a comparison with [`encode`] shows that the rest of it is right.
+/// The unverified fields of a received change. Only a comparison with [`encode`] shows that the rest of it is right.
 pub(crate) struct Claims<'a> {
     /// Bytes of the actor.
     pub(crate) actor: &'a [u8],
@@ -67,7 +67,7 @@ pub(crate) struct Claims<'a> {
     pub(crate) sequence: u64,
     /// Hash of the one dependency.
     pub(crate) dependency: Option<&'a [u8]>,
-    /// Keys, and where in the change their values stand.
+    /// Keys, and the byte ranges of their values in the change.
     pub(crate) writes: Vec<(&'a str, Range<usize>)>,
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Claims<'_>, &'static str> {
     Ok(Claims { actor, sequence, dependency, writes: keys.into_iter().zip(values).collect() })
 }
 
-/// Where the three columns that matter stand.
+/// The byte ranges of the three columns that are read.
 #[derive(Default)]
 struct Columns {
     keys: Range<usize>,

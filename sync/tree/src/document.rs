@@ -12,14 +12,14 @@ use imbl::{OrdMap, Vector};
 use crate::change::{self, Position, Write};
 use crate::row::{Row, RowError};
 
-/// Which document, of whom.
+/// Identifies a document and its generation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DocumentId {
     /// The one group that writes it.
     pub group: GroupId,
     /// Its number among the documents of the group, from 0.
     pub ordinal: u32,
-    /// How often its owner has written it anew, to shed its history.
+    /// The number of times that its owner has rewritten it to compact its history.
     pub generation: u32,
 }
 
@@ -40,10 +40,10 @@ impl fmt::Display for DocumentId {
     }
 }
 
-/// Why a change was refused. The document is as it was.
+/// The reason why a change was refused. The document is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DocumentError {
-    /// Changes between are missing: ask for them.
+    /// Earlier changes are missing: request them.
     #[error("change {got} came where {expected} is next")]
     Gap {
         /// The next sequence here.
@@ -58,7 +58,7 @@ pub enum DocumentError {
     /// The change is of another document or another group; the sender is broken or hostile.
     #[error("change is not of this document's owner")]
     Owner,
-    /// A limit of changes, rows or documents is passed; the sender is broken or hostile.
+    /// A limit on changes, rows or documents is exceeded; the sender is broken or hostile.
     #[error("{0} passes its limit")]
     TooLarge(&'static str),
     /// The bytes are not a change that an owner would write here; the sender is broken or hostile.
@@ -77,7 +77,7 @@ pub enum DocumentError {
     },
 }
 
-/// What a merge brought.
+/// The effect of a merge.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Merged {
     /// Rows that are new or changed.
@@ -86,20 +86,20 @@ pub struct Merged {
     pub removed: Vec<ClusterId>,
 }
 
-/// One automerge document with one writer. A copy costs next to nothing.
+/// One automerge document with one writer. Cheap to clone.
 ///
-/// Relations: `registers` point into `log`; `operations` counts the writes of all changes; a document of a generation
-/// above 0 begins with a change that says how many changes restate what the generation before it held.
+/// Invariants: `registers` point into `log`; `operations` counts the writes of all changes; a document of a generation
+/// above 0 starts with a change that says how many changes restate the rows of the previous generation.
 #[derive(Clone)]
 pub struct Document {
     id: DocumentId,
     actor: ActorId,
-    /// All changes, as automerge encodes them. Change `n` stands at `n - 1`.
+    /// All changes, as automerge encodes them. Change `n` is at index `n - 1`.
     log: Vector<Bytes>,
     head: Option<ChangeHash>,
     operations: u32,
     registers: OrdMap<ClusterId, Register>,
-    /// Changes that restate the generation before.
+    /// The number of changes that restate the previous generation.
     restated: u32,
     live: usize,
     live_bytes: usize,
@@ -108,7 +108,7 @@ pub struct Document {
     pending: BTreeMap<ClusterId, Bytes>,
 }
 
-/// The value of a register: where it stands in the log. No length means that the row is forgotten.
+/// The location of a register's value in the log. Length zero means that the row is forgotten.
 #[derive(Clone, Copy)]
 struct Register {
     /// Counter of the operation that wrote it.
@@ -155,7 +155,7 @@ impl Document {
         }
     }
 
-    /// Forgets a row, leaving no tombstone. Only for rows that nobody can refer to any more.
+    /// Forgets a row, leaving no tombstone. Only for rows that nothing can refer to any more.
     pub fn forget(&mut self, id: &ClusterId) {
         if self.value(id).is_some() {
             self.pending.insert(id.clone(), Bytes::new());
@@ -164,15 +164,15 @@ impl Document {
         }
     }
 
-    /// Writes all puts since the last commit as one change (more, if they pass the limits of one change) and gives the
-    /// changes' bytes. Deterministic: the same commits make the same bytes on every replica.
+    /// Writes all puts since the last commit as one change, or as several if they exceed the limits of one, and returns
+    /// the changes' bytes. Deterministic: the same commits produce the same bytes on every replica.
     pub fn commit(&mut self) -> Vec<Bytes> {
         let pending = std::mem::take(&mut self.pending);
         let writes: Vec<(&str, &[u8])> = pending.iter().map(|(id, value)| (id.as_str(), &**value)).collect();
         parts(&writes).into_iter().map(|part| self.append(part)).collect()
     }
 
-    /// Takes in a change of the owner. A change that is already held brings nothing.
+    /// Merges a change from the owner. A change that is already held has no effect.
     ///
     /// # Errors
     /// The change is not what the owner would have written next; the document is unchanged.
@@ -211,7 +211,7 @@ impl Document {
         Ok(merged)
     }
 
-    /// The document under the next generation: the same rows, with as little history as can be. Also gives its changes.
+    /// The document's next generation, with the same rows and minimal history. Also returns its changes.
     ///
     /// # Panics
     /// Never: a document has fewer rows than a change can count.
@@ -268,7 +268,7 @@ impl Document {
         !self.pending.is_empty()
     }
 
-    /// Whether all that the generation before it held is here.
+    /// Whether all changes that restate the previous generation have arrived.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.id.generation == 0 || (!self.log.is_empty() && self.log.len() >= self.restated as usize)
@@ -329,12 +329,12 @@ impl Document {
         self.log.is_empty() && self.pending.is_empty()
     }
 
-    /// Whether the workspace ever had a row here since the document was begun.
+    /// Whether the workspace has had a row in this generation of the document.
     pub(crate) fn knows(&self, id: &ClusterId) -> bool {
         self.registers.contains_key(id)
     }
 
-    /// Rows that were forgotten since the document was begun, sorted.
+    /// Rows that were forgotten in this generation of the document, sorted.
     pub(crate) fn forgotten(&self) -> impl Iterator<Item = &ClusterId> + '_ {
         self.registers.iter().filter(|(_, register)| register.length == 0).map(|(id, _)| id)
     }
@@ -361,7 +361,7 @@ impl Document {
         bytes
     }
 
-    /// A document from its saved form. It goes on exactly as the one that was saved would have.
+    /// Loads a saved document. It behaves exactly as the saved one would have.
     ///
     /// # Errors
     /// The bytes are not those of this document.
@@ -393,10 +393,10 @@ impl Document {
         Ok(automerge)
     }
 
-    /// The relations that hold between the parts of a document.
+    /// Checks the document's invariants.
     ///
     /// # Panics
-    /// One does not hold.
+    /// An invariant does not hold.
     pub fn check(&self) {
         let live: Vec<_> = self.live_registers().collect();
         assert_eq!(live.len(), self.live, "live rows of {}", self.id);
@@ -410,7 +410,7 @@ impl Document {
         }
     }
 
-    /// Whether the writes may come next, and what they bring.
+    /// Validates the writes of the next change, and returns their effect.
     fn admit(&self, writes: &[(&str, &[u8])]) -> Result<Merged, DocumentError> {
         let mut merged = Merged::default();
         let mut created = 0;
@@ -542,15 +542,15 @@ fn parts<'w, 'b>(writes: &'w [(&'b str, &'b [u8])]) -> Vec<&'w [(&'b str, &'b [u
 }
 
 const SAVED_VERSION: u8 = 1;
-/// The register that begins a generation: no workspace can have this id, and it sorts before all of them.
+/// The key of the register that starts a generation. No workspace can have this id, and it sorts before all of them.
 const RESTATED_KEY: &str = "#restated";
 const RESTATED_VERSION: u8 = 1;
 const RESTATED_MAX: u32 = 65_536;
 /// Bytes of the values of one change, at most, unless it holds one row only.
 const VALUES_BYTES_MAX: usize = 512 * 1024;
-/// Bytes of one change from others, at most.
+/// Maximum size of one received change.
 pub const CHANGE_BYTES_MAX: usize = 1024 * 1024;
-/// Rows of one document from others, at most, with those that were forgotten since its last restart.
+/// Maximum number of rows of one received document, including those forgotten since its last restart.
 const REGISTERS_MAX: usize = 65_536;
 /// A document is restarted when its changes have more than this many times the bytes of its rows. Every restart sends
 /// all rows to all regions, so that updates cost a third more than they would without; history costs memory.

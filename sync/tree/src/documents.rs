@@ -1,4 +1,4 @@
-//! All documents of one group: the owner's, or a copy of them that follows.
+//! All documents of one group: the owner's, or another group's copy of them.
 
 use std::collections::BTreeSet;
 
@@ -10,20 +10,19 @@ use crate::document::{Document, DocumentError, DocumentId, Merged};
 use crate::history::{Mark, Relation};
 use crate::row::{Row, RowError};
 
-/// All documents of one group. A copy costs next to nothing.
+/// All documents of one group. Cheap to clone.
 ///
-/// The owner uses [`Self::put`], [`Self::put_back`], [`Self::forget`], [`Self::commit`] and [`Self::restart_above`]; those
-/// who hold a copy use [`Self::merge`].
-/// All are deterministic. A document that a copy receives under a higher generation replaces the one before it as a
-/// whole, when all of it has come.
+/// The owner uses [`Self::put`], [`Self::put_back`], [`Self::forget`], [`Self::commit`] and [`Self::restart_above`].
+/// Holders of a copy use [`Self::merge`]. All are deterministic. When a copy has completely received a higher
+/// generation of a document, that generation replaces the previous one atomically.
 ///
-/// Relations: ordinals have no gap; a workspace has its row in one document; `homes` says in which.
+/// Invariants: ordinals have no gap; a workspace has its row in one document; `homes` says in which.
 #[derive(Debug, Clone)]
 pub struct Documents {
     group: GroupId,
     rows_per_document_max: usize,
     current: OrdMap<u32, Document>,
-    /// Documents under a higher generation that have not come whole.
+    /// Higher generations of documents that have not arrived completely.
     incoming: OrdMap<u32, Document>,
     /// Which document holds the row of a workspace.
     homes: OrdMap<ClusterId, u32>,
@@ -31,12 +30,12 @@ pub struct Documents {
     dirty: BTreeSet<u32>,
 }
 
-/// One document in its saved form.
+/// One document in its saved encoding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SavedDocument {
     /// Which document.
     pub id: DocumentId,
-    /// Whether it is a generation that has not come whole.
+    /// Whether it is a generation that has not arrived completely.
     pub incoming: bool,
     /// [`Document::save`].
     pub bytes: Vec<u8>,
@@ -68,9 +67,9 @@ impl Documents {
         self.put_into(None, row)
     }
 
-    /// Writes a row that the owner has lost, and that a copy has in this document. It goes there again: a copy takes no row
-    /// that stands in another of its documents, and could not follow any more. Where that document has far too many rows
-    /// already, it goes to the last one, which the copy follows after this one.
+    /// Rewrites a row that the owner has lost, into the document `ordinal` in which a copy holds it. A copy rejects a
+    /// row that is in another of its documents, and could then no longer follow. If that document already has twice the
+    /// row limit, the row goes into the last document, which the copy merges after this one.
     ///
     /// # Errors
     /// The row breaks a limit; nothing is written.
@@ -83,7 +82,8 @@ impl Documents {
         self.put_into(ordinal, row)
     }
 
-    /// Writes a row where it stands, or else into the given document, or else into the one that takes new rows.
+    /// Writes a row into the document that holds it, or else into the given document, or else into the one that takes
+    /// new rows.
     fn put_into(&mut self, ordinal: Option<u32>, row: &Row) -> Result<(), RowError> {
         let bytes = row.encode()?;
         let home = self.homes.get(&row.id).copied();
@@ -97,7 +97,7 @@ impl Documents {
         Ok(())
     }
 
-    /// Forgets a row, leaving no tombstone. Only for rows that nobody can refer to any more.
+    /// Forgets a row, leaving no tombstone. Only for rows that nothing can refer to any more.
     ///
     /// # Panics
     /// If a relation between the documents does not hold; no input makes it so.
@@ -145,9 +145,9 @@ impl Documents {
         changes
     }
 
-    /// Restarts every document under a generation above all that the cursors' holders have seen: after the owner has
-    /// lost committed changes, as by a restore from a backup, so that copies which hold them can follow again.
-    /// Documents that only the holders know come into being, empty.
+    /// Restarts every document with a generation above all those in the cursors. The owner calls it after losing
+    /// committed changes, as in a restore from a backup, so that copies that hold those changes can follow again.
+    /// Documents that only the cursors know are created empty.
     pub fn restart_above(&mut self, seen: &[Cursor]) -> Vec<NewChange> {
         let mut changes = self.commit();
         changes.clear();
@@ -166,7 +166,7 @@ impl Documents {
         changes
     }
 
-    /// Takes in a change of the owner. A change that is already held, or of a generation that is gone, brings nothing.
+    /// Merges a change from the owner. A change that is already held, or of a superseded generation, has no effect.
     ///
     /// # Errors
     /// The change is not what the owner would have written next; nothing has changed.
@@ -205,7 +205,7 @@ impl Documents {
         &self.group
     }
 
-    /// How far these documents are, as a copy.
+    /// The cursor from which this copy continues to pull.
     #[must_use]
     pub fn cursor(&self) -> Cursor {
         let mut cursor = self.log().cursor();
@@ -215,19 +215,19 @@ impl Documents {
         cursor
     }
 
-    /// What these documents stand on, as a copy.
+    /// The position and history hash of each document of this copy.
     #[must_use]
     pub fn marks(&self) -> Vec<Mark> {
         self.current.values().chain(self.incoming.values()).filter_map(Mark::of).collect()
     }
 
-    /// What a copy with these marks is to the owner's documents.
+    /// Compares a copy's marks with the owner's documents, and returns the worst relation.
     #[must_use]
     pub fn relation(&self, copy: &[Mark]) -> Relation {
         copy.iter().map(|mark| mark.relation(self.current.get(&mark.ordinal))).max().unwrap_or(Relation::Follows)
     }
 
-    /// A picture of all committed changes, for readers beside the writer.
+    /// A snapshot of all committed changes, for readers that run concurrently with the writer.
     #[must_use]
     pub fn log(&self) -> ChangeLog {
         ChangeLog { documents: self.current.clone() }
@@ -272,8 +272,7 @@ impl Documents {
         self.current.values().chain(self.incoming.values()).map(Document::history_bytes).sum()
     }
 
-    /// The documents in their saved form, in the order in which [`Self::load`] wants them. Puts that wait for a commit
-    /// are not part of it.
+    /// Encodes the documents, in the order that [`Self::load`] expects. Uncommitted puts are not included.
     pub fn save(&self) -> impl Iterator<Item = SavedDocument> + '_ {
         let saved = |document: &Document, incoming| SavedDocument {
             id: document.id().clone(),
@@ -284,10 +283,10 @@ impl Documents {
         current.chain(self.incoming.values().map(move |document| saved(document, true)))
     }
 
-    /// Documents from their saved form. They go on exactly as those that were saved would have.
+    /// Loads saved documents. They behave exactly as the saved ones would have.
     ///
     /// # Errors
-    /// The saved form is not one of this group's documents.
+    /// The saved data is malformed, or not that of this group's documents.
     pub fn load(
         group: GroupId,
         rows_per_document_max: usize,
@@ -314,10 +313,10 @@ impl Documents {
         Ok(documents)
     }
 
-    /// The relations that hold between the documents.
+    /// Checks the invariants between the documents.
     ///
     /// # Panics
-    /// One does not hold.
+    /// An invariant does not hold.
     pub fn check(&self) {
         for (index, (ordinal, document)) in self.current.iter().enumerate() {
             assert_eq!(index, *ordinal as usize, "ordinals have no gap");
@@ -359,7 +358,7 @@ impl Documents {
         self.current.insert(ordinal, document);
     }
 
-    /// Refuses rows that stand in another document. An owner never writes such.
+    /// Rejects rows that are in another document. An honest owner never writes them.
     fn check_homes<'a>(&self, ordinal: u32, ids: impl Iterator<Item = &'a ClusterId>) -> Result<(), DocumentError> {
         for id in ids {
             if let Some(home) = self.homes.get(id).filter(|home| **home != ordinal) {
@@ -369,7 +368,7 @@ impl Documents {
         Ok(())
     }
 
-    /// The next change of a generation that is held whole.
+    /// Stores a complete generation after its next change.
     fn follow(&mut self, document: Document, merged: &Merged) {
         let ordinal = document.id().ordinal;
         for row in &merged.rows {
@@ -380,7 +379,7 @@ impl Documents {
         self.current.insert(ordinal, document);
     }
 
-    /// The next change of a generation that has been coming in: it replaces the one before when it is whole.
+    /// Stores an incoming generation after its next change. Once complete, it replaces the previous generation.
     fn replace(&mut self, document: Document) -> Result<Merged, DocumentError> {
         let ordinal = document.id().ordinal;
         if !document.is_complete() {

@@ -1,10 +1,11 @@
-//! Whether a copy stands on its owner's history. Each change names the hash of the one before it, so one hash stands for all.
+//! Detects whether a copy has diverged from its owner's history. Each change contains the hash of the previous one, so
+//! the last hash identifies the whole history.
 
 use serde::{Deserialize, Serialize};
 
 use crate::document::Document;
 
-/// A cursor into one document, with the hash of the history that it stands on.
+/// A position in one document, with the hash of the history up to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
     pub(crate) ordinal: u32,
@@ -13,12 +14,12 @@ pub struct Mark {
     hash: [u8; 32],
 }
 
-/// What a copy is to its owner, from good to bad.
+/// The relation of a copy to its owner's history, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Relation {
-    /// It holds a beginning of the owner's history.
+    /// The copy holds a prefix of the owner's history.
     Follows,
-    /// It is of a generation whose history the owner has shed: only its rows can tell.
+    /// The copy is of a generation that the owner has compacted. Only a comparison of rows can show divergence.
     Older,
     /// It holds changes that the owner has lost.
     Parted,

@@ -1,10 +1,10 @@
-//! Which node has which name.
+//! Resolves name conflicts between siblings.
 //!
-//! Every live node bids for the name that it claims. If another has it, it also bids for a derived name, and so on
-//! down a ladder of four rungs. Of all bids for one name below one parent, the lowest holds it: by rung, then reserved
-//! names first, then by lamport, group and id. The rungs make the result unique and independent of the order in which
-//! bids come: who holds a name on one rung depends only on this rung and those above it, and the last rung's names
-//! belong to one node alone. A change of one bid touches at most two nodes for each rung.
+//! Every live node bids for the name that it claims. If another node wins it, the node also bids for a derived name,
+//! and so on down a ladder of four rungs. Of all bids for one name below one parent, the lowest wins: by rung, then
+//! reserved names first, then by lamport, group and id. The rungs make the result unique and independent of the order
+//! in which bids arrive: the winner of a name on one rung depends only on this rung and those above it, and each name
+//! on the last rung belongs to one node alone. A change of one bid touches at most two nodes for each rung.
 
 use std::sync::{Arc, LazyLock};
 
@@ -59,14 +59,14 @@ impl Bid {
 pub(crate) struct Bids(OrdSet<Bid>);
 
 impl Bids {
-    /// Adds a bid; gives the node that loses the name to it.
+    /// Adds a bid. Returns the node that loses the name to it.
     pub(crate) fn insert(&mut self, bid: Bid) -> Option<ClusterId> {
         let before = self.holder(&bid.parent, &bid.name).filter(|before| **before > bid).map(|bid| bid.id.clone());
         self.0.insert(bid);
         before
     }
 
-    /// Takes a bid back; gives the node that gets the name now.
+    /// Withdraws a bid. Returns the node that now gets the name.
     pub(crate) fn remove(&mut self, bid: &Bid) -> Option<ClusterId> {
         self.0.remove(bid)?;
         self.holder(&bid.parent, &bid.name).filter(|next| *next > bid).map(|next| next.id.clone())
@@ -106,7 +106,7 @@ pub(crate) fn rung_name(id: &ClusterId, claimed: &Arc<str>, rung: u8) -> Arc<str
         0 => claimed.clone(),
         1 => suffixed(id.as_str()[..id.as_str().len().min(5)].trim_end_matches('-')),
         2 => suffixed(id.as_str()),
-        // A dot is not allowed in claims, so nobody else can bid for it.
+        // Claims cannot contain a dot, so no other node can bid for this name.
         _ => format!("{id}.conflict").into(),
     }
 }

@@ -1,4 +1,4 @@
-//! What a home says of one workspace, and how it is written into a register.
+//! A row: the record that a home keeps of one workspace, and its encoding in a register.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub struct Placement {
     pub reserved: bool,
 }
 
-/// All that a home says of one workspace.
+/// The record that a home keeps of one workspace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     /// The logical cluster. One segment: `system:` clusters are not workspaces.
@@ -35,7 +35,7 @@ pub struct Row {
     pub placements: Vec<Placement>,
     /// The workspace is gone. The row stays as a tombstone, because others may hold children of it.
     pub deleted: bool,
-    /// What a Workspace object shows (type, phase, labels, ...); opaque to the tree.
+    /// The content of the Workspace object (type, phase, labels, ...); opaque to the tree.
     pub content: Bytes,
 }
 
@@ -83,7 +83,7 @@ impl Row {
         if bytes.len() > ROW_BYTES_MAX { Err(RowError::TooLarge(bytes.len())) } else { Ok(bytes) }
     }
 
-    /// Reads the bytes of a row; they may come from anybody.
+    /// Decodes a row from untrusted bytes.
     ///
     /// # Errors
     /// The bytes are not a row, or one that breaks a limit.

@@ -1,10 +1,11 @@
-//! Which placement of a node counts: all placements in one order, of which those that would close a cycle have no
-//! effect (Kleppmann, Mulligan, Gomes, Beresford: "A highly-available move operation for replicated trees", section 3).
+//! Determines the effective placement of each node. All placements form one order, and those that would close a cycle
+//! have no effect (Kleppmann, Mulligan, Gomes, Beresford: "A highly-available move operation for replicated trees",
+//! section 3).
 //!
-//! The paper undoes and redoes the later moves when an early one comes. Here, [`replay`] computes the whole order anew,
-//! but only for nodes that somebody is or was placed below, and [`crate::tree::Tree`] calls it only when it cannot show
-//! that nothing else changes. Whether one node is below another is asked of a link-cut tree (Sleator, Tarjan: "A data
-//! structure for dynamic trees"), so that hostile chains of any depth cost a logarithm for each placement.
+//! The paper undoes and redoes the later moves when an early one arrives. Here, [`replay`] recomputes the whole order,
+//! but only for nodes that are or were parents, and [`crate::tree::Tree`] calls it only when it cannot show that
+//! nothing else changes. A link-cut tree answers whether one node is below another (Sleator, Tarjan: "A data structure
+//! for dynamic trees"), so that hostile chains of any depth cost a logarithm for each placement.
 
 use std::collections::HashMap;
 
@@ -12,7 +13,7 @@ use hanse_base::id::{ClusterId, GroupId};
 
 use crate::row::{PLACEMENTS_MAX, Row};
 
-/// Where a placement stands in the order of all. The order of the fields is that order.
+/// The sort key of a placement in the total order. The fields are compared in declaration order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Key {
     pub(crate) lamport: u64,
@@ -52,8 +53,8 @@ pub(crate) fn key(row: &Row, index: u8) -> Key {
     Key { lamport: placement.lamport, group: placement.group.clone(), id: row.id.clone(), index }
 }
 
-/// What the placements of these rows do, in the order of the rows. The rows must be all that are named as a parent,
-/// and may be more. Costs `O(n log n)` for `n` placements.
+/// Computes the effects of these rows' placements, in the order of the rows. The rows must include all that are named
+/// as a parent. Costs `O(n log n)` for `n` placements.
 pub(crate) fn replay(rows: &[&Row]) -> Vec<Effect> {
     let mut forest = Forest::default();
     let mut numbers: HashMap<&ClusterId, usize> = HashMap::new();
@@ -113,7 +114,7 @@ impl Forest {
         self.above[node] = Some(parent);
     }
 
-    /// Makes a node the root of its own tree; gives the parent that it had.
+    /// Makes a node the root of its own tree. Returns its former parent.
     fn cut(&mut self, node: usize) -> Option<usize> {
         let parent = self.above[node].take()?;
         self.access(node);

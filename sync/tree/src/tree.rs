@@ -1,4 +1,4 @@
-//! The tree: what all rows of all groups together mean.
+//! The workspace tree, derived from the rows of all groups.
 
 mod update;
 
@@ -14,21 +14,21 @@ use crate::name::{Bid, Bids};
 use crate::row::{Placement, Row};
 use crate::structure::{self, Effect, Key};
 
-/// The tree of all workspaces: a pure function of the rows that were put and not removed. A copy costs next to nothing.
+/// The tree of all workspaces: a pure function of the rows that were put and not removed. Cheap to clone.
 ///
-/// The node `root` is always there, with or without a row.
+/// The node `root` always exists, with or without a row.
 ///
-/// Relations, which [`Self::check`] verifies: no node is below itself; below one parent, names are unique; the derived
+/// Invariants, which [`Self::check`] verifies: no node is below itself; below one parent, names are unique; the derived
 /// sets agree with the rows.
 ///
 /// Costs, for `n` nodes: a creation, a rename, and a move of a node without children cost `O(log n)`, in whatever order
-/// they come; a move of a parent costs its depth more; a creation or move of a parent that comes after a move with a
-/// higher lamport costs `O(p log p)` for the `p` nodes that are or were parents, once for each call of
+/// they arrive. A move of a parent also costs its depth. A creation or move of a parent that arrives after a move with
+/// a higher lamport costs `O(p log p)` for the `p` nodes that are or were parents, once for each call of
 /// [`Self::put_all`]. A change of a parent's path also visits its descendants.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tree {
     nodes: OrdMap<ClusterId, Arc<Entry>>,
-    /// Who holds which name.
+    /// The bids that decide which node holds which name.
     bids: Bids,
     /// `(parent, child)` for each placement of each winning row, whether it counts or not.
     mentions: OrdSet<(ClusterId, ClusterId)>,
@@ -56,7 +56,7 @@ pub struct Node {
     pub conflict: bool,
 }
 
-/// Whose view has changed.
+/// The nodes that an update has affected.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Changed {
     /// Nodes that are new or gone, or whose row, owner, parent, name or conflict flag has changed. Siblings that win or
@@ -83,12 +83,12 @@ impl Tree {
         Self::default()
     }
 
-    /// Takes in a group's row of a workspace, in the place of the row that it had.
+    /// Inserts or replaces a group's row of a workspace.
     pub fn put(&mut self, group: &GroupId, row: Row) -> Changed {
         self.put_all([(group.clone(), row)])
     }
 
-    /// Takes in many rows; cheaper than one after the other.
+    /// Inserts or replaces many rows. Cheaper than one call for each.
     pub fn put_all(&mut self, rows: impl IntoIterator<Item = (GroupId, Row)>) -> Changed {
         let mut work = Work::default();
         for (group, row) in rows {
@@ -98,8 +98,8 @@ impl Tree {
         self.settle(work)
     }
 
-    /// Lets rows that it has keep their content in the changes that have just written them, and not a second time. The tree says what
-    /// it said. A restarted document writes all its rows, so that none holds on to the generation before.
+    /// Saves memory: makes the rows share their content with the changes that have just written them. The tree's value
+    /// is unchanged. A restarted document rewrites all its rows, so no row keeps the previous generation alive.
     pub fn share(&mut self, changes: &[NewChange]) {
         for row in changes.iter().flat_map(NewChange::rows) {
             if let Some(entry) = self.nodes.get_mut(&row.id).filter(|entry| entry.node.row.content == row.content) {
@@ -108,7 +108,7 @@ impl Tree {
         }
     }
 
-    /// Takes a group's row of a workspace out.
+    /// Removes a group's row of a workspace.
     pub fn remove(&mut self, group: &GroupId, id: &ClusterId) -> Changed {
         let mut work = Work::default();
         self.stage(group, id, None, &mut work);
@@ -203,7 +203,7 @@ impl Tree {
         found
     }
 
-    /// The live nodes whose parent is deleted. Costs a look at every node.
+    /// The live nodes whose parent is deleted. Scans every node.
     pub fn orphans(&self) -> impl Iterator<Item = &ClusterId> + '_ {
         self.nodes.keys().filter(|id| self.is_orphan(id))
     }
@@ -221,10 +221,10 @@ impl Tree {
         id == parent || self.ancestors(parent).any(|ancestor| ancestor == id)
     }
 
-    /// The relations that hold between the parts of a tree. For tests: costs as much as the tree is large.
+    /// Checks the tree's invariants. For tests: it visits the whole tree.
     ///
     /// # Panics
-    /// One does not hold.
+    /// An invariant does not hold.
     pub fn check(&self) {
         let (mut bids, mut mentions, mut moves) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let mut names = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! What clients send to the API, what daemons carry for them, and what webhooks answer.
+//! Fuzz targets for clients' API requests, forwarded requests, and webhook responses.
 
 use std::sync::LazyLock;
 
@@ -38,7 +38,7 @@ pub(crate) const TARGETS: &[Target] = &[
     Target { name: "webhook-answer", run: api_decoders::webhook_answer, seeds: webhook_answers },
 ];
 
-/// Method, path and query, with zero bytes between them.
+/// Input: method, path and query, separated by zero bytes.
 fn request(bytes: &[u8]) -> bool {
     let [method, path, query] = input::parts(bytes);
     let [path, query] = [path, query].map(String::from_utf8_lossy);
@@ -78,7 +78,7 @@ fn requests() -> Vec<Vec<u8>> {
     requests.map(input::joined).into()
 }
 
-/// What stands behind `/clusters/`.
+/// The path segment after `/clusters/`.
 fn workspace_path(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     if let Ok(id) = ClusterId::new(&text) {
@@ -90,7 +90,7 @@ fn workspace_path(bytes: &[u8]) -> bool {
     true
 }
 
-/// Headers that are negotiated, and networks of the configuration.
+/// Input: a content negotiation header, or a network of the configuration.
 fn headers(bytes: &[u8]) -> bool {
     let header = Some(bytes);
     for spoken in [Spoken::Text, Spoken::Everything] {
@@ -131,7 +131,7 @@ fn yamls() -> Vec<Vec<u8>> {
     documents.iter().map(|document| document.as_bytes().to_vec()).collect()
 }
 
-/// A query, a media type and a body, with zero bytes between them.
+/// Input: a query, a media type and a body, separated by zero bytes.
 fn delete_options(bytes: &[u8]) -> bool {
     let [query, media_type, body] = input::parts(bytes);
     api_decoders::delete_options(&String::from_utf8_lossy(query), media_type, body)
@@ -163,7 +163,7 @@ fn bearer_tokens() -> Vec<Vec<u8>> {
     vec![claims.to_string().into_bytes(), token.as_bytes().to_vec()]
 }
 
-/// A file of bearer tokens: a refusal does not show them.
+/// Input: a file of bearer tokens. An error must not reveal them.
 fn token_file(bytes: &[u8]) -> bool {
     TokenTable::parse(bytes).is_ok()
 }
@@ -172,7 +172,7 @@ fn token_files() -> Vec<Vec<u8>> {
     vec![b"# administrators\nsecret,admin,1,\"system:masters, b\"\n\nother,user,\"2\"\n".to_vec()]
 }
 
-/// The head of a carried request and of its answer: what is read is written and read as the same.
+/// Input: the header of a forwarded request or of its response. Checks the round trip.
 fn carried(head: &[u8]) -> bool {
     if let Ok(answer) = CarriedAnswer::decode(head, Body::empty()) {
         let again = answer.encode_head().map(|head| CarriedAnswer::decode(&head, Body::empty()));

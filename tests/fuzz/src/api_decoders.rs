@@ -1,4 +1,4 @@
-//! This room's private decoders, for `tests/fuzz` alone. Each function says whether it understood the bytes.
+//! Exposes this crate's private decoders to `tests/fuzz`. Each function returns whether the input was decoded.
 
 use hanse_base::id::ClusterId;
 use hanse_store::key::{Key, Scope};
@@ -10,7 +10,7 @@ use hanse_api_http::yaml;
 use hanse_api_kinds::conversion;
 use hanse_api_verbs::{delete_options, list};
 
-/// A body in YAML: what is read is written and read as the same.
+/// Fuzzes YAML bodies. A decoded value must survive a round trip.
 pub(crate) fn yaml(body: &[u8]) -> bool {
     let Ok(read) = yaml::to_json(body) else { return false };
     let written = yaml::from_json(read.value.to_string().as_bytes()).expect("what was read is JSON");
@@ -20,7 +20,7 @@ pub(crate) fn yaml(body: &[u8]) -> bool {
     true
 }
 
-/// A bearer token, and one whose payload is signed by the issuer itself.
+/// Fuzzes bearer tokens: the input as a token, and as a payload that the issuer itself signs.
 pub(crate) fn bearer_token(issuer: &Issuer, bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let wanted = [issuer.audience().to_owned()];
@@ -35,7 +35,7 @@ pub(crate) fn bearer_token(issuer: &Issuer, bytes: &[u8]) -> bool {
     named || verified.is_ok()
 }
 
-/// Where a page of a list ended: what is read is written and read as the same, and lies in the list's scope.
+/// Fuzzes `continue` tokens. A decoded token must survive a round trip and lie within the list's scope.
 pub(crate) fn page_token(text: &str) -> bool {
     let scope =
         Scope { resource: "configmaps".into(), cluster: ClusterId::new("root").ok(), namespace: Some("n".into()) };
@@ -45,7 +45,7 @@ pub(crate) fn page_token(text: &str) -> bool {
     true
 }
 
-/// Where a page ended.
+/// Valid `continue` tokens, as seeds.
 #[must_use]
 pub(crate) fn page_tokens() -> Vec<String> {
     let root = ClusterId::new("root").expect("it is an id");
@@ -54,7 +54,7 @@ pub(crate) fn page_tokens() -> Vec<String> {
     vec![token(None, None), token(Some(hanse_base::id::Revision(7)), Some(3))]
 }
 
-/// What a webhook answers: to a question of admission, and to one of conversion.
+/// Fuzzes webhook responses, both of admission and of conversion.
 pub(crate) fn webhook_answer(body: &[u8]) -> bool {
     let mut understood = conversion::read(body, "u", 1).is_ok();
     for version in [ReviewVersion::V1, ReviewVersion::V1Beta1] {
@@ -70,11 +70,11 @@ pub(crate) fn webhook_answer(body: &[u8]) -> bool {
     understood
 }
 
-/// The options of a deletion: a query, or a body of this media type.
+/// Fuzzes `DeleteOptions`, from a query or from a body of this media type.
 pub(crate) fn delete_options(query: &str, content_type: &[u8], body: &[u8]) -> bool {
     Query::parse(query)
         .is_ok_and(|query| delete_options::DeleteOptions::parse(&query, Some(content_type), body).is_ok())
 }
 
-/// When tokens are looked at: in the year 2026.
+/// The time at which tokens are verified, in the year 2026.
 const NOW_MS: u64 = 1_780_000_000_000;

@@ -1,4 +1,4 @@
-//! The inputs that are kept: one file each, in a folder for each target.
+//! The corpus: one file per input, in one folder per target.
 
 use std::fs;
 use std::io;
@@ -12,21 +12,21 @@ pub fn folder() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/corpus"))
 }
 
-/// What daemons of released formats store and tell each other: a folder for each format, with one for each target.
+/// The directory of stored and sent data of released formats: a folder for each format, with one for each target.
 #[must_use]
 pub fn formats() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../formats"))
 }
 
-/// The kept inputs of a target, by the names of their files.
+/// Reads a target's corpus, sorted by file name.
 ///
 /// # Errors
-/// The folder is there and cannot be read.
+/// The folder exists but cannot be read.
 pub fn of(target: &Target) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
     files(&folder().join(target.name))
 }
 
-/// The files of a folder, by name; none where it is not there.
+/// Reads the files of a folder, sorted by name. A missing folder counts as empty.
 ///
 /// # Errors
 /// The folder cannot be read.

@@ -1,4 +1,4 @@
-//! Definitions of custom resources and what stands in them: schemas, paths, patterns, expressions; and objects of theirs.
+//! Targets for CRDs and their contents (schemas, JSON paths, patterns, CEL expressions), and for custom resources.
 
 use std::sync::{Arc, LazyLock};
 
@@ -67,7 +67,8 @@ fn boat() -> Value {
             "any": {"a": [1, 2.5]}, "size": "10%"}})
 }
 
-/// A definition and an object, with a zero byte between them: what validation lets through is compiled, and serves.
+/// Input: a CRD and an object, separated by a zero byte. A CRD that passes validation must compile and serve the
+/// object.
 fn definition(bytes: &[u8]) -> bool {
     let [definition, object] = input::parts(bytes);
     let kind = definition_kind();
@@ -94,7 +95,7 @@ fn definitions() -> Vec<Vec<u8>> {
     vec![input::joined([&boats().to_string(), &boat().to_string()])]
 }
 
-/// A valid export or binding keeps its claims on the way through v1alpha1.
+/// A valid export or binding keeps its claims in a round trip through v1alpha1.
 fn export_versions(bytes: &[u8]) -> bool {
     let mut older = KINDS.iter().filter(|kind| kind.version != kind.stored().version);
     older.any(|kind| {
@@ -117,7 +118,7 @@ fn exports() -> Vec<Vec<u8>> {
     ["APIBinding", "APIExport"].map(|kind| object(kind).to_string().into_bytes()).into()
 }
 
-/// Rules that compile leave an object the one that it is.
+/// Conversion rules that compile must preserve an object's name and kind.
 fn api_conversion(bytes: &[u8]) -> bool {
     let Some(rules) = serde_json::from_slice(bytes).ok().and_then(|rules| Rules::compile(&rules).ok()) else {
         return false;
@@ -137,7 +138,7 @@ fn api_conversions() -> Vec<Vec<u8>> {
     vec![json!([{"from": "v1", "to": "v2", "rules": [rule], "preserve": [".spec.tags"]}]).to_string().into_bytes()]
 }
 
-/// A body for a kind that is defined: what is read is read once more as the same.
+/// Runs a body through the write path of a custom kind. Decoding the decoded object again must not change it.
 fn serve(kind: &Kind, body: &[u8]) -> bool {
     let Ok(decoded) = decode(kind, body, FieldValidation::Warn) else { return false };
     let mut object = decoded.value;
@@ -166,7 +167,7 @@ fn custom_objects() -> Vec<Vec<u8>> {
     vec![boat().to_string().into_bytes()]
 }
 
-/// A schema and a value, with a zero byte between them: what was pruned has nothing more to prune.
+/// Input: a schema and a value, separated by a zero byte. Pruning must be idempotent.
 fn schema(bytes: &[u8]) -> bool {
     let [schema, value] = input::parts(bytes);
     let Ok(raw) = serde_json::from_slice::<Value>(schema) else { return false };
@@ -184,7 +185,7 @@ fn schemas() -> Vec<Vec<u8>> {
     vec![input::joined([&boat_schema().to_string(), &boat().to_string()])]
 }
 
-/// A path and a value, with a zero byte between them.
+/// Input: a JSON path and a value, separated by a zero byte.
 fn jsonpath(bytes: &[u8]) -> bool {
     let [path, value] = input::parts(bytes);
     let Ok(path) = JsonPath::parse(&String::from_utf8_lossy(path)) else { return false };
@@ -207,7 +208,7 @@ fn jsonpaths() -> Vec<Vec<u8>> {
     paths.iter().map(|path| path.as_bytes().to_vec()).collect()
 }
 
-/// A pattern and a text, with a zero byte between them.
+/// Input: a pattern and a text, separated by a zero byte.
 fn pattern(bytes: &[u8]) -> bool {
     let [source, text] = input::parts(bytes);
     let Ok(pattern) = Pattern::compile(&String::from_utf8_lossy(source)) else { return false };
@@ -220,7 +221,7 @@ fn patterns() -> Vec<Vec<u8>> {
     patterns.iter().map(|pattern| input::joined([pattern, "abc-9"])).collect()
 }
 
-/// Variables of some types, and one of any.
+/// Several typed variables and a dynamic one.
 static VARIABLES: LazyLock<Environment> = LazyLock::new(|| {
     let field = |ty, size| FieldType { ty, size };
     Environment::new()
@@ -234,11 +235,11 @@ static VARIABLES: LazyLock<Environment> = LazyLock::new(|| {
         )
         .mutation()
 });
-/// What one expression may cost.
+/// Cost limit of one expression.
 const COST_MAX: u64 = 200_000;
 
-/// An expression and the value of `x`, with a zero byte between them: what is evaluated twice is the same twice, at the same
-/// cost, and a budget bounds it.
+/// Input: an expression and the value of `x`, separated by a zero byte. Two evaluations must give the same result at
+/// the same cost, within a budget.
 fn cel(bytes: &[u8]) -> bool {
     let [source, x] = input::parts(bytes);
     let Ok(program) = Program::compile(&VARIABLES, &String::from_utf8_lossy(source), &[]) else { return false };

@@ -1,4 +1,5 @@
-//! What the daemon reads itself: its configuration, the admin socket, joining, names, what other regions tell.
+//! Fuzz targets for the daemon's own inputs: its configuration, the admin socket, joins, names, and messages from other
+//! regions.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! A disk in memory: enough for a log to be opened on.
+//! An in-memory disk, just enough to open a log on.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};

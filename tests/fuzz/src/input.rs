@@ -1,17 +1,17 @@
-//! Inputs that are more than one thing.
+//! Splits and joins inputs that consist of several parts.
 
-/// Divides an input at its zero bytes into this many parts; those that are missing are empty.
+/// Splits an input at its zero bytes into `COUNT` parts. Missing parts are empty.
 pub(crate) fn parts<const COUNT: usize>(bytes: &[u8]) -> [&[u8]; COUNT] {
     let mut parts = bytes.splitn(COUNT, |byte| *byte == 0);
     std::array::from_fn(|_| parts.next().unwrap_or_default())
 }
 
-/// The opposite of [`parts`].
+/// The inverse of [`parts`].
 pub(crate) fn joined<const COUNT: usize>(parts: [&str; COUNT]) -> Vec<u8> {
     parts.join("\0").into_bytes()
 }
 
-/// Divides an input into frames, each behind its length of two bytes (little endian). The last may be cut short.
+/// Splits an input into frames, each prefixed by a two-byte little-endian length. The last may be truncated.
 pub(crate) fn frames(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut frames = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk() {
@@ -22,7 +22,7 @@ pub(crate) fn frames(mut bytes: &[u8]) -> Vec<&[u8]> {
     frames
 }
 
-/// The opposite of [`frames`].
+/// The inverse of [`frames`].
 pub(crate) fn framed<F: AsRef<[u8]>>(frames: impl IntoIterator<Item = F>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for frame in frames {

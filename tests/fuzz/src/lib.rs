@@ -1,17 +1,18 @@
-//! Hostile bytes for every decoder that faces network or disk.
+//! Fuzz targets for every decoder that reads from the network or the disk.
 //!
-//! Promise: no bytes make one of them panic, take long, or take more memory than their length explains; and what was
-//! understood is what is written back. A [`target::Target`] is one decoder with what must hold of what it reads.
+//! Promise: no input makes a decoder panic, run long, or use more memory than the input's length explains, and accepted
+//! input survives a round trip. A [`target::Target`] is one decoder with the properties that its output must satisfy.
+//! The targets use no sockets and no real disks.
 //!
 //! ```text
-//! cargo test --workspace           kept inputs, then mutations of these by chance (tests/replay.rs)
-//! tests/fuzz/run <target>|all 30   libFuzzer, guided by coverage (libfuzzer/); finds go to corpus/<target>
+//! cargo test --workspace           the corpus, then random mutations of it (tests/replay.rs)
+//! tests/fuzz/run <target>|all 30   coverage-guided libFuzzer (libfuzzer/); findings go to corpus/<target>
 //! ```
 //!
-//! `corpus` keeps every input that has once broken something, as small as it can be. Decoders that are private in their
-//! rooms are shown by the feature `fuzzing`, which no program of the product has.
+//! `corpus` keeps every input that has ever caused a failure, minimized. The feature `fuzzing` exposes decoders that
+//! are private to their crates; no executable of the product enables it.
 //!
-//! Reading order: [`target`], [`corpus`], [`mutate`]; then the targets by room.
+//! Reading order: [`target`], [`corpus`], [`mutate`]; then the targets, by crate.
 
 pub mod target;
 

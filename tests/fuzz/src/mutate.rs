@@ -1,11 +1,11 @@
-//! Changes bytes by chance, and the same for the same seed.
+//! Random mutation of inputs, deterministic for a given seed.
 
-/// A source of chance: splitmix64.
+/// A pseudorandom generator: splitmix64.
 #[derive(Debug, Clone)]
 pub struct Dice(u64);
 
 impl Dice {
-    /// The source of a seed.
+    /// Creates the generator for a seed.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
@@ -19,7 +19,7 @@ impl Dice {
         mixed ^ mixed >> 31
     }
 
-    /// A number below the bound; 0 below 0.
+    /// Returns a number below the bound, or 0 if the bound is 0.
     fn below(&mut self, bound: usize) -> usize {
         usize::try_from(self.roll() % (bound.max(1) as u64)).unwrap_or(0)
     }
@@ -29,7 +29,7 @@ impl Dice {
     }
 }
 
-/// One of the inputs with a few changes, some of them with parts of another input.
+/// Picks an input and applies a few mutations, some of which splice in parts of another input.
 ///
 /// # Panics
 /// There are no inputs.
@@ -65,8 +65,8 @@ pub fn mutated(inputs: &[Vec<u8>], dice: &mut Dice) -> Vec<u8> {
     bytes
 }
 
-/// Numbers at the edge of something.
+/// Boundary values.
 const INTERESTING: [u64; 8] =
     [0, 1, 0x7f, 0x80, 0xffff, 0x7fff_ffff_ffff_ffff, 0x8000_0000_0000_0000, 0xffff_ffff_ffff_ffff];
-/// No input is longer.
+/// The maximum length of an input.
 pub const INPUT_BYTES_MAX: usize = 16 * 1024;

@@ -1,4 +1,4 @@
-//! Names in seeds.
+//! Constructors of the names that seed inputs use.
 
 use hanse_base::id::{ClusterId, GroupId};
 

@@ -1,4 +1,4 @@
-//! What replicas send each other, and what they find on their disks.
+//! Fuzz targets for the messages between replicas, and for their files on disk.
 
 use std::path::Path;
 
@@ -26,14 +26,14 @@ pub(crate) const TARGETS: &[Target] = &[
 
 const DIRECTORY: &str = "/log";
 
-/// A log whose checksums are good.
+/// Input: a script for a log with valid checksums.
 fn log(script: &[u8]) -> bool {
     let directory = Path::new(DIRECTORY);
     let files = fuzzing::log_files(script).into_iter().map(|(name, bytes)| (directory.join(name), bytes));
     fuzzing::log(&MemoryDisk::with(files), directory)
 }
 
-/// A log of one file, as it is.
+/// Input: the raw bytes of a log's only file.
 fn log_file(bytes: &[u8]) -> bool {
     let directory = Path::new(DIRECTORY);
     let file = (directory.join("00000000000000000001.log"), bytes.to_vec());

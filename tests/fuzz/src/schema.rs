@@ -35,13 +35,13 @@ pub(crate) const TARGETS: &[Target] = &[
 
 const NOW: &str = "2026-01-02T03:04:05Z";
 
-/// The kind that the first byte chooses, and the rest.
+/// Splits an input into the kind that its first byte selects and the rest.
 fn chosen(bytes: &[u8]) -> Option<(&'static Arc<Kind>, &[u8])> {
     let (first, rest) = bytes.split_first()?;
     Some((KINDS.get(usize::from(*first) % KINDS.len())?, rest))
 }
 
-/// An object of the kind behind the byte that chooses it.
+/// Prefixes a body with the byte that selects its kind.
 fn choosing(group: &str, kind: &str, body: &[u8]) -> Vec<u8> {
     let position = KINDS.iter().position(|other| other.group == group && other.kind == kind);
     let position = u8::try_from(position.expect("it is built in")).expect("there are not so many");
@@ -109,8 +109,8 @@ fn body(group: &str, kind: &str, object: &Value) -> Vec<u8> {
     object.to_string().into_bytes()
 }
 
-/// A body in JSON, for the kind that the first byte chooses: what is read is read once more as the same, and is defaulted,
-/// validated, shown and changed.
+/// Input: a JSON body for the kind that the first byte selects. Decoding must be idempotent. The object is then
+/// defaulted, validated, rendered as a table row and updated.
 fn json_object(bytes: &[u8]) -> bool {
     let Some((kind, body)) = chosen(bytes) else { return false };
     drop(decode_type(&DELETE_OPTIONS, body));
@@ -124,7 +124,7 @@ fn json_object(bytes: &[u8]) -> bool {
     true
 }
 
-/// What happens to an object that was read.
+/// Runs a decoded object through defaulting, validation, tables and an update.
 fn live(kind: &Kind, mut object: Value) {
     defaults(kind, &mut object);
     let sent = object.clone();
@@ -141,8 +141,8 @@ fn json_objects() -> Vec<Vec<u8>> {
     objects().iter().map(|(group, kind, object)| choosing(group, kind, &body(group, kind, object))).collect()
 }
 
-/// A body in protobuf, for the kind that the first byte chooses: what is read is read as JSON, too, and written and read as
-/// the same.
+/// Input: a protobuf body for the kind that the first byte selects. The object is also decoded as JSON and must survive
+/// a round trip.
 fn protobuf_object(bytes: &[u8]) -> bool {
     let Some((kind, body)) = chosen(bytes) else { return false };
     drop(protobuf::decode_type(&DELETE_OPTIONS, body));
@@ -166,7 +166,7 @@ fn protobuf_objects() -> Vec<Vec<u8>> {
     written.collect()
 }
 
-/// An object and a patch, with a zero byte between them. What comes out is an object of the kind, or refused.
+/// Input: an object and a patch, separated by a zero byte. The result is an object of the kind, or is rejected.
 fn patch(patch_type: PatchType, bytes: &[u8]) -> bool {
     let Some((kind, bytes)) = chosen(bytes) else { return false };
     let [object, patch] = input::parts(bytes);
@@ -208,7 +208,7 @@ fn strategic_patches() -> Vec<Vec<u8>> {
     ])
 }
 
-/// Entries of `managedFields`, or one set of fields: what is read is written and read as the same, and sets keep their laws.
+/// Input: `managedFields` entries or one field set. Checks the round trip and the laws of set operations.
 fn managed_fields(bytes: &[u8]) -> bool {
     let Ok(value) = serde_json::from_slice::<Value>(bytes) else { return false };
     let mut understood = false;
@@ -247,7 +247,8 @@ fn managed() -> Vec<Vec<u8>> {
     ]
 }
 
-/// What is stored and what is applied, with a zero byte between them. A second apply of the same changes nothing.
+/// The input is the stored object and the applied one, with a zero byte between them. Applying it again must change
+/// nothing.
 fn server_side_apply(bytes: &[u8]) -> bool {
     let Some((kind, bytes)) = chosen(bytes) else { return false };
     let Some(descriptor) = kind.descriptor() else { return false };
@@ -329,7 +330,7 @@ fn field_selectors() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// Small grammars: amounts, moments, elements of paths.
+/// Small grammars: quantities, timestamps and path elements.
 fn scalar(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let mut understood = false;
@@ -376,7 +377,7 @@ fn scalars() -> Vec<Vec<u8>> {
     texts.iter().map(|text| text.as_bytes().to_vec()).collect()
 }
 
-/// The built-in kind of definitions.
+/// The built-in kind `CustomResourceDefinition`.
 pub(crate) fn definition_kind() -> &'static Arc<Kind> {
     by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition").expect("it is built in")
 }

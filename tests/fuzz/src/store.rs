@@ -1,4 +1,4 @@
-//! The state machine: commands of the log, snapshots of the state, backups of workspaces, and the file that they come in.
+//! Targets for the state machine: log commands, snapshots, workspace backups and the backup file format.
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
@@ -59,7 +59,7 @@ fn workspace(own: &str, parent: &str, name: &str) -> NewWorkspace {
     }
 }
 
-/// A life of a group in few transactions.
+/// A few transactions that cover the life cycle of a group.
 fn txns() -> Vec<Txn> {
     let settings = key("configmaps", "root", "default", "settings");
     let member = |number: u16| Member {
@@ -120,14 +120,14 @@ fn txns() -> Vec<Txn> {
     txns
 }
 
-/// A command of the log: what is read is written and read as the same.
+/// Input: a log command. Checks the round trip.
 fn command(bytes: &[u8]) -> bool {
     let Ok(txn) = Txn::decode(bytes) else { return false };
     assert_eq!(Txn::decode(&txn.encode()), Ok(txn));
     true
 }
 
-/// What came of a command: what is read is written and read as the same.
+/// The outcome of a command: a decoded value must survive a round trip.
 fn outcome(bytes: &[u8]) -> bool {
     let Ok(outcome) = Outcome::decode(bytes) else { return false };
     assert_eq!(Outcome::decode(&outcome.encode()), Ok(outcome));
@@ -140,7 +140,7 @@ fn outcomes() -> Vec<Vec<u8>> {
     machine.apply_batch(&commands).iter().map(|outcome| outcome.to_vec()).collect()
 }
 
-/// Commands, each behind its length: whatever they are, the state keeps its relations, and two replicas are the same.
+/// Input: length-prefixed commands. For any commands, the state keeps its invariants and two replicas agree.
 fn apply(bytes: &[u8]) -> bool {
     let commands: Vec<Bytes> = input::frames(bytes).into_iter().map(Bytes::copy_from_slice).take(32).collect();
     let [mut one, mut other] = [(); 2].map(|()| Machine::new(group("eu")));
@@ -169,7 +169,8 @@ fn grown() -> Machine {
     machine
 }
 
-/// A snapshot of the state: what is taken in keeps the state's relations, also when it goes on, and is written as what it is.
+/// Input: a snapshot. An accepted one must satisfy the state's invariants, also after further commands, and survive a
+/// round trip.
 fn snapshot(bytes: &[u8]) -> bool {
     let read = |mut bytes: &[u8]| restore(&mut bytes, &group("eu"), HistoryLimits::default());
     let Ok(state) = read(bytes) else { return false };
@@ -187,7 +188,7 @@ fn snapshots() -> Vec<Vec<u8>> {
     vec![written(grown().state()), written(Machine::new(group("eu")).state())]
 }
 
-/// The workspaces of a backup: an object belongs to the workspace that came before it.
+/// Input: a workspace backup. Each object must belong to the workspace that precedes it.
 fn backup(bytes: &[u8]) -> bool {
     let Ok(mut reader) = ClusterReader::new(bytes) else { return false };
     let mut cluster = None;
@@ -208,7 +209,8 @@ fn backups() -> Vec<Vec<u8>> {
     vec![bytes]
 }
 
-/// A backup file as it is, and one with the head that comes first and the body behind it: this one reads as it was written.
+/// Verifies the input as a raw backup file. Also writes a file from the input as header and body, which must read back
+/// unchanged.
 fn backup_file(bytes: &[u8]) -> bool {
     let raw = hanse_backup::reader::verify(bytes).is_ok();
     let [head, body] = input::parts(bytes);

@@ -1,4 +1,4 @@
-//! What peers say to each other, and the certificates that they show.
+//! Fuzz targets for the messages between peers, and for their certificates.
 
 use std::sync::LazyLock;
 
@@ -28,7 +28,8 @@ pub(crate) const TARGETS: &[Target] = &[
 
 const FEDERATION: &str = "f";
 
-/// Frames of a stream, in whatever pieces they arrive: what is read is what was sent, and a frame that is too long ends it.
+/// Input: a stream of frames, cut into arbitrary chunks. The frames read must equal those sent, and an oversized frame
+/// ends the stream.
 fn frames(bytes: &[u8]) -> bool {
     let pieces = input::frames(bytes);
     let (mut stream, outside) = pipe(DaemonId(2), FRAME_BYTES_MAX, pieces.len() + 1);
@@ -39,7 +40,7 @@ fn frames(bytes: &[u8]) -> bool {
     outside.arrived.try_send(Piece::End).expect("there is room for the end");
     let sent = pieces.concat();
     let mut read = Vec::new();
-    // Everything is there, so nothing waits.
+    // All input is queued, so no read blocks.
     let end = loop {
         match stream.read_frame(FRAME_BYTES_MAX).now_or_never().expect("nothing is waited for") {
             Ok(Some(frame)) => {
@@ -64,7 +65,7 @@ fn frame_streams() -> Vec<Vec<u8>> {
     vec![input::framed([sent]), input::framed(sent.chunks(1)), input::framed(sent.chunks(9))]
 }
 
-/// A message of a session has one spelling.
+/// A session message has exactly one encoding.
 fn message(frame: &[u8]) -> bool {
     let Ok(message) = Message::decode(Bytes::copy_from_slice(frame)) else { return false };
     assert_eq!(message.encode().as_deref(), Ok(frame), "{message:?}");
@@ -95,7 +96,7 @@ fn messages() -> Vec<Vec<u8>> {
     messages.iter().map(|message| message.encode().expect("seeds are short").to_vec()).collect()
 }
 
-/// A certificate alone, and a chain of two behind their lengths.
+/// Input: a single certificate, or a chain of two length-prefixed ones.
 fn certificate(bytes: &[u8]) -> bool {
     let chain = input::frames(bytes);
     let named = peer_of_chain(&chain, FEDERATION);
@@ -126,7 +127,7 @@ fn certificates() -> Vec<Vec<u8>> {
     vec![CHAIN[0].clone(), input::framed(CHAIN.iter())]
 }
 
-/// A daemon's name has one spelling.
+/// A daemon's URI has exactly one spelling.
 fn name(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     if let Ok(region) = RegionName::new(&text) {

@@ -1,22 +1,22 @@
-//! What a target is, and all of them.
+//! The type of a fuzz target, and the list of all targets.
 
-/// A decoder that takes bytes from strangers.
+/// A decoder of untrusted bytes.
 pub struct Target {
-    /// Its name: that of its folder in `corpus`, and of `tests/fuzz/run`.
+    /// The name of its folder in `corpus`, and the argument of `tests/fuzz/run`.
     pub name: &'static str,
-    /// Reads the bytes; whether they were understood. It panics where a promise is broken.
+    /// Decodes the bytes and returns whether they were accepted. Panics if a property is violated.
     pub run: fn(&[u8]) -> bool,
-    /// Bytes to begin with; some of them are understood.
+    /// Returns the seed inputs, some of which are valid.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-/// The target of a name.
+/// Finds a target by name.
 #[must_use]
 pub fn named(name: &str) -> Option<&'static Target> {
     all().find(|target| target.name == name)
 }
 
-/// All targets, by room.
+/// Returns all targets, by crate.
 pub fn all() -> impl Iterator<Item = &'static Target> {
     let rooms = [
         crate::raft::TARGETS,

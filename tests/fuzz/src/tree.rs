@@ -1,4 +1,4 @@
-//! The workspace tree: rows, changes, saved documents, and what is sent of them.
+//! Targets for the workspace tree: rows, changes, saved documents, and the batches that are sent.
 
 use bytes::Bytes;
 use hanse_base::id::{Epoch, GroupId};
@@ -45,14 +45,14 @@ fn rows() -> Vec<Row> {
     vec![row("root", &[]), row("w1", &["root"]), row("w2", &["w1", "root"]), row("w3", &["w2"])]
 }
 
-/// A row: what is read is written and read as the same.
+/// Input: a row. Checks the round trip.
 fn row(bytes: &[u8]) -> bool {
     let Ok(row) = Row::decode(bytes) else { return false };
     assert_eq!(row.encode().map(|written| Row::decode(&written)), Ok(Ok(row)));
     true
 }
 
-/// Rows of two groups: the order in which they come makes no difference, and the tree is one.
+/// Input: rows of two groups. The resulting tree must be valid and independent of their order.
 fn tree(bytes: &[u8]) -> bool {
     let groups = [group("eu"), group("us")];
     let rows: Vec<(GroupId, Row)> = input::frames(bytes)
@@ -65,7 +65,7 @@ fn tree(bytes: &[u8]) -> bool {
         let _changed = one.put(&group, row);
     }
     one.check();
-    // A later row of the same group and workspace takes the place of an earlier one: only the last ones may change places.
+    // A later row of the same group and workspace replaces an earlier one, so only the last ones may be reordered.
     let mut last: Vec<(GroupId, Row)> = Vec::new();
     for (group, row) in rows.into_iter().rev() {
         if !last.iter().any(|(other, held)| *other == group && held.id == row.id) {
@@ -94,8 +94,8 @@ fn owner() -> Documents {
     owner
 }
 
-/// The first change of the owner is held; then changes come, each behind its length. What is taken in is what an honest
-/// owner would have written.
+/// Input: length-prefixed changes, merged into a copy that holds the owner's first change. The copy may accept only
+/// changes that an honest owner could have written.
 fn change(bytes: &[u8]) -> bool {
     let held = owner().log().changes_after(&Cursor::default(), usize::MAX, 1);
     let document = |ordinal, generation| DocumentId { group: group("eu"), ordinal, generation };
@@ -134,7 +134,7 @@ fn changes() -> Vec<Vec<u8>> {
     vec![input::framed(all.iter().map(frame)), input::framed(restarted.iter().map(frame))]
 }
 
-/// A document as it is saved, and perhaps a second one that is coming in.
+/// Input: a saved document, and optionally a second, incoming one.
 fn saved(bytes: &[u8]) -> bool {
     let documents = input::frames(bytes).into_iter().enumerate().map(|(number, bytes)| {
         let generation = u32::from(number > 0);
@@ -152,7 +152,7 @@ fn saved_documents() -> Vec<Vec<u8>> {
     vec![input::framed(owner().save().map(|document| document.bytes))]
 }
 
-/// What goes over the way: what is read is written and read as the same.
+/// Cursors and batches on the wire: a decoded value must survive a round trip.
 fn batch(bytes: &[u8]) -> bool {
     let cursor = Cursor::decode(bytes);
     if let Ok(cursor) = &cursor {

@@ -9,7 +9,7 @@ use hanse_fuzz::target::{Target, all};
 
 /// Mutations for each target.
 const ROUNDS: u32 = 500;
-/// Where none is given.
+/// The default seed.
 const SEED: u64 = 20_261_201;
 /// All that is kept, together.
 const CORPUS_BYTES_MAX: usize = 1 << 20;

@@ -30,7 +30,7 @@ use tokio::task::JoinSet;
 const GADGETS: usize = 12;
 const FINALIZER: &str = "rust.hanse.example/outside";
 
-/// What a user wants.
+/// The desired state of a gadget.
 #[derive(CustomResource, Serialize, Deserialize, Debug, Clone, PartialEq, JsonSchema)]
 #[kube(
     group = "rust.hanse.example",
@@ -47,7 +47,7 @@ struct GadgetSpec {
     note: Option<String>,
 }
 
-/// What the controller has made of it.
+/// The state that the controller has reached.
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, JsonSchema)]
 struct GadgetStatus {
     #[serde(default)]
@@ -77,7 +77,7 @@ async fn define(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// What a typed client does by hand.
+/// Exercises a typed client's calls, without a controller.
 async fn by_hand(gadgets: &Api<Gadget>) -> Result<()> {
     let made = gadgets.create(&PostParams::default(), &gadget("hand", 1)).await?;
     ensure!(made.uid().is_some() && made.meta().generation == Some(1), "{made:?}");

@@ -1,5 +1,5 @@
-//! What goes wrong, when, and for how long. Faults overlap; each is undone after a while, and all of them when the time of
-//! faults is over.
+//! The faults of a run, with their times and durations. Faults overlap. Each is healed after a while, and all are
+//! healed when the fault phase ends.
 
 use std::time::Duration;
 
@@ -23,22 +23,22 @@ pub enum Kind {
     Pause,
     /// A machine is cut off.
     Isolate,
-    /// Nothing gets from one machine to another.
+    /// The link from one machine to another is cut in one direction.
     OneWay,
-    /// Nobody hears a machine, which hears everybody; or the other way round.
+    /// All outgoing or all incoming links of a machine are cut.
     Deaf,
-    /// The machines are cut in two parts.
+    /// The machines are partitioned into two sides.
     Halves,
     /// Each machine reaches its neighbours only.
     Ring,
     /// A region is cut off.
     Region,
-    /// Both halves of a region reach each other through one machine only, which loses its power whenever it has voted; who
-    /// leads by then cannot reach it any more.
+    /// The two halves of a region are connected only through one machine, which loses power each time it has voted. The
+    /// new leader is then cut off from it.
     Bridge,
-    /// The network is slow and loses much.
+    /// The network has high latency and packet loss.
     Slow,
-    /// A disk does nothing any more.
+    /// A disk stalls.
     Stall,
     /// A sync fails.
     SyncError,
@@ -52,7 +52,7 @@ pub enum Kind {
     LostDisk,
     /// A disk is copied, and the copy is put back later.
     OlderCopy,
-    /// A machine gets the newest program.
+    /// A machine is upgraded to the newest version.
     Upgrade,
 }
 
@@ -83,29 +83,29 @@ impl Kind {
     ];
 }
 
-/// How a fault ends.
+/// The action that undoes a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Remedy {
-    /// The machine is started, if nothing runs on it.
+    /// Starts the machine, unless it is running.
     Start(End),
-    /// The process goes on.
+    /// Resumes the process.
     Resume(End),
-    /// The way is open again.
+    /// Restores the link.
     Mend(End, End),
-    /// The network is as it was.
+    /// Restores the network's normal latency and loss.
     Calm,
-    /// The disk works again.
+    /// Ends the disk's stall.
     Unstall(End),
-    /// There is room again.
+    /// Frees space on the disk.
     Room(End),
-    /// The operator puts the copy of the disk back.
+    /// Restores the older copy of the disk, as an operator might.
     PutBack(End),
 }
 
-/// A machine that alone connects others.
+/// A machine that is the only connection between two halves of a region.
 struct Bridge {
     end: End,
-    /// The newest term in which it was seen.
+    /// The highest term observed on it.
     term: u64,
     until: Duration,
 }
@@ -118,12 +118,12 @@ pub struct Chaos {
     next: Duration,
     ends: Vec<(Duration, Remedy)>,
     bridges: Vec<Bridge>,
-    /// How many of each kind were there.
+    /// The number of injected faults of each kind.
     pub counts: [u64; Kind::ALL.len()],
 }
 
 impl Chaos {
-    /// Draws from the sequence as the plan says.
+    /// Creates the fault schedule of a plan, with `dice` as its random source.
     #[must_use]
     pub fn new(plan: &Plan, mut dice: Dice) -> Self {
         let next = FIRST + Duration::from_millis(dice.below(2_000));
@@ -131,7 +131,7 @@ impl Chaos {
         Self { dice, weights, every, next, ends: Vec::new(), bridges: Vec::new(), counts: [0; Kind::ALL.len()] }
     }
 
-    /// Begins and ends what is due.
+    /// Injects and undoes the faults that are due.
     ///
     /// # Errors
     /// A machine cannot be started.
@@ -155,7 +155,7 @@ impl Chaos {
         Ok(())
     }
 
-    /// Undoes everything.
+    /// Undoes all faults.
     ///
     /// # Errors
     /// A machine cannot be started.
@@ -227,7 +227,8 @@ impl Chaos {
             Kind::Clock => {
                 let ms = i64::try_from(self.dice.below(7_200_000)).unwrap_or(0) - 3_600_000;
                 world.skew(victim, ms);
-                // A clock that was set back matters most to one who hears nobody while the others elect.
+                // A clock that was set back matters most on a daemon that is isolated while the others hold an
+                // election.
                 if ms < 0 {
                     let until = until + Duration::from_secs(3);
                     (0..world.machines())
@@ -257,7 +258,7 @@ impl Chaos {
                     self.ends.push((now + pause, Remedy::Start(bridge.end)));
                 }
                 Some(_) => {}
-                // Down: whoever won by its vote has heard of it by now.
+                // The bridge is down. A candidate that won with its vote has received that vote by now.
                 None => {
                     let near = world.neighbours(bridge.end).into_iter();
                     let leaders: Vec<End> = near.filter(|end| *end != bridge.end && world.leads(*end)).collect();
@@ -272,7 +273,7 @@ impl Chaos {
         }
     }
 
-    /// A machine; often the one that leads.
+    /// Picks a machine, with a bias towards leaders.
     fn victim(&mut self, world: &World) -> End {
         let all: Vec<End> = (0..world.machines()).collect();
         let leaders: Vec<End> = all.iter().copied().filter(|end| world.leads(*end)).collect();
@@ -315,7 +316,7 @@ impl Chaos {
         let machines: Vec<End> = (0..world.machines()).collect();
         match kind {
             Kind::Isolate => {
-                // Sometimes with the clients of its region, sometimes without.
+                // Sometimes the machine is also cut off from the clients.
                 let others = if self.dice.happens(500_000) { all } else { machines };
                 both(&[victim], &others)
             }
@@ -346,5 +347,5 @@ impl Chaos {
     }
 }
 
-/// The federation has a moment to begin.
+/// The fault-free time in which the federation starts up.
 const FIRST: Duration = Duration::from_millis(500);

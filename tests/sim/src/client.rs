@@ -1,4 +1,4 @@
-//! Clients: what they do, and what they remember of it.
+//! Simulated clients: their operations and the histories that they record.
 
 use std::time::Duration;
 
@@ -16,23 +16,24 @@ pub mod store;
 pub mod watcher;
 pub mod workspaces;
 
-/// What every client has.
+/// State common to all clients.
 pub struct Seat {
     /// Its number.
     pub number: usize,
-    /// Where it is.
+    /// Its network endpoint.
     pub end: End,
-    /// The daemons that it can ask: those of its region.
+    /// The daemons that it can call: those of its region.
     pub daemons: Vec<End>,
-    /// The one that did not answer it last: another is asked next, as by a client with several addresses.
+    /// The daemon that last failed to respond. The next request goes to another, as with a client that has several
+    /// addresses.
     pub shunned: Option<End>,
     /// Longest pause between two operations.
     pub think_ms_max: u64,
     /// The network.
     pub wire: Wire,
-    /// Its choices.
+    /// The source of its random choices.
     pub dice: Dice,
-    /// Becomes true when it shall stop.
+    /// Becomes true when the client must stop.
     pub stop: watch::Receiver<bool>,
 }
 
@@ -53,19 +54,19 @@ impl Seat {
         }
     }
 
-    /// Whether it shall stop.
+    /// Whether the client must stop.
     #[must_use]
     pub fn is_over(&self) -> bool {
         *self.stop.borrow()
     }
 
-    /// Waits a little.
+    /// Sleeps for a random think time.
     pub async fn think(&mut self) {
         let pause = Duration::from_millis(self.dice.between(0, self.think_ms_max));
         tokio::time::sleep(pause).await;
     }
 
-    /// Asks one of the daemons.
+    /// Calls one of the daemons.
     ///
     /// # Errors
     /// See [`Lost`].
@@ -74,12 +75,12 @@ impl Seat {
         let others: Vec<End> = others.collect();
         let daemon = *self.dice.pick(if others.is_empty() { &self.daemons } else { &others });
         let answer = self.wire.call(self.end, daemon, call, PATIENCE).await;
-        // At the end, one that is silent is gone for good: asking it again and again would use up the time.
+        // After the stop signal, a silent daemon is gone for good. Calling it repeatedly would use up the time.
         self.shunned = answer.is_err().then_some(daemon).or(self.shunned.filter(|_| self.is_over()));
         answer
     }
 
-    /// Asks the API of one of the daemons. The body is `Null` when there is none.
+    /// Sends an API request to one of the daemons. `Null` means no body.
     ///
     /// # Errors
     /// See [`Lost`].
@@ -106,5 +107,5 @@ impl Seat {
     }
 }
 
-/// How long a client waits for an answer.
+/// A client's request timeout.
 const PATIENCE: Duration = Duration::from_secs(7);

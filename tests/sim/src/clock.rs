@@ -1,4 +1,4 @@
-//! The clocks of one process: the runtime's virtual time, and a wall clock that can be wrong.
+//! The clocks of one process: the runtime's virtual time, and a wall clock that can be skewed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -7,10 +7,10 @@ use std::time::Duration;
 use hanse_base::clock::Clock;
 use tokio::time::Instant;
 
-/// What the wall clock shows when a simulation begins.
+/// The wall clock time at the start of a simulation.
 pub const WALL_START_MS: u64 = 1_790_000_000_000;
 
-/// By how many milliseconds a machine's wall clock is wrong. Outlives its processes.
+/// The skew of a machine's wall clock, in milliseconds. It outlives the machine's processes.
 #[derive(Debug, Clone, Default)]
 pub struct Skew(Arc<AtomicI64>);
 
@@ -21,16 +21,16 @@ impl Skew {
     }
 }
 
-/// The seam to time of one process. To be asked within its runtime.
+/// The `Clock` of one process. Must be used inside that process's runtime.
 pub struct SimClock {
     start: Instant,
-    /// Milliseconds of the simulation when the process started.
+    /// The simulation time at which the process started, in milliseconds.
     started_ms: u64,
     skew: Skew,
 }
 
 impl SimClock {
-    /// The clocks of a process that starts now. To be made within its runtime.
+    /// Creates the clocks of a process that starts now. Must be called inside its runtime.
     #[must_use]
     pub fn new(started: Duration, skew: Skew) -> Self {
         let started_ms = u64::try_from(started.as_millis()).unwrap_or(u64::MAX);

@@ -1,4 +1,4 @@
-//! All clients of a run, and what they remember.
+//! All clients of a run, and their histories.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,13 +16,13 @@ use crate::invariants::published::Published;
 use crate::invariants::{Broken, linearizable, watch as watched};
 use crate::world::{World, group_of, region_name};
 
-/// The clients, by what they do.
+/// The clients' histories, by kind of client.
 #[derive(Default)]
 pub struct Crowd {
-    /// Of each region's store.
+    /// The history of each region's store.
     stores: Vec<History>,
     sent: Vec<Arc<Mutex<Vec<Sent>>>>,
-    /// Of each region's logical cluster.
+    /// The history of each region's logical cluster.
     objects: Vec<History>,
     stretches: Vec<Arc<Mutex<Vec<Stretch>>>>,
     made: Arc<Mutex<Made>>,
@@ -30,7 +30,7 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// Starts the clients that the plan wants.
+    /// Starts the clients that the plan specifies.
     #[must_use]
     pub fn start(world: &World, stop: &watch::Sender<bool>, dice: &mut Dice) -> Self {
         let published = Published { served: vec![Vec::new(); world.plan.regions.len()], ..Published::default() };
@@ -62,7 +62,7 @@ impl Crowd {
             world.client(settle(seat(), region));
         }
         for client in 0..plan.writers {
-            // Some at home, some elsewhere.
+            // Some clients write to a logical cluster of their own region, some to another region's.
             let home = (region + client) % regions;
             let (cluster, history) = (cluster_of(home), self.objects[home].clone());
             world.client(objects::Client { seat: seat(), cluster, objects: plan.objects, history }.run());
@@ -85,13 +85,13 @@ impl Crowd {
         }
     }
 
-    /// What the provider and his consumers were told.
+    /// The responses that the provider and its consumers received.
     #[must_use]
     pub fn published(&self) -> Published {
         self.published.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Everything that was done on objects.
+    /// Returns all operations on objects.
     #[must_use]
     pub fn operations(&self) -> Vec<Operation> {
         self.stores.iter().chain(&self.objects).flat_map(History::operations).collect()
@@ -104,13 +104,13 @@ impl Crowd {
         self.stores.iter().map(|history| history.operations().iter().filter(wrote).count()).collect()
     }
 
-    /// What was acknowledged of workspaces.
+    /// The acknowledged operations on workspaces.
     #[must_use]
     pub fn made(&self) -> Made {
         self.made.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// How many events watches have shown.
+    /// Counts the events that watches delivered.
     #[must_use]
     pub fn watched(&self) -> u64 {
         let count = |seen: &Arc<Mutex<Vec<Stretch>>>| {
@@ -120,10 +120,10 @@ impl Crowd {
         self.stretches.iter().map(count).sum()
     }
 
-    /// Compares what clients were told with each other, and with what replicas have applied.
+    /// Checks the clients' responses against each other and against the commands that replicas applied.
     ///
     /// # Errors
-    /// A promise is broken.
+    /// An invariant is violated.
     pub fn check(&self, world: &World) -> Result<(), Broken> {
         for history in self.stores.iter().chain(&self.objects) {
             linearizable::check(&history.operations())?;
@@ -138,7 +138,7 @@ impl Crowd {
     }
 }
 
-/// What was acknowledged was applied once, what was refused never, and nothing twice.
+/// Checks that acknowledged commands were applied once, commands reported as not done never, and none twice.
 fn acknowledged(world: &World, region: usize, sent: &[Sent]) -> Result<(), Broken> {
     let group = group_of(region);
     for Sent { command, told } in sent {
@@ -162,7 +162,7 @@ pub fn cluster_of(region: usize) -> String {
     format!("root:w{region}")
 }
 
-/// Makes the region's logical cluster, however long it takes.
+/// Creates the region's logical cluster, retrying until it exists or the run stops.
 async fn settle(mut seat: Seat, region: usize) {
     let labels = json!({"region": region_name(region).to_string()});
     let workspace = json!({

@@ -1,10 +1,10 @@
-//! Randomness that the seed decides.
+//! Deterministic randomness, derived from the seed.
 
 use std::sync::{Mutex, PoisonError};
 
 use hanse_base::random::Random;
 
-/// A sequence of numbers (splitmix64). What draws from a sequence of its own is not changed by what others draw.
+/// A pseudorandom sequence (splitmix64). A component with its own sequence is unaffected by other components' draws.
 #[derive(Debug, Clone)]
 pub struct Dice(u64);
 
@@ -15,7 +15,7 @@ impl Dice {
         Self(seed)
     }
 
-    /// A sequence of its own for something that has a name.
+    /// Derives an independent sequence for a named component.
     #[must_use]
     pub fn fork(&mut self, name: &str) -> Self {
         let seed = self.number();
@@ -28,7 +28,7 @@ impl Dice {
         mix(self.0)
     }
 
-    /// A number below `end`; 0 when there is none.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     pub fn below(&mut self, end: u64) -> u64 {
         if end == 0 { 0 } else { self.number() % end }
     }
@@ -38,22 +38,22 @@ impl Dice {
         low + self.below(high.saturating_sub(low).saturating_add(1))
     }
 
-    /// True so many times in a million.
+    /// Returns true with a probability of `per_million` in a million.
     pub fn happens(&mut self, per_million: u64) -> bool {
         self.below(1_000_000) < per_million
     }
 
-    /// One of the items.
+    /// Picks one of the items.
     ///
     /// # Panics
-    /// When there is none.
+    /// `items` is empty.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
         assert!(!items.is_empty(), "there is something to pick from");
         let place = usize::try_from(self.below(items.len() as u64)).unwrap_or(0);
         &items[place]
     }
 
-    /// Brings the items into another order.
+    /// Shuffles the items.
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for end in (1..items.len()).rev() {
             let other = usize::try_from(self.between(0, end as u64)).unwrap_or(0);
@@ -62,7 +62,7 @@ impl Dice {
     }
 }
 
-/// A bijection of numbers that leaves no bit where it was.
+/// A bijective bit mixer (the finalizer of splitmix64).
 #[must_use]
 pub const fn mix(number: u64) -> u64 {
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -83,7 +83,7 @@ pub fn hash(bytes: &[u8]) -> u64 {
     chunks.remainder().iter().fold(sum, |sum, byte| mix(sum ^ u64::from(*byte)).wrapping_add(sum))
 }
 
-/// The seam to randomness of one process.
+/// The `Random` of one process.
 pub struct SimRandom(Mutex<Dice>);
 
 impl SimRandom {

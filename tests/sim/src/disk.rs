@@ -1,8 +1,8 @@
-//! A machine's disk: what was asked for, in order, and what of it is left after a stop.
+//! A simulated disk: an ordered journal of operations, and the data that survives a crash.
 //!
-//! Calls return at once and are seen at once. They are *done* when [`Disk::settled`] completes: a process that stops
-//! before that had perhaps not made the last of them, and those are taken back. What was done and not synced is lost, in
-//! whole or in part, when the power goes.
+//! Calls return at once and their effects are visible at once. They are *done* when [`Disk::settled`] completes. A
+//! process that stops earlier may not have issued its last calls yet, so the disk rolls those back. Data that was done
+//! but not synced is lost, in whole or in part, on power loss.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -19,20 +19,20 @@ mod image;
 
 use image::{File, Image, Name, Undo};
 
-/// How long a disk takes, and how it fails. Can be changed while it is used.
+/// A disk's latencies and faults. They can be changed while the disk is in use.
 #[derive(Debug, Clone, Default)]
 pub struct DiskMood {
-    /// The shortest time that a piece of work with a sync takes.
+    /// The minimum latency of a sync.
     pub sync_ms_min: u64,
-    /// The longest, but for slow ones.
+    /// The maximum latency of a sync, except for slow ones.
     pub sync_ms_max: u64,
     /// How many of a million syncs are slow.
     pub slow_per_million: u64,
-    /// How long a slow one takes at most.
+    /// The maximum extra latency of a slow sync.
     pub slow_ms_max: u64,
-    /// Nothing is done any more, until this is unset.
+    /// No operation completes while this is set.
     pub is_stalled: bool,
-    /// The next sync fails, once; what it was to make durable never is.
+    /// The next sync fails, once, and its data never becomes durable.
     pub fails_next_sync: bool,
     /// Bytes that may be written before the disk is full.
     pub space_bytes: Option<u64>,
@@ -42,7 +42,7 @@ pub struct DiskMood {
 #[derive(Clone)]
 pub struct SimDisk {
     image: Arc<Mutex<Image>>,
-    /// Which process of the machine this is: those before have no access any more.
+    /// The generation of the process that holds this handle. Earlier generations have no access.
     life: u64,
 }
 
@@ -67,14 +67,14 @@ impl SimDisk {
         change(&mut self.image().mood);
     }
 
-    /// Ends every use of the disk by the process that ran, which was killed. The machine lives on.
+    /// Simulates a kill: revokes the running process's access. The machine keeps its power.
     pub fn kill(&self) {
         let mut image = self.image();
         image.life += 1;
         image.stop();
     }
 
-    /// As [`SimDisk::kill`], and the machine loses its power: what was not synced is lost, in whole or in part.
+    /// Like [`SimDisk::kill`], but the machine also loses power: unsynced data is lost, in whole or in part.
     pub fn lose_power(&self) {
         let mut image = self.image();
         image.life += 1;
@@ -89,26 +89,26 @@ impl SimDisk {
         Self { image: Arc::clone(&self.image), life }
     }
 
-    /// A disk that holds nothing, in the same machine.
+    /// Replaces the disk's contents with an empty disk.
     pub fn wipe(&self) {
         let mut image = self.image();
         image.life += 1;
         image.wipe();
     }
 
-    /// Another disk with the same content. To be called after the power was lost, when all of it is durable.
+    /// Returns an independent copy. Call it after a power loss, when all contents are durable.
     #[must_use]
     pub fn copy(&self) -> Self {
         Self { image: Arc::new(Mutex::new(self.image().copy())), life: 0 }
     }
 
-    /// Damages one durable bit of a file, if there is one whose name ends so. To be called while no process runs.
-    /// Tells which file, and where.
+    /// Flips one durable bit in a file whose name ends with `ending`, if there is one. Call it while no process runs.
+    /// Returns the file and the offset.
     pub fn flip_a_bit(&self, ending: &str) -> Option<(PathBuf, u64)> {
         self.image().flip_a_bit(ending)
     }
 
-    /// How many syncs were asked for.
+    /// Counts the requested syncs.
     #[must_use]
     pub fn syncs(&self) -> u64 {
         self.image().syncs
@@ -252,11 +252,11 @@ impl DiskFile for Handle {
     }
 }
 
-/// The operations that wait to be done, each with how it is taken back.
+/// The pending operations, each with its undo record.
 type Journal = VecDeque<(u64, Undo)>;
-/// The names that files have, or will have for certain.
+/// Maps paths to files. An image has one map of the visible names and one of the durable names.
 type Names = BTreeMap<PathBuf, usize>;
-/// How soon the end of a stall is noticed.
+/// The polling interval for the end of a stall.
 const STALL_LOOK: Duration = Duration::from_millis(5);
 
 #[cfg(test)]

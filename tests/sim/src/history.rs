@@ -1,21 +1,21 @@
-//! What clients did and were told.
+//! The operations of clients, and their outcomes.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// What a client did.
+/// One operation of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation {
-    /// Who.
+    /// The client's number.
     pub client: usize,
-    /// The moment before it was sent.
+    /// The logical time before the request was sent.
     pub begun: u64,
-    /// The moment when the answer was there.
+    /// The logical time when the response arrived.
     pub ended: u64,
-    /// What came of it.
+    /// The outcome.
     pub did: Did,
 }
 
-/// What came of an operation.
+/// The outcome of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Did {
     /// A write was acknowledged.
@@ -26,7 +26,7 @@ pub enum Did {
         value: Option<u64>,
         /// The revision.
         revision: u64,
-        /// What had to hold before.
+        /// The write's precondition.
         guard: Guard,
     },
     /// A write may have happened, or may still happen.
@@ -35,10 +35,10 @@ pub enum Did {
         object: u64,
         /// Its value, if it happened.
         value: Option<u64>,
-        /// What had to hold before.
+        /// The write's precondition.
         guard: Guard,
     },
-    /// A deletion was acknowledged, which does not tell its revision.
+    /// A deletion was acknowledged; its response has no revision.
     Deleted {
         /// The object.
         object: u64,
@@ -56,10 +56,10 @@ pub enum Did {
     Nothing,
 }
 
-/// What must hold for a write.
+/// The precondition of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guard {
-    /// Nothing.
+    /// No precondition.
     None,
     /// The object is not there.
     Absent,
@@ -68,7 +68,7 @@ pub enum Guard {
 }
 
 impl Operation {
-    /// The revision that the client knows from it.
+    /// Returns the revision that the operation revealed to the client.
     #[must_use]
     pub const fn revision(&self) -> Option<u64> {
         match self.did {
@@ -78,17 +78,17 @@ impl Operation {
     }
 }
 
-/// All operations of a run. Clones are the same.
+/// All operations of a run. Clones share the same history.
 #[derive(Debug, Clone, Default)]
 pub struct History(Arc<Mutex<Vec<Operation>>>);
 
 impl History {
-    /// Adds one that has ended.
+    /// Adds a completed operation.
     pub fn add(&self, operation: Operation) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
     }
 
-    /// All of them, in the order in which they ended.
+    /// Returns all operations, in order of completion.
     #[must_use]
     pub fn operations(&self) -> Vec<Operation> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()

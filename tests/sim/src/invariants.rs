@@ -1,4 +1,4 @@
-//! The promises, one file each. Each takes in what it sees and says at once when its promise is broken.
+//! The invariants, one per file. Each takes observations and reports a violation as soon as it sees one.
 
 use std::fmt;
 
@@ -13,12 +13,12 @@ pub mod same_state;
 pub mod tree;
 pub mod watch;
 
-/// A promise that does not hold.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broken {
-    /// Which: the name of the file.
+    /// The invariant's name, which is that of its file.
     pub promise: &'static str,
-    /// What was seen.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -28,7 +28,7 @@ impl fmt::Display for Broken {
     }
 }
 
-/// Says that a promise is broken.
+/// Reports a violated invariant.
 ///
 /// # Errors
 /// Always.

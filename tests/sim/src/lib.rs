@@ -1,15 +1,36 @@
-//! A whole federation in one process, in virtual time, from one seed.
+//! Deterministic simulation: a whole federation in one process, in virtual time, from one seed.
 //!
-//! Promise: the same seed gives the same run, to the last message, on any machine; what runs is the product's own code, on
-//! simulated clocks, disks, network and randomness; and whatever goes wrong, the promises in [`invariants`] are looked at
-//! after every step. A seed that breaks one is told with the line that runs it again.
+//! Promise: the same seed gives the same run, down to the last message, on any machine. A seed that violates one of the
+//! [`invariants`] is reported with the command that repeats it. A run uses no sockets, QUIC or threads.
 //!
 //! ```text
+//! cargo run --release -p hanse-sim -- run --seeds 1000
+//!
 //! seed ─► plan ─► world ─┬─ machines: a runtime each ─ process (Group, Machine) ─ disk, clock, dice
-//!                        ├─ wire: calls on their way, cuts                └─► observer ─► invariants
+//!                        ├─ wire: calls in flight, cuts                   └─► observer ─► invariants
 //!                        └─ clients ─► history ─► invariants
-//!          chaos (faults) ──► world            run: faults, then mend, then compare
+//!          chaos (faults) ──► world            run: faults, then heal, then compare
 //! ```
+//!
+//! The daemons run the product's own code (`daemon/src/embed.rs`: Raft group, tree sessions, request forwarding,
+//! controllers, API) on simulated implementations of the clock, disk, network and randomness traits.
+//!
+//! - The seed determines sizes, speeds and the clients' operations ([`plan`]), and the faults ([`chaos`]).
+//! - Each daemon has its own runtime in virtual time ([`machine`]). A kill drops the runtime, a pause gives it no time,
+//!   and its clock may run fast or slow.
+//! - The [`disk`] tracks whether each byte and each name is durable. It rolls back operations that a stopped process
+//!   may not have issued yet.
+//! - Links are the product's streams (`sync/src/pipe.rs`) over a table of cuts ([`wire`]). QUIC itself is not
+//!   simulated.
+//!
+//! Each invariant has its own file. The [`observer`] compares leaders after every step, and logs and states as replicas
+//! apply entries. The responses that clients received are checked at the end of a run. With the feature `mutants` the
+//! product contains deliberate bugs (`daemon/base/src/mutant.rs`), and `hanse-sim mutants` shows the seed that finds
+//! each.
+//!
+//! A quarter of the seeds run the tenant scenario ([`tenants`]) instead of the other clients: grants, moves, deletions,
+//! exports, restores and lost regions, under the same faults. A model (`tests/sim/src/tenants/model.rs`) states which
+//! workspaces and objects must exist and which users may read them. A new feature adds its verb to that scenario.
 //!
 //! Reading order: [`run`], [`plan`], [`world`], [`machine`], [`process`]; then [`wire`], [`disk`], [`clock`], [`dice`];
 //! [`chaos`], [`client`], [`tenants`]; [`observer`], [`invariants`].

@@ -1,4 +1,4 @@
-//! The product's seam to links, on the simulated network.
+//! The product's `Transport` trait, implemented on the simulated network.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -27,18 +27,18 @@ pub struct SimLinks {
     wire: Wire,
     here: End,
     regions: Arc<BTreeMap<DaemonId, RegionName>>,
-    /// Carry pieces of the pipes that are open.
+    /// The tasks that move the chunks of open pipes.
     pumps: Mutex<JoinSet<()>>,
 }
 
 impl SimLinks {
-    /// The links from an end to all daemons.
+    /// Creates the links from an endpoint to all daemons.
     #[must_use]
     pub fn new(wire: Wire, here: End, regions: Arc<BTreeMap<DaemonId, RegionName>>) -> Arc<Self> {
         Arc::new(Self { wire, here, regions, pumps: Mutex::default() })
     }
 
-    /// A daemon has opened a stream to this one.
+    /// Accepts a stream that another daemon has opened.
     #[must_use]
     pub fn accept(&self, from: End, id: PipeId, lane: Lane) -> Option<Incoming> {
         let daemon = daemon_at(from);
@@ -73,7 +73,7 @@ impl SimLinks {
         let end = end_of(daemon);
         let since = Instant::now();
         let state = if self.wire.is_open(self.here, end) {
-            // As measured on a quiet day: the nearest is asked first.
+            // Fixed round-trip times, as without load, so that the nearest daemon is tried first.
             let is_near = self.regions.get(&daemon_at(self.here)) == Some(region);
             LinkState::Connected { rtt: Duration::from_millis(if is_near { 1 } else { 50 }), since }
         } else {
@@ -98,7 +98,7 @@ async fn carry(wire: Wire, id: PipeId, side: usize, outside: Outside) {
             }
             piece = sent.recv() => {
                 let Some(piece) = piece else { break };
-                // As a window does: what the other end does not take is not sent.
+                // Flow control: wait while the window is full.
                 while wire.pieces_on_way(id, side) >= PIECES_MAX {
                     tokio::time::sleep(Duration::from_millis(2)).await;
                 }
@@ -114,7 +114,7 @@ async fn carry(wire: Wire, id: PipeId, side: usize, outside: Outside) {
     }
 }
 
-/// Waits until a stream's reader has stopped, and says why.
+/// Waits until a stream's reader has stopped, and returns its stop code.
 async fn reason(stopped: &mut watch::Receiver<Option<u32>>) -> u32 {
     // A reader that is gone has dropped the stream.
     stopped.wait_for(Option::is_some).await.ok().and_then(|code| *code).unwrap_or(0)
@@ -157,5 +157,5 @@ impl Transport for SimLinks {
 
 /// As in the product.
 const FRAME_BYTES_MAX: usize = 64 << 20;
-/// Pieces of a stream that are on their way at once.
+/// The most chunks of a stream in flight.
 const PIECES_MAX: usize = 64;

@@ -1,7 +1,7 @@
-//! One machine of the federation: its disk, its clocks, and the process on it, in a runtime of its own.
+//! One machine of the federation: its disk, its clocks and its process, which has its own runtime.
 //!
-//! Ending the process is dropping the runtime: nothing of it goes on. A machine that is paused is not given time; when it
-//! goes on, its clock jumps and all that was due is due at once.
+//! Killing the process drops the runtime, so none of its tasks continues. A paused machine gets no time. When it
+//! resumes, its clock jumps and all overdue timers fire at once.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -17,10 +17,10 @@ use crate::dice::Dice;
 use crate::disk::SimDisk;
 use crate::wire::{Arrived, End, Wire};
 
-/// What a machine is, whatever runs on it.
+/// The configuration of a machine, independent of its process.
 #[derive(Debug, Clone)]
 pub struct Spec {
-    /// Its place on the network.
+    /// Its endpoint on the network.
     pub end: End,
     /// Its region, by number.
     pub region: usize,
@@ -28,29 +28,29 @@ pub struct Spec {
     pub daemon: DaemonId,
     /// The daemon's group.
     pub group: GroupId,
-    /// Its Raft group, which is another after a restore.
+    /// Its Raft group, which changes with a restore.
     pub lineage: GroupId,
     /// The newest format that the installed program reads.
     pub reads_format: u8,
-    /// How far the log had come, as the last process has noted beside the disk.
+    /// The log position that the last process recorded, kept apart from the disk.
     pub position: Option<LogPosition>,
 }
 
-/// What a process tells the outside.
+/// The status that a process reports to the simulation.
 #[derive(Debug, Default)]
 pub struct Outlook {
-    /// Who leads, as the process sees it.
+    /// The leader, as the process sees it.
     pub leadership: Leadership,
-    /// How far its log had come at the start, and lately.
+    /// Its log position at the start, and its latest one.
     pub positions: Option<(LogPosition, LogPosition)>,
-    /// Why the process has ended by itself, if it has.
+    /// The reason why the process exited by itself, if it did.
     pub ended: Option<Ended>,
 }
 
-/// Why a process has ended.
+/// The reason why a process exited.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ended {
-    /// It refused to start: what is on disk is damaged, as it says.
+    /// It refused to start and reported damaged data on disk.
     Damaged(String),
     /// It could not start for another reason.
     NotStarted(String),
@@ -58,21 +58,21 @@ pub enum Ended {
     Failed(String),
 }
 
-/// An [`Outlook`] that both sides hold.
+/// An [`Outlook`] shared by a process and its machine.
 pub type Window = Arc<Mutex<Outlook>>;
 
 /// A machine.
 pub struct Machine {
-    /// What it is.
+    /// Its configuration.
     pub spec: Spec,
     /// Its disk.
     pub disk: SimDisk,
-    /// How wrong its wall clock is.
+    /// The skew of its wall clock.
     pub skew: Skew,
-    /// By how many millionths its clock runs fast.
+    /// The drift of its clock, in parts per million.
     pub drift_ppm: i64,
     process: Option<Process>,
-    /// Which process it was, counted from 1.
+    /// The generation of its process, counted from 1.
     life: u64,
     is_paused: bool,
     dice: Dice,
@@ -83,13 +83,13 @@ struct Process {
     inbox: mpsc::Sender<Arrived>,
     window: Window,
     start: Instant,
-    /// How far the process's clock should be.
+    /// The time that the process's clock should have reached.
     local: Duration,
     /// Time that has passed while the machine was paused.
     owed: Duration,
 }
 
-/// What a process is begun with.
+/// The resources with which a process starts.
 pub struct Birth {
     /// The machine.
     pub spec: Spec,
@@ -97,13 +97,13 @@ pub struct Birth {
     pub disk: SimDisk,
     /// The wall clock's error.
     pub skew: Skew,
-    /// When it was started.
+    /// The simulation time of its start.
     pub started: Duration,
     /// The network.
     pub wire: Wire,
-    /// What arrives.
+    /// Its incoming calls.
     pub inbox: mpsc::Receiver<Arrived>,
-    /// Where it tells how it is.
+    /// The shared cell in which it reports its status.
     pub window: Window,
     /// Its randomness.
     pub dice: Dice,
@@ -119,7 +119,7 @@ impl Machine {
     /// Starts a process.
     ///
     /// # Errors
-    /// The system gives no runtime.
+    /// The runtime cannot be built.
     pub fn start<F>(&mut self, wire: &Wire, run: impl FnOnce(Birth) -> F) -> anyhow::Result<()>
     where
         F: Future<Output = ()> + Send + 'static,
@@ -160,19 +160,19 @@ impl Machine {
         self.is_paused
     }
 
-    /// Pauses the process, or lets it go on.
+    /// Pauses or resumes the process.
     pub fn pause(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
     }
 
-    /// Ends the process, without a word.
+    /// Kills the process abruptly.
     pub fn kill(&mut self, wire: &Wire) {
-        // The disk and the network first: what the process's remains do while they are cleared away has no effect.
+        // Cut off disk and network first, so that the process's destructors have no effect.
         self.disk.kill();
         self.clear(wire);
     }
 
-    /// Ends the process and loses what its disk had not made durable.
+    /// Kills the process and drops the data that its disk had not made durable.
     pub fn lose_power(&mut self, wire: &Wire) {
         self.disk.lose_power();
         self.clear(wire);
@@ -185,7 +185,7 @@ impl Machine {
         self.process = None;
     }
 
-    /// Hands over what has arrived. False when the process takes no more.
+    /// Delivers a call. Returns false if no process runs or its inbox is full.
     pub fn deliver(&self, arrived: Arrived) -> bool {
         self.process.as_ref().is_some_and(|process| process.inbox.try_send(arrived).is_ok())
     }
@@ -212,13 +212,13 @@ impl Machine {
         });
     }
 
-    /// See [`Outlook::positions`]. Nothing before the process takes part.
+    /// See [`Outlook::positions`]. `None` until the process takes part in its group.
     #[must_use]
     pub fn positions(&self) -> Option<(LogPosition, LogPosition)> {
         self.process.as_ref()?.window.lock().unwrap_or_else(PoisonError::into_inner).positions
     }
 
-    /// How the process is.
+    /// Returns the process's view of the leadership and, if it exited, the reason.
     #[must_use]
     pub fn look(&self) -> Option<(Leadership, Option<Ended>)> {
         let process = self.process.as_ref()?;
@@ -227,14 +227,14 @@ impl Machine {
     }
 }
 
-/// A runtime in virtual time, whose own choices the seed decides.
+/// Builds a runtime in virtual time, whose own random choices the seed determines.
 ///
 /// # Errors
-/// The system gives none.
+/// The runtime cannot be built.
 pub fn runtime(seed: u64) -> anyhow::Result<Runtime> {
     let seed = tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes());
     Ok(tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).rng_seed(seed).build()?)
 }
 
-/// Calls that wait for a process; more are lost.
+/// The most calls queued for a process. Further calls are dropped.
 const INBOX_MAX: usize = 1 << 16;

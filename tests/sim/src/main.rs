@@ -1,4 +1,4 @@
-//! Runs seeds and prints what came of them.
+//! Runs seeds and prints their results.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use hanse_sim::chaos::Kind;
 use hanse_sim::plan::{Plan, Shape};
 use hanse_sim::run::{Report, run};
 
-/// As the daemon's.
+/// The same allocator as the daemon's.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -122,7 +122,7 @@ fn say(text: &str) {
     println!("{text}");
 }
 
-/// Runs what was asked for. Whether a promise was broken.
+/// Runs the requested seeds. Returns whether an invariant was violated.
 fn runs(arguments: &RunArguments) -> anyhow::Result<bool> {
     let seeds: Vec<u64> = match arguments.seed {
         Some(seed) => vec![seed],
@@ -180,7 +180,7 @@ fn in_turn(arguments: &RunArguments, seeds: &[u64]) -> anyhow::Result<(Vec<Repor
     Ok((reports, count))
 }
 
-/// Whether a deliberate bug was not found.
+/// Runs the seeds against each deliberate bug. Returns whether one went undetected.
 fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
     anyhow::ensure!(
         Mutant::ARE_HERE,
@@ -193,7 +193,7 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
     let (names, mut missed) = (if arguments.only.is_empty() { &all[..] } else { &arguments.only }, 0);
     for name in names {
         let began = Instant::now();
-        // Which bug lives is a matter of a whole process.
+        // The active bug is process-wide, so each needs its own process.
         let mut child = std::process::Command::new(std::env::current_exe()?);
         child.env("HANSE_MUTANT", name).args(["run", "--seeds", &arguments.seeds.to_string()]);
         child.args(["--from", &arguments.from.to_string()]).args(arguments.options());

@@ -1,4 +1,4 @@
-//! What is sent over the network of a simulation. Raft's bytes are the product's own; what a client asks is a value.
+//! The messages on the simulated network. Raft's bytes are the product's own; a client's request is a typed value.
 
 use std::fmt;
 
@@ -11,27 +11,27 @@ use hanse_sync::lane::Lane;
 
 use crate::dice::{hash, mix};
 
-/// What is asked of a daemon.
+/// A request to a daemon.
 #[derive(Debug, Clone)]
 pub enum Call {
-    /// Raft's own.
+    /// A Raft message.
     Raft(Bytes),
-    /// A snapshot of Raft's.
+    /// A Raft snapshot.
     Upload {
-        /// Says what it is.
+        /// The header that describes it.
         head: Bytes,
         /// The snapshot.
         body: Bytes,
     },
     /// A client proposes a transaction.
     Submit(Box<Txn>),
-    /// A client reads what is acknowledged.
+    /// A client does a linearizable read.
     Read(Vec<Key>),
     /// Another daemon opens a stream.
     Open(Lane),
-    /// A client speaks to the API.
+    /// A client sends an API request.
     Http(Http),
-    /// What the daemon's replica says of the tree.
+    /// Requests the tree of the daemon's replica.
     Tree,
     /// An operator takes the backup of the daemon's region.
     Backup,
@@ -40,25 +40,25 @@ pub enum Call {
 /// The revision of a state, and revision and bytes of each object that was asked for.
 pub type Reading = (Revision, Vec<Option<(Revision, Bytes)>>);
 
-/// What a daemon answers.
+/// A daemon's response.
 #[derive(Debug, Clone)]
 pub enum Answer {
-    /// Raft's own.
+    /// A Raft response.
     Raft(Bytes),
-    /// What came of a transaction.
+    /// The outcome of a transaction.
     Submitted(Result<Outcome, HomeError>),
-    /// What was read.
+    /// The result of a read.
     Shown(Result<Reading, HomeError>),
-    /// The API's answer, whole.
+    /// The API's complete response.
     Http {
         /// The status code.
         status: u16,
-        /// The body; as much of it as came, when it broke off.
+        /// The body, or the part that arrived before the stream broke.
         body: Bytes,
     },
     /// The tree.
     Tree(Box<Forest>),
-    /// A state that holds everything acknowledged, as a snapshot.
+    /// A snapshot of a state that includes all acknowledged writes.
     Backup(Result<Bytes, HomeError>),
 }
 
@@ -87,7 +87,7 @@ pub struct Forest {
 }
 
 impl Call {
-    /// A number that stands for the contents.
+    /// Hashes the contents.
     #[must_use]
     pub fn digest(&self) -> u64 {
         match self {
@@ -104,7 +104,7 @@ impl Call {
 }
 
 impl Answer {
-    /// A number that stands for the contents.
+    /// Hashes the contents.
     #[must_use]
     pub fn digest(&self) -> u64 {
         match self {

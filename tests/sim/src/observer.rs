@@ -1,4 +1,5 @@
-//! Sees everything that every replica applies, and compares: what no daemon of the product could know.
+//! A global observer: sees every entry that any replica applies and compares the replicas, which no real daemon could
+//! do.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,7 +18,7 @@ use crate::invariants::same_log::SameLog;
 use crate::invariants::same_state::SameState;
 use crate::machine::Spec;
 
-/// What is known of all groups. Clones are the same.
+/// The observed history of all groups. Clones share it.
 #[derive(Clone, Default)]
 pub struct Observer(Arc<Mutex<Seen>>);
 
@@ -40,18 +41,18 @@ impl Observer {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The first promise that was seen broken.
+    /// Returns the first violation observed.
     #[must_use]
     pub fn broken(&self) -> Option<Broken> {
         self.seen().broken.clone()
     }
 
-    /// Notes that a promise is broken.
+    /// Records a violation.
     pub fn report(&self, broken: Broken) {
         self.seen().broken.get_or_insert(broken);
     }
 
-    /// A daemon says who leads.
+    /// Records the leader that a daemon reports.
     pub fn leadership(&self, group: &GroupId, daemon: DaemonId, leadership: Leadership) {
         let mut seen = self.seen();
         if let Err(broken) = seen.group(group).leaders.says(daemon, leadership) {
@@ -59,14 +60,14 @@ impl Observer {
         }
     }
 
-    /// Up to where some replica has applied, and how many commands.
+    /// Returns the highest index that any replica applied, and the number of commands.
     #[must_use]
     pub fn applied(&self, group: &GroupId) -> (u64, u64) {
         let seen = self.seen();
         seen.groups.get(group).map_or((0, 0), |group| (group.log.last(), group.log.commands()))
     }
 
-    /// Whether a command was applied, and where.
+    /// Returns the indexes at which a command was applied.
     #[must_use]
     pub fn place_of(&self, group: &GroupId, command: &[u8]) -> Vec<u64> {
         let seen = self.seen();
@@ -89,7 +90,7 @@ impl Seen {
     }
 }
 
-/// The product's state machine, with an observer at its side.
+/// The product's state machine, wrapped to report to the observer.
 pub struct WatchedMachine {
     inner: StoreMachine,
     group: GroupId,
@@ -100,7 +101,7 @@ pub struct WatchedMachine {
 }
 
 impl WatchedMachine {
-    /// Watches a machine of the daemon.
+    /// Wraps a daemon's state machine.
     #[must_use]
     pub fn new(inner: StoreMachine, spec: &Spec, observer: Observer) -> Self {
         Self {
@@ -169,5 +170,5 @@ impl Machine for WatchedMachine {
     }
 }
 
-/// The whole state is compared at every index that this divides.
+/// The whole state is compared at every index that is a multiple of this.
 const STATE_EVERY: u64 = 32;

@@ -1,5 +1,5 @@
-//! What a seed decides before anything runs: how large the federation is, how its parts behave, what goes wrong and how
-//! often. Every seed draws another mixture, so that some have much of one fault and none of another.
+//! The parameters that a seed determines before a run: the federation's size, the behaviour of its parts, and the kinds
+//! and rates of faults. Every seed draws another mixture, so that some have much of one fault and none of another.
 
 use std::time::Duration;
 
@@ -7,32 +7,32 @@ use crate::dice::Dice;
 use crate::disk::DiskMood;
 use crate::wire::Weather;
 
-/// Everything that is drawn.
+/// All parameters that a seed determines.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The seed.
     pub seed: u64,
     /// Daemons of each region.
     pub regions: Vec<usize>,
-    /// Whether the run is the life of tenants ([`crate::tenants`]), in place of the other clients.
+    /// Whether the run is the tenant scenario ([`crate::tenants`]) instead of the other clients.
     pub tenants: bool,
-    /// How long faults go on.
+    /// The duration of the fault phase.
     pub chaos: Duration,
-    /// How long is waited afterwards until everything must be well again.
+    /// The time allowed for recovery afterwards.
     pub heal: Duration,
-    /// Raft's times in milliseconds: heartbeat, shortest and longest election.
+    /// Raft's timers in milliseconds: heartbeat, minimum and maximum election timeout.
     pub raft_ms: (u64, u64, u64),
     /// Bytes of log between snapshots, and of log kept behind one.
     pub snapshot_bytes: (u64, u64),
-    /// Bytes of a file of the log.
+    /// The size of a log segment.
     pub segment_bytes: u64,
-    /// Bytes of entries in memory.
+    /// The size of the in-memory entry cache.
     pub cache_bytes: usize,
     /// The network.
     pub weather: Weather,
     /// The disks.
     pub disk: DiskMood,
-    /// By how many millionths clocks run wrong at most.
+    /// The maximum clock drift, in parts per million.
     pub drift_ppm: u64,
     /// Weights of the kinds of faults, in the order of [`crate::chaos::Kind::ALL`].
     pub weights: Vec<u64>,
@@ -44,11 +44,11 @@ pub struct Plan {
     pub writers: usize,
     /// Clients of each region's API that watch.
     pub watchers: usize,
-    /// Clients of each region's API that make and move workspaces.
+    /// Clients of each region's API that create and move workspaces.
     pub movers: usize,
     /// Whether there is an export, with a consumer in each region.
     pub exports: bool,
-    /// How many of a million machines begin with the program of the format before.
+    /// The share of machines, per million, that start with a version that reads only the previous format.
     pub older_per_million: u64,
     /// Objects that clients write to.
     pub objects: u64,
@@ -75,7 +75,7 @@ impl Plan {
             regions,
             tenants,
             chaos: shape.chaos,
-            // Long enough for a client that asks a daemon which is gone for good, again and again.
+            // Long enough for a client that repeatedly calls a daemon that is gone for good.
             heal: Duration::from_secs(60),
             raft_ms: (heartbeat, heartbeat * 3, heartbeat * 6),
             snapshot_bytes: *dice.pick(&[(4 << 10, 1 << 10), (32 << 10, 8 << 10), (256 << 10, 64 << 10), (1 << 20, 0)]),
@@ -98,16 +98,16 @@ impl Plan {
     }
 }
 
-/// What the command line fixes.
+/// The parameters that the command line fixes.
 #[derive(Debug, Clone)]
 pub struct Shape {
     /// Number of regions; drawn when it is left open.
     pub regions: Option<usize>,
     /// Daemons of each region; drawn when it is left open.
     pub daemons: Option<usize>,
-    /// Whether the run is the life of tenants; drawn when it is left open.
+    /// Whether the run is the tenant scenario; drawn when it is left open.
     pub tenants: Option<bool>,
-    /// How long faults go on.
+    /// The duration of the fault phase.
     pub chaos: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! What runs on a machine: the product's group and state machine, on simulated disk, network, clock and randomness.
+//! The process on a machine: the product's group and state machine, on simulated disk, network, clock and randomness.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -42,13 +42,13 @@ struct SimNet {
     here: End,
 }
 
-/// Daemons are numbered by their ends, from 1.
+/// Returns the daemon at an endpoint. Daemon ids are endpoint numbers plus 1.
 #[must_use]
 pub fn daemon_at(end: End) -> DaemonId {
     DaemonId(end as u64 + 1)
 }
 
-/// The end at which a daemon is.
+/// Returns the endpoint of a daemon.
 #[must_use]
 pub fn end_of(daemon: DaemonId) -> End {
     usize::try_from(daemon.0.saturating_sub(1)).unwrap_or(usize::MAX)
@@ -87,16 +87,16 @@ impl Net for SimNet {
     }
 }
 
-/// What a process is told besides what its machine is.
+/// The settings that a process gets in addition to its machine's.
 #[derive(Clone)]
 pub struct Orders {
-    /// What the seed has decided.
+    /// The parameters drawn from the seed.
     pub plan: Arc<Plan>,
     /// The daemons of its region.
     pub founders: BTreeSet<DaemonId>,
     /// All daemons, with their regions.
     pub regions: Arc<BTreeMap<DaemonId, RegionName>>,
-    /// Who sees everything.
+    /// The observer of all replicas.
     pub observer: Observer,
 }
 
@@ -144,7 +144,7 @@ async fn serve(birth: Birth, orders: Orders) -> Result<Infallible, Ended> {
             arrived = inbox.recv() => {
                 let Some(arrived) = arrived else { return Err(Ended::Failed("the network is gone".to_owned())) };
                 if let Call::Open(lane) = arrived.call {
-                    // One that finds no room is dropped, which its opener sees.
+                    // If the queue is full the stream is dropped, which its opener notices.
                     if let Some(incoming) = links.accept(arrived.from, arrived.id, lane) {
                         drop(streams.try_send(incoming));
                     }
@@ -166,7 +166,7 @@ fn why_not(error: StartError) -> Ended {
     }
 }
 
-/// Everything of the daemon that stands on the group.
+/// Starts the parts of the daemon that are built on the Raft group.
 fn embedded(
     spec: &Spec,
     orders: &Orders,
@@ -252,7 +252,7 @@ fn snapshot(state: &State) -> Bytes {
     bytes.into()
 }
 
-/// Asks the API, and reads the answer to its end.
+/// Calls the API and reads the whole response.
 async fn serve_http(api: &Arc<Api>, http: Http) -> Answer {
     let Http { user, method, target, body } = http;
     let media_type = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
@@ -279,7 +279,7 @@ fn forest(state: &State) -> Forest {
     Forest { digest: state.tree_digest(), format: state.format(), nodes: nodes.collect() }
 }
 
-/// Who may do everything, and [`tenants::USERS`].
+/// The token file: the administrator, and [`tenants::USERS`].
 const TOKENS: &str = "admin,kcp-admin,1,\"system:kcp:admin\"\nann,ann,2\nben,ben,3\ncat,cat,4\n";
-/// Streams that wait to be taken.
+/// The most streams that wait to be accepted.
 const STREAMS_MAX: usize = 1024;

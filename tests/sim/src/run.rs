@@ -1,4 +1,4 @@
-//! One run: a time of faults, then everything is mended and must work, and then what was promised is compared with what is.
+//! One run: inject faults, heal them, require progress, and then check the invariants.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,22 +17,22 @@ use crate::tenants;
 use crate::wire::End;
 use crate::world::World;
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug, Clone)]
 pub struct Report {
     /// The seed.
     pub seed: u64,
-    /// The promise that was broken, if one was.
+    /// The violated invariant, if any.
     pub broken: Option<Broken>,
-    /// The sum of everything that happened.
+    /// A hash of all events.
     pub trace: u64,
-    /// How much happened.
+    /// The number of events.
     pub events: u64,
-    /// The last of it in words, where that was wanted.
+    /// The last events as text, if requested.
     pub lines: Vec<String>,
     /// Virtual time.
     pub span: Duration,
-    /// Time of the machine that ran it.
+    /// The real time that the run took.
     pub took: Duration,
     /// Operations of clients that were acknowledged.
     pub acknowledged: u64,
@@ -40,20 +40,20 @@ pub struct Report {
     pub operations: u64,
     /// How many faults of each kind there were, in the order of [`Kind::ALL`].
     pub faults: [u64; Kind::ALL.len()],
-    /// Events that watches have shown.
+    /// Events that watches delivered.
     pub watched: u64,
-    /// Workspaces that were made, and moves of them.
+    /// The numbers of workspace creations and of moves.
     pub workspaces: (u64, u64),
-    /// Objects that consumers of an export have made.
+    /// Objects that consumers of an export created.
     pub served: usize,
-    /// How often each thing happened in the life of tenants.
+    /// The count of each action in the tenant scenario.
     pub verbs: BTreeMap<&'static str, u64>,
 }
 
 /// Runs a seed.
 ///
 /// # Errors
-/// The system gives no runtime.
+/// A runtime cannot be built.
 pub fn run(seed: u64, shape: &Shape, lines_max: usize) -> anyhow::Result<Report> {
     let began = Instant::now();
     let mut simulation = Simulation::new(seed, shape, lines_max)?;
@@ -100,7 +100,7 @@ impl Simulation {
         Ok(Self { world, chaos, stop, crowd })
     }
 
-    /// Both phases, and what is to be looked at afterwards.
+    /// Runs the fault phase, the recovery phase and the final checks.
     fn all(&mut self) -> anyhow::Result<Result<(), Broken>> {
         let chaos = self.world.plan.chaos;
         while self.world.now() < chaos {
@@ -114,7 +114,7 @@ impl Simulation {
             return Ok(Err(broken));
         }
         self.stop.send_replace(true);
-        // What is on its way comes to an end.
+        // Let the operations in flight finish.
         for _step in 0..QUIET_STEPS {
             self.restart()?;
             if let Err(broken) = self.world.step() {
@@ -124,7 +124,7 @@ impl Simulation {
         Ok(self.compare())
     }
 
-    /// Daemons that have ended by themselves are started again, as a supervisor does.
+    /// Restarts daemons that exited by themselves, as a supervisor does.
     fn restart(&mut self) -> anyhow::Result<()> {
         for end in self.world.ended() {
             self.world.start(end)?;
@@ -132,7 +132,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Without faults every region acknowledges writes again, and all regions come to have the same tree.
+    /// Checks liveness: without faults, every region must acknowledge writes again.
     fn live(&mut self) -> anyhow::Result<Result<(), Broken>> {
         let healed = self.world.now();
         let before = self.crowd.writes();
@@ -152,7 +152,7 @@ impl Simulation {
         }
     }
 
-    /// What clients were told against what there is. Regions have a while to meet again.
+    /// Compares the clients' responses with the actual state. Regions get some time to converge.
     fn compare(&mut self) -> Result<(), Broken> {
         self.crowd.check(&self.world)?;
         let made = self.crowd.made();
@@ -167,7 +167,7 @@ impl Simulation {
     }
 }
 
-/// All replicas have one tree, in which everything is that was acknowledged.
+/// Checks that all replicas have the same tree and that it holds every acknowledged workspace.
 fn trees(forests: &[(End, Forest)], made: &Made) -> Result<(), Broken> {
     for (end, forest) in forests {
         tree::check(forest, made)?;
@@ -179,9 +179,9 @@ fn trees(forests: &[(End, Forest)], made: &Made) -> Result<(), Broken> {
     Ok(())
 }
 
-/// How often the trees are looked at, each time after a second, before they must be equal.
+/// The number of times that the trees are compared, a second apart, before they must be equal.
 const CONVERGENCE_TRIES: u32 = 30;
 /// Writes that each region must acknowledge when all faults are over.
 const WRITES_WANTED: usize = 3;
-/// Steps after the last operation was begun.
+/// The steps that run after the last operation has started.
 const QUIET_STEPS: u32 = 7_500;

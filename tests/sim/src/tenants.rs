@@ -1,10 +1,11 @@
-//! The life of tenants: what people do with workspaces, between and during the faults of [`crate::chaos`].
+//! The tenant scenario: users' operations on workspaces, between and during the faults of [`crate::chaos`].
 //!
-//! One [`actor`] does one thing after the other, through any region, and a [`model`] records what must exist and who may read what.
-//! Two promises compare the answers with it: [`crate::invariants::kept`] and [`crate::invariants::refused`]. Storms and calm times
-//! take turns, because a revocation may take its time only while something is broken.
+//! One [`actor`] performs one action at a time, through any region. A [`model`] records which workspaces and objects
+//! must exist and which users may read them. Two invariants compare the responses with the model:
+//! [`crate::invariants::kept`] and [`crate::invariants::refused`]. Fault periods (storms) alternate with calm ones,
+//! because a revocation may be delayed only during a fault.
 //!
-//! A new feature adds its verb to `Actor::act`, and what the verb changes to the model.
+//! A new feature adds its verb to `Actor::act`, and the verb's effects to the model.
 
 pub mod actor;
 pub mod model;
@@ -29,29 +30,29 @@ use crate::world::World;
 
 /// The users, whose tokens are their names.
 pub const USERS: [&str; 3] = ["ann", "ben", "cat"];
-/// For how long a copy decides while its home is away.
+/// The time for which a copy stays authoritative while its home is unreachable.
 pub const COPY_AGE_MAX: Duration = Duration::from_secs(12);
 const STORMS: u32 = 2;
 const CALM: Duration = Duration::from_secs(14);
-/// For elections and new links, after the last fault.
+/// The time allowed for elections and reconnects after the last fault.
 const RECOVERY: Duration = Duration::from_secs(3);
 
-/// Limits that a run reaches.
+/// Limits low enough that a run reaches them.
 #[must_use]
 pub fn limits() -> WorkspaceLimits {
     WorkspaceLimits { copy_age_max: COPY_AGE_MAX, copy_bytes_max: 48 << 10, ..WorkspaceLimits::default() }
 }
 
-/// How often each thing has happened.
+/// The count of each action.
 pub type Counts = BTreeMap<&'static str, u64>;
 
-/// What the run and its actor tell each other.
+/// State shared between the run and its actor.
 #[derive(Clone, Default)]
 pub struct Shared(Arc<Mutex<Notes>>);
 
 #[derive(Default)]
 struct Notes {
-    /// From when on nothing is broken, apart from a region that is lost for good. `None` in a storm.
+    /// The start of the fault-free period; a permanently lost region does not count as a fault. `None` during a storm.
     calm_from: Option<Duration>,
     /// A region to lose, and the backup to restore it from.
     disaster: Option<(usize, Option<State>)>,
@@ -65,7 +66,8 @@ impl Shared {
     }
 }
 
-/// Runs the life of tenants in a world without other clients. Gives the promise that was broken.
+/// Runs the tenant scenario in a world without other clients. Returns the violated invariant, if any, and the action
+/// counts.
 ///
 /// # Errors
 /// A machine cannot be started or restored.

@@ -1,34 +1,34 @@
-//! What happened, as one number: two runs of one seed must have the same.
+//! A digest of all events of a run. Two runs of one seed must have the same.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::dice::mix;
 
-/// The sum of everything that was noted, and the last lines in words.
+/// A running hash of all events, and the last events as text.
 #[derive(Debug, Default)]
 pub struct Trace {
     sum: u64,
     count: u64,
-    /// The last of the lines; none unless they are wanted.
+    /// The last lines; empty unless requested.
     lines: VecDeque<String>,
     lines_max: usize,
 }
 
 impl Trace {
-    /// A trace that keeps so many lines.
+    /// Creates a trace that keeps `lines_max` lines.
     #[must_use]
     pub fn keeping(lines_max: usize) -> Self {
         Self { lines_max, ..Self::default() }
     }
 
-    /// Notes that something happened.
+    /// Records an event.
     pub fn note(&mut self, number: u64) {
         self.sum = mix(self.sum ^ number).wrapping_add(self.sum);
         self.count += 1;
     }
 
-    /// Keeps a line in words, where lines are wanted.
+    /// Records a line of text, if lines were requested.
     pub fn line(&mut self, now: Duration, words: impl FnOnce() -> String) {
         if self.lines_max == 0 {
             return;
@@ -39,13 +39,13 @@ impl Trace {
         self.lines.push_back(format!("{:>9.3}  {}", now.as_secs_f64(), words()));
     }
 
-    /// The sum so far.
+    /// The hash so far.
     #[must_use]
     pub const fn sum(&self) -> u64 {
         self.sum
     }
 
-    /// How much was noted.
+    /// The number of events.
     #[must_use]
     pub const fn count(&self) -> u64 {
         self.count

@@ -1,8 +1,8 @@
-//! The network: calls from one end to another, each on its own way, under a table of cuts.
+//! The simulated network: independent calls between endpoints, subject to a table of cut links.
 //!
-//! As on the QUIC links of the product, a lost packet is sent again and costs time, calls overtake each other, and a call
-//! is carried out at most once. A link on which nothing gets through in one direction is dead in both after a while; until
-//! then what is sent into it is not heard of again.
+//! As on the product's QUIC links, a lost packet is retransmitted and costs time, calls overtake each other, and a call
+//! is executed at most once. A link that is cut in one direction is dead in both after a while. Until then, calls sent
+//! on it vanish silently.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -18,31 +18,31 @@ use crate::wire::pipes::{HELD_UP, Pipe, PipeId};
 
 pub mod pipes;
 
-/// A place that sends and receives: a machine, or the clients of a region.
+/// A network endpoint: a machine, or the clients of a region.
 pub type End = usize;
 
-/// How the network is.
+/// The network's conditions.
 #[derive(Debug, Clone)]
 pub struct Weather {
-    /// One way within a region, in milliseconds.
+    /// The range of one-way delays within a region, in milliseconds.
     pub near_ms: (u64, u64),
-    /// One way between regions.
+    /// The range of one-way delays between regions.
     pub far_ms: (u64, u64),
-    /// How many packets of a million are lost, and sent again.
+    /// Packets per million that are lost and retransmitted.
     pub loss_per_million: u64,
-    /// What that costs.
+    /// The delay of a retransmission.
     pub again_ms: u64,
-    /// How many calls of a million are held up on the way.
+    /// Calls per million that get an extra delay.
     pub late_per_million: u64,
-    /// For how long at most.
+    /// The maximum of that delay.
     pub late_ms_max: u64,
-    /// After how long a dead link is known to be dead.
+    /// The time until a dead link is detected.
     pub silence_ms: u64,
     /// Whether the end of a process is noticed at once.
     pub deaths_are_noticed: bool,
 }
 
-/// Why a call has no answer.
+/// The reason why a call has no response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Lost {
     /// Nothing was sent.
@@ -51,26 +51,26 @@ pub enum Lost {
     Unanswered(&'static str),
 }
 
-/// What arrives at a machine.
+/// A call that arrives at a machine.
 #[derive(Debug)]
 pub struct Arrived {
-    /// Who sent it.
+    /// The sender.
     pub from: End,
-    /// By which it is answered.
+    /// The id that the response must quote.
     pub id: u64,
-    /// What is asked.
+    /// The request.
     pub call: Call,
 }
 
-/// What is due at an end.
+/// The next delivery that is due at an endpoint.
 pub enum Due {
     /// A call for a machine.
     Call(End, Arrived),
-    /// Answers and losses have been handed out.
+    /// The network has itself delivered a response or a loss.
     Nothing,
 }
 
-/// The network. Clones are the same.
+/// The network. Clones share the same state.
 #[derive(Clone)]
 pub struct Wire(Arc<Mutex<State>>);
 
@@ -79,9 +79,9 @@ struct State {
     weather: Weather,
     dice: Dice,
     regions: Vec<usize>,
-    /// Which process runs at an end, if any.
+    /// The generation of the process at each endpoint, if one runs.
     lives: Vec<Option<u64>>,
-    /// Since when nothing gets from one end to another.
+    /// The cut links, each with the time of the cut.
     cuts: BTreeMap<(End, End), Duration>,
     queue: BinaryHeap<Reverse<Flight>>,
     waiting: BTreeMap<u64, Waiting>,
@@ -111,7 +111,7 @@ enum Packet {
     Answer(Answer),
     /// The process at the other end has ended.
     Reset,
-    /// The next piece of a pipe is due.
+    /// The next chunk of a pipe is due.
     Piece(PipeId, usize),
 }
 
@@ -136,7 +136,7 @@ impl Ord for Flight {
 }
 
 impl Wire {
-    /// A network between ends of these regions, none of which runs.
+    /// Creates a network with one endpoint in each of these regions. No process runs yet.
     #[must_use]
     pub fn new(regions: Vec<usize>, weather: Weather, dice: Dice, trace: Trace) -> Self {
         let lives = vec![None; regions.len()];
@@ -165,18 +165,18 @@ impl Wire {
         self.state().now
     }
 
-    /// A number that is higher each time.
+    /// A logical timestamp, higher at each call.
     #[must_use]
     pub fn moment(&self) -> u64 {
         self.state().take_number()
     }
 
-    /// Lets time go on.
+    /// Advances the time.
     pub fn set_now(&self, now: Duration) {
         self.state().now = now;
     }
 
-    /// Asks something and waits for the answer. Called within the caller's runtime.
+    /// Sends a call and waits for the response. Must be called inside the caller's runtime.
     ///
     /// # Errors
     /// See [`Lost`].
@@ -205,7 +205,7 @@ impl Wire {
         }
     }
 
-    /// Answers a call.
+    /// Sends the response to a call.
     pub fn answer(&self, from: End, to: End, id: u64, answer: Answer) {
         let mut state = self.state();
         if state.lives[from].is_some() {
@@ -213,12 +213,12 @@ impl Wire {
         }
     }
 
-    /// A process runs at the end from now on.
+    /// Registers a process at the endpoint.
     pub fn begin(&self, end: End, life: u64) {
         self.state().lives[end] = Some(life);
     }
 
-    /// The process at the end has ended: nothing that was sent to it arrives any more.
+    /// Unregisters the endpoint's process. Nothing that was sent to it arrives any more.
     pub fn end(&self, end: End) {
         let mut state = self.state();
         state.lives[end] = None;
@@ -226,30 +226,30 @@ impl Wire {
         state.end_pipes(end);
     }
 
-    /// Nothing gets from one end to the other.
+    /// Cuts the link from one endpoint to the other.
     pub fn cut(&self, from: End, to: End) {
         let mut state = self.state();
         let now = state.now;
         state.cuts.entry((from, to)).or_insert(now);
     }
 
-    /// Whether nothing gets from one end to another.
+    /// Whether the link from one endpoint to another is cut.
     #[must_use]
     pub fn is_cut(&self, from: End, to: End) -> bool {
         self.state().cuts.contains_key(&(from, to))
     }
 
-    /// The way is open again.
+    /// Restores a link.
     pub fn mend(&self, from: End, to: End) {
         self.state().cuts.remove(&(from, to));
     }
 
-    /// All ways are open.
+    /// Restores all links.
     pub fn mend_all(&self) {
         self.state().cuts.clear();
     }
 
-    /// Changes how the network is.
+    /// Changes the network's conditions.
     pub fn set_weather(&self, change: impl FnOnce(&mut Weather)) {
         change(&mut self.state().weather);
     }
@@ -260,7 +260,7 @@ impl Wire {
         self.state().known_dead(from, to).is_none()
     }
 
-    /// Notes something in the trace.
+    /// Records an event in the trace.
     pub fn note(&self, number: u64, words: impl FnOnce() -> String) {
         let mut state = self.state();
         let now = state.now;
@@ -275,7 +275,7 @@ impl Wire {
         (state.trace.sum(), state.trace.count(), state.trace.lines().map(str::to_owned).collect())
     }
 
-    /// Takes the next of what has arrived until now; none when there is nothing.
+    /// Takes the next packet that is due, or returns `None`.
     #[must_use]
     pub fn next_due(&self) -> Option<Due> {
         let mut state = self.state();
@@ -294,7 +294,7 @@ impl State {
         self.next
     }
 
-    /// Why nothing can be sent, as far as the sender knows.
+    /// Returns the reason why nothing can be sent, as far as the sender knows.
     fn known_dead(&self, from: End, to: End) -> Option<&'static str> {
         let silence = Duration::from_millis(self.weather.silence_ms);
         let is_dead = |way| self.cuts.get(&way).is_some_and(|since| self.now.saturating_sub(*since) >= silence);
@@ -310,7 +310,7 @@ impl State {
         self.queue.push(Reverse(Flight { at, number, from, to, life: self.lives[to], id, packet }));
     }
 
-    /// How long a packet is on its way.
+    /// Draws a packet's delay.
     fn delay(&mut self, from: End, to: End) -> Duration {
         let ways = if self.regions[from] == self.regions[to] { self.weather.near_ms } else { self.weather.far_ms };
         let mut ms = self.dice.between(ways.0, ways.1);
@@ -333,7 +333,7 @@ impl State {
         }
         if self.cuts.contains_key(&(from, to)) {
             if matches!(packet, Packet::Call(Call::Open(_))) {
-                // The beginning of a stream is sent again, as its pieces are.
+                // The opening of a stream is retransmitted, like its chunks.
                 let (at, number) = (self.now + HELD_UP, self.take_number());
                 self.queue.push(Reverse(Flight { at, number, from, to, life, id, packet }));
             }
@@ -341,7 +341,7 @@ impl State {
         }
         if life.is_none() || self.lives[to] != life {
             self.lose_pipe(id, "the process at the other end has ended");
-            // The machine says that nobody knows the connection.
+            // The machine resets the unknown connection.
             if let (Packet::Call(_), true) = (&packet, self.lives[to].is_some() || self.weather.deaths_are_noticed) {
                 self.send(to, from, id, Packet::Reset);
             }
@@ -374,7 +374,7 @@ impl State {
 
     fn complete(&mut self, id: u64, answer: Result<Answer, Lost>) {
         if let Some(waiting) = self.waiting.remove(&id) {
-            // A caller that went away needs no answer.
+            // A caller that went away needs no response.
             drop(waiting.answer.send(answer));
         }
     }

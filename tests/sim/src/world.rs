@@ -1,4 +1,4 @@
-//! The federation: machines, the network between them, and the clients; and time, which goes on by small steps.
+//! The federation: machines, the network between them, the clients, and virtual time, which advances in small steps.
 
 mod disaster;
 
@@ -24,13 +24,13 @@ use crate::process::{self, Orders, daemon_at};
 use crate::trace::Trace;
 use crate::wire::{Due, End, Wire};
 
-/// Everything that there is.
+/// The whole simulated federation.
 pub struct World {
-    /// What the seed has decided.
+    /// The parameters drawn from the seed.
     pub plan: Arc<Plan>,
     /// The network.
     pub wire: Wire,
-    /// Who sees everything.
+    /// The observer of all replicas.
     pub observer: Observer,
     machines: Vec<Machine>,
     regions: Arc<BTreeMap<DaemonId, RegionName>>,
@@ -38,7 +38,7 @@ pub struct World {
     damaged: BTreeSet<End>,
     /// Machines that refuse to start because of that, and those that are lost for good.
     refusing: BTreeSet<End>,
-    /// Machines whose disk lacks what they have acknowledged.
+    /// Machines whose disk lacks records that they acknowledged.
     forgetful: BTreeSet<End>,
     copies: BTreeMap<End, SimDisk>,
     clients: Runtime,
@@ -47,10 +47,10 @@ pub struct World {
 }
 
 impl World {
-    /// A federation in which everything runs.
+    /// Creates a federation and starts all machines.
     ///
     /// # Errors
-    /// The system gives no runtime.
+    /// A runtime cannot be built.
     pub fn new(plan: Plan, lines_max: usize) -> anyhow::Result<Self> {
         let mut dice = Dice::new(plan.seed).fork("world");
         let count: usize = plan.regions.iter().sum();
@@ -111,45 +111,45 @@ impl World {
         self.now
     }
 
-    /// How many machines there are; they are the first ends.
+    /// The number of machines. They are the first endpoints.
     #[must_use]
     pub const fn machines(&self) -> usize {
         self.machines.len()
     }
 
-    /// How many ends the network has: machines, and the clients of each region.
+    /// The number of endpoints: the machines, and the clients of each region.
     #[must_use]
     pub fn ends(&self) -> usize {
         self.machines.len() + self.plan.regions.len()
     }
 
-    /// The end at which a region's clients are.
+    /// The endpoint of a region's clients.
     #[must_use]
     pub const fn clients_of(&self, region: usize) -> End {
         self.machines.len() + region
     }
 
-    /// The region of an end.
+    /// The region of an endpoint.
     #[must_use]
     pub fn region_of(&self, end: End) -> usize {
         self.machines.get(end).map_or_else(|| end - self.machines.len(), |machine| machine.spec.region)
     }
 
-    /// The machines of an end's region.
+    /// The machines of an endpoint's region.
     #[must_use]
     pub fn neighbours(&self, end: End) -> Vec<End> {
         let region = self.region_of(end);
         (0..self.machines.len()).filter(|end| self.machines[*end].spec.region == region).collect()
     }
 
-    /// Whether the process there believes that it leads.
+    /// Whether the process at an endpoint considers itself the leader.
     #[must_use]
     pub fn leads(&self, end: End) -> bool {
         let machine = &self.machines[end];
         machine.look().is_some_and(|(leadership, _)| leadership.leader == Some(machine.spec.daemon))
     }
 
-    /// The term that the process there shows, if one runs.
+    /// The term of the process at an endpoint, if one runs.
     #[must_use]
     pub fn term(&self, end: End) -> Option<u64> {
         self.machines[end].look().map(|(leadership, _)| leadership.term.0)
@@ -163,10 +163,10 @@ impl World {
         self.clients.spawn(task);
     }
 
-    /// Lets time go on by one step.
+    /// Advances the time by one step.
     ///
     /// # Errors
-    /// A promise is broken.
+    /// An invariant is violated.
     pub fn step(&mut self) -> Result<(), Broken> {
         self.now += STEP;
         self.wire.set_now(self.now);
@@ -175,7 +175,7 @@ impl World {
         }
         while let Some(due) = self.wire.next_due() {
             if let Due::Call(end, arrived) = due {
-                // What a process does not take is lost.
+                // A call that the process does not accept is lost.
                 self.machines[end].deliver(arrived);
             }
         }
@@ -200,10 +200,10 @@ impl World {
         }
     }
 
-    /// The tree of each replica that runs.
+    /// Reads the tree of each running replica.
     ///
     /// # Errors
-    /// A promise was broken while they were asked.
+    /// An invariant was violated meanwhile.
     pub fn forests(&mut self) -> Result<Vec<(End, Forest)>, Broken> {
         let found: Arc<Mutex<Vec<(End, Forest)>>> = Arc::default();
         for end in 0..self.machines.len() {
@@ -222,7 +222,7 @@ impl World {
         Ok(found)
     }
 
-    /// Clears away processes that have ended by themselves, and says where; they are to be started again.
+    /// Reaps processes that exited by themselves. Returns the endpoints to restart.
     #[must_use]
     pub fn ended(&mut self) -> Vec<End> {
         let mut ended = Vec::new();
@@ -247,7 +247,7 @@ impl World {
     /// Undoes a fault.
     ///
     /// # Errors
-    /// The system gives no runtime.
+    /// A runtime cannot be built.
     pub fn undo(&mut self, remedy: Remedy) -> anyhow::Result<()> {
         match remedy {
             Remedy::Start(end) => self.start(end)?,
@@ -267,11 +267,11 @@ impl World {
     /// Undoes all faults.
     ///
     /// # Errors
-    /// The system gives no runtime.
+    /// A runtime cannot be built.
     pub fn heal(&mut self) -> anyhow::Result<()> {
         self.wire.mend_all();
         self.undo(Remedy::Calm)?;
-        // What is held up for seconds on the way would be a fault as well.
+        // Delays of several seconds would be a fault too.
         self.wire.set_weather(|weather| (weather.late_per_million, weather.loss_per_million) = (0, 0));
         for end in 0..self.machines.len() {
             for remedy in [Remedy::Resume(end), Remedy::Unstall(end), Remedy::Room(end), Remedy::Start(end)] {
@@ -282,10 +282,10 @@ impl World {
         Ok(())
     }
 
-    /// Starts a machine's process, if none runs and it does not refuse.
+    /// Starts a machine's process, unless one runs or the machine refuses to start.
     ///
     /// # Errors
-    /// The system gives no runtime.
+    /// The runtime cannot be built.
     pub fn start(&mut self, end: End) -> anyhow::Result<()> {
         if self.machines[end].is_running() || self.refusing.contains(&end) {
             return Ok(());
@@ -307,12 +307,12 @@ impl World {
         self.machines[end].kill(&self.wire);
     }
 
-    /// Takes a machine's power away.
+    /// Cuts a machine's power.
     pub fn lose_power(&mut self, end: End) {
         self.machines[end].lose_power(&self.wire);
     }
 
-    /// Pauses a process, or lets it go on.
+    /// Pauses or resumes a process.
     pub fn pause(&mut self, end: End, is_paused: bool) {
         self.machines[end].pause(is_paused);
     }
@@ -323,12 +323,12 @@ impl World {
         &self.machines[end].disk
     }
 
-    /// Sets a machine's wall clock wrong.
+    /// Skews a machine's wall clock.
     pub fn skew(&self, end: End, ms: i64) {
         self.machines[end].skew.set(ms);
     }
 
-    /// Whether a machine may be damaged for good, so that a majority of its group stays whole.
+    /// Whether a machine can be damaged permanently while a majority of its group stays intact.
     #[must_use]
     pub fn may_damage(&self, end: End) -> bool {
         let near = self.neighbours(end);
@@ -336,7 +336,7 @@ impl World {
         self.damaged.contains(&end) || 2 * (damaged + 1) < near.len()
     }
 
-    /// Changes a bit on a machine on which nothing runs.
+    /// Flips a bit on the disk of a stopped machine.
     pub fn flip(&mut self, end: End, ending: &str) {
         if let Some((path, place)) = self.disk(end).flip_a_bit(ending) {
             self.damaged.insert(end);
@@ -350,7 +350,7 @@ impl World {
         self.machines[end].spec.reads_format = format::NEWEST;
     }
 
-    /// Stops a machine and empties its disk, if its group can bear that.
+    /// Stops a machine and wipes its disk, if its group can tolerate that.
     pub fn lose_disk(&mut self, end: End) {
         if self.machines[end].positions().is_some() && self.forgets(end) {
             self.disk(end).wipe();
@@ -363,7 +363,8 @@ impl World {
         self.copies.insert(end, self.disk(end).copy());
     }
 
-    /// Only when the process has noted a position beyond the copy: the product does not promise to notice less.
+    /// Restores the older copy of a disk, but only if the process recorded a log position beyond it. The product does
+    /// not promise to detect a smaller rollback.
     fn put_back(&mut self, end: End) -> anyhow::Result<()> {
         let has_grown = self.machines[end].positions().is_some_and(|(first, last)| last.record > first.record);
         if let Some(copy) = self.copies.remove(&end)
@@ -386,7 +387,7 @@ impl World {
         may
     }
 
-    /// Machines that refuse what is on their disks.
+    /// Counts the machines that refuse to start on their disks.
     #[must_use]
     pub fn refusing(&self) -> usize {
         self.refusing.len()
@@ -411,7 +412,7 @@ pub fn region_name(region: usize) -> RegionName {
     RegionName::new(&format!("r{region}")).expect("the name follows the grammar")
 }
 
-/// How often links are looked at that may have died.
+/// The interval at which pipes are checked for dead links.
 const SWEEP_MS: u128 = 50;
-/// The grain of time between ends; within one, time is as fine as the runtime's.
+/// The time resolution between endpoints. Within one, time is as fine as the runtime's.
 pub const STEP: Duration = Duration::from_millis(1);

@@ -1,4 +1,4 @@
-//! What the expressions of a policy see of one request: the values of their variables.
+//! The CEL activation: the variable bindings that a policy's expressions see for one request.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -14,38 +14,38 @@ use crate::attributes::Attributes;
 use crate::environment::NAMESPACE_SHAPE;
 use crate::expression::{CALL_COST_MAX, POLICY_COST_MAX, Variable};
 
-/// The values for one evaluation of one policy. Variables of the policy are evaluated when they are first asked for.
+/// The bindings for one evaluation of one policy. The policy's variables are evaluated lazily.
 pub(crate) struct Activation<'a> {
     props: &'a Props<'a>,
-    /// The variables that can be asked for.
+    /// The policy's variables.
     variables: &'a [Variable],
     known: RefCell<BTreeMap<Box<str>, Result<Value<'a>, EvalError>>>,
-    /// What variables have cost since somebody asked.
+    /// The cost of the variables evaluated since the last `take_cost`.
     cost: Cell<u64>,
-    /// How deep expressions may still be nested, those of variables within those that ask for them.
+    /// The remaining nesting depth. A variable's expression counts as nested in the expression that uses it.
     depth_left: Cell<usize>,
 }
 
-/// What is on the activation.
+/// The request's values in an activation.
 pub(crate) struct Props<'a> {
     pub(crate) object: &'a Json,
     pub(crate) old: &'a Json,
     pub(crate) request: &'a Json,
     pub(crate) params: &'a Json,
-    /// The namespace, null for what has none.
+    /// The Namespace object; null for a cluster-scoped object.
     pub(crate) namespace: &'a Json,
     pub(crate) authorizer: Arc<dyn Authorizer>,
     pub(crate) resource: ResourceTarget,
 }
 
 impl<'a> Activation<'a> {
-    /// A activation for expressions that may ask for the variables, none of which is evaluated yet.
+    /// Creates an activation with none of `variables` evaluated yet.
     pub(crate) fn new(props: &'a Props<'a>, variables: &'a [Variable]) -> Self {
         let depth_left = Cell::new(DEPTH_MAX);
         Self { props, variables, known: RefCell::default(), cost: Cell::new(0), depth_left }
     }
 
-    /// What variables have cost since the last question.
+    /// Returns the cost of the variables evaluated since the last call, and resets it.
     pub(crate) fn take_cost(&self) -> u64 {
         self.cost.take()
     }
@@ -54,7 +54,7 @@ impl<'a> Activation<'a> {
         if let Some(known) = self.known.borrow().get(name) {
             return known.clone().map(Some);
         }
-        // Of two variables with one name the later counts.
+        // If two variables have the same name, the later one wins.
         let Some(variable) = self.variables.iter().rev().find(|variable| *variable.name == *name) else {
             return Ok(None);
         };
@@ -107,7 +107,7 @@ impl<'a> Variables<'a> for Activation<'a> {
     }
 }
 
-/// The resource of a request, as a question to the authorizer begins with it.
+/// The request's resource, for `authorizer.requestResource`.
 pub(crate) fn resource_target(attributes: &Attributes<'_>) -> ResourceTarget {
     let kind = attributes.context.kind;
     ResourceTarget {
@@ -120,5 +120,6 @@ pub(crate) fn resource_target(attributes: &Attributes<'_>) -> ResourceTarget {
     }
 }
 
-/// Expressions are evaluated by recursion, on the stack of the request's task. One alone may be nested 250 deep.
+/// The maximum nesting depth. Expressions are evaluated recursively on the stack of the request's task, and a single
+/// expression may already be 250 deep.
 const DEPTH_MAX: usize = 250;

@@ -1,4 +1,4 @@
-//! What admission is asked about: one operation on one object, and what is known of its sender and its place.
+//! Admission attributes: one operation on one object, with its user, resource and namespace.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use hanse_api_context::Context;
 use hanse_api_http::status::{Failure, Subject};
 use hanse_api_publication::copy::Origin;
 
-/// What is done to an object.
+/// The type of an admission operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Create,
@@ -24,7 +24,7 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    /// The word in rules and in reviews.
+    /// The name used in rules and AdmissionReviews.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Create => "CREATE",
@@ -42,13 +42,13 @@ impl Action {
     }
 }
 
-/// What is about to happen. Objects are in the form in which the verbs have them.
+/// A write under admission. The objects are in the representation that the verbs use.
 #[derive(Clone, Debug)]
 pub struct Operation {
     pub(crate) action: Action,
-    /// The object as it is to be; null for a deletion.
+    /// The new object; null for a deletion.
     pub object: Value,
-    /// The object as it is; null for a creation.
+    /// The existing object; null for a creation.
     pub old: Value,
     /// The options of a deletion; null for other operations, whose options are read from the query.
     pub options: Value,
@@ -56,17 +56,17 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// A new object.
+    /// A CREATE operation.
     pub fn create(object: Value, dry_run: bool) -> Self {
         Self { action: Action::Create, object, old: Value::Null, options: Value::Null, dry_run }
     }
 
-    /// A changed object.
+    /// An UPDATE operation.
     pub fn update(object: Value, old: Value, dry_run: bool) -> Self {
         Self { action: Action::Update, object, old, options: Value::Null, dry_run }
     }
 
-    /// An object that is to go.
+    /// A DELETE operation.
     pub fn delete(old: Value, options: Value, dry_run: bool) -> Self {
         Self { action: Action::Delete, object: Value::Null, old, options, dry_run }
     }
@@ -75,16 +75,16 @@ impl Operation {
 /// One operation, as rules, reviews and expressions see it.
 pub(crate) struct Attributes<'a> {
     pub(crate) context: &'a Context<'a>,
-    /// Whose policies and webhooks are asked.
+    /// The logical cluster whose policies and webhooks run.
     pub(crate) origin: Origin,
     pub(crate) action: Action,
-    /// Empty while a generated name is not known, and for each object of a deletion of many.
+    /// Empty until a generated name is known, and for each object of a `deletecollection`.
     pub(crate) name: String,
-    /// The namespace; that of a namespace is its own name.
+    /// The namespace. For a Namespace, its own name.
     pub(crate) namespace: String,
-    /// The object of that namespace.
+    /// The Namespace object.
     pub(crate) namespace_object: Option<Arc<Object>>,
-    /// The other served versions of the resource, and other resources that show the same objects.
+    /// The other served versions of the resource, and other resources that serve the same objects.
     pub(crate) equivalents: Vec<Arc<Kind>>,
     /// `CreateOptions`, `UpdateOptions` or `DeleteOptions`.
     pub(crate) options: Value,
@@ -92,10 +92,10 @@ pub(crate) struct Attributes<'a> {
 }
 
 impl<'a> Attributes<'a> {
-    /// Gathers what there is to know.
+    /// Collects the attributes of an operation.
     ///
     /// # Errors
-    /// The group is not available; the namespace of a new object does not exist or is on its way out.
+    /// The group is unavailable, or the namespace of a new object is missing or terminating.
     pub(crate) async fn of(
         context: &'a Context<'a>,
         origin: Origin,
@@ -126,8 +126,8 @@ impl<'a> Attributes<'a> {
         Ok(attributes)
     }
 
-    /// Upstream's plugin NamespaceLifecycle stands before all others: what cannot be made bothers no webhook. That it holds
-    /// when the object is made is for the transaction to see.
+    /// Upstream's NamespaceLifecycle plugin runs first, so no webhook is called for an object that cannot be created.
+    /// The transaction checks the namespace again at commit.
     fn expect_live_namespace(&self) -> Result<(), Failure> {
         if !self.context.kind.namespaced {
             return Ok(());
@@ -144,7 +144,7 @@ impl<'a> Attributes<'a> {
         self.context.part.segment().unwrap_or_default()
     }
 
-    /// Group, version and kind of what a request at this kind's place sends.
+    /// The group, version and kind of the request body when the request is addressed to `kind`.
     pub(crate) fn sent_kind<'k>(&self, kind: &'k Kind) -> [&'k str; 3] {
         match self.context.part {
             Part::Scale => return ["autoscaling", "v1", "Scale"],
@@ -154,24 +154,24 @@ impl<'a> Attributes<'a> {
         [&kind.group, &kind.version, &kind.kind]
     }
 
-    /// Whether it is about a `v1` Namespace.
+    /// Whether the object is a `v1` Namespace.
     pub(crate) fn is_namespace(&self) -> bool {
         write_rules::is_namespace(self.context.kind)
     }
 
-    /// What a refusal is about, with upstream's names for objects that have none.
+    /// The subject of an error, with upstream's fallback name for an unnamed object.
     pub(crate) fn subject(&self) -> Subject {
         self.subject_of(&Value::Null)
     }
 
-    /// As [`Attributes::subject`], with the object at hand, whose name may be about to be generated.
+    /// Like [`Attributes::subject`], but falls back to the name or `generateName` of `object`.
     pub(crate) fn subject_of(&self, object: &Value) -> Subject {
         let name = [&*self.name, metadata::name(object), metadata::generate_name(object), "Unknown"];
         self.context.subject(name.into_iter().find(|name| !name.is_empty()).unwrap_or_default())
     }
 
-    /// The request as a review and `request` of expressions show it, for one of the resource's kinds; without what is told
-    /// apart from it.
+    /// The AdmissionRequest for a review or for CEL's `request`, in the `matched` version of the resource. Omits `uid`,
+    /// `object` and `oldObject`.
     pub(crate) fn request(&self, matched: &Kind) -> Map<String, Value> {
         let kind = |kind: &Kind| {
             let [group, version, kind] = self.sent_kind(kind);

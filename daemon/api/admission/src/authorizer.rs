@@ -1,4 +1,5 @@
-//! The variable `authorizer` of policies and match conditions: it answers as requests are answered, by the local replica.
+//! The CEL variable `authorizer` of policies and match conditions. It applies the same rules as request authorization,
+//! read from the local replica.
 
 use std::sync::Arc;
 

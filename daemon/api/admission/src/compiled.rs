@@ -1,4 +1,4 @@
-//! Configurations in the form in which they are used, kept by the object that they come from.
+//! A cache of compiled policies, bindings and webhook configurations.
 
 use std::sync::Arc;
 
@@ -10,20 +10,20 @@ use hanse_store::state::State;
 use hanse_api_http::cache::Cache;
 use hanse_api_publication::copy::Origin;
 
-/// Configurations of one kind, by key and revision. What is compiled takes about as much memory as its object has bytes, so
-/// there is less room for large ones.
+/// Compiled configurations of one kind, by key and revision. A compiled configuration takes about as much memory as its
+/// object, so the cache holds fewer large ones.
 pub(crate) struct Compiled<T> {
     small: Cache<(Key, Revision), Arc<T>>,
     large: Cache<(Key, Revision), Arc<T>>,
 }
 
 impl<T> Compiled<T> {
-    /// Knows nothing yet.
+    /// Creates an empty cache.
     pub(crate) fn new() -> Self {
         Self { small: Cache::new(SMALL_CACHED), large: Cache::new(LARGE_CACHED) }
     }
 
-    /// All of a resource in a logical cluster, in order of their names.
+    /// All configurations of `resource` in a logical cluster, sorted by name.
     pub(crate) fn all(
         &self,
         state: &State,
@@ -38,7 +38,7 @@ impl<T> Compiled<T> {
         state.list(&scope, None).map(|(key, object)| self.get(key, object, &compile)).collect()
     }
 
-    /// One.
+    /// Returns one configuration, and compiles it on a cache miss.
     pub(crate) fn get(&self, key: &Key, object: &Object, compile: impl Fn(&Key, &Object) -> T) -> Arc<T> {
         let place = (key.clone(), object.revision());
         if let Some(known) = self.small.get(&place).or_else(|| self.large.get(&place)) {
@@ -53,7 +53,7 @@ impl<T> Compiled<T> {
 
 /// Above this, an object is large.
 const SMALL_BYTES: usize = 32 * 1024;
-/// Compiled forms that are kept. Above it those that were not used lately are made again when they are.
+/// The cache's capacity for small objects. Entries not used recently are evicted, and recompiled on their next use.
 const SMALL_CACHED: usize = 4_096;
-/// Compiled forms of large objects that are kept. As above.
+/// The cache's capacity for large objects.
 const LARGE_CACHED: usize = 64;

@@ -1,4 +1,4 @@
-//! `matchConditions`: expressions that must all be true before a webhook or a policy is asked.
+//! `matchConditions`: expressions that must all be true for a webhook or a policy to run.
 
 use hanse_cel::ty::Type;
 use hanse_cel::value::Value as Cel;
@@ -21,7 +21,7 @@ impl Conditions {
     pub(crate) fn compile(list: Option<&Value>, params: bool, fails_open: bool) -> Self {
         let list = list.and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         let given = Given { params, authorizer: true, mutation: false };
-        // Most have none, and the environment is not free.
+        // Most have no conditions, and building the environment takes time.
         let environment = (!list.is_empty()).then(|| environment(given, &Typed::default(), None));
         let expressions = environment.iter().flat_map(|environment| {
             let texts = list.iter().map(|condition| condition.get("expression").and_then(Value::as_str));
@@ -30,12 +30,12 @@ impl Conditions {
         Self { expressions: expressions.collect(), fails_open }
     }
 
-    /// Whether there is nothing to be asked.
+    /// Whether there are no conditions.
     pub(crate) fn is_empty(&self) -> bool {
         self.expressions.is_empty()
     }
 
-    /// What is wrong with the expressions.
+    /// Appends the expressions' compile errors to `causes`.
     pub(crate) fn causes(&self, field: &str, causes: &mut Vec<Cause>) {
         for (index, expression) in self.expressions.iter().enumerate() {
             if let Some(fault) = expression.fault().filter(|_| !expression.source().trim().is_empty()) {
@@ -44,10 +44,10 @@ impl Conditions {
         }
     }
 
-    /// Whether all are true. One that is false decides, whatever is wrong with others.
+    /// Whether all conditions are true. A false condition takes precedence over errors in others.
     ///
     /// # Errors
-    /// It cannot be told, and that refuses the request.
+    /// A condition cannot be evaluated and `failurePolicy` is `Fail`.
     pub(crate) fn met(&self, activation: &Activation<'_>) -> Result<bool, String> {
         let mut budget = CONDITIONS_COST_MAX;
         let mut errors: Vec<String> = Vec::new();

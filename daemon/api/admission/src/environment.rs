@@ -1,4 +1,5 @@
-//! What the expressions of policies and of conditions can name, and with which types (k8s.io/apiserver, pkg/admission/plugin/cel).
+//! The CEL environment of policies and match conditions: variables and their types (k8s.io/apiserver,
+//! pkg/admission/plugin/cel).
 
 use std::sync::{Arc, LazyLock};
 
@@ -8,16 +9,16 @@ use hanse_cel::value::shape::Shape;
 
 use crate::expression::Variable;
 
-/// Which of the variables there are that not every expression has.
+/// The optional declarations of an environment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Given {
     pub(crate) params: bool,
     pub(crate) authorizer: bool,
-    /// The types of mutations.
+    /// Declares the types that mutations construct.
     pub(crate) mutation: bool,
 }
 
-/// The types of objects, where an expression is checked against a certain kind.
+/// The types of `object` and `params`, for type checking against a specific kind.
 #[derive(Debug, Clone)]
 pub(crate) struct Typed {
     pub(crate) object: Type,
@@ -30,7 +31,7 @@ impl Default for Typed {
     }
 }
 
-/// The environment of an expression that may refer to these variables of its policy.
+/// Builds the environment of an expression that may refer to the policy's `variables`.
 pub(crate) fn environment(given: Given, typed: &Typed, variables: Option<&[Variable]>) -> Environment {
     let mut environment = Environment::new();
     let mut put = |name: &str, ty: Type| {
@@ -54,7 +55,7 @@ pub(crate) fn environment(given: Given, typed: &Typed, variables: Option<&[Varia
     if given.mutation { environment.mutation() } else { environment }
 }
 
-/// The type that a variable of a policy is known by: upstream forgets all but simple types, lists and maps.
+/// The declared type of a policy variable. Upstream erases all but primitive types, lists and maps to `dyn`.
 fn declared(ty: &Type) -> Type {
     match ty {
         Type::List(element) => Type::List(Arc::new(declared(element))),
@@ -85,7 +86,7 @@ fn map(value: Type) -> Type {
     Type::Map(Arc::new(Type::String), Arc::new(value))
 }
 
-/// How the namespace is read.
+/// The shape for converting `namespaceObject` to a CEL value.
 pub(crate) static NAMESPACE_SHAPE: LazyLock<Shape> = LazyLock::new(|| Shape::of(&NAMESPACE));
 
 static NAMESPACE: LazyLock<Type> = LazyLock::new(|| {

@@ -1,7 +1,7 @@
-//! One expression of a policy or of a webhook's conditions: compiled once, evaluated for each request.
+//! One CEL expression of a policy or of a webhook's conditions: compiled once, evaluated for each request.
 //!
-//! Evaluation is work for the processor: what one expression costs is bounded at about a tenth of a second, what all of a policy
-//! cost at about a second, as upstream bounds it.
+//! Evaluation is CPU-bound. Upstream's cost limits bound one expression to about a tenth of a second, and all
+//! expressions of a policy to about a second.
 
 use std::sync::Arc;
 
@@ -14,29 +14,30 @@ use hanse_cel::value::Value;
 
 use crate::activation::Activation;
 
-/// What one evaluation may cost; upstream's `PerCallLimit`.
+/// The cost limit of one evaluation; upstream's `PerCallLimit`.
 pub(crate) const CALL_COST_MAX: u64 = 1_000_000;
-/// What all validations, or the mutation, of one policy with one binding and parameter may cost; `RuntimeCELCostBudget`.
+/// The cost budget for all validations, or one mutation, of a policy with one binding and parameter; upstream's
+/// `RuntimeCELCostBudget`.
 pub(crate) const POLICY_COST_MAX: u64 = 10_000_000;
-/// What the conditions of a webhook or policy may cost; `RuntimeCELCostBudgetMatchConditions`.
+/// The cost budget for the conditions of a webhook or policy; upstream's `RuntimeCELCostBudgetMatchConditions`.
 pub(crate) const CONDITIONS_COST_MAX: u64 = 2_500_000;
 
-/// An expression, or why it is none.
+/// A compiled expression, or its compile error.
 #[derive(Debug)]
 pub(crate) struct Expression {
     source: String,
     program: Result<Program, String>,
-    /// How deep it is nested.
+    /// The nesting depth.
     depth: usize,
 }
 
-/// The budget is used up: nothing further is evaluated.
+/// The cost budget is exhausted, so evaluation stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("validation failed due to running out of cost budget, no further validation rules will be run")]
 pub(crate) struct OutOfBudget;
 
 impl Expression {
-    /// Compiles a text whose result is to be of one of the types.
+    /// Compiles `source`, whose type must be one of `result`.
     pub(crate) fn compile(environment: &Environment, source: &str, result: &[Type]) -> Self {
         let program = Program::compile(environment, source, result).map_err(|error| match error {
             CompileError::Problems(problems) => format!("compilation failed: {problems}"),
@@ -46,35 +47,36 @@ impl Expression {
         Self { source: source.to_owned(), program, depth }
     }
 
-    /// The text.
+    /// The source text.
     pub(crate) fn source(&self) -> &str {
         &self.source
     }
 
-    /// Why it cannot be evaluated.
+    /// The compile error, if any.
     pub(crate) fn fault(&self) -> Option<&str> {
         self.program.as_ref().err().map(String::as_str)
     }
 
-    /// The type of its result, where it is known.
+    /// The result type; `dyn` if compilation failed.
     pub(crate) fn ty(&self) -> Type {
         self.program.as_ref().map_or(Type::Dyn, |program| program.ty().clone())
     }
 
-    /// The program.
+    /// The program, or the compile error.
     pub(crate) fn program(&self) -> Result<&Program, &String> {
         self.program.as_ref()
     }
 
-    /// How deep it is nested.
+    /// The nesting depth.
     pub(crate) fn depth(&self) -> usize {
         self.depth
     }
 
-    /// The value, or why there is none, in upstream's words. Takes the cost, that of the variables it has used included.
+    /// Returns the value, or the error in upstream's wording. Subtracts the cost from `budget`, including that of the
+    /// variables used.
     ///
     /// # Errors
-    /// The budget was smaller.
+    /// The cost exceeds `budget`.
     pub(crate) fn evaluate<'a>(
         &self,
         activation: &Activation<'a>,
@@ -98,7 +100,7 @@ impl Expression {
     }
 }
 
-/// The parser bounds how deep an expression is.
+/// The nesting depth of an expression. The parser limits it, which bounds this recursion.
 fn depth(expression: &Expr) -> usize {
     let below = match &expression.node {
         Node::Literal(_) | Node::Ident(_) => 0,

@@ -1,4 +1,4 @@
-//! What may be written of kcp's own kinds, and what the server adds to them.
+//! Admission rules and server-computed fields of kcp's own kinds.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Resul
     }
 }
 
-/// Writes what follows from the rest of the object.
+/// Fills in the fields derived from the rest of the object.
 pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {
     match (&*context.kind.group, &*context.kind.plural) {
         ("core.kcp.io", "shards") if metadata::name(object) == context.home.group().as_str() => {
@@ -48,7 +48,7 @@ pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {
     }
 }
 
-/// Why an object that may be stored will not work.
+/// A warning for an object that is valid to store but will not work.
 pub(crate) fn warning(context: &Context<'_>, object: &Value) -> Option<String> {
     let is_login = context.kind.plural == "workspaceauthenticationconfigurations"
         && context.kind.group == TENANCY
@@ -96,7 +96,8 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Fa
     Ok(())
 }
 
-/// Of the status, clients write conditions, and remove initializers and terminators: a controller its own only.
+/// In the status, clients may write conditions and remove initializers and terminators. A controller may remove only
+/// its own.
 fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
     if ["/spec", "/status/phase", "/status/URL"].iter().any(|field| object.pointer(field) != old.pointer(field)) {
         return Err(forbidden(context, object, "spec and status of a LogicalCluster are written by the system"));

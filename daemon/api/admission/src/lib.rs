@@ -1,11 +1,20 @@
-//! Admission: what a logical cluster itself says about what is written to it.
+//! Admission control: runs a logical cluster's policies, webhooks and quotas on every write to it.
 //!
-//! The chain is upstream's: mutating policies, mutating webhooks (both once more where one of them asks for it and the object
-//! has changed), then, on the object that passed the checks of its kind, validating policies, validating webhooks and quotas.
-//! Policies and webhooks are ordinary objects of the logical cluster, read from the local replica's state; a logical cluster
-//! without any costs a few look-ups of counts. For a bound kind, those of the provider's logical cluster follow.
+//! The chain follows upstream. Mutating policies run first, then mutating webhooks. Both run a second time if the
+//! object changed and one of them asks for reinvocation. After the object has passed the validation of its kind,
+//! validating policies, validating webhooks and quotas run. For a kind bound from an APIExport, the provider's policies
+//! and webhooks run after the consumer's.
 //!
-//! It must not know how objects are stored, nor what verbs answer: it gets an [`Operation`] and gives back what became of it.
+//! Policies, webhook configurations and quotas are ordinary objects of the logical cluster. Admission reads them from
+//! the local replica, which can lag for a moment. A logical cluster without any costs a few count look-ups. Expressions
+//! are compiled once, cached, and evaluated under upstream's cost budgets. Quotas become preconditions of the
+//! transaction, so the state machine enforces them exactly under concurrent writes.
+//!
+//! The server's own rules are in `write_rules` and `kcp_rules`. The permissions that a write needs beyond its verb are
+//! in `permission`.
+//!
+//! This crate must not know how objects are stored or how verbs respond: it takes an [`Operation`] and returns the
+//! result.
 //!
 //! Reading order: [`attributes`], [`matching`], [`webhook`], [`expression`], [`policy`], [`quota`].
 
@@ -50,24 +59,24 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::stored_object;
 use hanse_api_publication::copy::Origin;
 
-/// The chain. One for each daemon.
+/// The admission chain. Each daemon has one.
 pub struct Admission {
     policies: Policies,
     webhooks: Webhooks,
 }
 
 impl Admission {
-    /// A chain that knows nothing yet.
+    /// Creates a chain with empty caches.
     pub fn new() -> Self {
         Self { policies: Policies::new(), webhooks: Webhooks::new() }
     }
 
-    /// Whether the logical cluster has anybody to ask about a request. Costs next to nothing.
+    /// Whether a policy binding or webhook configuration may apply to the request. Costs a few count look-ups.
     pub fn concerns(&self, context: &Context<'_>) -> bool {
         !origins(context, &context.home.view(), &[MUTATING, VALIDATING].concat()).is_empty()
     }
 
-    /// Refuses what adds to a logical cluster that is full. [`Admission::validate`] includes it.
+    /// Rejects a write that grows a logical cluster at its limit. [`Admission::validate`] includes this check.
     ///
     /// # Errors
     /// 403 with the limit.
@@ -77,13 +86,13 @@ impl Admission {
             .map_or(Ok(()), |cluster| workspace_limits::check(context, cluster, operation, &context.home.view()))
     }
 
-    /// Lets policies and webhooks change the object of an operation. Returns texts for `Warning` headers; nothing when nobody was
-    /// asked, and the object is as it was.
+    /// Runs mutating policies and webhooks on the operation's object. Returns texts for `Warning` headers, or `None` if
+    /// there are no policies or webhooks and the object is untouched.
     ///
-    /// To be called with the object as it was decoded and defaulted, before it is checked.
+    /// Call it after decoding and defaulting, and before validation.
     ///
     /// # Errors
-    /// The operation is refused, or could not be judged.
+    /// A policy or webhook denies the operation, or cannot be evaluated.
     pub async fn mutate(
         &self,
         context: &Context<'_>,
@@ -92,7 +101,7 @@ impl Admission {
         let state = context.home.view();
         let mut warnings: Option<Vec<String>> = None;
         for origin in origins(context, &state, &MUTATING) {
-            // Apart, so that a write that nobody asks about does not carry the room for it.
+            // Boxed, to keep the future small for writes without webhooks or policies.
             warnings
                 .get_or_insert_default()
                 .extend(Box::pin(self.ask_to_change(context, origin, operation, &state)).await?);
@@ -129,14 +138,14 @@ impl Admission {
         Ok(warnings.into_warnings())
     }
 
-    /// What stands in the status of a policy, or of one of kcp's kinds, when it is written; without effect on other kinds.
+    /// Computes the status of a policy, or of one of kcp's kinds, on write. Leaves other kinds unchanged.
     pub fn settle(&self, context: &Context<'_>, object: &mut Value) {
         policy::status::settle(context, object);
         kcp_rules::settle(context, object);
     }
 
-    /// Asks policies, webhooks and quotas about an operation whose object passed all other checks. Returns texts for `Warning`
-    /// headers, and what the transaction must see to, so that quotas hold whoever else writes.
+    /// Runs validating policies, webhooks and quotas on an object that has passed all other checks. Returns texts for
+    /// `Warning` headers, and the preconditions that enforce quotas under concurrent writes.
     ///
     /// # Errors
     /// As [`Admission::mutate`].
@@ -178,7 +187,7 @@ impl Admission {
     }
 }
 
-/// Who owns which field is not for admission to break: what cannot be read afterwards is as it was.
+/// Restores the original `managedFields` if admission left them undecodable.
 fn keep_owners(object: &mut Value, owners: Value, warnings: &mut Warnings) {
     let Some(metadata) = metadata::of_mut(object) else { return };
     if let Err(why) = decode_entries(metadata.get("managedFields")) {
@@ -190,12 +199,13 @@ fn keep_owners(object: &mut Value, owners: Value, warnings: &mut Warnings) {
     }
 }
 
-/// What there must be one of for a mutating step.
+/// Mutating admission runs only if one of these resources has an object.
 const MUTATING: [&str; 2] = [policy::MUTATING_BINDINGS, webhook::MUTATING];
-/// What there must be one of for a validating step.
+/// Validating admission runs only if one of these resources has an object.
 const VALIDATING: [&str; 2] = [policy::VALIDATING_BINDINGS, webhook::VALIDATING];
 
-/// The logical clusters with a say about a request that have an object of one of the resources: its own, and the provider's.
+/// The logical clusters whose admission applies to a request (its own, then the provider's), limited to those with an
+/// object of one of `resources`.
 fn origins(context: &Context<'_>, state: &State, resources: &[&str]) -> Vec<Origin> {
     let Some(cluster) = context.cluster.filter(|_| !is_exempt(context.kind)) else { return Vec::new() };
     let provider = context.kind.bound_as().and_then(provider_of).and_then(|id| ClusterId::new(id).ok());
@@ -204,7 +214,7 @@ fn origins(context: &Context<'_>, state: &State, resources: &[&str]) -> Vec<Orig
     both.filter(|origin| resources.iter().any(|resource| state.count(&origin.scope(resource)) > 0)).collect()
 }
 
-/// The configurations themselves are never up to what they configure: a broken one could not be repaired.
+/// Admission configurations are exempt from admission. Otherwise a broken one could not be repaired.
 fn is_exempt(kind: &Kind) -> bool {
     const KINDS: [&str; 6] = [
         "ValidatingWebhookConfiguration",

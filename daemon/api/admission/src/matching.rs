@@ -1,5 +1,4 @@
-//! Which requests a webhook, a policy or a binding wants to see: rules, selectors, and the versions of a resource that are
-//! one to it.
+//! Matches requests against the rules, selectors and `matchPolicy` of a webhook, policy or binding.
 
 use std::sync::Arc;
 
@@ -13,21 +12,21 @@ use crate::attributes::{Action, Attributes, Operation};
 use crate::write_rules::NAMESPACES;
 use hanse_api_http::status::{Failure, Subject};
 
-/// What is to be matched.
+/// The match criteria of a webhook, policy or binding.
 #[derive(Debug)]
 pub(crate) struct Criteria {
     rules: Vec<Rule>,
-    /// Takes away from what the rules match.
+    /// `excludeResourceRules`, which take precedence over `rules`.
     excluded: Vec<Rule>,
-    /// Whether requests in other versions of a rule's resource count as requests for it.
+    /// Whether a rule also matches other versions of its resource (`matchPolicy: Equivalent`).
     equivalent: bool,
-    /// Without rules, everything matches.
+    /// Whether an empty rule list matches everything.
     all_without_rules: bool,
     namespaces: Selected,
     objects: Selected,
 }
 
-/// A selector, or why it is none.
+/// A selector, or its parse error.
 type Selected = Result<Selector, String>;
 
 /// One rule.
@@ -50,7 +49,7 @@ enum RuleScope {
 }
 
 impl Criteria {
-    /// Those of a webhook.
+    /// Reads the criteria of a webhook.
     pub(crate) fn of_webhook(webhook: &Value) -> Self {
         Self {
             rules: rules(webhook.get("rules")),
@@ -62,7 +61,7 @@ impl Criteria {
         }
     }
 
-    /// Those of a policy (`matchConstraints`) or a binding (`matchResources`).
+    /// Reads the criteria of a policy (`matchConstraints`) or a binding (`matchResources`).
     pub(crate) fn of_policy(resources: &Value) -> Self {
         Self {
             rules: rules(resources.get("resourceRules")),
@@ -74,10 +73,10 @@ impl Criteria {
         }
     }
 
-    /// The kind in whose form the request is to be shown, when it matches.
+    /// Returns the kind in whose version to present the request, or `None` if the request does not match.
     ///
     /// # Errors
-    /// The rules match, and whether the selectors do cannot be told: the namespace does not exist, a selector is none.
+    /// The rules match, but a selector cannot be evaluated: the namespace does not exist, or the selector is invalid.
     pub(crate) fn matches(
         &self,
         attributes: &Attributes<'_>,
@@ -85,7 +84,7 @@ impl Criteria {
     ) -> Result<Option<Arc<Kind>>, Failure> {
         let namespaces = self.namespace_selected(attributes, operation);
         let objects = self.object_selected(operation);
-        // A request that is not meant at all is not refused for what cannot be told of it.
+        // A selector error does not reject a request that fails to match anyway.
         if matches!(namespaces, Ok(false)) || matches!(objects, Ok(false)) {
             return Ok(None);
         }
@@ -112,7 +111,7 @@ impl Criteria {
         if selector.is_empty() {
             return Ok(true);
         }
-        // What a request writes to a namespace decides, not what is stored.
+        // For a write to a Namespace, match the new labels, not the stored ones.
         if attributes.is_namespace() && attributes.subresource().is_empty() && attributes.action != Action::Delete {
             return Ok(selector.matches(metadata::labels(&operation.object)));
         }
@@ -130,7 +129,7 @@ impl Criteria {
     }
 }
 
-/// The kind by which the first rule matches: the request's own where one does, else another version.
+/// The kind that a rule matches: the request's own if possible, otherwise an equivalent version.
 fn first(rules: &[Rule], equivalent: bool, attributes: &Attributes<'_>) -> Option<Arc<Kind>> {
     let own = attributes.context.kind;
     if rules.iter().any(|rule| rule.matches(attributes, own)) {
@@ -173,7 +172,7 @@ impl Rule {
             (resource == "*" || *resource == kind.plural)
                 && (subresource == "*" || *subresource == attributes.subresource())
         };
-        // A namespace is an object of the cluster, though it counts as its own namespace elsewhere.
+        // A Namespace is cluster-scoped, although its attributes have its own name as the namespace.
         let in_cluster = attributes.is_namespace() || attributes.namespace.is_empty();
         let scope = match self.scope {
             RuleScope::All => true,

@@ -1,4 +1,4 @@
-//! Permissions that a write needs beyond its verb, because of what it writes.
+//! Permissions that a write needs beyond its verb, depending on the object's content.
 
 use hanse_api_kinds::type_spec::TypeSpec;
 use hanse_schema::cause::quote;
@@ -17,16 +17,16 @@ use hanse_api_export::maximum;
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::Failure;
 
-/// Checks them.
+/// Checks the additional permissions of a write.
 ///
 /// # Errors
-/// 403 with the one that is missing.
+/// 403 naming the missing permission.
 pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Result<(), Failure> {
     let Operation { object, old, .. } = operation;
     if context.kind.plural == "workspacetypes" && context.kind.group == TENANCY && !context.user.is_administrator() {
         Box::pin(for_exports(context, object, old)).await?;
     }
-    // PUT and apply create what is not there.
+    // PUT and server-side apply create a missing object.
     let creates = old.is_null() && context.path.verb != Verb::Create;
     let (grants, signs) = (context.kind.group == RBAC, is_signing_request(context.kind));
     let is_concerned = (creates || grants || signs)
@@ -41,12 +41,13 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
     let name = metadata::name(object);
     let replaces =
         grants && old.is_null() && defaults::is_replaced_by(cluster.as_str(), create.resource, create.namespace, name);
-    // A default role or binding exists without being stored, so storing one is a change. PUT and PATCH were authorized as one.
+    // A default role or binding exists without being stored, so storing one is an update. PUT and PATCH were already
+    // authorized as updates.
     let may_replace = |may: &dyn Fn(&'static str) -> bool| {
         let is_allowed = !replaces || creates || ["update", "patch"].into_iter().any(may);
         if is_allowed { Ok(()) } else { Err(Failure::AlreadyExists(context.subject(name))) }
     };
-    // An accepted claim stands in place of the roles, as kcp's warrant does.
+    // An accepted claim replaces RBAC, like kcp's warrant.
     if let Some(claim) = context.claim {
         may_replace(&|verb| claim.allows(verb))?;
         return if !creates || claim.allows("create") {
@@ -67,7 +68,7 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
             escalation::check(rights, &create, object, old)?;
         }
         if replaces && create.resource == "clusterroles" {
-            // The default one may have an aggregation rule, which not everybody may remove.
+            // The default role may have an aggregation rule, and removing that needs more permissions.
             escalation::check(rights, &create, object, &defaults::object(name, []))?;
         }
         if signs { for_signer(rights, context, object, old) } else { Ok(()) }
@@ -92,7 +93,7 @@ fn for_signer(rights: &Rights<'_>, context: &Context<'_>, object: &Value, old: &
     Err(Failure::forbidden(context.subject(metadata::name(old)), why))
 }
 
-/// Who adds a default binding to a type must be able to bind its export himself.
+/// A user who adds a default binding to a WorkspaceType needs `bind` on the export.
 async fn for_exports(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
     let [new, old] = [object, old].map(|object| TypeSpec::of(object).default_bindings);
     for added in new.iter().filter(|reference| !old.contains(reference)) {

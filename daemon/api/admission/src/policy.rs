@@ -1,5 +1,4 @@
-//! Admission policies: expressions of a logical cluster about what is written to it. A policy says what, its bindings say where
-//! and with which parameters.
+//! CEL admission policies. A policy holds the expressions. Its bindings select the requests and the parameters.
 
 pub(crate) mod check;
 mod mutating;
@@ -28,22 +27,22 @@ use crate::policy::params::{ParamKind, ParamRef};
 use crate::policy::validating::{Annotation, Validation};
 use hanse_api_publication::copy::Origin;
 
-/// Where ValidatingAdmissionPolicies are stored.
+/// The storage name of ValidatingAdmissionPolicies.
 pub(crate) const VALIDATING: &str = "validatingadmissionpolicies.admissionregistration.k8s.io";
-/// Where their bindings are stored.
+/// The storage name of ValidatingAdmissionPolicyBindings.
 pub(crate) const VALIDATING_BINDINGS: &str = "validatingadmissionpolicybindings.admissionregistration.k8s.io";
-/// Where MutatingAdmissionPolicies are stored.
+/// The storage name of MutatingAdmissionPolicies.
 pub(crate) const MUTATING: &str = "mutatingadmissionpolicies.admissionregistration.k8s.io";
-/// Where their bindings are stored.
+/// The storage name of MutatingAdmissionPolicyBindings.
 pub(crate) const MUTATING_BINDINGS: &str = "mutatingadmissionpolicybindings.admissionregistration.k8s.io";
 
-/// The policies of all logical clusters, as far as they were used.
+/// The cache of compiled policies and bindings, shared by all logical clusters.
 pub(crate) struct Policies {
     policies: Compiled<Policy>,
     bindings: Compiled<Binding>,
 }
 
-/// A policy.
+/// A compiled policy.
 pub(crate) struct Policy {
     name: String,
     fails_open: bool,
@@ -54,27 +53,27 @@ pub(crate) struct Policy {
     validations: Vec<Validation>,
     annotations: Vec<Annotation>,
     mutations: Vec<Mutation>,
-    /// Whether its mutations are made again when the object changes after them.
+    /// Whether the mutations run again after a later change to the object (`reinvocationPolicy: IfNeeded`).
     reinvoked: bool,
 }
 
-/// Where a policy holds.
+/// A compiled policy binding.
 pub(crate) struct Binding {
     name: String,
     policy: String,
-    /// What of the policy's matches it takes; all without it.
+    /// Narrows the requests that the policy matches. `None` selects all of them.
     criteria: Option<Criteria>,
     param_ref: Option<ParamRef>,
     actions: Vec<String>,
 }
 
 impl Policies {
-    /// Knows nothing yet.
+    /// Creates an empty cache.
     pub(crate) fn new() -> Self {
         Self { policies: Compiled::new(), bindings: Compiled::new() }
     }
 
-    /// The policies that have bindings, with these, in order of their names.
+    /// The policies that have bindings, each with its bindings, sorted by name.
     fn bound(
         &self,
         state: &State,
@@ -156,23 +155,24 @@ fn compile_binding(key: &Key, object: &Object) -> Binding {
     }
 }
 
-/// Whether a binding takes an operation that its policy has matched.
+/// Whether a binding matches an operation that its policy has matched.
 ///
 /// # Errors
-/// It cannot be told.
+/// A selector cannot be evaluated.
 fn binds(binding: &Binding, attributes: &Attributes<'_>, operation: &Operation) -> Result<bool, String> {
     let Some(criteria) = &binding.criteria else { return Ok(true) };
     let matched = criteria.matches(attributes, operation).map_err(|failure| failure.message())?;
     Ok(matched.is_some())
 }
 
-/// The namespace of an operation as expressions see it; null for what is in none, a namespace itself among it.
+/// The value of `namespaceObject`; null for cluster-scoped objects, including Namespaces.
 fn namespace_of(attributes: &Attributes<'_>) -> Value {
     let object = attributes.namespace_object.as_ref().filter(|_| !attributes.is_namespace());
     object.and_then(|object| hanse_schema::json::parse(&object.bytes()).ok()).unwrap_or_default()
 }
 
-/// The types that an expression of conditions or validations must have.
+/// The required result type of conditions and validations.
 const BOOL: &[Type] = &[Type::Bool];
-/// Variables of one policy. Each is compiled with those before it, so that more would take too long; upstream has no such limit.
+/// The maximum number of variables in a policy. Each is compiled against all earlier ones, so more would take too long.
+/// Upstream has no such limit.
 const VARIABLES_MAX: usize = 1_000;

@@ -1,12 +1,12 @@
-//! Quotas: how many objects of a resource a namespace may hold (`ResourceQuota`).
+//! `ResourceQuota` admission: limits the number of objects of a resource in a namespace.
 //!
-//! What a quota counts here is objects: `count/<resource>.<group>` for every resource, and the older names of a few. Amounts of
-//! processors or memory belong to pods, which there are none of; so do all scopes, and a quota with scopes matches nothing, as
-//! upstream says of objects that have none. For the same reason the plugin LimitRanger has nothing to do here: limits are for
-//! pods, containers and volume claims.
+//! Quotas count only objects: `count/<resource>.<group>` for every resource, and the legacy names of a few. CPU and
+//! memory amounts apply to pods, which this server does not have. So do all scopes: a quota with scopes matches
+//! nothing, as upstream for objects without scopes. The LimitRanger plugin is absent for the same reason: its limits
+//! apply to pods, containers and volume claims.
 //!
-//! The count is not taken here. It is a precondition of the transaction that makes the object, so that it is exact however many
-//! create at the same time.
+//! This module does not count. It adds a precondition to the transaction that creates the object, so the count is exact
+//! under concurrent creates.
 
 use hanse_schema::quantity::Quantity;
 use hanse_store::key::Scope;
@@ -22,7 +22,7 @@ const QUOTAS: &str = "resourcequotas";
 /// Resources that a quota may name without `count/`.
 const PLAIN_NAMES: [&str; 3] = ["configmaps", "resourcequotas", "secrets"];
 
-/// What the transaction that makes an object must see to, so that each quota of its namespace holds.
+/// The preconditions that enforce the namespace's quotas in the transaction that creates an object.
 pub(crate) fn preconditions(context: &Context<'_>, operation: &Operation, state: &State) -> Vec<Precondition> {
     let resource = context.storage();
     // As upstream, events are never counted.
@@ -69,7 +69,7 @@ fn has_scopes(quota: &Value) -> bool {
     filled(quota.pointer("/spec/scopes")) || filled(quota.pointer("/spec/scopeSelector/matchExpressions"))
 }
 
-/// The number of objects that an amount stands for.
+/// Parses a quantity as a number of objects.
 fn whole(amount: &str) -> Option<u64> {
     let units = Quantity::parse(amount).ok()?.whole_units();
     Some(u64::try_from(units.max(0)).unwrap_or(u64::MAX))

@@ -1,5 +1,5 @@
-//! Which mutating steps are asked a second time, because a later one has changed the object
-//! (`reinvocationPolicy: IfNeeded`). Webhooks and policies have the same rules, each for themselves.
+//! Tracks the mutating steps to reinvoke because a later step changed the object (`reinvocationPolicy: IfNeeded`).
+//! Webhooks and policies follow the same rules, with separate state.
 
 use std::collections::BTreeSet;
 
@@ -8,50 +8,50 @@ use serde_json::Value;
 
 use crate::warnings::Warnings;
 
-/// What one of the two has to remember between the rounds.
+/// The state that either the webhooks or the policies keep between the two rounds.
 #[derive(Debug, Default)]
 pub(crate) struct Reinvocation {
-    /// The object when the last round was over.
+    /// The object at the end of the previous round.
     last: Value,
-    /// Steps that may be asked again when the object changes after them.
+    /// Steps to reinvoke if the object changes after them.
     invoked: BTreeSet<String>,
-    /// Steps that are to be asked again.
+    /// Steps due for reinvocation.
     again: BTreeSet<String>,
 }
 
 /// One of the two rounds of mutating steps.
 pub(crate) struct Round<'a> {
     pub(crate) state: &'a State,
-    /// Whether it is the second.
+    /// Whether this is the second round.
     pub(crate) again: bool,
     pub(crate) steps: &'a mut Reinvocation,
     pub(crate) warnings: &'a mut Warnings,
 }
 
 impl Reinvocation {
-    /// Before the second round: what others have changed since the first concerns every step.
+    /// Starts the second round. If the object changed since the end of the first, every reinvocable step becomes due.
     pub(crate) fn begin(&mut self, object: &Value) {
         if self.last != *object {
             self.changed();
         }
     }
 
-    /// After a round.
+    /// Records the object at the end of a round.
     pub(crate) fn end(&mut self, object: &Value) {
         self.last = object.clone();
     }
 
-    /// A step has changed the object.
+    /// Records that a step changed the object.
     pub(crate) fn changed(&mut self) {
         self.again.append(&mut self.invoked);
     }
 
-    /// A step that may be asked again has been asked.
+    /// Records that a reinvocable step ran.
     pub(crate) fn invoked(&mut self, step: String) {
         self.invoked.insert(step);
     }
 
-    /// Whether the second round asks a step. None is asked there for the first time.
+    /// Whether the second round runs `step`. No step runs for the first time in that round.
     pub(crate) fn asks(&self, step: &str) -> bool {
         self.again.contains(step)
     }

@@ -1,14 +1,14 @@
-//! The labels and annotations in kcp's domains that a server reads or writes, and who may set them.
+//! The labels and annotations in kcp's domains that a server reads or writes, and the users allowed to set them.
 //!
-//! Every other key belongs to users, also in `kcp.io`: kcp's own tools name their keys so. A key that this server begins to use
-//! must be listed here; `tests/tidy.rs` looks for those that are not.
+//! Every other key belongs to users, even in `kcp.io`, because kcp's own tools use that domain. List here every key
+//! that this server starts to use; `tests/tidy.rs` checks for missing ones.
 
 use hanse_schema::export::conversion::PRESERVED;
 
 use hanse_api_authn::user::User;
 use hanse_api_kinds::logical_cluster::BYTES_MAX;
 
-/// Whether the user must leave a label or an annotation as it is. `system:masters` is not asked.
+/// Whether the user is forbidden to change a label or annotation. Callers skip this check for `system:masters`.
 pub fn is_reserved(user: &User, key: &str) -> bool {
     if key == BYTES_MAX || is_among(key, &OF_ADMINISTRATORS) {
         return !user.is_administrator();
@@ -22,7 +22,7 @@ pub fn is_system_key(key: &str) -> bool {
         || key.split_once('/').is_some_and(|(domain, _)| domain == PRESERVED)
 }
 
-/// An entry that ends with `/` stands for all keys of its domain.
+/// An entry that ends with `/` matches all keys of its domain.
 fn is_among(key: &str, entries: &[&str]) -> bool {
     entries.iter().any(|entry| if entry.ends_with('/') { key.starts_with(entry) } else { key == *entry })
 }
@@ -72,7 +72,7 @@ const OF_ADMINISTRATORS: [&str; 4] = [
     "experimental.core.kcp.io/unschedulable",
     "internal.kcp.io/inactive",
 ];
-/// Keys that users may send. The server overwrites them, checks them elsewhere, or takes them as the user's setting.
+/// Keys that users may send. The server overwrites them, checks them elsewhere, or treats them as the user's setting.
 const OPEN: [&str; 10] = [
     "apiexports.apis.kcp.io/skip-endpointslice",
     "apis.v1alpha2.kcp.io/",
@@ -85,5 +85,5 @@ const OPEN: [&str; 10] = [
     "kcp.io/cluster",
     "kcp.io/path",
 ];
-/// Annotations of kcp's that do nothing here. They may be taken away where they stand.
+/// kcp annotations that Hanse does not implement. Users may remove existing ones, but not set them.
 pub(super) const IDLE_ANNOTATIONS: [&str; 1] = ["experimental.quota.kcp.io/cluster-scoped"];

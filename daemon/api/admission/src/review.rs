@@ -1,4 +1,4 @@
-//! `AdmissionReview`: what a webhook is asked, and what it answers (`k8s.io/api/admission`, versions `v1` and `v1beta1`).
+//! `AdmissionReview`: the request to a webhook and its response (`k8s.io/api/admission`, versions `v1` and `v1beta1`).
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use crate::attributes::Attributes;
 use hanse_api_http::status::{Denial, Failure};
 
-/// The version of reviews that a webhook is sent.
+/// The AdmissionReview version sent to a webhook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReviewVersion {
     V1,
@@ -19,7 +19,7 @@ pub enum ReviewVersion {
 }
 
 impl ReviewVersion {
-    /// The first that both sides know.
+    /// The first of the webhook's `admissionReviewVersions` that this server supports.
     pub(crate) fn choose(versions: Option<&Value>) -> Option<Self> {
         let versions = versions.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
         versions.into_iter().find_map(|version| match version {
@@ -37,7 +37,7 @@ impl ReviewVersion {
     }
 }
 
-/// A question, written without copying the objects.
+/// A review request that serializes without copying the objects.
 #[derive(Serialize)]
 struct Review<'a> {
     kind: &'static str,
@@ -56,14 +56,14 @@ struct Request<'a> {
     old: Option<&'a Value>,
 }
 
-/// The objects of an operation, in the version that is shown.
+/// The objects of an operation, converted to the version that the webhook or policy matched.
 #[derive(Debug)]
 pub(crate) struct Shown {
     pub(crate) object: Option<Value>,
     pub(crate) old: Option<Value>,
 }
 
-/// The question.
+/// Encodes the review request.
 pub(crate) fn question(
     version: ReviewVersion,
     uid: &str,
@@ -81,37 +81,37 @@ pub(crate) fn question(
     serde_json::to_vec(&review).map(Bytes::from).unwrap_or_default()
 }
 
-/// What a webhook has answered.
+/// A webhook's response.
 #[derive(Debug, Default, PartialEq)]
 pub struct Verdict {
     pub(crate) allowed: bool,
     /// A JSON patch.
     pub patch: Option<Value>,
-    /// `metav1.Status`, when it says why.
+    /// The `metav1.Status` with the reason, if the webhook sent one.
     pub(crate) status: Option<Value>,
     pub(crate) warnings: Vec<String>,
     pub(crate) audit_annotations: Vec<(String, String)>,
 }
 
-/// Why an answer cannot be used; the text follows "failed calling webhook".
+/// An unusable webhook response. The message follows "failed calling webhook".
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AnswerError {
-    /// It is no review.
+    /// The response cannot be decoded as an AdmissionReview.
     #[error("failed to call webhook: {0}")]
     Unreadable(String),
-    /// It is one that breaks a rule.
+    /// The review violates the protocol.
     #[error("received invalid webhook response: {0}")]
     Invalid(String),
-    /// Its patch is none.
+    /// The patch is not a valid JSON patch.
     #[error("received undecodable patch in webhook response: {0}")]
     Patch(String),
 }
 
 impl Verdict {
-    /// Reads an answer to the question with the uid.
+    /// Parses the response to the request with this `uid`.
     ///
     /// # Errors
-    /// See [`AnswerError`].
+    /// [`AnswerError`]: the response is undecodable, violates the protocol, or has an invalid patch.
     pub fn read(version: ReviewVersion, uid: &str, mutating: bool, body: &[u8]) -> Result<Self, AnswerError> {
         let review: Value = hanse_schema::json::parse(body).map_err(|error| {
             AnswerError::Unreadable(format!("couldn't get version/kind; json parse error: {error}"))
@@ -149,7 +149,8 @@ impl Verdict {
         })
     }
 
-    /// The refusal that a webhook's status makes, with upstream's corrections: it is always a failure.
+    /// Converts the webhook's status to a denial. As upstream, the result is always a failure, whatever code the
+    /// webhook sent.
     pub fn refusal(self, webhook: &str) -> Failure {
         let status = self.status.unwrap_or_default();
         let text = |field: &str| status.get(field).and_then(Value::as_str).unwrap_or_default();

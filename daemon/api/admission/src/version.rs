@@ -1,4 +1,4 @@
-//! Objects between the form in which the verbs have them and the version that a webhook or a policy wants to see.
+//! Converts objects between the verbs' representation and the version that a webhook or policy matched.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use hanse_api_context::Context;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::scale;
 
-/// An object as the kind shows it, which is the request's own or one of its equivalents.
+/// Converts an object to `kind`, which is the request's kind or one of its equivalents.
 ///
 /// # Errors
 /// The conversion failed.
@@ -30,12 +30,12 @@ pub(crate) async fn shown(context: &Context<'_>, kind: &Arc<Kind>, object: &Valu
     })
 }
 
-/// Where a request to the subresource `scale` finds its numbers: such a request is about a Scale, not about the object.
+/// The kind's scale paths, if the request is for the `scale` subresource. Admission then sees a Scale, not the object.
 fn scaled<'k>(context: &Context<'_>, kind: &'k Kind) -> Option<&'k Scale> {
     kind.scale.as_ref().filter(|_| context.part == Part::Scale)
 }
 
-/// The objects of an operation as the kind shows them.
+/// Converts the new and the old object of an operation to `kind`.
 ///
 /// # Errors
 /// The conversion failed.
@@ -54,11 +54,11 @@ pub(crate) async fn both(
     Ok(Shown { object, old })
 }
 
-/// What a webhook or a policy has made of an object, which it was shown: decoded, with unknown fields dropped and defaults
-/// filled in, in the form in which the verbs have it. The first value tells whether it has changed anything.
+/// Converts the result of a mutating webhook or policy back to the verbs' representation: decodes it, drops unknown
+/// fields and applies defaults. Also returns whether it differs from `shown`.
 ///
 /// # Errors
-/// It is no object of the kind any more.
+/// The result is no longer an object of the kind.
 pub(crate) async fn taken(
     context: &Context<'_>,
     kind: &Arc<Kind>,
@@ -94,7 +94,7 @@ pub(crate) async fn taken(
     Ok((changed, object))
 }
 
-/// From one version of a custom resource to another.
+/// Converts a custom resource between versions.
 async fn converted(context: &Context<'_>, from: &Kind, to: &Kind, object: Value) -> Result<Value, Failure> {
     let Shape::Structural(custom) = &to.shape else { return Ok(object) };
     if from.version == to.version {

@@ -1,10 +1,10 @@
-//! What admission has to say beside yes and no.
+//! Warnings and audit annotations that admission produces.
 
 use hanse_api_context::Context;
 use hanse_api_context::annotations::Annotations;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 
-/// Warnings for the sender, and annotations for the audit log.
+/// Collects warnings for the client and annotations for the audit log.
 #[derive(Debug)]
 pub(crate) struct Warnings {
     warnings: Vec<String>,
@@ -17,7 +17,7 @@ impl Warnings {
         Self { warnings: Vec::new(), annotations: context.annotations.cloned(), of_refusal: context.warnings.clone() }
     }
 
-    /// A text for a `Warning` header; each is told once.
+    /// Adds a text for a `Warning` header, unless it is a duplicate.
     pub(crate) fn warn(&mut self, text: String) {
         if self.warnings.len() < WARNINGS_MAX && !self.warnings.contains(&text) {
             self.of_refusal.add(std::slice::from_ref(&text));
@@ -25,7 +25,7 @@ impl Warnings {
         }
     }
 
-    /// An annotation of the request's audit event.
+    /// Adds an annotation to the request's audit event.
     pub(crate) fn audit(&mut self, key: String, value: String) {
         tracing::debug!(key, value, "audit annotation");
         if let Some(annotations) = &self.annotations {
@@ -39,5 +39,5 @@ impl Warnings {
     }
 }
 
-/// More warnings than fit into an answer are not kept.
+/// Further warnings are dropped: they would not fit into a response.
 const WARNINGS_MAX: usize = 256;

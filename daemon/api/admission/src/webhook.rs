@@ -28,12 +28,12 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::stored_object;
 use hanse_api_publication::copy::Origin;
 
-/// Where MutatingWebhookConfigurations are stored.
+/// The storage name of MutatingWebhookConfigurations.
 pub(crate) const MUTATING: &str = "mutatingwebhookconfigurations.admissionregistration.k8s.io";
-/// Where ValidatingWebhookConfigurations are stored.
+/// The storage name of ValidatingWebhookConfigurations.
 pub(crate) const VALIDATING: &str = "validatingwebhookconfigurations.admissionregistration.k8s.io";
 
-/// What calls webhooks.
+/// Calls admission webhooks and caches their compiled configurations.
 pub(crate) struct Webhooks {
     mutating: Compiled<Vec<Webhook>>,
     validating: Compiled<Vec<Webhook>>,
@@ -41,31 +41,31 @@ pub(crate) struct Webhooks {
 
 /// One webhook of a configuration.
 pub(crate) struct Webhook {
-    /// Tells it from all others: names need not be unique.
+    /// A unique id, because names need not be unique.
     id: String,
     name: String,
     endpoint: Result<Arc<Endpoint>, EndpointError>,
     criteria: Criteria,
     conditions: Conditions,
     fails_open: bool,
-    /// Whether it may be asked in a dry run.
+    /// Whether `sideEffects` allows calling it in a dry run.
     harmless: bool,
-    /// Whether it may be asked again.
+    /// Whether it has `reinvocationPolicy: IfNeeded`.
     reinvoked: bool,
     patience: Duration,
     version: Option<ReviewVersion>,
 }
 
-/// What came of a call.
+/// A webhook call that failed or rejected the request.
 pub(crate) enum CallError {
-    /// The webhook gave no verdict; whether that refuses the request is for its `failurePolicy` to say.
+    /// The webhook returned no verdict. Its `failurePolicy` decides whether the request is rejected.
     Failed(String),
-    /// The request is refused in any case.
+    /// The request is rejected regardless of `failurePolicy`.
     Refused(Failure),
 }
 
 impl Webhooks {
-    /// Knows nothing yet.
+    /// Starts with empty caches.
     pub(crate) fn new() -> Self {
         Self { mutating: Compiled::new(), validating: Compiled::new() }
     }
@@ -75,7 +75,7 @@ impl Webhooks {
         compiled.all(state, origin, resource, compile)
     }
 
-    /// Asks a webhook about an operation that matches it.
+    /// Calls a webhook for an operation that matches it.
     async fn ask(
         &self,
         webhook: &Webhook,
@@ -131,7 +131,7 @@ impl Webhook {
         }
     }
 
-    /// The kind in whose form the operation is to be shown, when the webhook is to be asked.
+    /// The kind in whose version to present the operation, if the webhook's rules and selectors match.
     fn matches(&self, attributes: &Attributes<'_>, operation: &Operation) -> Result<Option<Arc<Kind>>, Failure> {
         self.criteria.matches(attributes, operation)
     }
@@ -156,7 +156,7 @@ impl Webhook {
         met.map_err(|why| Failure::forbidden(attributes.context.subject(&attributes.name), why))
     }
 
-    /// What becomes of a request when the webhook has given no verdict.
+    /// Applies `failurePolicy` to a failed call.
     fn failed(&self, error: CallError) -> Result<(), Failure> {
         match error {
             CallError::Failed(why) if self.fails_open => {
@@ -183,7 +183,7 @@ fn compile(key: &Key, object: &Object) -> Vec<Webhook> {
     each.collect()
 }
 
-/// What a verdict says beside yes and no.
+/// Moves a verdict's warnings and audit annotations into `warnings`.
 fn note(warnings: &mut Warnings, webhook: &Webhook, verdict: &mut Verdict) {
     verdict.warnings.drain(..).for_each(|text| warnings.warn(text));
     for (key, value) in verdict.audit_annotations.drain(..) {
@@ -191,6 +191,6 @@ fn note(warnings: &mut Warnings, webhook: &Webhook, verdict: &mut Verdict) {
     }
 }
 
-/// Where a webhook does not say how long it may take; upstream's default.
+/// Upstream's default for `timeoutSeconds`.
 const PATIENCE_SECONDS: u64 = 10;
 const PATIENCE_SECONDS_MAX: u64 = 30;

@@ -1,5 +1,5 @@
-//! How much one logical cluster may hold. The local replica counts, so writes that are under way together can exceed a limit by
-//! their own size.
+//! Limits on a logical cluster's total objects and bytes. The counts come from the local replica, so concurrent writes
+//! can exceed a limit by their own size.
 
 use hanse_base::id::ClusterId;
 use hanse_schema::kind::Part;
@@ -13,10 +13,10 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX};
 use hanse_api_publication::excerpt::scope;
 
-/// Refuses what adds to a logical cluster that is full.
+/// Rejects a write that grows a logical cluster at its limit.
 ///
 /// # Errors
-/// 403 with the limit, and who can raise it.
+/// 403 with the limit and how to raise it.
 pub(crate) fn check(
     context: &Context<'_>,
     cluster: &ClusterId,

@@ -1,5 +1,5 @@
-//! What may be written, beyond what an object's kind says: the life of namespaces and logical clusters, metadata that kcp
-//! reserves, and kinds that the system writes itself.
+//! The server's own write rules, beyond the validation of a kind: the lifecycle of namespaces and logical clusters,
+//! metadata that kcp reserves, and kinds that only the system writes.
 
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
@@ -14,14 +14,14 @@ use hanse_api_context::Context;
 use hanse_api_http::status::{Cause, Failure, Subject};
 use hanse_api_kinds::definitions::{DEFINITIONS, definition_of, is_definition};
 
-/// Where namespaces are stored.
+/// The storage name of Namespaces.
 pub const NAMESPACES: &str = "namespaces";
 /// Namespaces that are never deleted (upstream's admission plugin NamespaceLifecycle).
 const IMMORTAL_NAMESPACES: [&str; 3] = ["default", "kube-system", "kube-public"];
-/// How groups end whose kinds kcp brings along (kcp's admission plugin ReservedCRDGroups).
+/// The suffix of API groups reserved for kcp's kinds (kcp's admission plugin ReservedCRDGroups).
 const RESERVED_GROUPS: &str = "apis.kcp.io";
 
-/// What must hold for a new object, in the order in which upstream complains.
+/// The preconditions for creating an object, in the order in which upstream reports their errors.
 pub fn create_preconditions(context: &Context<'_>, key: &Key) -> Result<Vec<Precondition>, Failure> {
     let mut preconditions = vec![Precondition::ClusterLive(key.cluster())];
     if let Some(namespace) = namespace_key(context, key)? {
@@ -44,11 +44,11 @@ fn namespace_key(context: &Context<'_>, key: &Key) -> Result<Option<Key>, Failur
     found.map(Some).ok_or_else(|| Failure::NotFound(Subject::new("", NAMESPACES, namespace)))
 }
 
-/// A refused transaction in upstream's words. What may be tried again is decided before, by the verb.
+/// Translates a rejected transaction into upstream's error. The verb has already handled retryable rejections.
 pub fn refused(context: &Context<'_>, key: &Key, refusal: Refusal) -> Failure {
     let subject = || context.subject(key.name());
     match refusal {
-        // The instances of a definition go with it.
+        // Custom resources are deleted with their CRD.
         Refusal::Missing { what } if what.starts_with(DEFINITIONS) && context.kind.schema().is_some() => {
             Failure::NoSuchPath
         }
@@ -77,8 +77,8 @@ pub fn refused(context: &Context<'_>, key: &Key, refusal: Refusal) -> Failure {
     }
 }
 
-/// Takes away owner references that are there twice, as upstream: a controller that adds its own with each write changes
-/// nothing. Returns what the client is warned of then; `when` is nothing, or [`AFTER_ADMISSION`].
+/// Removes duplicate owner references, as upstream does, so a controller that adds its own on every write changes
+/// nothing. Returns the warning for the client. `when` is empty or [`AFTER_ADMISSION`].
 pub fn single_owners(object: &mut Value, when: &str) -> Option<String> {
     let uids = metadata::single_owners(object);
     if uids.is_empty() {
@@ -91,10 +91,10 @@ pub fn single_owners(object: &mut Value, when: &str) -> Option<String> {
     ))
 }
 
-/// When owner references are found twice that were not so in the body: in what a patch or a webhook has made.
+/// The warning's wording for duplicates that came from a patch or a webhook, not from the request body.
 pub const AFTER_ADMISSION: &str = " after mutating admission happens";
 
-/// What a namespace on its way out says to a new object.
+/// The error for creating an object in a terminating namespace.
 pub(crate) fn terminating(subject: Subject, namespace: &str) -> Failure {
     Failure::Forbidden(
         subject,
@@ -118,7 +118,7 @@ pub fn over_quota(quota: &str, exceeded: &[Exceeded]) -> String {
     format!("exceeded quota: {quota}, requested: {requested}, used: {used}, limited: {limited}")
 }
 
-/// The well-known message about optimistic concurrency.
+/// Upstream's 409 for an optimistic concurrency conflict.
 pub fn modified(subject: Subject) -> Failure {
     Failure::Conflict(
         subject,
@@ -126,8 +126,8 @@ pub fn modified(subject: Subject) -> Failure {
     )
 }
 
-/// An update without a version, where the kind asks for one. Upstream shows the version as the number that it is in the
-/// registry, and the resource's name in place of the kind's.
+/// The error for an update without `resourceVersion` on a kind that requires one. Upstream shows the version as its
+/// registry's number (0), and the resource's name in place of the kind's.
 pub fn without_version(context: &Context<'_>, name: &str) -> Failure {
     let why = "must be specified for an update";
     let cause = hanse_schema::cause::Cause::invalid_value("metadata.resourceVersion", Some(&Value::from(0)), why);
@@ -156,8 +156,8 @@ pub fn may_create(context: &Context<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether the user may make this change: what kcp reserves stays as it was, nobody defines kinds in the groups of kcp's own, and those
-/// kinds have rules of their own.
+/// Checks that the user may make this change: reserved metadata stays unchanged, no CRD is created in kcp's reserved
+/// groups, and kcp's kinds follow their own rules.
 pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), Failure> {
     let subject = || context.subject(metadata::name(object));
     kcp_rules::check(context, object, old.unwrap_or(&Value::Null))?;
@@ -168,8 +168,8 @@ pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) ->
     may_change_metadata(context.user, object, old).map_err(|why| Failure::forbidden(subject(), why))
 }
 
-/// kcp's admission plugin ReservedMetadata, for the keys of [`reserved_keys`](super::reserved_keys). An annotation that would do
-/// something in kcp, and does nothing here, is refused to everybody: who sets it counts on it.
+/// kcp's admission plugin ReservedMetadata, for the keys of [`reserved_keys`](super::reserved_keys). An annotation that
+/// works in kcp but not here is rejected for every user, because a user who sets it relies on its effect.
 fn may_change_metadata(user: &User, object: &Value, old: Option<&Value>) -> Result<(), String> {
     let quote = hanse_schema::cause::quote;
     let (annotations, labels) = (metadata::annotations, metadata::labels);
@@ -191,7 +191,7 @@ fn may_change_metadata(user: &User, object: &Value, old: Option<&Value>) -> Resu
     Ok(())
 }
 
-/// The first of these keys whose value is another one, has come, or has gone.
+/// The first key accepted by `which` that was changed, added or removed.
 fn changed<'a>(
     new: Option<&'a Map<String, Value>>,
     old: Option<&'a Map<String, Value>>,

@@ -1,4 +1,5 @@
-//! Who is asking: bearer tokens from the token file, service accounts, OIDC, a webhook, client certificates, or nobody (`system:anonymous`).
+//! Authenticates requests by client certificate or bearer token (token file, service account, OIDC, webhook). A request
+//! without credentials is `system:anonymous`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,14 +18,15 @@ use crate::user::User;
 use hanse_api_http::federation::{Proof, Secret};
 use hanse_api_http::status::Failure;
 
-/// Whom credentials name.
+/// The result of authenticating credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Holder {
-    /// A user who is known here.
+    /// A fully authenticated user.
     Known(Arc<User>),
-    /// A service account, whose token is signed well: whether the account exists is known at its home only.
+    /// A service account token with a valid signature. Only the account's home knows whether the account exists.
     Account(Box<Bearer>),
-    /// A token that the daemon's own sources refuse. An issuer of the workspace that it is shown in may know it.
+    /// A token that the daemon's own authenticators reject. An OIDC issuer of the requested workspace may still accept
+    /// it.
     Stranger(Secret),
 }
 
@@ -36,7 +38,7 @@ pub struct Authenticator {
     /// Signs and checks tokens of service accounts.
     issuer: Option<Arc<Issuer>>,
     of_home: Box<KeyLookup>,
-    /// The regions through which client certificates count; `None` for all.
+    /// The regions trusted to forward requests that use client certificates; `None` for all.
     believed: Option<Vec<GroupId>>,
     configuration: ArcSwapOption<AuthenticationConfiguration>,
     webhook: ArcSwapOption<TokenWebhook>,
@@ -61,13 +63,13 @@ impl Authenticator {
         }
     }
 
-    /// Lets service accounts in, and lets them have tokens.
+    /// Enables issuing and accepting service account tokens.
     #[must_use]
     pub fn with_issuer(self, issuer: Arc<Issuer>) -> Self {
         Self { issuer: Some(issuer), ..self }
     }
 
-    /// Lets client certificates count through these other regions only.
+    /// Accepts forwarded client certificates only from these other regions.
     #[must_use]
     pub fn believing(self, regions: Vec<GroupId>) -> Self {
         Self { believed: Some(regions), ..self }
@@ -77,7 +79,7 @@ impl Authenticator {
         self.believed.as_ref().is_none_or(|believed| believed.contains(region))
     }
 
-    /// Also accepts what the home of a logical cluster has signed for it.
+    /// Also accepts tokens and certificates that a logical cluster's home has signed for that logical cluster.
     pub fn with_home_keys(self, of_home: Box<KeyLookup>) -> Self {
         Self { of_home, ..self }
     }
@@ -95,22 +97,23 @@ impl Authenticator {
         self.configuration.store(Some(Arc::new(configuration)));
     }
 
-    /// Replaces the webhook that is asked about all other tokens.
+    /// Replaces the webhook that reviews all other tokens.
     pub fn set_webhook(&self, webhook: TokenWebhook) {
         self.webhook.store(Some(Arc::new(webhook)));
     }
 
-    /// What signs tokens of service accounts, where the daemon has a key.
+    /// The issuer of service account tokens, if the daemon has a signing key.
     #[must_use]
     pub fn issuer(&self) -> Option<&Arc<Issuer>> {
         self.issuer.as_ref()
     }
 
-    /// The user of a request on a connection. As upstream, a certificate goes before a token, one that has ended since the
-    /// handshake counts no more, and credentials that do not count are refused even where nobody would have to be known.
+    /// Authenticates a request on a connection. As upstream, a certificate takes precedence over a token, and a
+    /// certificate that has expired since the handshake is no longer valid. Invalid credentials are rejected even if
+    /// the request could be made anonymously.
     ///
     /// # Errors
-    /// 401.
+    /// 401: the certificate is invalid and there is no bearer token, or the `Authorization` header is not text.
     pub async fn user(
         &self,
         headers: &HeaderMap,
@@ -134,18 +137,18 @@ impl Authenticator {
                 let token = token.trim();
                 Ok((self.holder(token, now_ms).await, Proof::Token(Secret::new(token))))
             }
-            // Other schemes are nobody's here; upstream passes over them.
+            // Other schemes are ignored, as upstream.
             _ => nobody(),
         }
     }
 
-    /// Verifies the chain that a client showed in its handshake. `None` when it showed none.
+    /// Verifies the chain that a client presented in its handshake. `None` if it presented none.
     pub fn certificate(&self, chain: Vec<Vec<u8>>, now_ms: u64) -> Option<ClientCertificate> {
         (!chain.is_empty()).then(|| ClientCertificate { verified: self.verify(&chain, now_ms), chain: Arc::new(chain) })
     }
 
-    /// The user of a connection's certificate. A chain that did not verify, or of which a part has expired, is verified again:
-    /// it may have become valid, or hold certificates that are not needed.
+    /// The user of a connection's certificate. A chain that did not verify, or has an expired certificate, is verified
+    /// again: it may have become valid, or the expired certificate may be unnecessary.
     fn certificate_user(&self, certificate: &ClientCertificate, now_ms: u64) -> Option<Arc<User>> {
         match &certificate.verified {
             Some(verified) if self.still_holds(verified, now_ms) => Some(Arc::clone(&verified.user)),
@@ -153,10 +156,11 @@ impl Authenticator {
         }
     }
 
-    /// Whose bearer token it is, and for which of the wanted audiences. `None` stands for the API itself.
+    /// Authenticates a bearer token and returns the audiences among `wanted` for which it is valid. `None` requests the
+    /// audience of the API itself.
     ///
     /// # Errors
-    /// Why it is nobody's.
+    /// The reason for rejecting the token.
     pub async fn holder_of(
         &self,
         token: &str,
@@ -202,10 +206,10 @@ impl Authenticator {
         Holder::Known(Arc::clone(&self.anonymous))
     }
 
-    /// The sender of a carried request: its proof is checked again, here at the home.
+    /// Authenticates a forwarded request. The home verifies the client's credentials again.
     ///
     /// # Errors
-    /// 401.
+    /// 401: the certificate chain does not verify.
     pub async fn carried_user(&self, proof: &Proof, now_ms: u64) -> Result<Holder, Failure> {
         match proof {
             Proof::Anonymous => Ok(self.nobody()),

@@ -26,13 +26,14 @@ pub struct ClientCertificate {
     pub(super) verified: Option<Verified>,
 }
 
-/// What a verified chain proves.
+/// The identity and validity of a verified chain.
 #[derive(Debug, Clone)]
 pub(super) struct Verified {
     pub(super) user: Arc<User>,
-    /// When all certificates of the chain are valid, in seconds since 1970.
+    /// The period in which all certificates of the chain are valid, in seconds since 1970.
     pub(super) valid_s: Range<u64>,
-    /// The logical cluster of a [`scoped`] certificate, and the id of the key that has signed it. It ends when the key is removed.
+    /// The logical cluster of a [`scoped`] certificate, and the id of its signing key. Removing that key invalidates
+    /// the certificate.
     pub(super) signer: Option<(ClusterId, String)>,
 }
 
@@ -54,13 +55,13 @@ fn user_of(subject: &X509Name<'_>) -> Option<User> {
     Some(external::user(name, "", groups))
 }
 
-/// When all of these certificates are valid; never, where one cannot be read.
+/// The period in which all of these certificates are valid. Empty if one cannot be parsed.
 fn validity(chain: &[Vec<u8>]) -> Range<u64> {
     chain.iter().fold(0..u64::MAX, |valid, certificate| {
         let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return 0..0 };
         let own = certificate.validity();
         let seconds = |time: ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0);
-        // The last second counts.
+        // `not_after` is inclusive.
         valid.start.max(seconds(own.not_before))..valid.end.min(seconds(own.not_after) + 1)
     })
 }
@@ -69,7 +70,7 @@ fn validity(chain: &[Vec<u8>]) -> Range<u64> {
 #[derive(Debug)]
 pub struct KeyPossession {
     authorities: Arc<dyn ClientCertVerifier>,
-    /// Some clients show a certificate only if the server names its issuer.
+    /// Some clients present a certificate only if the server names its issuer.
     issuers: Vec<DistinguishedName>,
 }
 

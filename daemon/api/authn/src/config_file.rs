@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use hanse_api_http::yaml;
 
-/// Why a file cannot be used, and what to write instead. Never shows a secret.
+/// The reason why a file is unusable, with advice on fixing it. Never contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct FileError(pub String);
@@ -25,7 +25,7 @@ pub fn text(bytes: &[u8]) -> Result<String, FileError> {
         [0xfe, 0xff, ..] | [0, 1..=255, ..] => utf16(u16::from_be_bytes),
         _ => String::from_utf8_lossy(bytes).into_owned(),
     };
-    // Files that were concatenated have marks in the middle.
+    // Concatenated files have byte-order marks in the middle.
     let text = decoded.replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n");
     match text.lines().position(|line| line.contains([char::REPLACEMENT_CHARACTER, '\0'])) {
         Some(index) => {

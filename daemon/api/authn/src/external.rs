@@ -1,4 +1,4 @@
-//! Users whom a source outside the daemon names: a file, a certificate, an identity provider.
+//! Users from sources outside the daemon: a file, a certificate, an identity provider.
 
 use std::ops::Range;
 
@@ -7,12 +7,12 @@ use sha2::{Digest, Sha256};
 use crate::user::User;
 use hanse_api_http::cache::Cache;
 
-/// An authenticated user, without the groups that only the server may give.
+/// Builds an authenticated user, dropping the groups that only the server may assign.
 pub(super) fn user(name: &str, uid: &str, groups: impl Iterator<Item = String>) -> User {
     User::authenticated(name, uid, groups.filter(|group| !SERVER_GROUPS.iter().any(|prefix| group.starts_with(prefix))))
 }
 
-/// Recent answers about tokens, each with the time in which it counts. Keeps hashes, never a token.
+/// A cache of token authentication results, each with its validity period. Stores hashes, never tokens.
 pub(super) struct Answers<T>(Cache<[u8; 32], (T, Range<u64>)>);
 
 impl<T: Clone> Answers<T> {
@@ -32,9 +32,9 @@ impl<T: Clone> Answers<T> {
     }
 }
 
-/// Requests that wait for one identity provider. Nobody has authenticated them yet; above it they get 401.
+/// Maximum number of requests, all still unauthenticated, that wait for one identity provider. Further ones get 401.
 pub(super) const WAITING_MAX: usize = 1_024;
-/// Above it, answers that were not used lately are dropped.
+/// Capacity of the result cache. Results not used recently are evicted.
 const ANSWERS_CACHED: usize = 4_096;
-/// kcp's virtual workspaces give these to initializers and terminators.
+/// Group prefixes that kcp's virtual workspaces assign to initializers and terminators.
 const SERVER_GROUPS: [&str; 2] = ["system:kcp:initializer:", "system:kcp:terminator:"];

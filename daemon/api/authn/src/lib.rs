@@ -1,6 +1,18 @@
-//! Who is asking: tokens, certificates, users.
+//! Authentication: turns the credentials of a request into a user.
 //!
-//! Reading order: [`user`], [`authenticate`], [`token`].
+//! Credentials are a client certificate or a bearer token. A token is checked against the token file, the service
+//! account keys, the OIDC issuers and the token webhook, in this order. This layer must not know RBAC, kinds or
+//! routing.
+//!
+//! A forwarded request contains the client's own token or certificate chain, and the home authenticates it again. A
+//! client proves possession of a certificate's private key only to the daemon that it connected to. The home trusts
+//! that daemon on this one point.
+//!
+//! Each region's key signs service account tokens and agents' certificates, each valid in one logical cluster. Other
+//! regions verify them with the public keys of that logical cluster's home. `docs/operate/authentication.md` describes
+//! what a compromised region can still do.
+//!
+//! Reading order: [`user`], [`authenticate`], [`token`], `certificate`, `token_file`, `oidc`, `token_webhook`.
 
 pub mod authenticate;
 pub mod certificate;

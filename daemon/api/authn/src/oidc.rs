@@ -30,10 +30,10 @@ pub struct AuthenticationConfiguration {
 }
 
 impl AuthenticationConfiguration {
-    /// Reads the file. `own_issuer` signs tokens of service accounts, so no entry may have its URL.
+    /// Parses the file. `own_issuer` is the issuer of service account tokens, so no entry may have its URL.
     ///
     /// # Errors
-    /// Names the field that is wrong.
+    /// A message that names the invalid field.
     pub fn parse(text: &str, own_issuer: &str, caller: &Caller) -> Result<Self, FileError> {
         let spec::File { jwt, anonymous } = config_file::document(text, "AuthenticationConfiguration", &VERSIONS)?;
         if anonymous.as_ref().is_some_and(|anonymous| !anonymous.enabled && !anonymous.conditions.is_empty()) {
@@ -49,7 +49,8 @@ impl AuthenticationConfiguration {
     }
 }
 
-/// Verifies the tokens of a list of issuers, wherever that list comes from. Calls an issuer when it first needs its keys.
+/// Verifies the tokens of a list of issuers, which an operator or a tenant configures. Fetches an issuer's keys on
+/// first use.
 pub struct JwtAuthenticator {
     issuers: Vec<JwtIssuer>,
     verified: Answers<Arc<User>>,
@@ -87,7 +88,7 @@ impl JwtAuthenticator {
         }
     }
 
-    /// The token's user, or why it is refused. `None` when it names none of these issuers.
+    /// The token's user, or the reason for rejecting it. `None` if the token names none of these issuers.
     pub async fn user(&self, token: &str, now_ms: u64) -> Option<Result<Arc<User>, String>> {
         if let Some(user) = self.verified.get(token, now_ms) {
             return Some(Ok(user));
@@ -122,7 +123,7 @@ impl JwtIssuer {
         })
     }
 
-    /// When a token expires, if it is valid now and for one of the audiences.
+    /// Checks the token's audience and validity period, and returns its expiry time.
     fn expiry(&self, claims: &Value, now_ms: u64) -> Result<u64, &'static str> {
         let audiences = mapping::strings(&claims["aud"]).unwrap_or_default();
         if !audiences.iter().any(|audience| self.spec.audiences.contains(audience)) {
@@ -144,9 +145,9 @@ const VERSIONS: [&str; 3] =
     ["apiserver.config.k8s.io/v1", "apiserver.config.k8s.io/v1beta1", "apiserver.config.k8s.io/v1alpha1"];
 /// As upstream.
 const ISSUERS_MAX: usize = 64;
-/// How long a verified token is not verified again.
+/// Time for which a verified token is cached.
 const VERIFIED_MS: u64 = 10_000;
-/// How far an issuer's clock may be ahead.
+/// Tolerated clock skew of an issuer whose clock is ahead.
 const EARLY_MS_MAX: u64 = 60_000;
 
 #[cfg(test)]

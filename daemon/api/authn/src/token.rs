@@ -1,17 +1,18 @@
-//! Tokens of service accounts: signed here, good in the account's own logical cluster, and void when the account is gone.
+//! Service account tokens. A token is valid only in the account's own logical cluster, and only while the account
+//! exists.
 //!
-//! The home of a logical cluster signs its tokens, and every region verifies them by that home's public keys. Whether the
-//! account still exists is known at the home of its logical cluster only: who answers there looks it up, who carries a request
-//! there leaves it to the home.
+//! The home of a logical cluster signs its tokens, and every region verifies them with that home's public keys. Only
+//! the home knows whether the account still exists. A daemon that serves the request there looks the account up; a
+//! daemon that forwards the request leaves that check to the home.
 //!
 //! ```text
-//! text ──► Issuer::verify (signature, time, audience) ──► Bearer ──► holder (which logical cluster, account, Secret) ──► User
+//! text ──► Issuer::verify (signature, time, audience) ──► Bearer ──► account (ServiceAccount, Secret) ──► User
 //! ```
 //!
-//! A token is a secret: no part of it stands in a log, an error or `Debug`. Source: KEP-1205, RFC 7519,
+//! A token is a secret: no part of it appears in a log, an error or `Debug` output. Sources: KEP-1205, RFC 7519,
 //! k8s.io/kubernetes/pkg/serviceaccount; kcp adds the claim `kubernetes.io/clusterName`.
 //!
-//! Reading order: `claims`, `signer`, `keys`, [`Issuer`], `secret`, `holder`, `page`.
+//! Reading order: `claims`, `signer`, `keys`, [`Issuer`], `account`, `page`.
 
 pub mod account;
 mod claims;
@@ -47,10 +48,11 @@ pub struct Issuer {
     published: watch::Sender<String>,
 }
 
-/// The keys that the home of a logical cluster has published, if that is another region. They count beside the own keys.
+/// Looks up the keys published by a logical cluster's home, if that is another region. They are accepted in addition to
+/// the local keys.
 pub(crate) type HomeKeys<'a> = &'a (dyn Fn(&ClusterId) -> Option<Arc<PublicKeys>> + Send + Sync);
 
-/// What a new token is to say.
+/// The contents of a token to be issued.
 pub struct Grant<'a> {
     pub cluster: &'a ClusterId,
     pub namespace: &'a str,
@@ -61,11 +63,11 @@ pub struct Grant<'a> {
     pub id: String,
     /// Seconds since the epoch.
     pub issued: u64,
-    /// How long it is good; `None` for one that ends with its Secret and not before.
+    /// The lifetime; `None` for a token that is valid as long as its Secret exists.
     pub seconds: Option<u64>,
 }
 
-/// Why a token is refused, in upstream's words. Tells nothing of the token.
+/// The reason for rejecting a token, with upstream's messages. Never contains the token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     #[error("invalid bearer token")]
@@ -98,12 +100,12 @@ pub enum Refused {
     SecretReplaced(String, String),
 }
 
-/// A token whose signature, time and audience are good. Whether its account exists is not yet known.
+/// A token with a valid signature, time and audience. The existence of its account has not been checked yet.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Bearer {
     claims: Arc<Claims>,
     cluster: ClusterId,
-    /// The audiences that it shares with whom it was shown to.
+    /// The token's audiences that the verifier also requested.
     pub audiences: Vec<String>,
 }
 
@@ -118,17 +120,17 @@ impl Issuer {
         Ok(Self { name: name.to_owned(), keys: ArcSwap::from_pointee(keys), published })
     }
 
-    /// Replaces the keys by those of a PEM file. The first signs, and all verify.
+    /// Replaces the keys with those of a PEM file. The first signs, and all verify.
     ///
     /// # Errors
-    /// A key cannot be used; the keys stay as they are.
+    /// A key is unusable. The current keys remain in use.
     pub fn set_keys(&self, pem: &str) -> Result<(), FileError> {
         self.keys.store(Arc::new(Keys::parse(pem)?));
         self.published.send_replace(self.public_keys().text());
         Ok(())
     }
 
-    /// The public keys as the region publishes them, now and after each change.
+    /// Subscribes to the public keys, in the encoding that the region publishes.
     #[must_use]
     pub fn published(&self) -> watch::Receiver<String> {
         self.published.subscribe()
@@ -144,15 +146,15 @@ impl Issuer {
         self.public_keys().all().map(|key| key.id.clone()).collect()
     }
 
-    /// The audience of the API itself: what a token is for when nobody says it.
+    /// The audience of the API itself, which is the default audience of tokens.
     pub fn audience(&self) -> &str {
         &self.name
     }
 
-    /// A new token.
+    /// Issues a token.
     ///
     /// # Errors
-    /// 413 for one that fits into no header, 500 when the system has no randomness.
+    /// 413 if the token is too large for a header, 500 if the system's random number generator fails.
     pub fn sign(&self, grant: Grant<'_>) -> Result<String, Failure> {
         let claims = Claims {
             issuer: self.name.clone(),
@@ -179,21 +181,22 @@ impl Issuer {
         Ok(token)
     }
 
-    /// A payload with a good signature, whatever it says.
+    /// Signs an arbitrary payload.
     #[cfg(feature = "fuzzing")]
     pub fn sign_payload(&self, payload: &[u8]) -> Option<String> {
         self.keys.load().signing.sign(payload)
     }
 
-    /// Whether a text says that it is a token of this issuer, which is not to be believed.
+    /// Whether the token's unverified `iss` claim names this issuer.
     pub fn is_named_by(&self, token: &str) -> bool {
         Compact::new(token).and_then(|token| token.issuer()).is_some_and(|issuer| issuer == self.name)
     }
 
-    /// Checks signature, audience and time: all that can be checked without the account.
+    /// Checks signature, audience and time, which is everything that does not need the account.
     ///
     /// # Errors
-    /// See [`Refused`].
+    /// [`Refused`]: the token is malformed, has an invalid signature, names another issuer or audience, or is outside
+    /// its validity period.
     pub fn verify(
         &self,
         token: &str,
@@ -224,7 +227,7 @@ impl fmt::Debug for Issuer {
     }
 }
 
-/// The logical cluster that a token says it is from.
+/// The logical cluster in the token's unverified claims.
 fn named_cluster(token: &str) -> Option<ClusterId> {
     let claims: Claims = serde_json::from_slice(&Compact::new(token)?.payload()?).ok()?;
     ClusterId::new(&claims.private.cluster).ok()
@@ -245,7 +248,7 @@ fn check_time(claims: &Claims, now_ms: u64) -> Result<(), Refused> {
 }
 
 impl Bearer {
-    /// The logical cluster that the token is good in.
+    /// The logical cluster in which the token is valid.
     pub fn cluster(&self) -> &ClusterId {
         &self.cluster
     }
@@ -286,11 +289,11 @@ fn user_name(namespace: &str, name: &str) -> String {
     format!("system:serviceaccount:{namespace}:{name}")
 }
 
-/// How far clocks may be apart; upstream's library has the same.
+/// Tolerated clock skew, the same as in upstream's library.
 pub(crate) const LEEWAY_MS: u64 = 60_000;
-/// What a user's `extra` says of the token.
+/// Key of a user's `extra`: identifies the token.
 pub(super) const CREDENTIAL_KEY: &str = "authentication.kubernetes.io/credential-id";
-/// What a user's `extra` says of the logical cluster (kcp).
+/// Key of a user's `extra`: the account's logical cluster (kcp).
 const CLUSTER_KEY: &str = "authentication.kcp.io/cluster-name";
 
 #[cfg(test)]

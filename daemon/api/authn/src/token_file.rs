@@ -1,4 +1,5 @@
-//! The file with users' tokens: kube-apiserver's `--token-auth-file`, also as a spreadsheet saves it.
+//! The static token file, in the format of kube-apiserver's `--token-auth-file`. Also accepts the variants that
+//! spreadsheets save.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -51,7 +52,7 @@ pub fn rows(file: &[u8]) -> Result<Vec<(String, User)>, FileError> {
     Ok(rows)
 }
 
-/// What the file's author has probably not meant. It names users, and no token.
+/// Returns warnings about probable mistakes in the file. They name users, never tokens.
 #[must_use]
 pub fn doubts(rows: &[(String, User)]) -> Vec<String> {
     let (mut doubts, mut users) = (Vec::new(), HashMap::new());
@@ -72,7 +73,7 @@ pub fn doubts(rows: &[(String, User)]) -> Vec<String> {
     doubts
 }
 
-/// The file with hashes in place of its tokens: who reads it cannot log in.
+/// Returns the file with hashes in place of its tokens, so that reading it does not allow logging in.
 ///
 /// # Errors
 /// As [`TokenTable::parse`].
@@ -185,10 +186,10 @@ fn digest(token: &str) -> [u8; 32] {
     digest
 }
 
-/// Before the SHA-256 of a token. No token has a space.
+/// The prefix of a token's SHA-256 hash. It is unambiguous because no token contains a space.
 const HASHED: &str = "sha256 ";
 const FORM: &str = "TOKEN,USER,UID,\"GROUP1,GROUP2\", and begin other lines with #";
-/// A daemon that joins receives the file in one message.
+/// Maximum number of tokens. A joining daemon receives the file in one message.
 const TOKENS_MAX: usize = 1_000;
 
 #[cfg(test)]

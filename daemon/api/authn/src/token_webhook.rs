@@ -1,4 +1,4 @@
-//! Asks the operator's webhook whose a token is, with a TokenReview of `authentication.k8s.io/v1`.
+//! Authenticates tokens by sending a TokenReview of `authentication.k8s.io/v1` to the operator's webhook.
 //!
 //! Source: k8s.io/apiserver v0.36, plugin/pkg/authenticator/token/webhook.
 
@@ -16,15 +16,16 @@ use crate::user::User;
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_egress::{Caller, Fault};
 
-/// The webhook, with its recent answers.
+/// The webhook client, with a cache of recent responses.
 pub struct TokenWebhook {
     endpoint: Arc<Endpoint>,
     caller: Caller,
     accepted: Answers<Accepted>,
-    /// Apart from `accepted`, so that guessed tokens do not evict users.
+    /// Separate from `accepted`, so that guessed tokens do not evict users.
     refused: Answers<()>,
     waiting: Semaphore,
-    /// Whether the last call failed. Only the first failure in a row is logged: anybody can cause calls.
+    /// Whether the last call failed. Only the first of consecutive failures is logged, because unauthenticated clients
+    /// can cause calls.
     failing: AtomicBool,
 }
 
@@ -45,7 +46,8 @@ impl TokenWebhook {
         }
     }
 
-    /// The token's user, and the wanted audiences that it is for. An answer without audiences means `own`, those of the API.
+    /// Returns the token's user, and the audiences among `wanted` for which the token is valid. A response without
+    /// audiences means `own`, those of the API.
     pub(super) async fn user(
         &self,
         token: &str,
@@ -85,7 +87,7 @@ impl TokenWebhook {
         let _place = self.waiting.try_acquire().or(Err("too many requests wait for it"))?;
         let post = || self.caller.post(&self.endpoint, review.to_owned().into());
         let body = match post().await {
-            // A review changes nothing, and another replica of the webhook may answer.
+            // Retry once: a review has no side effects, and another replica of the webhook may respond.
             Err(error) if matches!(error.fault, Fault::Broken(_) | Fault::Status(500..)) => post().await,
             other => other,
         };
@@ -109,12 +111,12 @@ fn read(body: &[u8]) -> serde_json::Result<Option<Accepted>> {
     let info = UserInfo::deserialize(&status["user"])?;
     let mut user = external::user(&info.username, &info.uid.unwrap_or_default(), info.groups.into_iter().flatten());
     user.extra = info.extra.unwrap_or_default();
-    // A warrant lends groups, so it could bring back those that only the server may give.
+    // A warrant adds groups, so it could reintroduce those that only the server may assign.
     user.extra.remove("authorization.kcp.io/warrant");
     Ok(Some((Arc::new(user), Option::deserialize(&status["audiences"])?.unwrap_or_default())))
 }
 
-/// How long an accepted token counts without another call.
+/// Time for which an accepted token is cached.
 const ACCEPTED_MS: u64 = 120_000;
-/// How long a refused token is refused without another call.
+/// Time for which a rejected token is cached.
 const REFUSED_MS: u64 = 10_000;

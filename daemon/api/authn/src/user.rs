@@ -1,10 +1,10 @@
-//! A user, and the groups that decide what it may do.
+//! The user type, and the well-known groups.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-/// A user, as authorization and the objects that it makes see it.
+/// A user, as seen by authorization and recorded in the objects that the user creates.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct User {
     /// Name, for example `kcp-admin`.
@@ -13,17 +13,17 @@ pub struct User {
     pub uid: String,
     /// Groups, `system:authenticated` or `system:unauthenticated` among them.
     pub groups: Vec<String>,
-    /// What else is known, by key: which token it was, for instance.
+    /// Additional attributes by key, such as the id of the token.
     pub extra: BTreeMap<String, Vec<String>>,
 }
 
-/// Members may do everything, everywhere, by every path.
+/// The superuser group: members may do everything in every logical cluster, through every URL path.
 pub const MASTERS: &str = "system:masters";
 /// kcp's administrators: everything but what is reserved to [`MASTERS`].
 pub const KCP_ADMIN: &str = "system:kcp:admin";
-/// Everybody who has shown valid credentials.
+/// The group of all users with valid credentials.
 pub const AUTHENTICATED: &str = "system:authenticated";
-/// Key of `extra`: the logical clusters in which the user counts. Elsewhere he is nobody.
+/// Key of `extra`: the logical clusters in which the user's identity is valid. Elsewhere the user is anonymous.
 pub const SCOPES: &str = "authentication.kcp.io/scopes";
 
 impl User {
@@ -38,7 +38,7 @@ impl User {
         }
     }
 
-    /// Whom admission sees when an operator restores a workspace. It has no rights.
+    /// The user that admission sees when an operator restores a workspace. It has no permissions.
     pub fn restorer() -> Self {
         Self { name: "system:hanse:restore".to_owned(), ..Self::default() }
     }
@@ -64,13 +64,14 @@ impl User {
         self.extra.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// A service account of whichever logical cluster is asked.
+    /// A service account without an origin, which therefore belongs to the logical cluster of the request.
     pub fn account(namespace: &str, name: &str) -> Self {
         let groups = ["system:serviceaccounts".to_owned(), format!("system:serviceaccounts:{namespace}")];
         Self::authenticated(&format!("system:serviceaccount:{namespace}:{name}"), "", groups.into_iter())
     }
 
-    /// Reads a `UserInfo`, a warrant or the spec of a review: they differ in the field that has the name.
+    /// Parses a `UserInfo`, a warrant or the spec of a review. They differ only in the field for the user name, which
+    /// `name` selects.
     pub fn from_json(user: &Value, name: &str) -> Self {
         let text = |field: &str| user[field].as_str().unwrap_or_default().to_owned();
         let texts =
@@ -79,7 +80,7 @@ impl User {
         Self { name: text(name), uid: text("uid"), groups: texts(&user["groups"]), extra: extra.collect() }
     }
 
-    /// As Kubernetes' `UserInfo`.
+    /// Serializes the user as Kubernetes' `UserInfo`.
     pub fn to_json(&self) -> Value {
         let mut info = Map::new();
         if !self.name.is_empty() {

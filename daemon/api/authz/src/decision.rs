@@ -1,4 +1,4 @@
-//! Whether a user may do something in a logical cluster: kcp's layers, then the roles.
+//! Decides whether a user may perform an action in a logical cluster: kcp's layers first, then RBAC.
 
 use std::collections::BTreeSet;
 
@@ -16,15 +16,15 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::{MARKED_INACTIVE, awaits};
 use hanse_api_publication::excerpt::REQUIRED_GROUPS;
 
-/// kcp's reason for every refusal: a better one would tell strangers about the workspace.
+/// kcp's reason for every denial. A more specific one would disclose details of the workspace to outsiders.
 pub const DENIED: &str = "access denied";
 /// The reason for a workspace that the user may not enter, and for one that does not exist.
 pub const NO_ENTRY: &str = "access denied: workspace access not permitted (it takes the verb \"access\" on the path \"/\" there, \
                                    and the groups that the workspace requires)";
-/// Subjects that a refusal names as able to grant what is missing.
+/// Maximum number of subjects that a denial lists as able to grant the missing permission.
 const GRANTORS_MAX: usize = 5;
 
-/// What one user may do in one logical cluster.
+/// The permissions of one user in one logical cluster.
 pub struct Rights<'a> {
     pub policy: &'a Policy,
     pub(crate) user: &'a User,
@@ -36,15 +36,15 @@ impl<'a> Rights<'a> {
         Self { policy, user, who: Identity::of(user, policy.cluster.as_str()) }
     }
 
-    /// All layers.
+    /// Whether all layers allow the action.
     pub fn allow(&self, action: &Action<'_>) -> bool {
         self.may_enter() && self.grant(action)
     }
 
-    /// As [`Rights::allow`].
+    /// Like [`Rights::allow`], but returns the reason for a denial.
     ///
     /// # Errors
-    /// 403, with what is missing.
+    /// 403, naming the missing permission.
     pub fn expect(&self, action: &Action<'_>) -> Result<(), Failure> {
         if !self.may_enter() {
             return Err(action.refused(&self.user.name, NO_ENTRY));
@@ -60,7 +60,8 @@ impl<'a> Rights<'a> {
         })
     }
 
-    /// For what a logical cluster does for others: as provider, as the place of a type, as a mount.
+    /// Checks that the logical cluster is active before it serves others: as a provider, as the source of a
+    /// WorkspaceType, or as a mount.
     ///
     /// # Errors
     /// 403: it is inactive.
@@ -71,7 +72,7 @@ impl<'a> Rights<'a> {
         }
     }
 
-    /// The layers before the roles: required groups, and access to the content.
+    /// Checks the layers before RBAC: required groups, and access to the workspace's content.
     pub fn may_enter(&self) -> bool {
         if self.user.is_administrator() || self.is_controller() {
             return true;
@@ -85,7 +86,7 @@ impl<'a> Rights<'a> {
             || self.has_required_groups() && self.grant(&Action::on_path("access", "/"))
     }
 
-    /// Whether a virtual workspace has authorized the request, as one of an initializer or a terminator that is still awaited.
+    /// Whether a virtual workspace has authorized the request for an initializer or a terminator that is still pending.
     fn is_controller(&self) -> bool {
         let description = self.policy.description();
         lifecycle_of(self.user).is_some_and(|(stage, name)| self.who.is_in_scope && awaits(description, stage, name))
@@ -98,13 +99,15 @@ impl<'a> Rights<'a> {
             || required.split(';').any(|all| all.split(',').all(|group| self.who.is_in(group)))
     }
 
-    /// The roles alone, which kcp calls a deep review: one may `use` a type of a workspace that one may not enter.
+    /// Checks RBAC only, which kcp calls a deep review: a user may `use` a WorkspaceType without access to its
+    /// workspace.
     pub fn grant(&self, action: &Action<'_>) -> bool {
         self.user.is_administrator()
             || self.is_below_maximum(action) && (self.granted_by(action).is_some() || self.is_controller())
     }
 
-    /// The maximal permission policy of the export tenancy.kcp.io: no role of a tenant's lets him write a status there.
+    /// The maximal permission policy of the export tenancy.kcp.io: no tenant role allows writing a status in that API
+    /// group.
     fn is_below_maximum(&self, action: &Action<'_>) -> bool {
         (action.group, action.subresource) != (TENANCY, "status")
             || matches!(action.verb, "get" | "list" | "watch")
@@ -121,7 +124,7 @@ impl<'a> Rights<'a> {
         self.policy.bindings_of(&self.who, "").any(|binding| binding.role == role)
     }
 
-    /// All rules that the user holds in a namespace, those of each role once.
+    /// All rules that the user holds in a namespace. A role that is bound several times contributes once.
     pub fn rules<'b>(&'b self, namespace: &'b str) -> impl Iterator<Item = &'b Rule> {
         let mut seen = BTreeSet::new();
         let bindings = self.policy.bindings_of(&self.who, namespace);
@@ -129,14 +132,14 @@ impl<'a> Rights<'a> {
         once.filter_map(|binding| self.policy.rules(binding)).flatten()
     }
 
-    /// Whether the user may list bindings like this one.
+    /// Returns a predicate: whether the user may list bindings of the given binding's scope.
     fn visible(&self, namespace: &str) -> impl Fn(&Binding) -> bool + use<> {
         let of_cluster = self.grant(&Action::new("list", RBAC, "clusterrolebindings", ""));
         let of_namespace = self.grant(&Action { namespace, ..Action::new("list", RBAC, "rolebindings", "") });
         move |binding| if binding.namespace.is_empty() { of_cluster } else { of_namespace }
     }
 
-    /// Who holds the permission and may bind roles, by the bindings that the user could list himself.
+    /// Lists subjects that hold the permission and may create bindings. Considers only bindings that the user may list.
     fn grantors(&self, action: &Action<'_>) -> Vec<String> {
         let resource = if action.namespace.is_empty() { "clusterrolebindings" } else { "rolebindings" };
         let (bind, visible) = (Action::new("create", RBAC, resource, ""), self.visible(action.namespace));

@@ -1,8 +1,8 @@
 //! The roles and bindings that every logical cluster has without storing them.
 //!
-//! They grant what Kubernetes 1.36 and kcp grant under these names (plugin/pkg/auth/authorizer/rbac/bootstrappolicy; kcp's
-//! pkg/authorization/bootstrap and config/root). The roles `system:controller:*` are absent with their controllers.
-//! Workloads are named, because a workspace can define such kinds.
+//! They grant the same permissions as in Kubernetes 1.36 and kcp (plugin/pkg/auth/authorizer/rbac/bootstrappolicy;
+//! kcp's pkg/authorization/bootstrap and config/root). The roles `system:controller:*` are omitted because Hanse does
+//! not run those controllers. Workload resources are included because a workspace can define such kinds.
 
 mod components;
 
@@ -16,7 +16,7 @@ use crate::role::{AGGREGATED, Binding};
 use crate::rule::{RBAC, Rule, TENANCY};
 use hanse_api_authn::user::{AUTHENTICATED, KCP_ADMIN, MASTERS};
 
-/// kcp's group that enters every logical cluster.
+/// kcp's group with access to every logical cluster.
 pub(crate) const CLUSTER_ADMINS: &str = "system:kcp:logical-cluster-admin";
 const EXTERNAL_ADMINS: &str = "system:kcp:external-logical-cluster-admin";
 const BOOTSTRAPPERS: &str = "system:kcp:tenancy:workspace-bootstrapper";
@@ -54,7 +54,8 @@ pub fn object<'a>(name: &str, rules: impl IntoIterator<Item = &'a Rule>) -> Valu
     role
 }
 
-/// All default ClusterRoles as objects, for the controller that aggregates roles. Each stands behind those that it is made of.
+/// All default ClusterRoles as objects, for the role aggregation controller. An aggregated role follows the roles that
+/// it includes.
 #[must_use]
 pub fn objects() -> Vec<Value> {
     let mut names: Vec<&str> = ROLES.keys().copied().collect();
@@ -62,14 +63,14 @@ pub fn objects() -> Vec<Value> {
     names.into_iter().map(|name| object(name, &ROLES[name])).collect()
 }
 
-/// The rules of a default Role. Charts of API servers and webhooks bind the only one.
+/// The rules of a default Role. There is only one; Helm charts of API servers and webhooks bind it.
 pub(crate) fn namespaced_role(namespace: &str, name: &str) -> Option<&'static [Rule]> {
     static RULES: LazyLock<[Rule; 1]> =
         LazyLock::new(|| [named(on(READ, "", "configmaps"), "extension-apiserver-authentication")]);
     ((namespace, name) == ("kube-system", "extension-apiserver-authentication-reader")).then(|| RULES.as_slice())
 }
 
-/// Whether a stored object of RBAC with this name takes the place of a default one.
+/// Whether a stored RBAC object with this name replaces a default one.
 pub fn is_replaced_by(cluster: &str, resource: &str, namespace: &str, name: &str) -> bool {
     match resource {
         "clusterroles" => role(name).is_some(),
@@ -96,7 +97,8 @@ pub(crate) static EVERYWHERE: LazyLock<Vec<Binding>> = LazyLock::new(|| {
     ]
 });
 
-/// What every authenticated user may do in `root`. A stored ClusterRoleBinding replaces the one of its name.
+/// The default bindings of all authenticated users in `root`. A stored ClusterRoleBinding replaces the default of the
+/// same name.
 pub(crate) fn of_root() -> impl Iterator<Item = Binding> {
     [
         ("system:kcp:tenancy:authenticated:access", "system:kcp:workspace:access"),

@@ -1,4 +1,5 @@
-//! Nobody grants what he does not hold, unless he may `escalate` or `bind` (k8s.io/kubernetes/pkg/registry/rbac, `policybased`).
+//! Privilege escalation prevention: a user without the verb `escalate` or `bind` can grant only permissions that the
+//! user holds (k8s.io/kubernetes/pkg/registry/rbac, `policybased`).
 
 use std::collections::BTreeMap;
 
@@ -13,9 +14,10 @@ use crate::role::{Binding, RoleKind};
 use crate::rule::{Action, RBAC, Rule};
 use hanse_api_http::status::{Failure, Subject};
 
-/// Comparisons of names for one write: a rule stands for the product of its lists. Above it: 403.
+/// Maximum number of name comparisons for one write; a rule expands to the product of its lists. A write above the
+/// limit gets 403.
 const COMPARISONS_MAX: usize = 50_000_000;
-/// Missing permissions that a refusal names.
+/// Maximum number of missing permissions that a denial lists.
 const MISSING_MAX: usize = 256;
 
 /// Checks the write of a role or a binding. `write` is the request; `old` is null for a creation.
@@ -83,7 +85,7 @@ fn holds(rights: &Rights<'_>, namespace: &str, wanted: &[Rule]) -> Result<(), St
     ))
 }
 
-/// Each single thing that a rule grants. A `*` stays as it is, so that only a `*` covers it.
+/// Expands a rule into single actions. A `*` is not expanded, so only another `*` covers it.
 fn actions(rule: &Rule) -> impl Iterator<Item = Action<'_>> {
     rule.verbs.iter().flat_map(move |verb| {
         let on_resources = rule.groups.iter().flat_map(move |group| {

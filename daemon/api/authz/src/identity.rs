@@ -1,5 +1,5 @@
-//! Who a user is inside one logical cluster, after kcp's scopes and warrants (pkg/registry/rbac/validation/kcp.go of kcp's
-//! Kubernetes).
+//! A user's effective identity in one logical cluster, after applying kcp's scopes and warrants
+//! (pkg/registry/rbac/validation/kcp.go in kcp's fork of Kubernetes).
 
 use std::borrow::Cow;
 
@@ -10,28 +10,29 @@ use hanse_api_http::lifecycle::{STAGES, Stage};
 
 /// Key of `extra`: further users, as JSON, whose rights the user has.
 pub(crate) const WARRANT: &str = "authorization.kcp.io/warrant";
-/// Key of `extra`: the scopes of all warrants. Who may impersonate in one logical cluster must not write warrants for others.
+/// Key of `extra`: the scopes of all warrants. Stops an impersonator in one logical cluster from writing warrants for
+/// others.
 const WARRANT_SCOPES: &str = "authentication.hanse.dev/warrant-scopes";
 /// Key of `extra`: the logical cluster that has authenticated the user.
 pub const ORIGIN: &str = "authentication.kcp.io/cluster-name";
-/// How the user names of service accounts begin.
+/// The prefix of service accounts' user names.
 pub const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
-/// Warrants of one user that are read, nested ones included. Further ones grant nothing.
+/// Maximum number of warrants read for one user, nested ones included. Further ones grant nothing.
 const WARRANTS_MAX: usize = 64;
 
-/// The names and groups that bindings of one logical cluster can know a user by.
+/// The names and groups under which the bindings of one logical cluster match a user.
 #[derive(Debug, Default)]
 pub struct Identity<'a> {
     pub names: Vec<Cow<'a, str>>,
     pub groups: Vec<Cow<'a, str>>,
     /// Whether the user is a service account.
     pub is_account: bool,
-    /// Whether the user counts under his own name here.
+    /// Whether the user's own name and groups are valid in this logical cluster.
     pub is_in_scope: bool,
 }
 
 impl<'a> Identity<'a> {
-    /// The user, with all that his warrants add.
+    /// Computes the identity of the user, including the names and groups that warrants add.
     pub fn of(user: &'a User, cluster: &str) -> Self {
         let mut identity = Self::alone(user, cluster);
         if !admits(user.extra(WARRANT_SCOPES), cluster) {
@@ -68,14 +69,14 @@ impl<'a> Identity<'a> {
         if is_account && admits(scopes, cluster) {
             identity.names.push(global_name(user, cluster).into());
         }
-        // An impersonator can claim any origin, but no other scope than his own logical cluster.
+        // An impersonator can claim any origin, but only the scope of the impersonator's own logical cluster.
         identity.groups.extend(
             origin.filter(|origin| admits(scopes, origin)).map(|origin| format!("system:cluster:{origin}").into()),
         );
         identity
     }
 
-    /// Whether the user or one of his warrants is a member.
+    /// Whether the user or one of the warrants is a member of the group.
     pub(crate) fn is_in(&self, group: &str) -> bool {
         self.groups.iter().any(|own| own == group)
     }
@@ -87,7 +88,7 @@ pub fn global_name(user: &User, cluster: &str) -> String {
     format!("system:kcp:serviceaccount:{}:{account}", user.extra(ORIGIN).first().map_or(cluster, String::as_str))
 }
 
-/// Makes the user, and his warrants, count in one logical cluster only.
+/// Scopes the user and all warrants to one logical cluster.
 pub fn confine(user: &mut User, cluster: &str) {
     let of_warrants = user.extra.contains_key(WARRANT).then_some(WARRANT_SCOPES);
     for key in [SCOPES].into_iter().chain(of_warrants) {
@@ -95,7 +96,8 @@ pub fn confine(user: &mut User, cluster: &str) {
     }
 }
 
-/// The initializer or terminator that a virtual workspace has made the user. No client may bring such a group along.
+/// The initializer or terminator group that a virtual workspace has added to the user. Clients must not supply such a
+/// group themselves.
 pub fn lifecycle_of(user: &User) -> Option<(&'static Stage, &str)> {
     user.groups.iter().find_map(|group| {
         let (actor, name) = group.strip_prefix("system:kcp:")?.split_once(':')?;
@@ -103,7 +105,7 @@ pub fn lifecycle_of(user: &User) -> Option<(&'static Stage, &str)> {
     })
 }
 
-/// Each value must name the logical cluster among its alternatives.
+/// Whether every scope value lists the logical cluster among its comma-separated alternatives.
 fn admits(scopes: &[String], cluster: &str) -> bool {
     scopes.iter().all(|value| value.split(',').any(|scope| scope.strip_prefix("cluster:") == Some(cluster)))
 }

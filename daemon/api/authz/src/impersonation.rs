@@ -13,10 +13,10 @@ use hanse_api_http::status::{Failure, Subject};
 
 const UNAUTHENTICATED: &str = "system:unauthenticated";
 
-/// The user that the headers name, as they name him.
+/// Parses the user that the impersonation headers request, without adding implied groups.
 ///
 /// # Errors
-/// 400: they name no user, or are no text.
+/// 400: the headers name no user, or a header is unknown or not UTF-8.
 pub fn wanted(headers: &HeaderMap) -> Result<Option<User>, Failure> {
     let mut wanted = None;
     for (name, value) in headers {
@@ -43,10 +43,11 @@ pub fn wanted(headers: &HeaderMap) -> Result<Option<User>, Failure> {
     Ok(wanted)
 }
 
-/// The user that the request runs as. Unless `system:masters` asks, he counts in this logical cluster only.
+/// Returns the user that the request runs as. That user is scoped to this logical cluster unless the sender is in
+/// `system:masters`.
 ///
 /// # Errors
-/// 403: the sender may not impersonate one of his parts.
+/// 403: the sender may not impersonate the name, a group, the uid or an extra value.
 pub fn assume(sender: &Rights<'_>, wanted: &User) -> Result<User, Failure> {
     let account = wanted.name.strip_prefix(ACCOUNT_PREFIX).and_then(|rest| rest.split_once(':'));
     let part = |group, resource, name| Action::new("impersonate", group, resource, name);

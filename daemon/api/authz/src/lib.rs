@@ -1,12 +1,23 @@
-//! Authorization: Kubernetes' RBAC inside kcp's layers.
+//! Authorization: Kubernetes' RBAC inside kcp's authorizer layers.
 //!
 //! ```text
 //! user ──► identities in one logical cluster ──► required groups ──► `access` on `/` ──► rules of the bound roles
 //! ```
-//! All but `policies` and `workspace_issuers` is pure. Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
+//! A decision is a pure function of a user, an action and the policy of one logical cluster. Only `policies` and
+//! `workspace_issuers` keep state or do I/O. Default roles are defined in code. This layer must not know routing, verbs
+//! or admission: they call it.
+//!
+//! `policies` caches each parsed policy until one of its objects changes. The local replica may allow a request. A
+//! denial is decided again on a linearizable read, so a grant takes effect as soon as it is acknowledged.
+//!
+//! The policy of a logical cluster in another region consists of its publications. The daemon fetches them from that
+//! home, and uses the local copy while the home is unreachable. Requests for an export use the copy also while the home
+//! is reachable, unless the copy is known to be behind or incomplete.
+//!
+//! Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
 //!
 //! Reading order: `rule`, `role`, [`defaults`], `identity`, `policy`, `decision`, `escalation`, `impersonation`,
-//! `policies`.
+//! `policies`, `workspace_issuers`.
 
 pub mod rule;
 

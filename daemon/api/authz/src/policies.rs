@@ -1,5 +1,5 @@
-//! Where the policy of a logical cluster comes from: the own replica, its home in another region, or the copy of what that home
-//! has published.
+//! Loads and caches the policy of a logical cluster. The source is the local replica, the home in another region, or
+//! the local copy of that home's publications.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,17 +26,17 @@ use hanse_api_publication::excerpt::{DECIDING, excerpt, published, scope};
 use hanse_api_publication::lag::Lags;
 use hanse_api_publication::message::{PublicationError, Question, ask};
 
-/// Logical clusters whose policies are kept parsed. Above it those that were not used lately are parsed again when they are.
+/// Capacity of the caches of parsed policies, in logical clusters. An evicted policy is parsed again on its next use.
 const POLICIES_CACHED: usize = 8_192;
-/// How long a decision waits for the home where the copy could serve.
+/// Timeout for fetching from the home when the local copy is usable.
 const HOME_PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// How new a policy must be.
+/// The required freshness of a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
-    /// As this replica holds it: a moment behind, like the caches of kube-apiserver.
+    /// Read from the local replica, which may lag slightly, like the caches of kube-apiserver.
     Local,
-    /// With everything that its home has acknowledged, if that can be reached.
+    /// Includes every write that the home has acknowledged, if the home is reachable.
     Newest,
 }
 
@@ -47,18 +47,18 @@ pub struct Policies {
     copy_age_max: Duration,
     pub lags: Arc<Lags>,
     held: Cache<ClusterId, Arc<Held>>,
-    /// What homes have answered, with their revision of it.
+    /// Policies fetched from other homes, each with its revision at the home.
     fetched: Cache<ClusterId, (Revision, Arc<Policy>)>,
 }
 
-/// A policy that was made of this replica's objects.
+/// A policy built from the local replica's objects.
 struct Held {
     policy: Arc<Policy>,
-    /// The last change of the resources that it is made of.
+    /// The revision of the last change to its source resources.
     changed: Revision,
-    /// A revision of the state that it is right for.
+    /// A state revision at which it is known to be current.
     checked: AtomicU64,
-    /// Its objects by their revisions, which no two objects share.
+    /// Its parsed objects by revision. No two objects share a revision.
     entries: HashMap<Revision, Entry>,
 }
 
@@ -74,11 +74,11 @@ impl Policies {
         }
     }
 
-    /// Has the home of a logical cluster decide. Where that is here, only a refusal costs a linearizable read, so that a grant holds
-    /// as soon as it is acknowledged.
+    /// Decides with the policy of the logical cluster's home. If the home is local, only a denial costs a linearizable
+    /// read, which makes a grant effective as soon as it is acknowledged.
     ///
     /// # Errors
-    /// What `decide` says; as [`Policies::of`].
+    /// The error of `decide`, or those of [`Policies::of`].
     pub async fn decide<T>(
         &self,
         cluster: &ClusterId,
@@ -95,7 +95,8 @@ impl Policies {
         decide(&Rights::of(user, &policy))
     }
 
-    /// As [`Policies::decide`], but a copy that is not behind may allow: requests for an export do not wait for the provider's region.
+    /// Like [`Policies::decide`], but a copy that is not behind may allow, so requests for an export do not wait for
+    /// the provider's region.
     pub async fn decide_nearby<T>(
         &self,
         cluster: &ClusterId,
@@ -108,10 +109,11 @@ impl Policies {
         decide(&Rights::of(user, &*self.of(cluster, user, Freshness::Newest).await?))
     }
 
-    /// The policy of a logical cluster, for a request of this user.
+    /// Returns the policy of a logical cluster for a request of this user.
     ///
     /// # Errors
-    /// 503: its home is out of reach, and the copy is too old or incomplete. Administrators need no grants: for them any copy serves.
+    /// 503: the home is unreachable, and the copy is too old or incomplete. Administrators need no grants, so any copy
+    /// suffices for them.
     pub async fn of(&self, cluster: &ClusterId, user: &User, freshness: Freshness) -> Result<Arc<Policy>, Failure> {
         let home = self.federation.local();
         let view = home.view();
@@ -147,15 +149,15 @@ impl Policies {
         self.federation.regions().iter().any(|region| region.group == *group && region.reachable)
     }
 
-    /// Whether the copy of a group is behind, while that group can be reached.
+    /// Whether the copy of a group's publications is behind and that group is reachable.
     pub fn must_ask_home(&self, state: &State, group: &GroupId) -> bool {
         !Mutant::StaleCopyDecides.lives() && self.lags.is_behind(state, group) && self.reaches(group)
     }
 
-    /// Whether the copy of a logical cluster may decide while its home is out of reach.
+    /// Checks that the copy of a logical cluster may be used for decisions while its home is unreachable.
     ///
     /// # Errors
-    /// 503: it is too old, or incomplete.
+    /// 503: the copy is too old or incomplete.
     pub fn expect_usable(&self, state: &State, group: &GroupId, cluster: &ClusterId) -> Result<(), Failure> {
         self.expect_young(state, group)?;
         if copy::is_whole(state, group, cluster) {
@@ -166,10 +168,10 @@ impl Policies {
         )))
     }
 
-    /// Whether the copy of another group's publications is young enough to decide.
+    /// Checks that the copy of another group's publications is recent enough for decisions.
     ///
     /// # Errors
-    /// 503 with its age.
+    /// 503, with the age of the copy.
     pub fn expect_young(&self, state: &State, group: &GroupId) -> Result<(), Failure> {
         let copy = match copy::age(state, group, self.clock.wall_ms()) {
             Some(age) if age <= self.copy_age_max => return Ok(()),
@@ -183,7 +185,8 @@ impl Policies {
         Err(Failure::OutOfReach(format!("region {group:?} is out of reach, and {copy}: try again when it is back")))
     }
 
-    /// The policy by a state of this group: by the logical cluster's own objects, or by their copies, however old.
+    /// Returns the policy according to a state of the local group: from the logical cluster's own objects, or from
+    /// their copies, however old.
     pub fn held(&self, state: &State, cluster: &ClusterId) -> Arc<Policy> {
         let (before, now) = (self.held.get(cluster), state.revision().0);
         if let Some(held) = before.as_ref().filter(|held| held.checked.load(Ordering::Relaxed) == now) {
@@ -220,7 +223,7 @@ impl Policies {
         policy
     }
 
-    /// Asks the home. It sends the objects only where they have changed since it was last asked.
+    /// Fetches the policy from the home, which sends the objects only if they have changed since the last fetch.
     async fn fetch(&self, group: &GroupId, cluster: &ClusterId) -> Result<Arc<Policy>, PublicationError> {
         let before = self.fetched.get(cluster);
         let question =

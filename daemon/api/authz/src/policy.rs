@@ -1,4 +1,4 @@
-//! All that decides about access to one logical cluster, parsed and indexed by subject.
+//! The authorization data of one logical cluster, parsed and indexed by subject.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,18 +15,18 @@ use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::workspace_type::{BUILT_IN, WORKSPACE_TYPES};
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
 
-/// Where Roles are stored.
+/// The storage resource name of Roles.
 pub(crate) const ROLES: &str = "roles.rbac.authorization.k8s.io";
-/// Where RoleBindings are stored.
+/// The storage resource name of RoleBindings.
 pub(crate) const ROLE_BINDINGS: &str = "rolebindings.rbac.authorization.k8s.io";
 
-/// One object, parsed. A new policy shares those that have not changed with the one before.
+/// One parsed object. A new policy shares unchanged entries with its predecessor.
 #[derive(Debug, Clone)]
 pub(crate) enum Entry {
-    /// With its namespace and name.
+    /// A role, with its namespace and name.
     Role(Arc<str>, Arc<str>, Arc<Role>),
     Binding(Arc<Binding>),
-    /// With its resource and name.
+    /// Any other object, with its resource and name.
     Other(&'static str, Arc<str>, Arc<Value>),
 }
 
@@ -43,13 +43,14 @@ impl Entry {
 
 type ByName<T> = HashMap<Arc<str>, T>;
 
-/// The policy of a logical cluster. That of another region's holds what is published: nothing of namespaces.
+/// The policy of a logical cluster. If the home is in another region, it holds only published objects, so no Roles or
+/// RoleBindings.
 #[derive(Debug)]
 pub struct Policy {
     pub cluster: ClusterId,
     /// By namespace and name.
     roles: ByName<ByName<Arc<Role>>>,
-    /// The ClusterRoles that add to default roles.
+    /// The ClusterRoles that aggregate into default roles.
     additions: Vec<Arc<Role>>,
     bindings: Vec<Arc<Binding>>,
     by_user: ByName<Vec<Arc<Binding>>>,
@@ -121,7 +122,8 @@ impl Policy {
         self.bindings.iter().map(|binding| &**binding).chain(&*defaults::EVERYWHERE)
     }
 
-    /// Those that name the user and hold in a namespace. Costs a look-up for each of his groups, however many bindings others have.
+    /// The bindings that match the user and apply in a namespace. Costs one lookup for each of the user's names and
+    /// groups, regardless of the number of other bindings.
     pub(crate) fn bindings_of<'a>(
         &'a self,
         who: &'a Identity<'a>,
@@ -138,7 +140,7 @@ impl Policy {
             .chain(default)
     }
 
-    /// The rules of a binding's role; `None` where that role does not exist.
+    /// The rules of a binding's role; `None` if that role does not exist.
     pub fn rules<'a>(&'a self, binding: &Binding) -> Option<impl Iterator<Item = &'a Rule> + use<'a>> {
         let stored = |namespace: &str| Some(&*self.roles.get(namespace)?.get(&*binding.role)?.rules);
         let stored = match binding.role_kind {

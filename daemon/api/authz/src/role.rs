@@ -1,4 +1,4 @@
-//! Roles and bindings, as far as decisions need them.
+//! Roles and bindings, reduced to the fields that authorization needs.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use serde_json::Value;
 
 use crate::rule::Rule;
 
-/// The default roles that others add rules to. Each includes those before it.
+/// The aggregated default roles. Each includes those before it.
 pub(crate) const AGGREGATED: [&str; 3] = ["view", "edit", "admin"];
 
 /// A Role or a ClusterRole.
 #[derive(Debug)]
 pub(crate) struct Role {
     pub(crate) rules: Vec<Rule>,
-    /// The first of [`AGGREGATED`] that its labels add it to.
+    /// The index of the first role in [`AGGREGATED`] that this role's labels aggregate it into.
     pub(crate) aggregates_to: Option<usize>,
 }
 
@@ -37,12 +37,12 @@ pub struct Binding {
     pub namespace: String,
     pub role: String,
     pub role_kind: RoleKind,
-    /// Service accounts are among them, by their user names.
+    /// Includes service accounts, by their user names.
     pub users: Vec<Arc<str>>,
     pub groups: Vec<Arc<str>>,
 }
 
-/// Where a binding's role is looked for.
+/// The scope in which a binding's role is looked up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum RoleKind {
     /// In the binding's namespace.
@@ -79,7 +79,7 @@ impl Binding {
         }
     }
 
-    /// Whether it holds in a namespace; the empty one is the cluster scope.
+    /// Whether the binding applies in a namespace. The empty namespace is the cluster scope.
     pub(crate) fn holds_in(&self, namespace: &str) -> bool {
         self.namespace.is_empty() || self.namespace == namespace
     }

@@ -1,4 +1,5 @@
-//! What a user wants to do, and whether a `PolicyRule` grants it (k8s.io/kubernetes/pkg/apis/rbac/v1/evaluation_helpers.go).
+//! The authorization attributes of a request, and their matching against a `PolicyRule`
+//! (k8s.io/kubernetes/pkg/apis/rbac/v1/evaluation_helpers.go).
 
 use hanse_schema::cause::quote;
 use hanse_schema::value::{items, texts};
@@ -21,12 +22,12 @@ pub struct Action<'a> {
     pub subresource: &'a str,
     pub namespace: &'a str,
     pub name: &'a str,
-    /// Set where the action is on a path, and on no resource.
+    /// Set for a non-resource URL.
     pub path: Option<&'a str>,
 }
 
 impl<'a> Action<'a> {
-    /// On a resource, at the cluster scope.
+    /// An action on a resource at the cluster scope.
     pub fn new(verb: &'a str, group: &'a str, resource: &'a str, name: &'a str) -> Self {
         Self { verb, group, resource, name, ..Self::default() }
     }
@@ -36,18 +37,18 @@ impl<'a> Action<'a> {
         Self::new("bind", "apis.kcp.io", "apiexports", export)
     }
 
-    /// On a path that is no resource.
+    /// An action on a non-resource URL.
     pub fn on_path(verb: &'a str, path: &'a str) -> Self {
         Self { verb, path: Some(path), ..Self::default() }
     }
 
-    /// What a request does, as k8s.io/apiserver's `RequestInfo` has it.
+    /// Derives the action of a request, like k8s.io/apiserver's `RequestInfo`.
     pub fn of(request: &'a Request) -> Self {
         let RequestKind::Resource(path) = &request.kind else { return Self::on_path("get", &request.rest) };
         let named = path.name.as_deref();
         let lists = matches!(path.verb, Verb::List | Verb::Watch);
         let selected = || selected_name(request.query.text("fieldSelector")).filter(|_| lists);
-        // A namespace is inside itself.
+        // A request for a Namespace object is authorized within that namespace.
         let own = named.filter(|_| path.group.is_empty() && path.resource == "namespaces");
         Self {
             subresource: path.subresource.as_deref().unwrap_or_default(),
@@ -56,7 +57,7 @@ impl<'a> Action<'a> {
         }
     }
 
-    /// The 403 for a user who may not do it, in upstream's words.
+    /// Builds the 403 for a user who may not perform this action, with upstream's message.
     pub fn refused(&self, user: &str, reason: &str) -> Failure {
         let (user, verb) = (quote(user), self.verb);
         if let Some(path) = self.path {
@@ -73,7 +74,7 @@ impl<'a> Action<'a> {
     }
 }
 
-/// The one name that a field selector admits. A selector with escapes counts as one that admits all.
+/// The single name that a field selector matches. A selector with escapes is treated as matching all names.
 fn selected_name(selector: &str) -> Option<&str> {
     let name = selector.split(',').find_map(|term| term.strip_prefix("metadata.name="))?;
     let name = name.strip_prefix('=').unwrap_or(name);
@@ -93,7 +94,7 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// The rules of a JSON list. What has another shape grants nothing.
+    /// Parses a JSON list of rules. Malformed input grants nothing.
     pub fn list(rules: &Value) -> Vec<Self> {
         let rule = |rule: &Value| {
             let [verbs, groups, resources, names, paths] = FIELDS.map(|field| texts(&rule[field]));
@@ -102,14 +103,14 @@ impl Rule {
         items(rules).iter().map(rule).collect()
     }
 
-    /// As a role shows it.
+    /// Serializes the rule as it appears in a role.
     pub(crate) fn to_json(&self) -> Value {
         let Self { verbs, groups, resources, names, paths } = self;
         let fields = FIELDS.into_iter().zip([verbs, groups, resources, names, paths]);
         fields.filter(|(_, list)| !list.is_empty()).map(|(name, list)| (name, Value::from(list.clone()))).collect()
     }
 
-    /// Whether it grants the action. The namespace is the binding's matter.
+    /// Whether the rule grants the action. Ignores the namespace, which the binding restricts.
     pub fn grants(&self, action: &Action<'_>) -> bool {
         let has = |list: &[String], wanted: &str| list.iter().any(|own| own == "*" || own == wanted);
         if let Some(path) = action.path {

@@ -1,5 +1,5 @@
-//! OIDC issuers that the type of a workspace names. A tenant runs them, so their users count in that one workspace, and have no
-//! `system:` name or group (kcp's pkg/authentication).
+//! OIDC issuers that a workspace's type configures. Tenants run them, so their users are scoped to that one workspace
+//! and cannot claim a `system:` name or group (kcp's pkg/authentication).
 
 use std::sync::Arc;
 
@@ -16,10 +16,11 @@ use hanse_api_egress::{Caller, Egress};
 use hanse_api_http::cache::Cache;
 use hanse_api_kinds::workspace_type::{AUTHENTICATIONS, type_of};
 
-/// Configurations that are kept compiled, with their issuers' keys. Above it those that were not used lately are compiled again.
+/// Capacity of the cache of compiled configurations and their issuers' keys. An evicted one is compiled again on its
+/// next use.
 const CONFIGURATIONS_CACHED: usize = 1_024;
 
-/// A configuration, and what it compiles to.
+/// A configuration and its compiled authenticator.
 type Compiled = (Arc<Value>, Option<Arc<JwtAuthenticator>>);
 
 /// The issuers of all workspaces. One for each daemon.
@@ -29,13 +30,13 @@ pub struct WorkspaceIssuers {
 }
 
 impl WorkspaceIssuers {
-    /// Calls issuers within the limits of tenants.
+    /// Creates the cache. Issuers are called through `egress`, under the limits for tenants.
     pub fn new(egress: Arc<dyn Egress>) -> Self {
         Self { egress, compiled: Cache::new(CONFIGURATIONS_CACHED) }
     }
 
-    /// The user of a token in a workspace. Nobody has authenticated the request yet: it asks another region only for a type
-    /// with issuers, where the copy does not decide.
+    /// Authenticates a token in a workspace. The request is still unauthenticated, so this contacts another region only
+    /// if the type has issuers and the local copy is unusable or behind.
     pub async fn user(
         &self,
         (policies, state): (&Policies, Arc<State>),
@@ -73,10 +74,10 @@ impl WorkspaceIssuers {
         None
     }
 
-    /// The authenticator of a WorkspaceAuthenticationConfiguration.
+    /// Compiles a WorkspaceAuthenticationConfiguration into an authenticator.
     ///
     /// # Errors
-    /// The field that is wrong.
+    /// A message that names the invalid field.
     pub fn compile(&self, cluster: &ClusterId, object: &Value) -> Result<JwtAuthenticator, String> {
         let entries = serde_json::from_value(object["spec"]["jwt"].clone()).map_err(|error| format!("jwt: {error}"))?;
         JwtAuthenticator::new(entries, "", &Caller { egress: Arc::clone(&self.egress), cluster: cluster.clone() })

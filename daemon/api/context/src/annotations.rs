@@ -1,4 +1,4 @@
-//! What policies and webhooks add to the audit event of a request.
+//! Annotations that policies and webhooks add to a request's audit event.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub struct Annotations(Arc<Mutex<BTreeMap<String, String>>>);
 
 impl Annotations {
-    /// As upstream, the first value of a key stays. Tenants choose the keys, so the server's own prefixes are dropped.
+    /// Adds an annotation. As upstream, the first value of a key wins. Tenants choose the keys, so keys with the
+    /// server's own prefixes are dropped.
     pub fn add(&self, key: String, value: String) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_foreign = key.split_once('/').is_some_and(|(prefix, _)| !OWN_PREFIXES.contains(&prefix));
@@ -24,5 +25,5 @@ impl Annotations {
 
 const OWN_PREFIXES: [&str; 5] = ["kcp.io", "tenancy.kcp.io", "hanse.dev", "audit.k8s.io", "authorization.k8s.io"];
 const ANNOTATIONS_MAX: usize = 64;
-/// Room for the 10 KiB of a policy's value, and its key.
+/// Fits a policy's 10 KiB value and its key.
 const ANNOTATION_BYTES_MAX: usize = 11 << 10;

@@ -1,4 +1,11 @@
-//! One request for a resource of a logical cluster that is at home here: what every verb needs to know of it.
+//! The context of one resource request at the home of its logical cluster, and the services that the request may use.
+//!
+//! A `Context` holds everything that admission and the verbs need to know about a request that has been authorized and
+//! routed. `Services` holds the state that all requests of a daemon share, including the API's metrics.
+//!
+//! This crate must not know the verbs, admission or routing: they depend on it.
+//!
+//! Reading order: `Context`, `services`, `annotations`, `refusal_warnings`, `metrics`.
 
 pub mod annotations;
 pub mod metrics;
@@ -27,7 +34,7 @@ use hanse_api_kinds::binding::Claim;
 use hanse_api_kinds::conversion::Converter;
 use hanse_api_kinds::view::View;
 
-/// A request, understood and permitted, at the right place.
+/// A parsed and authorized request, routed to the daemon that serves it.
 pub struct Context<'a> {
     pub services: &'a Arc<Services>,
     pub home: &'a Arc<dyn Home>,
@@ -35,32 +42,32 @@ pub struct Context<'a> {
     pub cluster: Option<&'a ClusterId>,
     pub kind: &'a Arc<Kind>,
     pub part: Part,
-    /// How its objects are read and written in the version of the request.
+    /// Reads and writes the kind's objects in the request's API version.
     pub view: View,
     pub path: &'a ResourcePath,
     pub query: &'a Query,
     pub headers: &'a HeaderMap,
     pub user: &'a User,
     pub purpose: &'a Purpose,
-    /// `None` where the request is not audited.
+    /// `None` if the request is not audited.
     pub annotations: Option<&'a Annotations>,
     pub warnings: &'a RefusalWarnings,
-    /// For a provider's request: what he may do here, in place of the workspace's roles.
+    /// For a provider's request: the permission claim that replaces the workspace's RBAC.
     pub claim: Option<&'a Claim>,
 }
 
 impl Context<'_> {
-    /// The same request at another path of another logical cluster.
+    /// The same request, for another logical cluster and path.
     pub fn at<'b>(&'b self, cluster: &'b ClusterId, path: &'b ResourcePath) -> Context<'b> {
         Context { cluster: Some(cluster), path, view: self.view.clone(), ..*self }
     }
 
-    /// Where the kind's objects are stored.
+    /// The storage name of the kind.
     pub fn storage(&self) -> String {
         self.kind.storage_name()
     }
 
-    /// Hides from a provider what his claim does not open.
+    /// Returns 404 to a provider for an object that its claim does not cover.
     pub fn expect_visible(&self, key: &Key, object: &Object) -> Result<(), Failure> {
         match self.claim {
             Some(claim) if !claim.opens(key, object) => Err(Failure::NotFound(self.subject(key.name()))),
@@ -76,7 +83,7 @@ impl Context<'_> {
         Key::new(&self.storage(), cluster, namespace, name).ok().ok_or_else(missing)
     }
 
-    /// The name in the path; verbs on one object have one.
+    /// The object's name from the path. Every single-object verb has one.
     pub fn name(&self) -> Result<&str, Failure> {
         self.path.name.as_deref().ok_or(Failure::MethodNotServed)
     }
@@ -86,7 +93,7 @@ impl Context<'_> {
         Scope { resource: self.storage(), cluster: self.cluster.cloned(), namespace: self.path.namespace.clone() }
     }
 
-    /// What a `Status` about an object of the request says that it is about.
+    /// The subject of a `Status` about the named object.
     pub fn subject(&self, name: &str) -> Subject {
         Subject::new(&self.kind.group, &self.kind.plural, name)
     }

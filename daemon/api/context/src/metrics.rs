@@ -1,8 +1,8 @@
-//! What the API counts of itself: requests by what they want, watches, connections, bytes.
+//! Metrics of the API server: requests, watches, connections and bytes.
 //!
-//! The labels of a request are a verb, a class of resources and a code, each from a list in this file. Names that users give
-//! (workspaces, users, groups, resources, objects) never become labels: so the number of series has a bound, and a page that
-//! an operator reads shows nothing of a tenant.
+//! A request's labels are a verb, a resource class and a status code, each from a fixed list in this file. User-chosen
+//! names (workspaces, users, groups, resources, objects) never become labels. This bounds the number of series and
+//! keeps tenant data off the metrics page.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -15,9 +15,9 @@ use hanse_schema::kind::by_plural;
 
 use hanse_api_http::request::{Request, RequestKind, ResourcePath, Verb};
 
-/// The verbs that are told apart; the last stands for what is no request that is understood.
+/// The values of the `verb` label. The last is for requests that cannot be parsed.
 const VERBS: [&str; 9] = ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "none"];
-/// The classes that are told apart.
+/// The values of the `class` label.
 const CLASSES: [&str; 11] = [
     "none",
     "built-in",
@@ -31,13 +31,13 @@ const CLASSES: [&str; 11] = [
     "health",
     "page",
 ];
-/// The codes that are told apart, sorted; all others are `other`.
+/// The values of the `code` label. All other codes count as `other`.
 const CODES: [u16; 26] = [
     101, 421, 200, 201, 202, 304, 400, 401, 403, 404, 405, 406, 409, 410, 413, 414, 415, 422, 429, 500, 501, 502, 503,
     504, 507, 0,
 ];
 
-/// What a request is counted as.
+/// The verb and class labels of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Counted {
     verb: usize,
@@ -45,10 +45,10 @@ pub struct Counted {
 }
 
 impl Counted {
-    /// A request that is not understood.
+    /// The labels of a request that cannot be parsed.
     pub const NONE: Self = Self { verb: 8, class: 0 };
 
-    /// A request that is.
+    /// The labels of a parsed request.
     pub fn of(request: &Request) -> Self {
         match &request.kind {
             RequestKind::Resource(path) => Self { verb: verb_of(path.verb), class: class_of(path) },
@@ -58,12 +58,12 @@ impl Counted {
         }
     }
 
-    /// The verb's word.
+    /// The value of the `verb` label.
     pub fn verb(self) -> &'static str {
         VERBS[self.verb]
     }
 
-    /// Whether it is a stream, whose length says nothing of how slow it was.
+    /// Whether the request is a watch, whose duration does not measure latency.
     pub fn is_watch(self) -> bool {
         self.verb == 2
     }
@@ -94,21 +94,21 @@ fn class_of(path: &ResourcePath) -> usize {
     }
 }
 
-/// Who asked.
+/// The sender of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     /// A client of this daemon.
     Client,
-    /// Another daemon, which carried a client's request to this home.
+    /// Another daemon, which forwarded a client's request to this home.
     Daemon,
 }
 
-/// What became of a request that was to be carried to its home.
+/// The outcome of forwarding a request to its home.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CarriedOut {
-    /// The home has answered.
+    /// The home responded.
     Answered,
-    /// The home was out of reach.
+    /// The home was unreachable.
     Unreachable,
     /// It is not known whether the home has acted.
     Unknown,
@@ -117,17 +117,17 @@ pub enum CarriedOut {
 /// Why a watch ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WatchEnd {
-    /// The client went away.
+    /// The client disconnected.
     Client,
-    /// Its time was over.
+    /// The watch timed out.
     Timeout,
-    /// It fell behind the window: the client was told 410.
+    /// The watch fell behind the history window, and the client got 410.
     Expired,
-    /// The server stops.
+    /// The server is shutting down.
     Shutdown,
-    /// It could not be continued.
+    /// An error ended the watch.
     Failed,
-    /// The definition of what it showed has changed.
+    /// The CRD of the watched resource changed.
     Redefined,
 }
 
@@ -135,7 +135,7 @@ const CARRIED_OUT: [&str; 3] = ["answered", "unreachable", "unknown"];
 const WATCH_ENDS: [&str; 6] = ["client", "timeout", "expired", "shutdown", "failed", "redefined"];
 const ORIGINS: [&str; 2] = ["client", "daemon"];
 
-/// All that the API counts.
+/// All metrics of the API server.
 #[derive(Debug)]
 pub struct Metrics {
     /// One for each origin, verb, class and code.
@@ -151,7 +151,7 @@ pub struct Metrics {
     pub connections_accepted: Counter,
     pub handshakes_failed: Counter,
     pub panics: Counter,
-    /// Lines that were not written because there were too many.
+    /// Log lines suppressed by the rate limit.
     pub lines_held_back: Counter,
     connections: AtomicUsize,
 }
@@ -175,7 +175,7 @@ impl Metrics {
         }
     }
 
-    /// Counts a request that was answered.
+    /// Counts a request that got a response.
     pub fn answered(&self, origin: Origin, counted: Counted, code: u16, took: Duration) {
         let code = CODES.iter().position(|known| *known == code).unwrap_or(CODES.len() - 1);
         let place = counted.verb * CLASSES.len() + counted.class;
@@ -184,7 +184,7 @@ impl Metrics {
         self.durations[place].observe_duration(took);
     }
 
-    /// Counts an answer whose size is known when it begins.
+    /// Records the size of a response, if it is known in advance.
     pub fn sized(&self, bytes: Option<u64>) {
         if let Some(bytes) = bytes {
             self.answer_bytes.observe(bytes);
@@ -203,7 +203,7 @@ impl Metrics {
         self.connections.store(count, Ordering::Relaxed);
     }
 
-    /// Writes all of it, with how many requests and watches are at work.
+    /// Writes all metrics, with the given numbers of requests and watches in flight.
     pub fn write(&self, out: &mut Exposition, requests: usize, watches: usize) {
         self.write_requests(out);
         let gauge = |count: usize| count as u64;
@@ -287,7 +287,7 @@ const LINES_HELD_BACK: Metric = Metric::counter(
     "Lines about slow or failed requests that were not logged because there were too many",
 );
 
-/// What the API tells, for the reference page.
+/// The API's metrics, for the reference page.
 pub const METRICS: [&Metric; 15] = [
     &REQUESTS,
     &DURATIONS,

@@ -1,14 +1,14 @@
-//! The warnings of a request, in case that it is refused: a misspelt field is often the reason.
+//! Keeps a request's warnings for its error response: a misspelt field is often the cause of the error.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use hanse_api_http::answer;
 use hanse_api_http::body::Answer;
 
-/// More do not fit into an answer.
+/// More warnings do not fit into a response.
 const WARNINGS_MAX: usize = 256;
 
-/// Shared between the steps of a request, which add, and the server, which words the refusal.
+/// Shared between the steps of a request, which add warnings, and the server, which builds the error response.
 #[derive(Debug, Clone, Default)]
 pub struct RefusalWarnings(Arc<Mutex<Vec<String>>>);
 

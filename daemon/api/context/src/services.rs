@@ -1,4 +1,4 @@
-//! What all requests of a daemon share, as far as a verb may use it.
+//! The services that all requests of a daemon share and that verbs may use.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,11 +23,11 @@ use hanse_api_mount::seats::Seats;
 use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::region_keys::RegionKeys;
 
-/// One for each daemon.
+/// The shared services. Each daemon has one instance.
 pub struct Services {
     /// Scheme, host and port that clients of this region use, without a slash at the end.
     pub url: String,
-    /// The certificates with which clients verify this API, PEM; empty when they are not known.
+    /// The CA certificates with which clients verify this API, in PEM; empty if unknown.
     pub root_ca: String,
     pub commit: (&'static str, &'static str),
     pub egress: Arc<dyn Egress>,
@@ -41,28 +41,29 @@ pub struct Services {
     pub workspace_issuers: WorkspaceIssuers,
     pub workspaces: hanse_api_http::limits::WorkspaceLimits,
     pub tunnels: Arc<Tunnels>,
-    /// Of requests for mounted clusters.
+    /// The concurrency limit of requests for mounted clusters.
     pub seats: Seats,
     pub metrics: Metrics,
-    /// Turns true once, when the server stops or has nothing to serve any more: watches end, new requests are refused.
+    /// Becomes true once, when the server stops or has nothing left to serve. Watches then end and new requests are
+    /// rejected.
     pub closing: watch::Sender<bool>,
     pub requests: AtomicUsize,
     pub watches: AtomicUsize,
 }
 
 impl Services {
-    /// The user of a token, by the issuers that the type of a workspace names.
+    /// Authenticates a token with the issuers that the workspace's type names.
     pub async fn workspace_user(&self, cluster: &ClusterId, token: &str) -> Option<User> {
         let place = (&self.policies, self.federation.local().view());
         self.workspace_issuers.user(place, cluster, token, self.clock.wall_ms()).await
     }
 
-    /// What signs tokens of service accounts, where the daemon has a key for it.
+    /// The signer of service account tokens, if the daemon has a key.
     pub fn issuer(&self) -> Option<&Arc<Issuer>> {
         self.authenticator.issuer()
     }
 
-    /// As [`Services::issuer`], for who cannot do without.
+    /// Like [`Services::issuer`], for callers that require one.
     ///
     /// # Errors
     /// 501: the daemon has no key.
@@ -76,7 +77,7 @@ impl Services {
     }
 }
 
-/// A place among the requests, or the watches, that are at work. Given back when it is dropped.
+/// A permit for one request or watch in flight. Released on drop.
 pub struct Slot {
     services: Arc<Services>,
     watch: bool,
@@ -92,7 +93,7 @@ impl Slot {
     }
 
     fn take(services: &Arc<Services>, watch: bool, max: usize) -> Result<Self, Failure> {
-        // The slot comes first, so that a refusal gives the place back.
+        // Create the permit first, so that its drop undoes the increment on rejection.
         let slot = Self { services: Arc::clone(services), watch };
         if slot.counter().fetch_add(1, Ordering::Relaxed) >= max {
             return Err(Failure::TooManyRequests("too many requests, please try again later".to_owned()));

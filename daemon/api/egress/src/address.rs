@@ -1,5 +1,5 @@
-//! Which addresses may be called. The check is made on the address that is connected to, behind the resolution of names, so
-//! that no name leads around it.
+//! Rules for the IP addresses that may be called. They are checked after name resolution, on the address to connect to,
+//! so no host name can bypass them.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
@@ -12,7 +12,7 @@ pub struct Network {
     bits: u32,
 }
 
-/// A text that is no range of addresses.
+/// A string that is not an address range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not an address or a network: write 10.0.0.0/8 or fd00::/8")]
 pub struct NetworkError(String);
@@ -66,7 +66,7 @@ impl fmt::Display for Network {
     }
 }
 
-/// What may be called and what not. An address that is allowed may be called even when it is denied, too.
+/// Allowed and denied address ranges. An allowed range takes precedence over a denied one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AddressRules {
     allowed: Vec<Network>,
@@ -74,20 +74,21 @@ pub struct AddressRules {
 }
 
 impl AddressRules {
-    /// The rules of an operator. What is denied here is denied beside [`ALWAYS_DENIED`].
+    /// Creates an operator's rules. `denied` applies in addition to [`ALWAYS_DENIED`].
     #[must_use]
     pub fn new(allowed: Vec<Network>, denied: Vec<Network>) -> Self {
         Self { allowed, denied }
     }
 
-    /// The same rules, and this machine's own addresses are allowed: for tests, and for a federation on one machine.
+    /// Also allows this machine's own addresses: for tests, and for a federation on one machine.
     #[must_use]
     pub fn with_loopback(mut self) -> Self {
         self.allowed.extend([Network::v4(127, 0, 0, 0, 8), Network::v6([0, 0, 0, 0, 0, 0, 0, 1], 128)]);
         self
     }
 
-    /// Whether the address may be called. Who allows `127.0.0.1` allows the machine, by whatever address.
+    /// Whether the address may be called. Allowing `127.0.0.1` lifts the ban on this machine's non-loopback addresses,
+    /// too.
     #[must_use]
     pub(crate) fn allow(&self, address: IpAddr) -> bool {
         let address = plain(address);
@@ -98,8 +99,8 @@ impl AddressRules {
     }
 }
 
-/// Whether the address is one of this machine's. To connect a UDP socket sends nothing: it lets the kernel choose the address to send from
-/// (connect(2), udp(7)), which is the destination's own where that is here.
+/// Whether the address belongs to this machine. Connecting a UDP socket sends nothing, but makes the kernel choose a
+/// source address (connect(2), udp(7)). For a local destination, the source equals the destination.
 fn is_own(address: IpAddr) -> bool {
     let any: IpAddr = if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let from = UdpSocket::bind((any, 0)).and_then(|socket| {
@@ -109,10 +110,11 @@ fn is_own(address: IpAddr) -> bool {
     from.is_ok_and(|from| from.ip() == address)
 }
 
-/// The port of a service that nobody asks here.
+/// The port of the discard service. Nothing is sent to it.
 const DISCARD: u16 = 9;
 
-/// An IPv6 address that is only another way to write an IPv4 address (mapped, compatible, NAT64, 6to4) is judged as that.
+/// Converts an IPv6 address that embeds an IPv4 address (mapped, compatible, NAT64, 6to4), so that the IPv4 rules
+/// apply.
 fn plain(address: IpAddr) -> IpAddr {
     let IpAddr::V6(v6) = address else { return address };
     let [a, b, c, d, e, f, g, h] = v6.segments();
@@ -128,15 +130,15 @@ fn plain(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Addresses that are no place for a webhook: this machine, the link, nobody, everybody, and where clouds tell a machine its
-/// secrets.
+/// Ranges that are denied unless explicitly allowed: loopback, link-local, unspecified, multicast, reserved and
+/// broadcast addresses, and cloud metadata services.
 pub(crate) const ALWAYS_DENIED: &[Network] = &[
     Network::v4(0, 0, 0, 0, 8),
     Network::v4(127, 0, 0, 0, 8),
     Network::v4(169, 254, 0, 0, 16),
     Network::v4(224, 0, 0, 0, 4),
     Network::v4(240, 0, 0, 0, 4),
-    // Metadata services that are not on the link: Alibaba, Oracle, Azure.
+    // Metadata services outside the link-local range: Alibaba, Oracle, Azure.
     Network::v4(100, 100, 100, 200, 32),
     Network::v4(192, 0, 0, 192, 32),
     Network::v4(168, 63, 129, 16, 32),
@@ -144,7 +146,7 @@ pub(crate) const ALWAYS_DENIED: &[Network] = &[
     Network::v6([0, 0, 0, 0, 0, 0, 0, 1], 128),
     Network::v6([0xfe80, 0, 0, 0, 0, 0, 0, 0], 10),
     Network::v6([0xff00, 0, 0, 0, 0, 0, 0, 0], 8),
-    // The metadata service of Amazon, and of Google.
+    // The IPv6 metadata services of Amazon and Google.
     Network::v6([0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254], 128),
     Network::v6([0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254], 128),
 ];

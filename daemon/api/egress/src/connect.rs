@@ -1,4 +1,4 @@
-//! A new connection: from a name to an HTTP conversation.
+//! Opens a connection: name resolution, TCP, TLS and the HTTP handshake.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::address::AddressRules;
 use crate::endpoint::Endpoint;
 use crate::{Fault, HttpsEgress, trust};
 
-/// What sends requests on an open connection.
+/// The handle for sending requests on an open connection.
 pub(crate) enum Sender {
     Http1(http1::SendRequest<Full<Bytes>>),
     Http2(http2::SendRequest<Full<Bytes>>),
@@ -29,19 +29,19 @@ pub(crate) enum Sender {
 
 type Request = http::Request<Full<Bytes>>;
 
-/// Why a request has no response.
+/// The reason why a request got no response.
 pub(crate) enum SendError {
-    /// The other side has not processed it, so it may be sent again.
+    /// The server has not processed the request, so it may be retried.
     Unprocessed(Fault),
-    /// It may have.
+    /// The server may have processed the request.
     Unknown(Fault),
 }
 
 impl Sender {
-    /// Sends a request and waits for the head of its answer.
+    /// Sends a request and waits for the response headers.
     ///
     /// # Errors
-    /// See [`SendError`].
+    /// [`SendError`]: the connection failed. The variant shows whether a retry is safe.
     pub(crate) async fn send(&mut self, mut request: Request) -> Result<http::Response<Incoming>, SendError> {
         let ready = match self {
             Self::Http1(sender) => sender.ready().await,
@@ -65,7 +65,7 @@ impl Sender {
         })
     }
 
-    /// Whether no request can be sent any more.
+    /// Whether the connection accepts no more requests.
     pub(crate) fn is_closed(&self) -> bool {
         match self {
             Self::Http1(sender) => sender.is_closed(),
@@ -73,7 +73,7 @@ impl Sender {
         }
     }
 
-    /// Another sender on the same connection, where the protocol has room for several conversations.
+    /// Another sender on the same connection, if the protocol supports multiplexing.
     pub(crate) fn shared(&self) -> Option<Self> {
         match self {
             Self::Http1(_) => None,
@@ -82,14 +82,14 @@ impl Sender {
     }
 }
 
-/// Path and query. hyper writes a target of HTTP/1.1 as it is given, and a whole URL is for proxies only (RFC 9112, 3.2):
-/// servers that route by the target as it came do not find it.
+/// The path and query of a URL. hyper sends an HTTP/1.1 request target as given, and the absolute form is for proxies
+/// only (RFC 9112, 3.2). Servers that route by the raw target would not match it.
 fn origin_form(url: &Uri) -> Uri {
     url.path_and_query().cloned().map_or_else(|| Uri::from_static("/"), Uri::from)
 }
 
-/// Whether a server of HTTP/2 says that it has not begun with the request (RFC 9113, 8.7). h2 ends only those streams with the
-/// error of an orderly GOAWAY that lie behind its last stream.
+/// Whether an HTTP/2 server reports that it has not started processing the request (RFC 9113, 8.7). After a graceful
+/// GOAWAY, h2 fails only the streams above the last stream id with that error.
 fn is_turned_away(error: &hyper::Error) -> bool {
     let cause = std::error::Error::source(error).and_then(|cause| cause.downcast_ref::<h2::Error>());
     cause.is_some_and(|cause| {
@@ -120,7 +120,7 @@ pub(crate) async fn connect(
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder.max_header_list_size(HEADER_BYTES_MAX).initial_stream_window_size(WINDOW_BYTES);
         builder.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-        // A shared connection whose other side has vanished must not swallow one call after the other.
+        // Keep-alive pings stop a shared connection to a vanished server from making call after call time out.
         builder.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_PATIENCE);
         let (sender, connection) = builder.handshake(io).await.map_err(|error| broken(&error))?;
         egress.drive(async move { drop(connection.await) });
@@ -133,7 +133,7 @@ pub(crate) async fn connect(
     Ok(Sender::Http1(sender))
 }
 
-/// The addresses of the host. A thread that waits for a name server that is silent holds its place until it is done.
+/// Resolves the host. A thread that waits for an unresponsive name server holds its permit until it finishes.
 async fn resolve(endpoint: &Endpoint, places: &Arc<Semaphore>) -> Result<Vec<SocketAddr>, Fault> {
     let (host, port) = (endpoint.host().to_owned(), endpoint.port());
     if let Ok(address) = host.parse::<IpAddr>() {
@@ -148,12 +148,12 @@ async fn resolve(endpoint: &Endpoint, places: &Arc<Semaphore>) -> Result<Vec<Soc
     let unresolved = |why: &str| Fault::Unresolved(host.clone(), why.to_owned());
     match found.await {
         Ok(Ok(found)) if !found.is_empty() => Ok(found),
-        // What the resolver says beyond this is about this machine.
+        // The resolver's own message would disclose details of this machine.
         _ => Err(unresolved("no such host")),
     }
 }
 
-/// The first of the addresses that may be called and that answers.
+/// Connects to the first address that is allowed and reachable.
 async fn tcp(addresses: &[SocketAddr], rules: &AddressRules) -> Result<TcpStream, Fault> {
     let mut last = None;
     for address in addresses {
@@ -190,15 +190,15 @@ async fn tls_stream(
     Ok(stream)
 }
 
-/// One address that does not answer must not take all the time that a call has.
+/// The connect timeout per address, so that one unresponsive address does not use up the call's whole timeout.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
-/// Between two pings while calls are under way, and the wait for an answer to one.
+/// The interval between pings while calls are in flight, and the timeout of a ping.
 const PING_INTERVAL: Duration = Duration::from_secs(4);
 const PING_PATIENCE: Duration = Duration::from_secs(4);
-/// Addresses of a name that are tried.
+/// Maximum number of addresses tried for one host name.
 const ADDRESSES_MAX: usize = 8;
-/// All headers of an answer.
+/// Maximum total size of a response's headers.
 const HEADER_BYTES_MAX: u32 = 64 * 1024;
-/// What the other side may send on one stream, or on a connection, before it was read.
+/// The HTTP/2 flow control windows of a stream and of a connection.
 const WINDOW_BYTES: u32 = 256 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 1024 * 1024;

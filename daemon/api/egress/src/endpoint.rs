@@ -1,4 +1,4 @@
-//! Where a webhook is: read once from its `clientConfig`, used for every call.
+//! The endpoint of a webhook: parsed once from its `clientConfig`, and used for every call.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 
 use crate::trust;
 
-/// A URL to be called, and what its certificate is verified against.
+/// A URL to call, and the trust roots for its server's certificate.
 #[derive(Clone)]
 pub struct Endpoint {
     url: String,
@@ -26,16 +26,16 @@ pub struct Endpoint {
     pub(super) authorization: Option<HeaderValue>,
 }
 
-/// What a certificate is verified against.
+/// The trust roots for a server's certificate.
 #[derive(Clone)]
 pub(crate) enum Trust {
     /// The system's roots.
     System,
-    /// A bundle of the configuration, and its digest.
+    /// A configured CA bundle, and its digest.
     Bundle(Arc<ClientConfig>, [u8; 32]),
 }
 
-/// What connections are kept by: two configurations with different bundles never share one.
+/// The key of the connection pool. Configurations with different CA bundles never share a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Destination {
     host: String,
@@ -43,7 +43,7 @@ pub(crate) struct Destination {
     bundle: Option<[u8; 32]>,
 }
 
-/// Why a `clientConfig` leads nowhere. A mistake of who wrote it.
+/// An invalid `clientConfig`. Its author must correct it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointError {
     /// `service` is set.
@@ -52,19 +52,19 @@ pub enum EndpointError {
     /// Neither `service` nor `url` is set.
     #[error("webhook configuration must have either service or URL")]
     Absent,
-    /// The URL is none that is called.
+    /// The URL is malformed or not permitted.
     #[error("Unparsable URL: {0}")]
     Url(&'static str),
-    /// The bundle holds no certificate that can be used.
+    /// The CA bundle is malformed or contains no usable certificate.
     #[error("unable to load root certificates: {0}")]
     Bundle(String),
 }
 
 impl Endpoint {
-    /// Reads a `clientConfig`, of admission or of conversion.
+    /// Parses the `clientConfig` of an admission or conversion webhook.
     ///
     /// # Errors
-    /// See [`EndpointError`].
+    /// [`EndpointError`]: `service` is set, `url` is missing, or the URL or the CA bundle is invalid.
     pub fn of(client_config: &Value) -> Result<Self, EndpointError> {
         let text = |field: &str| client_config.get(field).and_then(Value::as_str).filter(|text| !text.is_empty());
         if client_config.get("service").is_some_and(|service| !service.is_null()) {
@@ -73,10 +73,11 @@ impl Endpoint {
         Self::new(text("url").ok_or(EndpointError::Absent)?, text("caBundle"))
     }
 
-    /// A URL and, in base64, the certificates in PEM that its own must come from; without them the system's roots count.
+    /// Creates an endpoint from a URL and a base64-encoded PEM bundle of CA certificates. Without a bundle, the
+    /// system's roots apply.
     ///
     /// # Errors
-    /// See [`EndpointError`].
+    /// [`EndpointError`]: the URL or the CA bundle is invalid.
     pub fn new(url: &str, bundle: Option<&str>) -> Result<Self, EndpointError> {
         let rule = EndpointError::Url;
         let uri: http::Uri = url.parse().ok().ok_or(rule("it is not a URL"))?;
@@ -123,7 +124,7 @@ impl Endpoint {
         Ok(Self { authorization: Some(header), ..self })
     }
 
-    /// Shows this client certificate, PEM. May read the system's roots from disk.
+    /// Presents this PEM client certificate. May read the system's roots from disk.
     pub fn with_certificate(self, chain: &[u8], key: &[u8]) -> Result<Self, String> {
         let (config, bundle) = match &self.trust {
             Trust::System => (trust::system()?, [0; 32]),

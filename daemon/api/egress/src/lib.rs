@@ -1,17 +1,22 @@
-//! What leaves this process over HTTPS because a tenant asks for it: calls of admission webhooks and of conversion webhooks.
-//! Servers that the operator names are called by the same client, through a [`Caller`].
+//! The outbound HTTPS client for calls that tenants configure: admission webhooks, conversion webhooks and OIDC
+//! issuers. Servers that the operator configures are called by the same client code, through a [`Caller`].
 //!
-//! Promise: one way out, with one set of rules. A name is resolved once, and the address that is connected to is one that
-//! the operator's [`AddressRules`] allow; certificates are verified against the tenant's bundle or the system's roots;
-//! redirects are not followed and no proxy is asked; an answer has at most [`EGRESS_ANSWER_BYTES_MAX`] bytes; a call ends
-//! when its patience does; one logical cluster, one host and all together have a limit of calls at once. An error never
-//! shows the body of an answer, so that the way out is no way to read what others serve.
+//! Promise: all of these calls follow one set of rules.
+//! - A host name is resolved once, and the client connects only to an address that the operator's [`AddressRules`]
+//!   (`[egress]` in the configuration) allow.
+//! - Certificates are verified against the tenant's CA bundle or the system's roots.
+//! - The client follows no redirect and uses no proxy.
+//! - A response has at most [`EGRESS_ANSWER_BYTES_MAX`] bytes, and every call has a timeout.
+//! - Concurrency is limited per logical cluster, per host and in total.
+//! - An error never includes a response body, so tenants cannot use the client to read what other servers serve.
 //!
-//! Must not know: what is asked and answered.
+//! It must not know the meaning of requests and responses.
 //!
 //! ```text
-//! Post ──► slots (cluster, host, all) ──► pool ──► connect (resolve, rules, TCP, TLS) ──► HTTP/1.1 or HTTP/2 ──► Bytes
+//! Post ──► permits (cluster, host, total) ──► pool ──► connect (resolve, rules, TCP, TLS) ──► HTTP/1.1 or HTTP/2 ──► Bytes
 //! ```
+//!
+//! Reading order: this file, `endpoint`, `address`, `slots`, `pool`, `connect`, `trust`, `metrics`.
 
 pub mod address;
 mod connect;
@@ -49,16 +54,16 @@ use crate::slots::{Permit, Slots};
 /// One call of a webhook: a POST of a JSON document.
 #[derive(Debug, Clone)]
 pub struct Post {
-    /// Where to.
+    /// The target of the call.
     pub endpoint: Arc<Endpoint>,
-    /// The logical cluster that asks for it.
+    /// The logical cluster on whose behalf the call is made.
     pub cluster: ClusterId,
     /// The document.
     pub body: Bytes,
-    /// How long it may take, from the call to the answer's last byte. Longer than [`EGRESS_PATIENCE_MAX`] counts as that.
+    /// The timeout, from the start of the call to the last byte of the response. Capped at [`EGRESS_PATIENCE_MAX`].
     pub patience: Duration,
-    /// Whether the URL tells the other side how long it may take. As upstream, admission webhooks are told and conversion
-    /// webhooks are not.
+    /// Whether to send the timeout as a URL parameter. As upstream, admission webhooks receive it and conversion
+    /// webhooks do not.
     pub tells_patience: bool,
 }
 
@@ -78,22 +83,22 @@ impl Post {
     }
 }
 
-/// The way out.
+/// An outbound HTTPS client.
 pub trait Egress: Send + Sync + 'static {
-    /// Sends the document and returns the body of a 2xx answer.
+    /// Sends the document and returns the body of a 2xx response.
     ///
     /// # Errors
-    /// See [`EgressError`]. What the other side has done is unknown then.
+    /// [`EgressError`]: the call failed or the status is not 2xx. The server may have processed the request.
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>>;
 
-    /// As [`Egress::post`], with GET; the call's body is empty.
+    /// Like [`Egress::post`], with GET. The call's body is empty.
     ///
     /// # Errors
-    /// See [`Fault`].
+    /// [`Fault`]: the call failed or the status is not 2xx.
     fn get(&self, call: Post) -> BoxFuture<'_, Result<Bytes, Fault>>;
 }
 
-/// A way out, and the logical cluster whose limits its calls count against.
+/// A client, and the logical cluster whose limits its calls count against.
 #[derive(Clone)]
 pub struct Caller {
     pub egress: Arc<dyn Egress>,
@@ -101,10 +106,11 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// A separate way out for a server that the operator names. Tenants cannot use up its limits, and it may reach this machine.
+    /// Creates a separate client for a server that the operator configures. Tenants cannot exhaust its limits, and it
+    /// may connect to this machine.
     ///
     /// # Panics
-    /// Never: its name is a valid id.
+    /// Never: the logical cluster's name is a valid id.
     #[must_use]
     pub fn of_operator() -> Self {
         let egress = Arc::new(HttpsEgress::new(AddressRules::default().with_loopback()));
@@ -125,48 +131,48 @@ impl Caller {
     }
 }
 
-/// A call that has no answer to be used.
+/// A call that produced no usable response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EgressError {
-    /// Where the call went, with its parameters.
+    /// The URL of the call, with its parameters.
     pub(crate) url: String,
-    /// What went wrong.
+    /// The cause.
     pub fault: Fault,
 }
 
-/// What went wrong with a call.
+/// The cause of a failed call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// Patience has ended. The caller may try again.
+    /// The timeout expired. The caller may retry.
     #[error("context deadline exceeded")]
     TimedOut,
-    /// Too many calls are at work, of the logical cluster, to the host or of all, and none has ended in time.
+    /// A concurrency limit (per logical cluster, per host or total) was reached, and no permit became free in time.
     #[error("too many calls are under way, please try again later")]
     Busy,
-    /// The host's name leads nowhere.
+    /// The host name does not resolve.
     #[error("dial tcp: lookup {0}: {1}")]
     Unresolved(String, String),
     /// The operator's rules forbid the address.
     #[error("dial tcp {0}: the address is not one that may be called from here")]
     ForbiddenAddress(IpAddr),
-    /// No connection.
+    /// The TCP connection could not be established.
     #[error("dial tcp {0}: connect: {1}")]
     Unreachable(String, String),
-    /// The other side could not prove who it is, or speaks no TLS that is safe.
+    /// The TLS handshake failed: the server's certificate does not verify, or the server supports no secure TLS.
     #[error("{0}")]
     Untrusted(String),
-    /// The connection broke off, or what came is not HTTP.
+    /// The connection broke, or the response is not HTTP.
     #[error("{0}")]
     Broken(String),
-    /// The answer is larger than is read.
+    /// The response exceeds the size limit.
     #[error("the answer has more than {EGRESS_ANSWER_BYTES_MAX} bytes")]
     TooLarge,
-    /// An answer that is not 2xx. Its body is not shown.
+    /// The status is not 2xx. The response body is withheld.
     #[error("{}", status_text(*.0))]
     Status(u16),
 }
 
-/// As client-go words it: what the transport says stands behind method and URL, a status alone.
+/// Formats like client-go: a transport error follows the method and URL, and a status error stands alone.
 impl fmt::Display for EgressError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.fault {
@@ -178,7 +184,7 @@ impl fmt::Display for EgressError {
 
 impl std::error::Error for EgressError {}
 
-/// The words of apimachinery's `NewGenericServerResponse` for an answer without a usable body.
+/// The messages of apimachinery's `NewGenericServerResponse` for a response without a usable body.
 fn status_text(code: u16) -> String {
     match code {
         300..=399 => format!("the server responded with a redirect (status code {code}), which is not followed"),
@@ -201,24 +207,24 @@ fn status_text(code: u16) -> String {
     }
 }
 
-/// The way out over real sockets.
+/// The client implementation on real sockets.
 pub struct HttpsEgress {
     rules: AddressRules,
     pool: Pool,
     clusters: Slots,
     hosts: Slots,
     calls: Arc<Semaphore>,
-    /// Resolving a name takes a thread, which cannot be called back.
+    /// Limits name resolutions: each occupies a thread and cannot be cancelled.
     resolutions: Arc<Semaphore>,
-    /// How certificates are verified where a configuration has no bundle; read from the system at first use.
+    /// The TLS configuration for endpoints without a CA bundle. Loads the system's roots on first use.
     system: OnceCell<Arc<ClientConfig>>,
-    /// What drives the open connections; they end with this value.
+    /// The tasks that drive the open connections. Dropping this value aborts them.
     connections: Mutex<JoinSet<()>>,
     measures: Metrics,
 }
 
 impl HttpsEgress {
-    /// A way out under these rules.
+    /// Creates a client with these address rules.
     #[must_use]
     pub fn new(rules: AddressRules) -> Self {
         Self {
@@ -234,7 +240,7 @@ impl HttpsEgress {
         }
     }
 
-    /// Writes what is counted of calls.
+    /// Writes the call metrics.
     pub fn write_metrics(&self, out: &mut Exposition) {
         self.measures.write(out, EGRESS_CALLS_MAX - self.calls.available_permits());
     }
@@ -246,7 +252,7 @@ impl HttpsEgress {
         answer.unwrap_or(Err(Fault::TimedOut))
     }
 
-    /// Waits for a place. Always in this order, so that nobody holds a place that another who waits for it needs first.
+    /// Waits for the three permits. Always acquires them in this order, to prevent deadlock.
     async fn slots(&self, call: &Post) -> (Permit<'_>, Permit<'_>, Option<tokio::sync::OwnedSemaphorePermit>) {
         let cluster = self.clusters.take(call.cluster.as_str()).await;
         let host = self.hosts.take(call.endpoint.authority()).await;
@@ -270,7 +276,7 @@ impl HttpsEgress {
             };
             match sender.send(request(method.clone(), call)?).await {
                 Ok(answer) => return self.finish(sender, answer, call).await,
-                // The other side has closed the connection, or is about to: nginx does after 1,000 requests.
+                // The server has closed the connection or is about to, as nginx does after 1,000 requests.
                 Err(SendError::Unprocessed(_)) if connections < CONNECTIONS_PER_CALL_MAX => {
                     self.pool.forget_shared(&destination)
                 }
@@ -279,7 +285,7 @@ impl HttpsEgress {
         }
     }
 
-    /// Reads the answer, and keeps the connection when all of it was read.
+    /// Reads the response, and returns the connection to the pool if the whole body was read.
     async fn finish(&self, sender: Sender, answer: http::Response<Incoming>, call: &Post) -> Result<Bytes, Fault> {
         let status = answer.status();
         let body = Limited::new(answer.into_body(), EGRESS_ANSWER_BYTES_MAX).collect().await;
@@ -349,21 +355,21 @@ fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fa
     request.map_err(|error| Fault::Broken(format!("the request cannot be written: {error}")))
 }
 
-/// The body of an answer, as upstream reads of a webhook. Above it the call has failed.
+/// Maximum size of a response body, the same as upstream's for a webhook. A larger response fails the call.
 pub const EGRESS_ANSWER_BYTES_MAX: usize = 3 * 1024 * 1024;
-/// The longest patience that a caller can have: that of conversion, and the most that a webhook's `timeoutSeconds` can be.
+/// Maximum timeout of a call. It is the timeout of conversion, and the upper bound of a webhook's `timeoutSeconds`.
 pub(crate) const EGRESS_PATIENCE_MAX: Duration = Duration::from_secs(30);
-/// New connections that one call opens, while the other side closes them without processing its request.
+/// Maximum number of new connections for one call, when the server keeps closing them without processing the request.
 const CONNECTIONS_PER_CALL_MAX: usize = 3;
-/// How long a call of a [`Caller`] may take.
+/// The timeout of a [`Caller`]'s calls.
 const CALLER_PATIENCE: Duration = Duration::from_secs(10);
-/// Calls at work at once. Above it a call waits as long as its patience lasts; so with the next two.
+/// Maximum number of concurrent calls. At this limit or either of the next two, a call waits until its timeout.
 pub(crate) const EGRESS_CALLS_MAX: usize = 512;
-/// Calls at work at once for one logical cluster.
+/// Maximum number of concurrent calls for one logical cluster.
 pub(crate) const EGRESS_CALLS_PER_CLUSTER_MAX: usize = 64;
-/// Calls at work at once to one host and port.
+/// Maximum number of concurrent calls to one host and port.
 pub(crate) const EGRESS_CALLS_PER_HOST_MAX: usize = 128;
-/// Names that are resolved at once.
+/// Maximum number of concurrent name resolutions.
 pub(crate) const EGRESS_RESOLUTIONS_MAX: usize = 32;
-/// Connections that are kept for the next call. Above it the longest unused is closed.
+/// Maximum number of pooled connections. Above it, the least recently used one is closed.
 pub(crate) const EGRESS_IDLE_CONNECTIONS_MAX: usize = 128;

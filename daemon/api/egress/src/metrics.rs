@@ -1,4 +1,4 @@
-//! What is counted of calls of webhooks. Neither their hosts nor the logical clusters that ask for them become labels.
+//! Metrics of webhook calls. Neither hosts nor logical clusters appear as labels.
 
 use std::time::Duration;
 
@@ -72,5 +72,5 @@ const DURATIONS: Metric = Metric::histogram(
 );
 const AT_WORK: Metric = Metric::gauge("hanse_webhook_calls_in_flight", &[], "Calls of webhooks at work");
 
-/// What is told of webhooks, for the reference page.
+/// The webhook metrics, for the reference page.
 pub const METRICS: [&Metric; 3] = [&CALLS, &DURATIONS, &AT_WORK];

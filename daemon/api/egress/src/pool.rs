@@ -1,4 +1,4 @@
-//! Connections that wait for their next call.
+//! The pool of reusable connections.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,8 +10,8 @@ use crate::EGRESS_IDLE_CONNECTIONS_MAX;
 use crate::connect::Sender;
 use crate::endpoint::Destination;
 
-/// At most [`EGRESS_IDLE_CONNECTIONS_MAX`] connections, the longest unused first. A connection of HTTP/2 stands in it from
-/// its beginning and is shared; one of HTTP/1.1 only while it is unused.
+/// Holds at most [`EGRESS_IDLE_CONNECTIONS_MAX`] connections, least recently used first. An HTTP/2 connection is in the
+/// pool from the start and is shared. An HTTP/1.1 connection is in the pool only while idle.
 #[derive(Default)]
 pub(crate) struct Pool(Mutex<VecDeque<Idle>>);
 
@@ -35,19 +35,19 @@ impl Pool {
         Some(shared)
     }
 
-    /// Lets others use a new connection at once, where its protocol allows that.
+    /// Makes a new connection available to other calls at once, if its protocol supports multiplexing.
     pub(crate) fn share(&self, destination: &Destination, sender: &Sender) {
         if let Some(sender) = sender.shared() {
             self.push(destination.clone(), sender);
         }
     }
 
-    /// Gives out no shared connection to the destination any more. Calls that use one go on.
+    /// Removes the shared connections to the destination from the pool. Calls that already use one continue.
     pub(crate) fn forget_shared(&self, destination: &Destination) {
         self.idle().retain(|entry| entry.destination != *destination || entry.sender.shared().is_none());
     }
 
-    /// Keeps a connection whose last answer was read whole.
+    /// Returns a connection to the pool after its last response was read completely.
     pub(crate) fn give_back(&self, destination: Destination, sender: Sender) {
         if sender.shared().is_none() && !sender.is_closed() {
             self.push(destination, sender);
@@ -67,5 +67,5 @@ impl Pool {
     }
 }
 
-/// A connection that was unused for longer is not used again: the other side, or something between, has forgotten it.
+/// A connection that has been idle for longer is not reused: the server or a middlebox may have dropped it.
 const IDLE_MAX: Duration = Duration::from_secs(90);

@@ -1,17 +1,17 @@
-//! Limits of calls at once by a key: a logical cluster, a host.
+//! Concurrency limits per key, such as a logical cluster or a host.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A number of places for each key. A key without a call costs nothing.
+/// A fixed number of permits for each key. A key without calls uses no memory.
 pub(crate) struct Slots {
     each: usize,
     keys: Mutex<HashMap<Box<str>, Arc<Semaphore>>>,
 }
 
-/// A place. Given back when it is dropped.
+/// A permit. Released on drop.
 pub(crate) struct Permit<'a> {
     slots: &'a Slots,
     key: Box<str>,
@@ -24,14 +24,14 @@ impl Slots {
         Self { each, keys: Mutex::default() }
     }
 
-    /// Waits for a place.
+    /// Waits for a permit.
     pub(crate) async fn take(&self, key: &str) -> Permit<'_> {
         let semaphore = {
             let mut keys = self.keys();
             let semaphore = keys.entry(key.into()).or_insert_with(|| Arc::new(Semaphore::new(self.each)));
             Arc::clone(semaphore)
         };
-        // Made before the wait, so that a wait that is given up leaves nothing behind.
+        // Created before the wait, so that a cancelled wait still cleans up the key's entry.
         let mut place = Permit { slots: self, key: key.into(), semaphore: Some(Arc::clone(&semaphore)), permit: None };
         place.permit = semaphore.acquire_owned().await.ok();
         place
@@ -47,7 +47,7 @@ impl Drop for Permit<'_> {
         self.permit = None;
         self.semaphore = None;
         let mut keys = self.slots.keys();
-        // Only the table itself knows the key: nobody holds a place or waits for one.
+        // Only the table references the semaphore: no call holds a permit or waits for one.
         if keys.get(&self.key).is_some_and(|semaphore| Arc::strong_count(semaphore) == 1) {
             keys.remove(&self.key);
         }

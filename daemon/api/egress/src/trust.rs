@@ -1,4 +1,4 @@
-//! How the certificate of the other side is verified.
+//! TLS client configurations that verify the server's certificate.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
-/// Against the certificates of a bundle.
+/// Builds a configuration that trusts the certificates of a PEM bundle.
 ///
 /// # Errors
-/// The bundle holds no certificate, or something else.
+/// The bundle is empty, malformed or has too many certificates.
 pub(crate) fn bundle(pem: &[u8]) -> Result<Arc<ClientConfig>, String> {
     let unreadable = || "unable to parse bytes as PEM block".to_owned();
     let mut roots = RootCertStore::empty();
@@ -30,10 +30,10 @@ pub(crate) fn bundle(pem: &[u8]) -> Result<Arc<ClientConfig>, String> {
     config(roots, pinned)
 }
 
-/// Against the roots of the system. Reads files.
+/// Builds a configuration that trusts the system's roots. Reads files.
 ///
 /// # Errors
-/// The system has none.
+/// The system has no root certificates.
 pub(crate) fn system() -> Result<Arc<ClientConfig>, String> {
     let mut roots = RootCertStore::empty();
     let loaded = rustls_native_certs::load_native_certs();
@@ -44,7 +44,7 @@ pub(crate) fn system() -> Result<Arc<ClientConfig>, String> {
     config(roots, Vec::new())
 }
 
-/// The same verification, by a client that shows a certificate.
+/// Adds a client certificate to a configuration.
 pub(crate) fn identified(config: &ClientConfig, chain: &[u8], key: &[u8]) -> Result<Arc<ClientConfig>, String> {
     let chain =
         CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>().or(Err("client-certificate must be PEM"))?;
@@ -66,12 +66,12 @@ fn config(roots: RootCertStore, pinned: Vec<CertificateDer<'static>>) -> Result<
     Ok(Arc::new(config))
 }
 
-/// A failed handshake, in the words of Go where there are such.
+/// Describes a failed handshake, with Go's message where there is an equivalent.
 pub(crate) fn complaint(error: &std::io::Error) -> String {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     let why = match inner {
         Some(Error::InvalidCertificate(error)) => match error {
-            // An authority of the same name with another key did not sign it.
+            // A bad signature means that a trusted authority has the issuer's name but another key.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                 "certificate signed by unknown authority".to_owned()
             }
@@ -90,5 +90,5 @@ pub(crate) fn complaint(error: &std::io::Error) -> String {
     format!("tls: failed to verify certificate: x509: {why}")
 }
 
-/// More certificates than this in one bundle are refused: each is looked at in every handshake.
+/// Maximum number of certificates in a bundle, because every handshake examines each of them.
 const CERTIFICATES_MAX: usize = 512;

@@ -1,5 +1,5 @@
-//! The status of all bindings of one logical cluster: who serves which resource. They are decided together, so that one commit hands
-//! a resource from one to another.
+//! Computes the status of all APIBindings of one logical cluster, and so which binding serves each resource. They are
+//! computed together, so that one commit hands a resource from one binding to another.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,23 +19,24 @@ use hanse_api_kinds::definitions::{definition_of, names_unchanged};
 use hanse_api_kinds::stored_object::{set_annotation, set_label};
 use hanse_api_publication::excerpt::{EXPORTS, EXTRA};
 
-/// Holds a binding until its objects are deleted or handed over.
+/// The finalizer that keeps a binding until its objects are deleted or handed over.
 pub(super) const FINALIZER: &str = "apis.kcp.io/apibinding-finalizer";
 pub(super) const COMPLETED: &str = "InitialBindingCompleted";
 const SUCCEEDS: &str = "; this binding is its successor, and takes the objects over when that one is deleted";
 
-/// One binding, while it is decided.
+/// The working state of one binding while its status is computed.
 struct Party<'a> {
     object: &'a mut Value,
     export: String,
     offer: Option<Offer>,
-    /// The storage names that it is to serve; `None` where that is not known, and it keeps what it has.
+    /// The storage names that it should serve. `None` if they are unknown; the binding then keeps its current
+    /// resources.
     wanted: Option<BTreeSet<String>>,
     /// `status.boundResources`, by storage name.
     bound: BTreeMap<String, Value>,
 }
 
-/// Writes the status of each. `status.apiExportClusterName` is set already.
+/// Writes the status of each binding. `status.apiExportClusterName` must already be set.
 pub(super) fn settle(changes: &mut Changes<'_>, bindings: &mut [Value]) {
     changes.txn.preconditions.extend(names_unchanged(changes.state, changes.cluster));
     let mut parties: Vec<Party<'_>> = bindings.iter_mut().map(|object| Party::of(changes, object)).collect();
@@ -54,7 +55,7 @@ pub(super) fn settle(changes: &mut Changes<'_>, bindings: &mut [Value]) {
         let problem = (is_late && !binding.claims.is_empty())
             .then(|| ("Applying", "the claimed objects are being labelled".to_owned()));
         changes.set_condition(object, "PermissionClaimsApplied", problem.as_ref());
-        // Objects are reached through their binding only, also by those who must remove their finalizers.
+        // Objects are reachable only through their binding, also for controllers that must remove their finalizers.
         let is_needed = !metadata::is_deleting(object) || !remaining(changes, binding).is_empty();
         if is_needed && !is_held(object) {
             object["metadata"]["finalizers"] = metadata::finalizers(object).chain([FINALIZER]).collect();
@@ -66,13 +67,14 @@ pub(super) fn is_held(binding: &Value) -> bool {
     metadata::finalizers(binding).any(|own| own == FINALIZER)
 }
 
-/// What keeps a binding whose deletion has begun, in words.
+/// Describes the objects that block the deletion of a binding.
 pub(super) fn remaining(changes: &Changes<'_>, binding: &Binding) -> Vec<String> {
     let own = |storage: &String| format!("{} has {} resource instances", shown_name(storage), changes.count(storage));
     binding.resources.iter().map(own).chain(claims::awaiting_provider(changes, binding)).collect()
 }
 
-/// A binding gives up what it is not to serve: to a successor with the same schema and identity, or when no object is left.
+/// Releases the resources that a binding should no longer serve: to a successor with the same schema and identity, or
+/// once no object is left.
 fn release(changes: &mut Changes<'_>, parties: &mut [Party<'_>], at: usize) {
     let Party { wanted: Some(wanted), bound, .. } = &parties[at] else { return };
     for storage in bound.keys().filter(|storage| !wanted.contains(*storage)).cloned().collect::<Vec<_>>() {
@@ -100,7 +102,7 @@ impl<'a> Party<'a> {
     fn of(changes: &mut Changes<'_>, object: &'a mut Value) -> Self {
         let export = bound_export(object);
         let offer = Offer::named(changes.services, changes.state, &export);
-        // The definitions of an export stay while it is unchanged.
+        // An export's bound CRDs are not removed while the export is unchanged.
         offer.iter().filter_map(|offer| offer.origin.key(EXPORTS, &offer.name)).for_each(|key| changes.rest_on(&key));
         let offered = offer.as_ref().filter(|offer| !offer.identity().is_empty());
         let offered =
@@ -115,7 +117,7 @@ impl<'a> Party<'a> {
         changes.state.get(&definition_key(storage, &self.export)?)?.label(SCHEMA_UID)
     }
 
-    /// Takes each resource of its export whose names are free. Returns the first problem.
+    /// Binds each resource of its export whose names are free. Returns the most important problem.
     fn acquire(&mut self, changes: &Changes<'_>, names: &mut Names) -> Option<Problem> {
         let offer = self.offer.as_ref().filter(|_| !metadata::is_deleting(self.object))?;
         let mut problems = Vec::new();
@@ -149,7 +151,7 @@ impl<'a> Party<'a> {
             );
             self.bound.insert(storage.to_owned(), json!({"group": resource.group, "resource": resource.plural, "schema": schema, "storageVersions": versions}));
         }
-        // One resource without a successor goes before all that have one.
+        // Report a resource without a successor before those that have one.
         problems.into_iter().min_by_key(|(reason, why)| (*reason == "SchemaHeldBack", why.ends_with(SUCCEEDS)))
     }
 
@@ -191,7 +193,7 @@ impl<'a> Party<'a> {
 #[derive(Default)]
 struct Names {
     taken: BTreeMap<String, String>,
-    /// The groups whose definitions and built-in kinds are among them.
+    /// The API groups whose CRDs and built-in kinds are already in `taken`.
     groups: BTreeSet<String>,
     /// The storage name and the uid of the schema of each bound resource, by `<plural>.<group>`.
     bound: BTreeMap<String, (String, String)>,
@@ -238,7 +240,8 @@ impl Names {
         Ok(())
     }
 
-    /// What the deletion of the binding that serves a resource does to its objects, for a binding that waits for it.
+    /// Explains to a waiting binding what happens to the objects when the binding that now serves the resource is
+    /// deleted.
     fn outlook(&self, storage: &str, schema: &str) -> String {
         let other = match self.bound.get(shown_name(storage)) {
             None => return String::new(),

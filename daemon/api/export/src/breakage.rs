@@ -14,14 +14,14 @@ use hanse_api_http::federation::{Carried, CarriedAnswer};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::scope;
 
-/// Where daemons ask each other. The listener does not serve it.
+/// The path of the check between daemons. The listener does not serve it to clients.
 pub const TARGET: &str = "/exports/v1/broken";
-/// Objects that one region names.
+/// The maximum number of objects that one region reports.
 const NAMED_MAX: usize = 10;
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// The first objects of the export's consumers in this group that the definition would break, each with the reason. It passes over what
-/// was written and bound up to `after`.
+/// The first objects of the export's consumers in this group that the CRD `spec` would break, each with the reason.
+/// Skips objects that were written and bound at or before revision `after`.
 pub(super) async fn here(
     services: &Services,
     state: &State,
@@ -53,7 +53,8 @@ pub(super) async fn here(
     broken
 }
 
-/// As [`here`], in all regions. One that gives no answer checks by itself before it follows the export.
+/// Like [`here`], in all regions. A region that does not respond runs the check itself before it adopts the export's
+/// change.
 pub(super) async fn everywhere(
     services: &Services,
     state: &State,
@@ -77,7 +78,7 @@ pub(super) async fn everywhere(
     broken
 }
 
-/// Answers the provider's home only: the reasons tell what objects hold.
+/// Handles another region's check. Serves only the provider's home, because the reasons reveal the content of objects.
 pub async fn answer(services: &Services, from: &GroupId, question: &[u8]) -> CarriedAnswer {
     let question = parsed(question).unwrap_or_default();
     let provider = provider_of(text(&question["spec"]["boundAs"])).and_then(|cluster| ClusterId::new(cluster).ok());
@@ -91,7 +92,7 @@ pub async fn answer(services: &Services, from: &GroupId, question: &[u8]) -> Car
     CarriedAnswer { status, headers: Vec::new(), body: Body::whole(json!(broken).to_string().into()) }
 }
 
-/// Whether a logical cluster has a storage name by this export.
+/// Whether a logical cluster binds a storage name through this export.
 pub(super) fn binds(services: &Services, state: &State, cluster: &ClusterId, storage: &str, export: &str) -> bool {
     services
         .definitions

@@ -1,4 +1,4 @@
-//! A transaction on one logical cluster while it is built, and the conditions that it writes.
+//! Builds a transaction on one logical cluster, and sets status conditions.
 
 use hanse_base::id::ClusterId;
 use hanse_schema::decode::{FieldValidation, redecode};
@@ -19,7 +19,7 @@ use hanse_api_kinds::logical_cluster::PATH_ANNOTATION;
 use hanse_api_kinds::stored_object::{self, annotate_cluster, parsed, set_annotation};
 use hanse_api_publication::excerpt::scope;
 
-/// Sweeps over objects stop at one of these, and go on in the next transaction.
+/// A sweep over objects stops at either limit, and continues in the next transaction.
 const OPERATIONS_MAX: usize = 2_000;
 const BYTES_MAX: usize = 4 << 20;
 const MESSAGE_CHARACTERS_MAX: usize = 2_000;
@@ -33,7 +33,7 @@ pub(super) struct Changes<'a> {
     pub(super) cluster: &'a ClusterId,
     pub(super) now: String,
     pub(super) txn: Txn,
-    /// Something waits for a change of the logical cluster, or of an export.
+    /// Whether something is pending until the logical cluster or an export changes.
     pub(super) waits: bool,
     pub(super) operations_max: usize,
     bytes: usize,
@@ -46,7 +46,8 @@ impl<'a> Changes<'a> {
         Self { services, state, cluster, now, txn, waits: false, operations_max: OPERATIONS_MAX, bytes: 0 }
     }
 
-    /// Writes an object of a built-in kind, unless it is stored so. A logical cluster on its way out gets no new ones.
+    /// Writes an object of a built-in kind, unless it is already stored unchanged. Creates no objects in a terminating
+    /// logical cluster.
     pub(super) fn put(&mut self, resource: &str, mut object: Value) -> Result<(), Failure> {
         let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
         let kind = by_storage(group, plural).ok_or(Failure::NoSuchPath)?;
@@ -80,7 +81,7 @@ impl<'a> Changes<'a> {
         self.txn.operations.push(Operation::Delete(key.clone()));
     }
 
-    /// The transaction holds only while the key has what it has now.
+    /// Adds the precondition that the key is unchanged at commit.
     pub(super) fn rest_on(&mut self, key: &Key) {
         self.txn.preconditions.push(match self.state.get(key) {
             Some(object) => Precondition::At(key.clone(), object.revision()),
@@ -88,7 +89,7 @@ impl<'a> Changes<'a> {
         });
     }
 
-    /// Sets a condition: true without a problem. `Ready` stands first, the others by their types.
+    /// Sets a condition, which is true if there is no problem. Sorts `Ready` first and the others by type.
     pub(super) fn set_condition(&mut self, object: &mut Value, kind: &str, problem: Option<&Problem>) {
         let (before, status) = (condition(object, kind), if problem.is_some() { "False" } else { "True" });
         let since = before["lastTransitionTime"].as_str().filter(|_| before["status"] == status).unwrap_or(&self.now);
@@ -109,7 +110,7 @@ impl<'a> Changes<'a> {
         object["status"]["conditions"] = all.into();
     }
 
-    /// Whether the deletion of the logical cluster has begun.
+    /// Whether the logical cluster is terminating.
     pub(super) fn is_ending(&self) -> bool {
         self.state.cluster(self.cluster).is_some_and(|cluster| cluster.deleting)
     }
@@ -150,7 +151,7 @@ pub(super) fn canonical(kind: &Kind, object: &Value) -> Result<Value, Failure> {
     Ok(redecode(kind.stored(), object, FieldValidation::Ignore)?.value)
 }
 
-/// The `ownerReferences` of what the server makes for an object.
+/// The `ownerReferences` of an object that the server creates for `owner`.
 pub(super) fn owned_by(owner: &Value) -> Value {
     json!([{"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": metadata::name(owner), "uid": metadata::uid(owner), "controller": true}])
 }

@@ -1,7 +1,8 @@
-//! Permission claims: which are in force, and the labels by which a provider lists and watches the objects that they open.
+//! Permission claims: the applied claims of a binding, and the labels by which a provider lists and watches claimed
+//! objects.
 //!
-//! As in kcp, an accepted claim puts a label on its objects, so that they enter and leave a provider's watch by ordinary events. The value
-//! of the label says which of `list` and `watch` the consumer has accepted.
+//! As in kcp, an accepted claim labels its objects, so they enter and leave a provider's watch through ordinary events.
+//! The label's value records which of `list` and `watch` the consumer accepted.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,7 @@ use hanse_api_publication::excerpt::scope;
 
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
 
-/// The label selector that a provider's request for many claimed objects gets.
+/// The label selector added to a provider's request for a collection of claimed objects.
 pub fn requirement(export: &str, verb: &str) -> String {
     match verb {
         "list" | "watch" => format!("{CLAIMED}{} in (list-watch,{verb})", hashed(export)),
@@ -32,7 +33,7 @@ pub fn requirement(export: &str, verb: &str) -> String {
     }
 }
 
-/// What is wrong with the claims of an export.
+/// Reports an export's invalid claims, after the messages in `further`.
 pub(super) fn problem<'a>(
     state: &State,
     claims: impl Iterator<Item = PermissionClaim<'a>>,
@@ -52,7 +53,8 @@ pub(super) fn problem<'a>(
     (!further.is_empty()).then(|| ("InvalidPermissionClaims", further.join("; ")))
 }
 
-/// Writes the claims that both sides agree on into a binding's status, with the verbs that both name. A rejection goes before an acceptance.
+/// Writes the claims that both sides agree on into a binding's status, with the verbs that both list. A rejection takes
+/// precedence over an acceptance.
 pub(super) fn settle(changes: &mut Changes<'_>, binding: &mut Value, offer: Option<&Offer>) {
     let asked: Vec<_> = offer.into_iter().flat_map(Offer::claims).collect();
     let decisions: Vec<_> = PermissionClaim::all(binding).collect();
@@ -84,7 +86,7 @@ fn applied(claim: &PermissionClaim<'_>, decisions: &[PermissionClaim<'_>]) -> Op
     (decision.is_accepted && !verbs.is_empty()).then(|| claim.item(&verbs, decision.selector))
 }
 
-/// Gives an object the labels of the claims that open it, and no others.
+/// Sets the labels of the claims that cover an object, and removes all other claim labels.
 pub(super) fn label(bindings: &[Binding], storage: &str, object: &mut Value) {
     if let Some(labels) = object["metadata"]
         .get_mut("labels")
@@ -103,7 +105,7 @@ pub(super) fn label(bindings: &[Binding], storage: &str, object: &mut Value) {
     }
 }
 
-/// Whether a stored object has other labels than the claims give it.
+/// Whether a stored object's claim labels differ from those that the claims require.
 pub(super) fn is_mislabelled(bindings: &[Binding], key: &Key, object: &Object) -> bool {
     let own = object.labels().iter().map(|(key, value)| (&**key, &**value)).filter(|(key, _)| key.starts_with(CLAIMED));
     let plain = |label: &str| object.label(label).filter(|_| !label.starts_with(CLAIMED));
@@ -119,8 +121,8 @@ pub(super) fn mislabelled<'a>(
     objects.filter(|(key, object)| is_mislabelled(bindings, key, object))
 }
 
-/// The claimed resources with finalizers that the provider may have to remove, in words. Only in a logical cluster that is being deleted:
-/// elsewhere the consumer ends the claims by deleting the binding.
+/// Describes the claimed resources with finalizers that the provider may have to remove. Applies only to a terminating
+/// logical cluster: otherwise the consumer ends the claims by deleting the binding.
 pub(super) fn awaiting_provider(changes: &Changes<'_>, binding: &Binding) -> Vec<String> {
     if !changes.is_ending() {
         return Vec::new();
@@ -141,13 +143,13 @@ pub(super) fn awaiting_provider(changes: &Changes<'_>, binding: &Binding) -> Vec
     left
 }
 
-/// The server removes these itself, and may wait for the binding before it does.
+/// Whether the server removes this finalizer itself. It may wait for the binding before it does.
 fn is_of_server(finalizer: &str) -> bool {
     [FINALIZER_FOREGROUND, FINALIZER_ORPHAN].contains(&finalizer)
         || ["apis.kcp.io/", "core.kcp.io/", "kcp.io/"].iter().any(|domain| finalizer.starts_with(domain))
 }
 
-/// Corrects the labels of a logical cluster's objects.
+/// Corrects the claim labels of a logical cluster's objects.
 pub(super) fn relabel(changes: &mut Changes<'_>) {
     let bindings = changes.services.definitions.bindings(changes.state, changes.cluster);
     for (key, object) in mislabelled(changes, &bindings) {

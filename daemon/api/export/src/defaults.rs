@@ -1,4 +1,4 @@
-//! The bindings that a workspace gets from its type (kcp contract §5).
+//! The default APIBindings that a workspace gets from its type.
 
 use hanse_api_kinds::path_reference::PathReference;
 use hanse_api_kinds::permission_claim::PermissionClaim;
@@ -32,7 +32,7 @@ pub struct DefaultExport {
     pub name: String,
 }
 
-/// The bindings that a new logical cluster begins with, and whether all are bound.
+/// The initial bindings of a new logical cluster, and whether all are bound.
 pub async fn first(
     context: &Context<'_>,
     id: &ClusterId,
@@ -54,7 +54,8 @@ pub async fn first(
     Ok((changes.txn.operations.into_iter().filter_map(object).collect(), are_bound))
 }
 
-/// Adds the bindings and claims that the workspace's types keep up, or that it still waits for.
+/// Adds the bindings and claims of the workspace's types: those with the lifecycle `Maintain`, or all while the
+/// workspace still waits for them.
 pub(super) fn maintain(changes: &Changes<'_>, bindings: &mut Vec<Value>) {
     let is_new = waiting_description(changes).is_some();
     let (mut types, mut next) = (Vec::from_iter(type_of(changes.state, changes.cluster)), 0);
@@ -82,7 +83,7 @@ pub(super) fn maintain(changes: &Changes<'_>, bindings: &mut Vec<Value>) {
     }
 }
 
-/// Lets a workspace go on that has waited for its bindings.
+/// Removes the initializer `system:apibindings` once all bindings are bound.
 pub(super) fn initialized(changes: &mut Changes<'_>, bindings: &[Value]) -> Result<(), Failure> {
     let Some(mut description) = waiting_description(changes).filter(|_| are_bound(bindings)) else { return Ok(()) };
     description["status"]["initializers"] =
@@ -101,7 +102,7 @@ fn are_bound(bindings: &[Value]) -> bool {
     bindings.iter().all(|binding| condition(binding, binding::COMPLETED)["status"] == "True")
 }
 
-/// Makes the default binding of an export unless it is bound already, and accepts the claims that nobody has decided.
+/// Creates the default binding of an export unless it is already bound, and accepts the undecided claims.
 fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster, name }: &DefaultExport) {
     let path = changes.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
     let new = system::default_binding(changes.cluster, (cluster.as_str(), &path), name);
@@ -109,7 +110,7 @@ fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster
     if !bindings.iter().any(|other| bound_export(other) == id || metadata::name(other) == own) {
         bindings.push(new);
     }
-    // Its name comes from the path that the provider had then.
+    // The name of a default binding derives from the provider's path at the time of its creation.
     let is_default = |other: &Value| {
         let path = text(&other["spec"]["reference"]["export"]["path"]);
         metadata::name(other)

@@ -1,4 +1,5 @@
-//! Bound definitions: what a group serves for each resource of an export. One outlives its export and its schema while a binding names it.
+//! Bound CRDs: a group serves each exported resource from one. A bound CRD outlives its export and its schema while a
+//! binding refers to it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,19 +28,20 @@ use hanse_api_kinds::stored_object::{parsed, set_label};
 use hanse_api_publication::copy::Origin;
 use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
-/// Labels of a bound definition, which are read without parsing it.
+/// Labels of a bound CRD, which can be read without parsing it.
 pub(super) const SCHEMA_NAME: &str = "schema";
 pub(super) const SCHEMA_UID: &str = "uid";
 pub(super) const STORAGE_VERSIONS: &str = "versions";
 const CONVERSION_REVISION: &str = "conversion";
-/// When a [`switch`] began, in milliseconds since 1970.
+/// The label with the start time of a [`switch`], in Unix milliseconds.
 const FENCE: &str = "fence";
-/// How long a fence holds writes back.
+/// The maximum time for which a fence blocks writes.
 const FENCE_PATIENCE: Duration = Duration::from_secs(5);
-/// How long a request waits for the copy of an export that its home has just changed.
+/// The timeout for the local copy of an export to catch up with a change at its home.
 const COPY_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Lets a request see an export that was made a moment ago, here or in a region that can be reached.
+/// Waits until a just-written export is visible here, and creates its missing bound CRDs. The export may be in this
+/// region or in a reachable one.
 pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, name: &str) -> Result<(), Failure> {
     let home = services.federation.local();
     let newest = services.policies.of(cluster, user, Freshness::Newest).await?;
@@ -53,14 +55,14 @@ pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, nam
                 Some(offer) if offer.origin.elsewhere.is_none() || offer.object["spec"] == newest["spec"] => {
                     return offer;
                 }
-                // The home may have changed it once more.
+                // The home may have changed the export again.
                 Some(offer) if copy(&state) != before => return offer,
                 _ => home.hub().reached(state.revision().next()).await,
             }
         }
     };
     let Ok(offer) = tokio::time::timeout(COPY_PATIENCE, copied).await else {
-        // A successor that is acknowledged must be known as one, or unbinding would delete the objects.
+        // An acknowledged binding must be recognized as a successor, or unbinding would delete the objects.
         return Err(Failure::Unavailable(format!("the export {name} is on its way to this region, please try again")));
     };
     let state = home.view();
@@ -72,7 +74,8 @@ pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, nam
     Ok(())
 }
 
-/// Brings the definitions of an export up to date. False where one stays as it was, because the change would break objects.
+/// Updates the bound CRDs of an export. Returns false if one stays unchanged, as when the change would break stored
+/// objects.
 pub(super) async fn update(services: &Services, state: &State, offer: &Offer) -> Result<bool, Failure> {
     let mut is_done = true;
     for resource in offer.resources() {
@@ -83,10 +86,12 @@ pub(super) async fn update(services: &Services, state: &State, offer: &Offer) ->
     Ok(is_done)
 }
 
-/// Stores a definition that fits the objects of `checked`, if it fits those written since.
+/// Stores a bound CRD that is compatible with the objects of `checked`, if it is also compatible with those written
+/// since.
 ///
-/// No precondition covers the objects of all consumers. But each write rests on the revision of its definition: so a fence on the old
-/// definition refuses the writes that are under way, and makes new ones wait until the rest is checked.
+/// No precondition can cover the objects of all consumers. But each write has the revision of its CRD as a
+/// precondition. A fence on the old CRD therefore rejects the writes in flight, and blocks new ones until the remaining
+/// objects are checked.
 async fn switch(services: &Services, checked: &State, key: &Key, definition: &Value) -> Result<bool, Failure> {
     let Some(held) = checked.get(key) else { return store(services, checked, key, definition).await };
     let old = parsed(&held.bytes())?;
@@ -100,13 +105,13 @@ async fn switch(services: &Services, checked: &State, key: &Key, definition: &Va
     Ok(store(services, &state, key, if fits { definition } else { &old }).await? && fits)
 }
 
-/// Whether writes must wait for a [`switch`]. A fence that a lost leader has left ends by its age.
+/// Whether writes must wait for a [`switch`]. A fence left by a lost leader expires.
 pub(super) fn is_fenced(services: &Services, state: &State, key: &Key) -> bool {
     let since_ms = state.get(key).and_then(|held| held.label(FENCE)?.parse::<u64>().ok());
     since_ms.is_some_and(|since_ms| Duration::from_millis(services.clock.wall_ms().abs_diff(since_ms)) < FENCE_PATIENCE)
 }
 
-/// Waits until the fence of a definition is gone.
+/// Waits until the fence on a bound CRD is removed or expires.
 pub(super) async fn switched(services: &Services, key: &Key) {
     let home = services.federation.local();
     let gone = async {
@@ -121,13 +126,13 @@ pub(super) async fn switched(services: &Services, key: &Key) {
     tokio::time::timeout(FENCE_PATIENCE, gone).await.unwrap_or_default();
 }
 
-/// The definition that a resource is to have; `None` where it has it, or where its schema is missing or unfit.
+/// The desired bound CRD of a resource. `None` if the stored one is current, or if the schema is missing or invalid.
 pub(super) fn wanted(state: &State, offer: &Offer, resource: &Resource<'_>) -> Option<Value> {
     let get = |kind| state.get(&offer.origin.key(kind, resource.schema)?);
     let (schema, conversion, held) = (get(SCHEMAS)?, get(CONVERSIONS), state.get(&resource.key));
     let (uid, revision) = (schema.uid()?, conversion.map(|conversion| conversion.revision().to_string()));
     let label = |key| held.and_then(|held| held.label(key));
-    // Stored objects need the rules of a deleted APIConversion as before.
+    // Stored objects still need the rules of a deleted APIConversion.
     if label(SCHEMA_UID) == Some(&uid) && (revision.is_none() || label(CONVERSION_REVISION) == revision.as_deref()) {
         return None;
     }
@@ -143,7 +148,8 @@ pub(super) fn wanted(state: &State, offer: &Offer, resource: &Resource<'_>) -> O
     Some(json!({"metadata": {"labels": labels}, "spec": spec, "status": status}))
 }
 
-/// Whether this group serves a resource by another schema or APIConversion than the export has. Cheap enough for each binding.
+/// Whether this group serves a resource with a different schema or APIConversion than the export's. Cheap enough to
+/// call for each binding.
 pub(super) fn is_behind(state: &State, offer: &Offer, resource: &Resource<'_>) -> bool {
     let Some(held) = state.get(&resource.key) else { return false };
     let get = |kind| state.get(&offer.origin.key(kind, resource.schema)?);
@@ -153,8 +159,8 @@ pub(super) fn is_behind(state: &State, offer: &Offer, resource: &Resource<'_>) -
         || get(CONVERSIONS).is_some_and(|own| held.label(CONVERSION_REVISION) != Some(&own.revision().to_string()))
 }
 
-/// What is wrong with the schemas of an export, as far as this group knows. `old` is the stored export: what it does not name yet has
-/// just been checked, and is served in a moment.
+/// The first problem with an export's schemas that this group knows of. `old` is the stored export: a schema that it
+/// does not name yet has just been checked, and will be served in a moment.
 pub(super) fn problem(state: &State, offer: &Offer, old: &Value) -> Option<Problem> {
     offer.resources().find_map(|resource| {
         let schema = resource.schema;
@@ -170,7 +176,8 @@ pub(super) fn problem(state: &State, offer: &Offer, old: &Value) -> Option<Probl
     })
 }
 
-/// The spec of a resource's definition, by a schema and its APIConversion, which may be null. `None` where the schema is unfit.
+/// Builds the spec of a bound CRD from a schema and its APIConversion, which may be null. `None` if the schema is
+/// invalid for the resource.
 pub(super) fn spec_of(resource: &Resource<'_>, schema: &Value, conversion: &Value) -> Option<Value> {
     let mut spec = export::definition(schema).ok()?["spec"].take();
     if (text(&spec["group"]), text(&spec["names"]["plural"])) != (resource.group, resource.plural)
@@ -185,7 +192,8 @@ pub(super) fn spec_of(resource: &Resource<'_>, schema: &Value, conversion: &Valu
     Some(spec)
 }
 
-/// Removes a definition that its export offers no more, unless a binding names it. Whether it is settled by that.
+/// Deletes a bound CRD that its export no longer offers, unless a binding refers to it. Returns whether no work
+/// remains.
 pub(super) async fn collect(services: &Services, state: &State, key: &Key) -> Result<bool, Failure> {
     let is_offered = |offer: Offer| offer.resources().any(|resource| resource.key == *key);
     if state.get(key).is_none() || Offer::named(services, state, key.name()).is_some_and(is_offered) {

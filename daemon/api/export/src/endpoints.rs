@@ -1,4 +1,5 @@
-//! The addresses of an export, one for each region, and the partitions that choose among them.
+//! APIExportEndpointSlices, which list an export's URL in each region, and the Partitions that select among the
+//! regions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,7 @@ pub(super) const SLICES: &str = "apiexportendpointslices.apis.kcp.io";
 pub(super) const PARTITIONS: &str = "partitions.topology.kcp.io";
 pub(super) const PARTITION_SETS: &str = "partitionsets.topology.kcp.io";
 
-/// The labels and the address of each Shard.
+/// The labels and the virtual workspace URL of each Shard.
 pub(super) fn regions(state: &State) -> Vec<(Value, String)> {
     let all = shard::scope();
     let shards = state.list(&all, None).filter_map(|(_, shard)| parsed(&shard.bytes()).ok());
@@ -30,7 +31,7 @@ pub(super) fn regions(state: &State) -> Vec<(Value, String)> {
         .collect()
 }
 
-/// Makes the slice that has the export's name, where it is missing.
+/// Creates the default slice, named after the export, if it is missing.
 pub(super) fn default_slice(changes: &mut Changes<'_>, export: &Value) -> Result<(), Failure> {
     let name = metadata::name(export);
     let is_unwanted = metadata::is_deleting(export)
@@ -82,7 +83,7 @@ fn write_slice(changes: &mut Changes<'_>, slice: &mut Value, export: Option<(&st
         json!(selector.filter(|selector| !selector.is_empty()).map(|selector| selector.to_string()));
 }
 
-/// Keeps one Partition for each combination of values that the chosen regions have in the set's dimensions.
+/// Maintains one Partition for each combination of values that the selected regions have in the set's dimensions.
 pub(super) fn settle_set(changes: &mut Changes<'_>, set: &mut Value) -> Result<(), Failure> {
     if metadata::is_deleting(set) {
         return Ok(());
@@ -91,7 +92,7 @@ pub(super) fn settle_set(changes: &mut Changes<'_>, set: &mut Value) -> Result<(
     let chooser = Selector::from_object(&spec["shardSelector"], "").unwrap_or_default();
     let mut regions = regions(changes.state);
     regions.retain(|(labels, _)| chooser.matches(labels.as_object()));
-    // The Shard `root` is a second name of the founding region.
+    // The Shard `root` is an alias of the founding region.
     let is_twice = |labels: &Value, url: &str| {
         labels["name"] == ROOT && regions.iter().filter(|(_, other)| other == url).count() > 1
     };

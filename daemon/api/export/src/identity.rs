@@ -1,4 +1,5 @@
-//! What the server writes on an APIExport: its identity (kcp contract §6), the hashes of claims that name an export, its conditions.
+//! The server-computed fields of an APIExport: its identity, the identity hashes of claims that name an export, and its
+//! conditions.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -15,10 +16,10 @@ use super::{claims, definition, endpoints};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::permission_claim::identity_hash;
 
-/// The namespace of the Secrets that the server makes.
+/// The namespace of the identity Secrets that the server creates.
 const NAMESPACE: &str = "kcp-system";
 
-/// `old` is the stored export, null for a new one.
+/// Fills in the server-computed fields of `export`. `old` is the stored export, or null for a new one.
 pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value) -> Result<(), Failure> {
     if export["spec"]["identity"].get("secretRef").is_none() {
         export["spec"]["identity"] = old["spec"]["identity"].clone();
@@ -62,7 +63,7 @@ pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value)
     endpoints::default_slice(changes, export)
 }
 
-/// Whether a claim names another export than before, and still has the hash of the former one.
+/// Whether a claim now names a different export but still has the previous export's hash.
 fn is_repointed(claim: &PermissionClaim<'_>, old: &Value) -> bool {
     claim.export.is_object()
         && PermissionClaim::all(old).any(|before| {

@@ -1,13 +1,24 @@
-//! APIs that one workspace offers and others bind.
+//! APIExports and APIBindings: APIs that one workspace provides and others bind.
 //!
 //! ```text
-//! APIExport + schemas ──publication──► every group ──► one bound definition for each resource ◄── status of its APIBindings
+//! APIExport + schemas ──publication──► every group ──► one bound CRD for each resource ◄── status of its APIBindings
 //! ```
-//! Every status is a function of the group's own state. The write path (`write`) runs it for the object that it commits, and the
-//! leader ([`reconciler`]) runs it again when something else changes. All bindings of an export in a group share its definitions, so
-//! they change their schema in one commit.
+//! Exports and their schemas are publications, so every region has a copy. The same holds for the policies, parameters
+//! and webhooks of the provider's workspace. From the copy, each group builds one bound CRD for each exported resource:
+//! an object in the shape of a CustomResourceDefinition, compiled and served as one. A binding's status names the bound
+//! CRDs that its workspace serves. All bindings of an export in a group share them, so they change schema in one
+//! commit.
 //!
-//! Reading order: `changes`, `offer`, `definition` with `breakage`, `claims`, `binding`, `identity`, `endpoints`, `write`, [`reconciler`].
+//! Objects are stored by resource, identity and provider, so the objects of all consumers form one key range and one
+//! watch topic. Claimed objects have a label, so they enter and leave a provider's watch through ordinary events.
+//!
+//! Every status is a function of the group's own state. The write path (`write`) computes it for the object that it
+//! commits. The leader ([`reconciler`]) recomputes it when something else changes.
+//!
+//! This crate must not know the verbs or routing: they call it.
+//!
+//! Reading order: `changes`, `offer`, `definition` with `breakage`, `claims`, `binding`, `identity`, `endpoints`,
+//! `write`, [`reconciler`].
 
 mod changes;
 pub mod system;

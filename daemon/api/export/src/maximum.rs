@@ -1,4 +1,5 @@
-//! The maximal permission policy of an export: an upper bound that the provider's roles set for his consumers (kcp contract §7).
+//! The maximal permission policy of an export: the provider's RBAC sets an upper bound on what consumers may do with
+//! its resources.
 
 use hanse_schema::export::BOUND_DEFINITIONS;
 use hanse_store::key::Key;
@@ -13,8 +14,8 @@ use hanse_api_http::status::Failure;
 
 const PREFIX: &str = "apis.kcp.io:binding:";
 
-/// Checks an action in a logical cluster on the resource of a definition. Namespaces of consumers mean nothing to the provider, so only his
-/// ClusterRoleBindings count.
+/// Checks an action in a logical cluster on the resource of a bound CRD. Only the provider's ClusterRoleBindings count,
+/// because consumers' namespaces do not exist in the provider's workspace.
 pub async fn check(
     services: &Services,
     definition: &Key,

@@ -32,12 +32,12 @@ pub struct Resource<'a> {
     pub plural: &'a str,
     /// Name of the APIResourceSchema.
     pub(crate) schema: &'a str,
-    /// Of its bound definition, whose namespace is the storage name.
+    /// The key of its bound CRD. The key's namespace is the storage name.
     pub key: Key,
 }
 
 impl Offer {
-    /// An export that need not be stored yet.
+    /// Wraps an export that need not be stored yet.
     pub(super) fn of(state: &State, cluster: &ClusterId, export: Value) -> Self {
         Self { origin: Origin::of(state, cluster), name: metadata::name(&export).to_owned(), object: Arc::new(export) }
     }
@@ -48,13 +48,13 @@ impl Offer {
         Some(Self { origin: Origin::of(state, cluster), name: name.to_owned(), object })
     }
 
-    /// By its [`Offer::id`].
+    /// Finds an export by its [`Offer::id`].
     pub(crate) fn named(services: &Services, state: &State, id: &str) -> Option<Self> {
         let (cluster, name) = id.rsplit_once(':')?;
         Self::find(services, state, &ClusterId::new(cluster).ok()?, name)
     }
 
-    /// By `{path, name}` in an object of a logical cluster.
+    /// Finds the export that a `{path, name}` reference in the logical cluster `from` names.
     pub(crate) fn referred(
         services: &Services,
         state: &State,
@@ -82,7 +82,8 @@ impl Offer {
         self.object["spec"]["maximalPermissionPolicy"]["local"].is_object()
     }
 
-    /// None without an identity. A colon in what a region publishes could forge another provider's storage name.
+    /// The exported resources; none while the export has no identity. Skips names with a colon, with which a publishing
+    /// region could forge another provider's storage name.
     pub fn resources(&self) -> impl Iterator<Item = Resource<'_>> {
         items(&self.object["spec"]["resources"]).iter().filter_map(|resource| {
             let [group, plural, schema] = ["group", "name", "schema"].map(|field| text(&resource[field]));
@@ -95,7 +96,7 @@ impl Offer {
     }
 }
 
-/// The logical cluster that the `path` of a reference leads to.
+/// Resolves the `path` of a reference to a logical cluster.
 pub fn provider(state: &State, from: &ClusterId, reference: &PathReference) -> Option<ClusterId> {
     match &*reference.path {
         "" => Some(from.clone()),

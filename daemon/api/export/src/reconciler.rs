@@ -1,7 +1,7 @@
-//! Lets definitions, bindings, claim labels and endpoints follow what they depend on. The leader of a group runs it.
+//! Reconciles bound CRDs, bindings, claim labels and endpoint slices. The leader of a group runs it.
 //!
-//! Events name the logical clusters to look at; a new leader looks at all that have one of these kinds. Nothing is remembered that such a
-//! look does not find again.
+//! Events enqueue logical clusters. A new leader's initial scan enqueues all that have an object of these kinds. The
+//! reconciler keeps no state that this scan cannot rebuild.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -37,32 +37,35 @@ use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
 use hanse_api_publication::copy::{self, Origin};
 use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
-/// At least between two steps, so that a burst of events takes few. After a longer step the pause is as long, so that requests keep a core.
+/// The minimum pause between steps, which batches a burst of events. After a longer step the pause is as long as the
+/// step, up to `RETRY`, so that requests keep a core.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The longest pause, and the least time between two checks of a schema that is held back.
 const RETRY: Duration = Duration::from_secs(1);
-/// Logical clusters of one step. Their transactions share entries of the log.
+/// The maximum number of logical clusters in one step. Their transactions share log entries.
 const CLUSTERS_AT_ONCE: usize = 128;
 const KINDS: [&str; 4] = [BINDINGS, EXPORTS, SLICES, PARTITION_SETS];
 
-/// The reconciler of one term.
+/// The reconciler for one leadership term.
 pub struct ExportReconciler {
     services: Arc<Services>,
-    /// Events up to here are noted; `None` before the first look.
+    /// The last revision whose events were processed; `None` before the initial scan.
     seen: Option<Revision>,
     regions: Vec<(Value, String)>,
     /// Logical clusters of any region whose exports or schemas have changed.
     providers: BTreeSet<ClusterId>,
-    /// Those with a schema that would break objects, and when to look again.
+    /// Providers with a schema that would break objects, and the time of the next check.
     held_back: BTreeMap<ClusterId, Instant>,
-    /// Exports whose bindings and slices are due.
+    /// Exports whose bindings and slices need reconciling.
     exports: BTreeSet<String>,
-    /// Definitions that their export may offer no more, and whether a binding has changed since the last look at them.
+    /// Bound CRDs that their export may no longer offer, and whether a binding has changed since they were last
+    /// checked.
     unoffered: (BTreeSet<Key>, bool),
-    /// Logical clusters that are due, each with its refusals in a row; and the last one that had its turn.
+    /// The work queue: logical clusters with their counts of consecutive rejected transactions. `last` is the
+    /// round-robin cursor.
     due: BTreeMap<ClusterId, u32>,
     last: Option<ClusterId>,
-    /// Those that wait for an export, for a name, or for their objects to go.
+    /// Logical clusters that wait for an export, for a name, or for the deletion of their objects.
     waiting: BTreeSet<ClusterId>,
 }
 
@@ -82,10 +85,10 @@ impl ExportReconciler {
         }
     }
 
-    /// Does a part of what is due. True where nothing is left.
+    /// Processes one batch of pending work. Returns true if none remains.
     ///
     /// # Errors
-    /// The group does not answer.
+    /// The group is unavailable.
     pub async fn step(&mut self) -> Result<bool, Failure> {
         let home = Arc::clone(self.services.federation.local());
         self.note(&home.view());
@@ -100,7 +103,7 @@ impl ExportReconciler {
         let after = self.last.take().map_or(Bound::Unbounded, Bound::Excluded);
         let in_turn = self.due.range((after, Bound::Unbounded)).chain(&self.due).map(|(cluster, _)| cluster.clone());
         let in_turn: Vec<ClusterId> = in_turn.take(CLUSTERS_AT_ONCE.min(self.due.len())).collect();
-        // The definitions of a provider go first, or his export would call its schema held back.
+        // Update a provider's bound CRDs first, or its export would report the schema as held back.
         let in_turn: Vec<ClusterId> = in_turn.into_iter().filter(|cluster| !self.providers.contains(cluster)).collect();
         let mut submissions = Vec::new();
         for cluster in in_turn {
@@ -158,7 +161,8 @@ impl ExportReconciler {
                             .filter_map(|(key, _)| ClusterId::new(copy::original(key).1).ok()),
                     );
                 }
-                // Labels may be left of a binding that went at the end of the last term, and a type may have changed.
+                // A binding deleted at the end of the last term may have left labels behind, and a type may have
+                // changed.
                 if !self.providers.is_empty() {
                     self.all_with(state, &[LOGICAL_CLUSTERS]);
                 }
@@ -212,7 +216,7 @@ impl ExportReconciler {
         }
     }
 
-    /// Notes the exports of a provider that name a schema.
+    /// Enqueues the exports of a provider that refer to a schema.
     fn all_naming(&mut self, state: &State, provider: &str, schema: &str) {
         let Ok(provider) = ClusterId::new(provider) else { return };
         for (key, _) in state.list(&Origin::of(state, &provider).scope(EXPORTS), None) {
@@ -222,7 +226,7 @@ impl ExportReconciler {
         }
     }
 
-    /// From changed exports to what refers to them.
+    /// Enqueues everything that depends on the changed exports.
     fn spread(&mut self, state: &State) {
         let exports = std::mem::take(&mut self.exports);
         if exports.is_empty() {
@@ -266,7 +270,7 @@ impl ExportReconciler {
         self.waiting.remove(cluster);
         state.cluster(cluster)?;
         let mut changes = Changes::new(&self.services, state, cluster);
-        // Of many objects one is always being written: a smaller transaction has a better chance.
+        // Among many objects, one is always being written. A smaller transaction is less likely to conflict.
         changes.operations_max = changes.operations_max.checked_shr(refusals).unwrap_or_default().max(1);
         if let Err(failure) = reconcile(&mut changes) {
             tracing::warn!(%cluster, why = failure.message(), "the exports and bindings of a workspace cannot be brought up to date");
@@ -300,7 +304,8 @@ impl Reconciler for ExportReconciler {
     }
 }
 
-/// The next transaction for one logical cluster. Labels get one of their own, so that no key is written twice.
+/// Builds the next transaction for one logical cluster. Relabelling gets its own transaction, so that no key is written
+/// twice.
 fn reconcile(changes: &mut Changes<'_>) -> Result<(), Failure> {
     unbinding::remove_unserved(changes);
     if changes.txn.operations.is_empty() {

@@ -1,4 +1,4 @@
-//! Answers a provider who asks what he may do in one consumer.
+//! Access reviews by a provider: checks its permissions in one consumer.
 
 use hanse_schema::export::{GROUP, resource_of};
 use hanse_schema::value::text;
@@ -12,10 +12,10 @@ use hanse_api_context::Context;
 use hanse_api_http::status::{Failure, qualified};
 use hanse_api_kinds::binding::{Binding, Claim};
 
-/// Whether the export opens the `resourceAttributes` of a review to the user. A claim counts whatever its selector.
+/// Whether the export grants the user the `resourceAttributes` of a review. Claim selectors are ignored.
 ///
 /// # Errors
-/// The export is gone, or its roles cannot be known.
+/// The export no longer exists, or the RBAC of its workspace is unavailable.
 pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Result<bool, Failure> {
     let (services, state) = (context.services, context.home.read().await?);
     let (offer, cluster) = Offer::named(services, &state, export).zip(context.cluster).ok_or(Failure::NoSuchPath)?;

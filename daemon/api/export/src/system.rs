@@ -1,5 +1,5 @@
-//! kcp's own exports in `root`, and their bindings in every workspace. Their kinds are built in, so reads show these objects and
-//! nothing stores them.
+//! kcp's own exports in `root`, and their bindings in every workspace. Their kinds are built in, so these objects are
+//! synthesized on read and never stored.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use hanse_api_kinds::stored_object::{CLUSTER_ANNOTATION, parsed, uuid_of};
 use hanse_api_kinds::workspace_type::SYSTEM_EXPORTS;
 use hanse_api_publication::excerpt::EXPORTS;
 
-/// The state as a read of this kind sees it.
+/// The state for a read of this kind, with the synthesized objects added.
 pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc<State> {
     let Some(cluster) = cluster.filter(|_| kind.group == GROUP) else { return state };
     let Some(description) = logical_cluster::key(cluster).and_then(|key| parsed(&state.get(&key)?.bytes()).ok()) else {
@@ -60,7 +60,7 @@ pub(super) fn export(name: &str) -> Value {
     })
 }
 
-/// A default binding as the server creates it, under kcp's name for it (kcp contract §5).
+/// A default binding as the server creates it, with the name that kcp would give it.
 pub(super) fn default_binding(cluster: &ClusterId, (provider, path): (&str, &str), name: &str) -> Value {
     let end: String = hashed(&format!("{cluster}|{path}|{name}")).to_lowercase().chars().take(5).collect();
     json!({
@@ -71,7 +71,7 @@ pub(super) fn default_binding(cluster: &ClusterId, (provider, path): (&str, &str
     })
 }
 
-/// Only reads show the resources of a built-in export: they have no bound definitions.
+/// Adds `spec.resources` to a built-in export. Only reads show them, because they have no bound CRDs.
 fn with_resources(mut export: Value) -> Value {
     let offered = KINDS.iter().filter(|kind| kind.group == metadata::name(&export)).map(
         |kind| json!({"name": kind.plural, "group": kind.group, "schema": schema_name(kind), "storage": {"crd": {}}}),

@@ -1,4 +1,4 @@
-//! A binding whose deletion has begun, after successors have taken what they can (kcp contract §6).
+//! Finalizes a terminating APIBinding, after successors have taken over the resources that they can.
 
 use hanse_schema::export::{BINDINGS, provider_of};
 use hanse_schema::metadata;
@@ -12,7 +12,8 @@ use hanse_api_kinds::binding::Binding;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::scope;
 
-/// Deletes its objects or waits, as its policy says, and lets it go when it serves nothing. The deletion of a workspace deletes them anyway.
+/// Deletes the binding's objects or waits, according to its `deletionPolicy`, and removes the finalizer once it serves
+/// nothing. Deleting the workspace deletes the objects under either policy.
 pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), Failure> {
     let binding = Binding::of(&object);
     let problem = match remaining(changes, &binding).join(", ") {
@@ -37,7 +38,8 @@ pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), F
     changes.put(BINDINGS, object)
 }
 
-/// Removes the objects that no binding serves from a logical cluster that is being deleted. Nobody can reach their finalizers.
+/// Deletes the objects that no binding serves from a terminating logical cluster. No client can reach them to remove
+/// their finalizers.
 pub(super) fn remove_unserved(changes: &mut Changes<'_>) {
     if !changes.is_ending() {
         return;

@@ -1,4 +1,5 @@
-//! What exports add to the write path: the status of their own kinds, the labels of claims, and that a bound kind is still bound.
+//! The export steps of the write path: computes the status of the export kinds, sets claim labels, and checks that a
+//! bound kind is still bound.
 
 use hanse_api_kinds::path_reference::PathReference;
 use hanse_base::id::ClusterId;
@@ -27,13 +28,13 @@ use hanse_api_kinds::stored_object::set_label;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
 use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS};
 
-/// Bindings of one workspace: each write of one decides all. Above it: 403.
+/// The maximum number of bindings in a workspace, because each write of one recomputes all. Creating more returns 403.
 const BINDINGS_MAX: u64 = 1_000;
 
 /// Completes an object that has passed admission. `old` is null for a creation.
 ///
 /// # Errors
-/// 403 without `bind` or outside a claim; 422 for a schema that breaks objects; 503 where the request must begin again.
+/// 403 without `bind` or outside a claim; 422 for a schema that breaks objects; 503 if the request must be retried.
 pub async fn settle(
     context: &Context<'_>,
     object: &mut Value,
@@ -68,7 +69,8 @@ pub async fn settle(
     Ok(())
 }
 
-/// A provider writes only what his claim opens. As in kcp, his objects get the labels that its selector asks for.
+/// Restricts a provider's write to objects that its claim covers. As in kcp, the object gets the labels that the
+/// claim's selector requires.
 fn within(context: &Context<'_>, claim: &Claim, object: &mut Value) -> Result<(), Failure> {
     for (key, value) in claim.labels.as_object().into_iter().flatten() {
         if metadata::label(object, key).is_none() {
@@ -81,7 +83,8 @@ fn within(context: &Context<'_>, claim: &Claim, object: &mut Value) -> Result<()
     Err(forbidden(context, object, "the object is outside the selector of the accepted claim".to_owned()))
 }
 
-/// No object is written by an outdated schema, and none is created after its binding has let go.
+/// Preconditions that prevent a write with an outdated schema, and a create after the binding has released the
+/// resource.
 fn still_bound(
     context: &Context<'_>,
     state: &State,
@@ -108,7 +111,7 @@ fn still_bound(
     Ok(conditions)
 }
 
-/// Refuses a new object of a binding that is being deleted. As in kcp, this goes before validation.
+/// Rejects a new object of a binding that is being deleted. As in kcp, this check precedes validation.
 ///
 /// # Errors
 /// 403.
@@ -148,7 +151,7 @@ async fn own_kind(
     } else if storage == BINDINGS
         && let Some(offer) = Offer::named(services, &context.home.view(), &bound_export(old))
     {
-        // A consumer can withdraw a claim however long the provider's region is away.
+        // Ignore errors: a consumer must be able to withdraw a claim while the provider's region is unreachable.
         drop(definition::catch_up(services, context.user, &offer.origin.cluster, &offer.name).await);
     }
     let lock = services.definitions.writers.take(cluster).await;
@@ -188,7 +191,8 @@ async fn own_kind(
     Ok(Settled { conditions: changes.txn.preconditions, operations: changes.txn.operations, lock: Some(lock) })
 }
 
-/// The logical cluster of an export that the user may bind. The refusal does not tell whether it exists.
+/// Checks that the user may bind an export, and returns its logical cluster. The error does not reveal whether the
+/// export exists.
 async fn may_bind(
     context: &Context<'_>,
     cluster: &ClusterId,
@@ -240,7 +244,7 @@ async fn refuse_breakage(
     if causes.is_empty() { Ok(()) } else { Err(Failure::invalid(GROUP, "APIExport", name, causes)) }
 }
 
-/// As [`refuse_breakage`], for a schema or an APIConversion that an export names already.
+/// Like [`refuse_breakage`], for a schema or an APIConversion that an export already refers to.
 async fn refuse_breakage_in_use(
     context: &Context<'_>,
     cluster: &ClusterId,

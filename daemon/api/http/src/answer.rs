@@ -1,4 +1,4 @@
-//! From what was read or written to an HTTP answer: headers, status, indentation, YAML.
+//! Builds HTTP responses: headers, status, indentation, YAML.
 
 use bytes::Bytes;
 use hanse_schema::protobuf::encode_type;
@@ -15,19 +15,20 @@ use crate::negotiate::{self, Format};
 use crate::status::Failure;
 use crate::yaml;
 
-/// Whether the answer is to be indented: asked for by parameter, or read by people.
+/// Whether to indent the response: the `pretty` parameter asks for it, or the user agent suggests a human reader.
 pub fn wants_pretty(parts: &http::request::Parts) -> bool {
     let query = parts.uri.query().unwrap_or_default();
     let asked = query.split('&').find_map(|pair| pair.strip_prefix("pretty="));
     negotiate::pretty(asked, user_agent(&parts.headers))
 }
 
-/// What the client says that it is.
+/// The `User-Agent` header.
 pub fn user_agent(headers: &HeaderMap) -> Option<&str> {
     headers.get(http::header::USER_AGENT).and_then(|agent| agent.to_str().ok())
 }
 
-/// An error's answer, in a form that the client takes; as JSON when it takes none, for every client reads that.
+/// Builds the response for an error, in an encoding that the client accepts. Falls back to JSON, which every client
+/// reads.
 pub fn failure(failure: &Failure, accept: Option<&[u8]>, pretty: bool) -> Answer {
     let json = failure.to_bytes();
     let (format, bytes) = match negotiate::status(accept) {
@@ -52,10 +53,10 @@ pub fn failure(failure: &Failure, accept: Option<&[u8]>, pretty: bool) -> Answer
     answer
 }
 
-/// Group and version, and the name, of `Status`.
+/// The `apiVersion` and `kind` of `Status`.
 pub const STATUS_KIND: (&str, &str) = ("v1", "Status");
 
-/// The headers that every answer has.
+/// Sets the headers that every response has, and removes the internal row version.
 pub fn finish(answer: &mut Answer) {
     let headers = answer.headers_mut();
     headers.remove(ROW_VERSION);
@@ -64,7 +65,8 @@ pub fn finish(answer: &mut Answer) {
     }
 }
 
-/// Compresses a large answer for those who take it, on a thread where it holds nobody up.
+/// Compresses a large response if the client accepts gzip. Runs on a blocking thread, so that it delays no other
+/// request.
 pub async fn compressed(accept_encoding: Option<HeaderValue>, answer: Answer) -> Answer {
     if !compress::worthwhile(accept_encoding.as_ref().map(HeaderValue::as_bytes), &answer) {
         return answer;
@@ -74,12 +76,12 @@ pub async fn compressed(accept_encoding: Option<HeaderValue>, answer: Answer) ->
     done.unwrap_or_else(|_| failure(&Failure::Internal("an answer could not be compressed".to_owned()), None, false))
 }
 
-/// The bytes of a body that is no stream.
+/// The bytes of a body that is not a stream.
 pub fn whole(body: Body) -> Result<Bytes, Failure> {
     body.into_bytes().or(Err(Failure::Internal("a stream cannot be rewritten".to_owned())))
 }
 
-/// Adds `Warning: 299 - "text"` headers. Texts that cannot stand in a header, and those beyond the limit, are left out.
+/// Adds `Warning: 299 - "text"` headers. Omits texts that are not valid in a header, and those beyond the size limit.
 pub fn warn(answer: &mut Answer, warnings: &[String]) {
     let mut left = WARNING_BYTES_MAX;
     for text in warnings {
@@ -93,7 +95,7 @@ pub fn warn(answer: &mut Answer, warnings: &[String]) {
     }
 }
 
-/// A page of JSON.
+/// A JSON response.
 pub fn json_page(bytes: Bytes) -> Answer {
     let mut answer = Answer::new(Body::whole(bytes));
     let json = HeaderValue::from_static("application/json");

@@ -1,4 +1,4 @@
-//! The body of an answer, and the shared names of requests and answers.
+//! The response body, and the type aliases for responses.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -14,16 +14,16 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::limits::BODY_CHUNK_BYTES;
 use crate::piece::{Piece, written};
 
-/// An answer on its way to the socket.
+/// An HTTP response.
 pub type Answer = http::Response<Body>;
 
-/// A stream of an answer broke off: the reader sees a cut body, never a short one that looks whole.
+/// A response stream failed. The client sees an aborted body, never a truncated one that looks complete.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the answer broke off: {0}")]
 pub struct BodyError(pub String);
 
-/// The body of an answer: whole, in pieces that are joined to chunks as the socket takes them, or a stream that ends
-/// when its source does. Dropping it stops the source.
+/// A response body: one buffer, shared segments that are joined into chunks as the socket accepts them, or a stream
+/// that ends with its source. Dropping the body cancels the source.
 pub struct Body(Inner);
 
 enum Inner {
@@ -42,32 +42,33 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 pub(crate) type Takeover = Box<dyn FnOnce(Box<dyn Duplex>) -> BoxFuture<'static, ()> + Send>;
 
 impl Body {
-    /// Nothing.
+    /// An empty body.
     #[must_use]
     pub fn empty() -> Self {
         Self(Inner::Whole(Bytes::new()))
     }
 
-    /// Bytes that are all there.
+    /// A body from one buffer.
     #[must_use]
     pub fn whole(bytes: Bytes) -> Self {
         Self(Inner::Whole(bytes))
     }
 
-    /// Shared pieces: they are copied only into the chunk that is being sent, so a long list costs its references.
+    /// A body from shared segments. They are copied only into the chunk that is being sent, so a long list needs memory
+    /// only for its references.
     #[must_use]
     pub fn pieces(pieces: Vec<Piece>) -> Self {
         let left = pieces.iter().map(|piece| piece.len() as u64).sum();
         Self(Inner::Pieces { pieces: pieces.into(), left })
     }
 
-    /// A stream. Its error cuts the body.
+    /// A streaming body. An error of the stream aborts the body.
     #[must_use]
     pub fn stream(stream: impl Stream<Item = Result<Bytes, BodyError>> + Send + 'static) -> Self {
         Self(Inner::Stream(Box::pin(stream)))
     }
 
-    /// The body of an answer 101: it has no bytes, and takes the connection over.
+    /// The body of a 101 response: it has no bytes, and takes over the connection.
     #[must_use]
     pub fn upgrade<F: Future<Output = ()> + Send + 'static>(
         serve: impl FnOnce(Box<dyn Duplex>) -> F + Send + 'static,
@@ -75,7 +76,7 @@ impl Body {
         Self(Inner::Upgrade(Box::new(|connection| Box::pin(serve(connection)))))
     }
 
-    /// What [`Body::upgrade`] was given. The body is empty afterwards.
+    /// Takes the handler that was passed to [`Body::upgrade`], and leaves the body empty.
     pub fn take_upgrade(&mut self) -> Option<Takeover> {
         match std::mem::replace(self, Self::empty()).0 {
             Inner::Upgrade(serve) => Some(serve),
@@ -86,7 +87,7 @@ impl Body {
         }
     }
 
-    /// The same stream, which ends cleanly with `end` at the latest.
+    /// Ends a stream cleanly when `end` completes, at the latest.
     pub fn until(self, end: impl Future<Output = ()> + Send + 'static) -> Self {
         match self.0 {
             Inner::Stream(stream) => Self::stream(futures_util::StreamExt::take_until(stream, end)),
@@ -114,7 +115,7 @@ impl Body {
         }))
     }
 
-    /// Keeps a value until the stream is dropped. A body that is no stream drops it at once.
+    /// Keeps a value alive until the stream is dropped. A non-streaming body drops it at once.
     pub fn holding(self, value: impl Send + 'static) -> Self {
         match self.0 {
             Inner::Stream(stream) => Self::stream(futures_util::StreamExt::inspect(stream, move |_| {
@@ -128,7 +129,7 @@ impl Body {
         }
     }
 
-    /// The pieces of a body that is no stream.
+    /// The segments of a non-streaming body.
     pub(crate) fn into_pieces(self) -> Result<Vec<Piece>, Self> {
         match self.0 {
             Inner::Pieces { pieces, .. } => Ok(pieces.into()),
@@ -136,10 +137,10 @@ impl Body {
         }
     }
 
-    /// The whole body, when it is all there and no stream.
+    /// The bytes of a non-streaming body.
     ///
     /// # Errors
-    /// The body itself, when it is a stream.
+    /// Returns the body itself if it is a stream.
     pub fn into_bytes(self) -> Result<Bytes, Self> {
         match self.0 {
             Inner::Whole(bytes) => Ok(bytes),
@@ -198,10 +199,11 @@ impl http_body::Body for Body {
     }
 }
 
-/// Joins pieces to a chunk of at least [`BODY_CHUNK_BYTES`], or to the end. A piece that is alone is not copied.
+/// Joins segments into a chunk of at least [`BODY_CHUNK_BYTES`], or of all that remain. A single segment is not copied.
 fn next_chunk(pieces: &mut VecDeque<Piece>) -> Option<Bytes> {
-    // TLS copies the chunk to a few bytes behind the start of a page. From the start of another page, `rep movsb` is several times
-    // slower on AMD's Zen 3 and 4 (glibc's bug 30994). So the chunk begins in the middle of one.
+    // TLS copies the chunk to an address a few bytes past the start of a page. If the source is at the start of another
+    // page, `rep movsb` is several times slower on AMD's Zen 3 and 4 (glibc's bug 30994). So the chunk starts in the
+    // middle of a page.
     const HALF_PAGE: usize = 2048;
     let mut length = 0;
     let has_room = |piece: &&Piece| {

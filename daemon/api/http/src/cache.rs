@@ -1,10 +1,11 @@
-//! A bounded cache for what can be made again: two generations, of which the older is dropped whole when the younger is full.
+//! A bounded cache for recomputable values. It has two generations, and drops the whole older one when the younger is
+//! full.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The cache. Holds at most twice its size, and what was used since the last change of generations for certain.
+/// The cache. Holds at most twice its size, and always every entry used since the last generation change.
 pub struct Cache<K, V> {
     size: usize,
     generations: Mutex<Generations<K, V>>,
@@ -21,7 +22,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         Self { size, generations: Mutex::new(Generations { young: HashMap::new(), old: HashMap::new() }) }
     }
 
-    /// What was put in last.
+    /// Returns the value for a key, and moves it to the young generation.
     pub fn get(&self, key: &K) -> Option<V> {
         let mut generations = self.locked();
         if let Some(value) = generations.young.get(key) {
@@ -32,7 +33,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         Some(value)
     }
 
-    /// Puts a value in the place of any other.
+    /// Inserts or replaces a value.
     pub fn put(&self, key: K, value: V) {
         self.keep(&mut self.locked(), key, value);
     }
@@ -44,7 +45,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         generations.young.insert(key, value);
     }
 
-    /// No panic can happen while the lock is held; were there one, the maps would be whole all the same.
+    /// Ignores poisoning: nothing panics under the lock, and the maps would stay consistent if something did.
     fn locked(&self) -> MutexGuard<'_, Generations<K, V>> {
         self.generations.lock().unwrap_or_else(PoisonError::into_inner)
     }

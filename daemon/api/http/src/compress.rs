@@ -1,8 +1,9 @@
-//! gzip of large answers, as kube-apiserver does it: only what is all there, over 128 KiB, for those who take it, at the
-//! fastest level. A watch is a stream and is never compressed: an event must not wait in a compressor's window.
+//! gzip compression of large responses, as in kube-apiserver: only non-streaming bodies over 128 KiB, for clients that
+//! accept it, at the fastest level. A watch is never compressed, because an event must not wait in a compressor's
+//! window.
 //!
-//! A list is mostly the bytes of stored objects, which never change. It is compressed in runs of some 30 objects that do not refer
-//! to each other, and the runs are kept: the next list compresses only those in which an object has changed.
+//! A list consists mostly of stored objects' bytes, which are immutable. It is compressed in independent runs of about
+//! 30 objects, and the runs are cached. The next list compresses only the runs in which an object has changed.
 
 use std::io::Write;
 use std::sync::{Arc, LazyLock};
@@ -18,13 +19,14 @@ use crate::derived::{Derived, runs};
 use crate::negotiate::takes_gzip;
 use crate::piece::{Piece, written};
 
-/// Bodies up to this size are sent as they are: the bytes saved would not be worth the time.
+/// Bodies up to this size are sent uncompressed: the bytes saved would not be worth the time.
 pub(crate) const PLAIN_BYTES_MAX: usize = 128 * 1024;
 
-/// Compresses the answer's body when the client takes gzip and the body is worth it; otherwise the same answer.
+/// Compresses the response body if the client accepts gzip and the body is large enough. Otherwise returns the response
+/// unchanged.
 ///
-/// It works for as long as the body is large: callers on an asynchronous runtime run it where
-/// blocking is allowed when [`worthwhile`] says that there is something to do.
+/// The time is proportional to the body's size. Async callers check [`worthwhile`] first, and then call this on a
+/// blocking thread.
 #[must_use]
 pub(crate) fn compressed(accept_encoding: Option<&[u8]>, answer: Answer) -> Answer {
     if !worthwhile(accept_encoding, &answer) {
@@ -44,7 +46,8 @@ pub(crate) fn compressed(accept_encoding: Option<&[u8]>, answer: Answer) -> Answ
     Answer::from_parts(head, Body::pieces(small.into_iter().map(Piece::from).collect()))
 }
 
-/// Whether [`compressed`] would compress: the client takes gzip, the size is known and large, nothing is encoded yet.
+/// Whether [`compressed`] would compress: the client accepts gzip, the size is known and large, and the body is not
+/// encoded yet.
 #[must_use]
 pub(crate) fn worthwhile(accept_encoding: Option<&[u8]>, answer: &Answer) -> bool {
     let size = http_body::Body::size_hint(answer.body()).exact();
@@ -53,7 +56,7 @@ pub(crate) fn worthwhile(accept_encoding: Option<&[u8]>, answer: &Answer) -> boo
         && takes_gzip(accept_encoding)
 }
 
-/// Writing into memory does not fail; should it, the answer goes out as it is.
+/// Writing to memory does not fail. If it did, the response would be sent uncompressed.
 fn gzip(pieces: &[Piece]) -> Option<Vec<Bytes>> {
     static KEPT: LazyLock<Derived<(), Arc<Run>>> = LazyLock::new(|| Derived::new(72 << 20));
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
@@ -67,7 +70,7 @@ fn gzip(pieces: &[Piece]) -> Option<Vec<Bytes>> {
     Some(stream)
 }
 
-/// Deflate blocks that begin and end at a whole byte, and are not the last (RFC 1951 §3.2.3).
+/// Non-final deflate blocks that start and end on a byte boundary (RFC 1951 §3.2.3).
 struct Run {
     blocks: Bytes,
     sum: Crc,
@@ -86,9 +89,9 @@ impl Run {
     }
 }
 
-/// Deflate, no name, no time, any system (RFC 1952 §2.3).
+/// The gzip header: deflate, no name, no time, unknown system (RFC 1952 §2.3).
 const HEAD: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
-/// Empty, with fixed codes.
+/// The final block: empty, with fixed Huffman codes.
 const LAST_BLOCK: &[u8] = &[3, 0];
 
 #[cfg(test)]

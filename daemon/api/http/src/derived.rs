@@ -1,4 +1,4 @@
-//! Keeps what is computed from stored bytes. They never change, so their addresses say what they are.
+//! Caches values computed from stored bytes. The bytes are immutable, so their memory addresses identify them.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
@@ -7,29 +7,29 @@ use crate::cache::Cache;
 use crate::piece::{Piece, Place};
 
 const RUN_BYTES: usize = 64 << 10;
-/// What is computed from more bytes is not kept.
+/// Values computed from a larger source are not cached.
 const SOURCE_BYTES_MAX: usize = 72 << 10;
 
-/// A value with its source. While that is held, no other bytes get its addresses.
+/// A value and its source. Holding the source prevents other bytes from reusing its addresses.
 type Held<V> = (V, Arc<[Piece]>);
 
-/// Values by their form and their source.
+/// A cache of values, keyed by output format and source.
 pub struct Derived<F, V>(Cache<(F, Vec<Place>), Held<V>>);
 
 impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
-    /// Holds at most so many bytes of sources, and their values.
+    /// Creates a cache that holds at most this many bytes of sources, plus their values.
     pub fn new(bytes: usize) -> Self {
         Self(Cache::new(bytes / SOURCE_BYTES_MAX / 2))
     }
 
-    /// `compute` may depend on nothing but the form and the source.
+    /// Returns the cached value, or computes it. `compute` must depend only on `form` and `source`.
     pub fn get<E>(&self, form: F, source: &[Piece], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
         let key = (form, source.iter().map(Piece::place).collect());
         if let Some((value, _)) = self.0.get(&key) {
             return Ok(value);
         }
         let value = compute()?;
-        // What only the caller holds never comes again.
+        // Bytes that only the caller references are never requested again.
         if source.iter().map(Piece::len).sum::<usize>() <= SOURCE_BYTES_MAX && !source.iter().any(Piece::is_unique) {
             self.0.put(key, (value.clone(), source.into()));
         }
@@ -37,8 +37,8 @@ impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
     }
 }
 
-/// Cuts a list into runs of some 30 objects. A run ends where the address or the size of a piece says, so that a changed object
-/// moves no other end.
+/// Splits a list into runs of about 30 objects. A segment's address or size determines where a run ends, so a changed
+/// object moves no other boundary.
 pub fn runs(pieces: &[Piece]) -> impl Iterator<Item = &[Piece]> {
     let mut bytes = 0;
     pieces.chunk_by(move |piece, next| {

@@ -1,5 +1,5 @@
-//! The port through which the API reaches other regions: who they are, how a request is carried to one, and how a
-//! name is reserved at one. The daemon implements it on QUIC; tests fake it.
+//! The port through which the API reaches other regions: it lists them, forwards requests to them, and reserves
+//! workspace names there. The daemon implements it on QUIC; tests fake it.
 
 pub(crate) mod carried;
 pub mod envelope;
@@ -19,18 +19,18 @@ use serde::de::DeserializeOwned;
 use crate::body::Body;
 use crate::status::Failure;
 
-/// A text that never shows in logs or `Debug`.
+/// A string that never appears in logs or `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Box<str>);
 
 impl Secret {
-    /// Keeps the text.
+    /// Wraps a string.
     #[must_use]
     pub fn new(text: &str) -> Self {
         Self(Box::from(text))
     }
 
-    /// The text itself; for checking it and for carrying it, nothing else.
+    /// The string itself. Use it only to verify or forward the secret.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.0
@@ -43,56 +43,57 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// What a client showed of itself. A carried request carries it, and the home checks it again.
+/// A client's credentials. A forwarded request includes them, and the home verifies them again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proof {
     /// A bearer token.
     Token(Secret),
-    /// The client's certificate chain (DER, leaf first), as the TLS handshake of the carrying daemon accepted it.
+    /// The client's certificate chain (DER, leaf first), as accepted by the TLS handshake of the forwarding daemon.
     Certificate(Vec<Vec<u8>>),
-    /// Nothing.
+    /// No credentials.
     Anonymous,
 }
 
-/// What the home is to do with a carried request.
+/// The operation that the home performs for a forwarded request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Purpose {
-    /// What it says.
+    /// Serve the request as it is.
     Plain,
-    /// Make a workspace that was placed here, with this id.
+    /// Create a workspace that was placed in this region, with this id.
     CreateWorkspace {
-        /// The logical cluster's id, chosen by the daemon that the client spoke to.
+        /// The logical cluster's id, chosen by the daemon that received the client's request.
         id: ClusterId,
     },
     /// Change a workspace whose row is owned here.
     WriteWorkspace {
-        /// The workspace that the name is of, as the daemon knows that the client spoke to: at the home the name may be
-        /// another's by now. `None` from a daemon of an earlier version.
+        /// The id that the name resolved to on the forwarding daemon. At the home, the name may belong to another
+        /// workspace by now. `None` from a daemon of an earlier version.
         id: Option<ClusterId>,
-        /// The row's version that stands for the client's `resourceVersion`, where the client gave one.
+        /// The row version that corresponds to the client's `resourceVersion`, if the client gave one.
         version: Option<u64>,
     },
 }
 
-/// A request on its way to another daemon.
+/// A request that is forwarded to another daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Carried {
     /// HTTP method.
     pub method: String,
     /// Path and query, with the logical cluster's id in place of its path.
     pub target: String,
-    /// The few headers that matter: accept, content-type, user-agent, audit-id, if-none-match. For a mounted cluster: all. Names in lower case.
+    /// The forwarded headers, with names in lower case: accept, content-type, user-agent, audit-id, if-none-match, and
+    /// those for impersonation and deep reviews. For a mounted cluster: all.
     pub headers: Vec<(String, String)>,
-    /// The client's body, whole. Travels in a frame of its own.
+    /// The client's whole body. Sent in a separate frame.
     pub body: Bytes,
-    /// Who the client is.
+    /// The client's credentials.
     pub proof: Proof,
-    /// What it is for.
+    /// The operation to perform.
     pub purpose: Purpose,
 }
 
 impl Carried {
-    /// A GET that a daemon sends on its own account, without a user.
+    /// A GET that a daemon sends on its own behalf, without a user.
     pub fn internal(target: &str, body: impl Into<Bytes>) -> Self {
         Self {
             method: "GET".to_owned(),
@@ -104,49 +105,50 @@ impl Carried {
         }
     }
 
-    /// Whether the client may send more after an answer 101.
+    /// Whether the request asks for a protocol upgrade, so that the client may send more after a 101 response.
     #[must_use]
     pub fn upgrades(&self) -> bool {
         self.headers.iter().any(|(name, _)| name == "upgrade")
     }
 }
 
-/// The answer to a carried request. Dropping its body stops the other side.
+/// The response to a forwarded request. Dropping its body cancels the remote side.
 #[derive(Debug)]
 pub struct CarriedAnswer {
     /// HTTP status code.
     pub status: u16,
     /// Headers, names in lower case.
     pub headers: Vec<(String, String)>,
-    /// The body; that of a watch streams.
+    /// The body, which is a stream for a watch.
     pub body: Body,
 }
 
 impl CarriedAnswer {
-    /// The JSON of a response with the status 200. `None` for any other, and for a body that is larger or unreadable.
+    /// Parses the JSON body of a 200 response. `None` for any other status, and for a body that is malformed or exceeds
+    /// `bytes_max`.
     pub async fn json<T: DeserializeOwned>(self, bytes_max: usize) -> Option<T> {
         let body = (self.status == 200).then_some(self.body)?;
         serde_json::from_slice(&Limited::new(body, bytes_max).collect().await.ok()?.to_bytes()).ok()
     }
 }
 
-/// Why a carried request has no answer.
+/// The reason why a forwarded request got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CarryError {
-    /// No daemon of the region can be reached: nothing was sent. Told within 2 seconds.
+    /// No daemon of the region is reachable, and nothing was sent. Reported within 2 seconds.
     #[error("region {region} is out of reach: {why}")]
     Unreachable {
         /// The region.
         region: RegionName,
-        /// What is known of the cause.
+        /// The cause, as far as it is known.
         why: String,
     },
-    /// The request may have arrived: what it did is unknown.
+    /// The request may have arrived, and its outcome is unknown.
     #[error("region {region} gave no answer: {why}")]
     Unknown {
         /// The region.
         region: RegionName,
-        /// What is known of the cause.
+        /// The cause, as far as it is known.
         why: String,
     },
 }
@@ -164,14 +166,14 @@ impl From<CarryError> for Failure {
     }
 }
 
-/// What the parent's home says to a name.
+/// The response of the parent's home to a name reservation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reserved {
-    /// The name is held for the id.
+    /// The name is reserved for the id.
     Granted,
-    /// Another workspace has or holds it.
+    /// Another workspace has the name or has reserved it.
     Taken {
-        /// The other's logical cluster.
+        /// The other workspace's logical cluster.
         by: ClusterId,
     },
     /// The parent does not exist (any more).
@@ -180,14 +182,14 @@ pub enum Reserved {
     ParentDeleting,
 }
 
-/// A group of the federation, as a place for workspaces.
+/// A group of the federation, as a placement target for workspaces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegionView {
     /// The region's name.
     pub region: RegionName,
     /// Its group.
     pub group: GroupId,
-    /// What `spec.location.selector` is matched against: `region`, `survives`, `name`.
+    /// The labels that `spec.location.selector` is matched against: `region`, `survives`, `name`.
     pub labels: BTreeMap<String, String>,
     /// Whether a daemon of it can be reached now.
     pub reachable: bool,
@@ -203,30 +205,30 @@ pub trait Federation: Send + Sync + 'static {
     /// All groups of the federation, this daemon's included.
     fn regions(&self) -> Vec<RegionView>;
 
-    /// Carries a request to a daemon of the group and gives back its answer as soon as its head is there. The body of
-    /// a watch streams; dropping it stops the other side.
+    /// Forwards a request to a daemon of the group, and returns the response as soon as its headers arrive. The body of
+    /// a watch streams; dropping it cancels the remote side.
     ///
     /// # Errors
-    /// See [`CarryError`]; a group out of reach is told within 2 seconds.
+    /// [`CarryError`]: the group is unreachable, which is reported within 2 seconds, or the outcome is unknown.
     fn carry(&self, to: &GroupId, request: Carried) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>>;
 
     /// The other daemons of these regions that this one has a link to, nearest first.
     fn daemons(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)>;
 
-    /// As [`Federation::carry`], to one of [`Federation::daemons`].
+    /// Like [`Federation::carry`], but to one of [`Federation::daemons`].
     ///
     /// # Errors
-    /// See [`CarryError`].
+    /// [`CarryError`]: the daemon is unreachable, or the outcome is unknown.
     fn carry_to(
         &self,
         to: (RegionName, DaemonId),
         request: Carried,
     ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>>;
 
-    /// Asks the parent's home to hold a child's name for a logical cluster that is about to be made elsewhere.
+    /// Asks the parent's home to reserve a child's name for a logical cluster that is about to be created elsewhere.
     ///
     /// # Errors
-    /// See [`CarryError`].
+    /// [`CarryError`]: the group is unreachable, or the outcome is unknown.
     fn reserve_name(
         &self,
         at: &GroupId,

@@ -1,12 +1,13 @@
-//! Headers that have a meaning of their own here.
+//! Names of headers with a special meaning in this server.
 
 use http::header::HeaderName;
 
-/// The id of a request: the client's, where that is plain, or one that the server gives. The answer repeats it.
+/// The request id: the client's if it is well-formed, otherwise one that the server generates. The response echoes it.
 pub const AUDIT_ID: HeaderName = HeaderName::from_static("audit-id");
-/// With it the home tells the daemon that carried a write which version the row of a workspace has now. No client sees it.
+/// Reports the current version of a workspace's row from the home to the daemon that forwarded a write. Never sent to
+/// clients.
 pub const ROW_VERSION: HeaderName = HeaderName::from_static("hanse-row-version");
-/// How the headers begin that name the user to act as.
+/// The prefix of impersonation headers.
 pub const IMPERSONATE: &str = "impersonate-";
-/// With `true`, a SubjectAccessReview of `system:masters` asks the roles alone.
+/// With `true`, a SubjectAccessReview from `system:masters` checks only RBAC, without kcp's layers.
 pub const DEEP_REVIEW: HeaderName = HeaderName::from_static("x-kcp-internal-deep-subjectaccessreview");

@@ -1,9 +1,10 @@
-//! JSON for people, which curl and browsers get unasked. It is made from the text: a tree of values would cost several times the list itself.
+//! Pretty-prints JSON, which curl and browsers get by default. Works on the text, because a tree of values would need
+//! several times the memory of the list itself.
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
 
-/// Two spaces for each level, and a line feed at the end. What is no JSON stays as it is.
+/// Indents by two spaces per level and appends a line feed. Returns invalid JSON unchanged.
 pub fn indented(json: &Bytes) -> Bytes {
     if serde_json::from_slice::<IgnoredAny>(json).is_err() {
         return json.clone();
@@ -40,10 +41,10 @@ pub fn indented(json: &Bytes) -> Bytes {
     text.into()
 }
 
-/// What is nested deeper stays as it is: its spaces would grow with the square of its depth.
+/// JSON that is nested deeper is not indented, because the indentation grows with the square of the depth.
 const DEPTH_MAX: usize = 127;
 
-/// Of the string that the text begins with, quotes included.
+/// The length of the JSON string at the start of the text, quotes included.
 fn string_length(text: &[u8]) -> usize {
     let mut at = 1;
     while let Some(found) = text.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {

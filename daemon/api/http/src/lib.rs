@@ -1,4 +1,10 @@
-//! The protocol: URLs, queries, bodies, media types, answers and errors, without any object's meaning.
+//! The HTTP protocol of the Kubernetes API: URLs, queries, bodies, media types, responses and errors.
+//!
+//! Promise: a URL is parsed into a typed request, and request bodies are read within limits. Every error becomes a
+//! `metav1.Status` with Kubernetes' wording. A response shares the stored bytes of objects, and copies them only into
+//! the chunk that is being sent.
+//!
+//! It must not know the meaning of any object, nor authentication, authorization or routing.
 //!
 //! Reading order: [`request`], [`query`], [`negotiate`], [`body`], [`status`], `answer`.
 

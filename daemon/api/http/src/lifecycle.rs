@@ -1,17 +1,17 @@
-//! The virtual workspaces of initializers and terminators, as URLs name them (kcp contract §1 and §8).
+//! The URLs of kcp's virtual workspaces for initializers and terminators.
 
-/// The part of a workspace's life that a controller takes part in.
+/// A stage of a workspace's lifecycle in which controllers take part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stage {
-    /// What the controller is called: in the spec of a type, in labels and in groups.
+    /// The controller's role name, used in the spec of a WorkspaceType, in labels and in groups.
     pub actor: &'static str,
-    /// The field that lists those who are not done yet.
+    /// The field that lists the pending controllers.
     pub list: &'static str,
     /// The verb that the controller needs on the type.
     pub verb: &'static str,
-    /// The phase of a logical cluster that waits for it.
+    /// The phase of a logical cluster that waits for the controller.
     pub phase: &'static str,
-    /// How the URLs of its virtual workspaces begin.
+    /// The URL prefix of the stage's virtual workspaces.
     pub prefix: &'static str,
 }
 
@@ -31,10 +31,10 @@ pub const TERMINATING: Stage = Stage {
 };
 pub const STAGES: [Stage; 2] = [INITIALIZING, TERMINATING];
 
-/// The virtual workspace that a request stands below.
+/// The virtual workspace that a request addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lifecycle {
     pub stage: &'static Stage,
-    /// The logical cluster of the type, by id or path, and behind a last `:` its name.
+    /// The WorkspaceType: the id or path of its logical cluster, then `:` and its name.
     pub of_type: String,
 }

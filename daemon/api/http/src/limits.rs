@@ -1,17 +1,18 @@
-//! The limits of the API server, in one place, each with what happens when it is reached.
+//! The limits of the API server in one place, each with the behaviour at the limit.
 
 use std::time::Duration;
 
 /// The limits that the platform's owner sets for workspaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WorkspaceLimits {
-    /// For how long the copy of another region's access rules decides while that region is out of reach. After it: 503.
+    /// Maximum age at which the copy of another region's access rules is used while that region is unreachable. Above
+    /// it: 503.
     pub copy_age_max: Duration,
-    /// The bytes of that copy. Above it the copy leaves large objects out.
+    /// Maximum bytes of that copy. Above it, the copy omits large objects.
     pub copy_bytes_max: u64,
-    /// Objects of one logical cluster, events apart; 0 for any number. At the limit creations get 403.
+    /// Maximum objects in one logical cluster, excluding events; 0 is unlimited. At the limit, creates get 403.
     pub objects_max: u64,
-    /// The bytes of their JSON; 0 for any number. At the limit writes that add to them get 403.
+    /// Maximum total bytes of their JSON; 0 is unlimited. At the limit, writes that add bytes get 403.
     pub bytes_max: u64,
 }
 
@@ -31,14 +32,15 @@ impl Default for WorkspaceLimits {
 pub struct ConnectionLimits {
     /// Connections. At the limit idle ones are closed.
     pub max: usize,
-    /// Further ones, on which all but health probes and administrators get 503. Above them clients wait in the kernel's queue.
+    /// Reserved extra connections, on which all requests except health probes and administrators' get 503. Beyond
+    /// these, clients wait in the kernel's accept queue.
     pub reserved: usize,
-    /// A connection without a request for this long is asked to close, as by kube-apiserver (`IdleTimeout` in
-    /// `pkg/server/secure_serving.go`), and cut after as long again.
+    /// The idle timeout. An idle connection is shut down gracefully, as by kube-apiserver (`IdleTimeout` in
+    /// `pkg/server/secure_serving.go`), and closed forcibly after the same time again.
     pub idle: Duration,
-    /// The same while the listener is at its limit, and the life of a reserved connection.
+    /// The idle timeout while the listener is at its limit, and the lifetime of a reserved connection.
     pub crowded: Duration,
-    /// A connection ends when its peer has taken no byte for this long, though there are some to send.
+    /// The write timeout: a connection is closed if its peer accepts none of the pending bytes for this long.
     pub stalled: Duration,
 }
 
@@ -66,11 +68,11 @@ impl Default for ConnectionLimits {
     }
 }
 
-/// Before and between TCP's probes of a silent peer.
+/// The TCP keepalive time and probe interval.
 pub const KEEPALIVE: Duration = Duration::from_secs(30);
-/// Requests at work at once, watches apart. Above it: 429 with Retry-After.
+/// Maximum requests in flight, excluding watches. Above it: 429 with Retry-After.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 4_096;
-/// Further places, for health probes and administrators.
+/// Extra permits, reserved for health probes and administrators.
 pub const REQUESTS_RESERVED: usize = 512;
 /// Watches open at once. Above it: 429 with Retry-After.
 pub const WATCHES_MAX: usize = 65_536;
@@ -80,71 +82,73 @@ pub const STREAMS_PER_CONNECTION_MAX: u32 = 250;
 pub const HEADER_BYTES_MAX: u32 = 128 * 1024;
 /// Headers of one request: each impersonated group is one. Above it: 431.
 pub const HEADERS_MAX: usize = 2_048;
-/// What is buffered for one HTTP/2 stream; a reader that does not read is not sent more.
+/// The send buffer of one HTTP/2 stream. A client that does not read is sent no more.
 pub const STREAM_BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// The body of a request. Above it: 413.
 pub const REQUEST_BYTES_MAX: usize = 3 * 1024 * 1024;
-/// What is read, and dropped, of a body that is too large, so that its sender comes to read the 413. Above it: as below.
+/// Maximum bytes drained from an oversized body, so that its sender gets to read the 413. Above it: as for the next
+/// limit.
 pub(crate) const TOO_LARGE_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// What is read, and dropped, of any other body that an answer did not need, so that the connection can go on; Go's net/http reads
-/// as much (`maxPostHandlerReadBytes`). Above it the answer leaves at once, and ends a connection of HTTP/1.1.
+/// Maximum bytes drained from any other unread body, so that the connection can be reused. Go's net/http reads as much
+/// (`maxPostHandlerReadBytes`). Above it, the response is sent at once and an HTTP/1.1 connection is closed.
 pub(crate) const UNREAD_BYTES_MAX: usize = 256 * 1024;
 /// One stored object. Above it: 413.
 pub const OBJECT_BYTES_MAX: usize = 1_572_864;
 /// The path and query of a request. Above it: 414.
 pub const TARGET_BYTES_MAX: usize = 16 * 1024;
 
-/// A TLS handshake that is not done by then is dropped.
+/// The timeout of a TLS handshake. After it, the connection is dropped.
 pub const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
-/// Headers of an HTTP/1 request that are not there by then: the connection is closed. hyper counts an idle connection's
-/// wait for the next request, too, so this is not shorter than clients keep connections.
+/// The timeout for the headers of an HTTP/1 request. After it, the connection is closed. hyper also counts an idle
+/// connection's wait for the next request, so this is not shorter than clients' idle timeouts.
 pub const HEADER_PATIENCE: Duration = Duration::from_secs(90);
-/// A request that is no watch and has no answer by then: 504. The parameter `timeout` makes it less.
+/// The timeout of a request other than a watch. After it: 504. The parameter `timeout` can lower it.
 pub const REQUEST_PATIENCE: Duration = Duration::from_secs(60);
-/// How long an answer waits for a body that it did not need. After it: as above [`UNREAD_BYTES_MAX`].
+/// The timeout for draining an unread body. After it: as above [`UNREAD_BYTES_MAX`].
 pub(crate) const UNREAD_PATIENCE: Duration = Duration::from_secs(2);
-/// How long a connection that the server ends takes, and drops, what its client is still sending. Closed before, it would be
-/// reset, and the client could lose an answer that it has not read yet.
+/// The time for which a closing connection drains data that the client is still sending. Closing earlier would reset
+/// the connection, and the client could lose a response that it has not read yet.
 pub const CLOSING_PATIENCE: Duration = Duration::from_millis(500);
-/// How long a read waits for a revision that the replica has not reached. After it: 504 with the cause.
+/// The timeout for a read that waits for a revision that the replica has not reached. After it: 504 with the cause.
 pub const REVISION_PATIENCE: Duration = Duration::from_secs(3);
-/// How long a daemon waits until its own region has merged what it has carried elsewhere.
+/// The timeout for waiting until the local region has merged a write that this daemon forwarded.
 pub const MERGE_PATIENCE: Duration = Duration::from_secs(2);
-/// How long a stop waits for requests in flight before it cuts them.
+/// The time that shutdown waits for requests in flight before it aborts them.
 pub const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(10);
-/// Between two HTTP/2 pings on a connection.
+/// The interval between HTTP/2 pings on a connection.
 pub const PING_INTERVAL: Duration = Duration::from_secs(30);
-/// A ping that is not answered by then ends the connection.
+/// The timeout of a ping. After it, the connection is closed.
 pub const PING_PATIENCE: Duration = Duration::from_secs(20);
-/// Between two bookmarks of a watch.
+/// The interval between bookmarks of a watch.
 pub const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
-/// A watch without `timeoutSeconds` ends after this and up to twice this, so that clients spread over time.
+/// A watch without `timeoutSeconds` ends after one to two times this duration, to spread clients' reconnects.
 pub const WATCH_PATIENCE: Duration = Duration::from_secs(1_800);
 /// The wait after a failed accept (out of file descriptors), so that it does not spin.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Definitions of custom resources whose compiled form is kept at hand, by key and revision. Above it those that were not used
-/// lately are made again when they are.
+/// Capacity of the cache of compiled CRDs, by key and revision. Evicted entries are rebuilt on their next use.
 pub const DEFINITIONS_CACHED: usize = 32_768;
-/// Logical clusters, and distinct sets of definitions, whose discovery documents are kept at hand. As above.
+/// Capacity of the caches of discovery documents, by logical cluster and by distinct set of CRDs. Evicted entries are
+/// rebuilt on their next use.
 pub const CATALOGUES_CACHED: usize = 4_096;
 
-/// Pieces of a list are joined to chunks of this size.
+/// The segments of a list are joined into chunks of this size.
 pub const BODY_CHUNK_BYTES: usize = 64 * 1024;
 /// Objects that one transaction of a deletecollection removes.
 pub const DELETE_BATCH_MAX: usize = 256;
-/// How often a generated name, the creation of a definition or the move of a workspace is tried when others come between. After it: 409.
+/// Maximum attempts for a generated name, a CRD creation or a workspace move that conflicts with concurrent writes.
+/// After it: 409.
 pub const ATTEMPTS_MAX: usize = 8;
-/// Headers and parts of a carried request.
+/// The header frame of a forwarded request.
 pub const CARRIED_HEAD_BYTES_MAX: usize = 256 * 1024;
-/// Warnings of one answer; upstream drops those above 4 KiB in sum, so does this.
+/// The total size of one response's warnings. As upstream, those beyond 4 KiB are dropped.
 pub(crate) const WARNING_BYTES_MAX: usize = 4 * 1024;
 
-/// An id of a request that comes from outside. A longer one is replaced.
+/// A request id supplied by the client. A longer one is replaced.
 pub const AUDIT_ID_BYTES_MAX: usize = 64;
 /// A request that takes longer, and is no watch, is logged at `info`.
 pub const SLOW_REQUEST: Duration = Duration::from_secs(1);
-/// Lines above `debug` about requests. Above it they are only counted.
+/// Request log lines per second above the level `debug`. Further ones are only counted.
 pub const LINES_PER_SECOND_MAX: u64 = 20;
-/// A loop that waits for connections shows this often that it lives.
+/// The interval at which the accept loop signals that it is alive.
 pub const PULSE_INTERVAL: Duration = Duration::from_secs(2);

@@ -1,9 +1,9 @@
-//! What a client takes and what it sends: the headers `Accept` and `Content-Type`.
+//! Content negotiation: the headers `Accept` and `Content-Type`.
 //!
-//! Pure functions over the header's bytes, in the order of preference that upstream uses
-//! (k8s.io/apiserver/pkg/endpoints/handlers/negotiation): entries by falling `q`, then those that name a type before
-//! wildcards, then as they stand. An entry that asks for something that is not served is passed over, so a client that
-//! asks for protobuf first and takes JSON gets JSON. `q=0` means "never".
+//! These are pure functions of the header's bytes. The order of preference is upstream's
+//! (k8s.io/apiserver/pkg/endpoints/handlers/negotiation): by descending `q`, then specific types before wildcards, then
+//! in header order. An entry for an unsupported type is skipped, so a client that prefers protobuf and accepts JSON
+//! gets JSON where protobuf is unavailable. `q=0` means "never".
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -12,19 +12,19 @@ use hanse_schema::protobuf;
 
 use crate::status::Failure;
 
-/// How an answer is written.
+/// The encoding of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// `application/json`.
     Json,
     /// `application/yaml`; never for a watch.
     Yaml,
-    /// Kubernetes' protobuf form: never for a table, and only metadata of kinds that come from definitions.
+    /// Kubernetes' protobuf encoding. Never used for tables; for custom resources, only for metadata.
     Protobuf,
 }
 
 impl Format {
-    /// The media type, as `Content-Type` of an answer shows it.
+    /// The media type, for the response's `Content-Type`.
     #[must_use]
     pub fn media_type(self) -> &'static str {
         match self {
@@ -44,20 +44,20 @@ impl Format {
     }
 }
 
-/// What whole objects can be written as.
+/// The encodings that a kind supports for whole objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Spoken {
     /// JSON and YAML.
     Text,
     /// Protobuf, too.
     Everything,
-    /// As everything, but never as rows of a table: reviews, which nobody lists.
+    /// All encodings, but no tables: for reviews, which are never listed.
     Untabled,
 }
 
 impl Spoken {
-    /// Whether objects in this shape are written in this format. There are no tables in protobuf, and the metadata of any object
-    /// have one version there.
+    /// Whether this shape is available in this format. Protobuf has no tables, and has partial metadata only in `v1`,
+    /// for any kind.
     fn has(self, format: Format, shape: Shape) -> bool {
         match (format, shape) {
             (_, Shape::Table(_)) if self == Self::Untabled => false,
@@ -71,7 +71,7 @@ impl Spoken {
     }
 }
 
-/// The version of `meta.k8s.io` that a transformed answer speaks. Both have the same fields.
+/// The version of `meta.k8s.io` for a transformed response. Both have the same fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum MetaVersion {
     /// `meta.k8s.io/v1`.
@@ -81,7 +81,7 @@ pub enum MetaVersion {
 }
 
 impl MetaVersion {
-    /// The `apiVersion` of a transformed answer.
+    /// The `apiVersion` of a transformed response.
     #[must_use]
     pub fn api_version(self) -> &'static str {
         match self {
@@ -91,7 +91,7 @@ impl MetaVersion {
     }
 }
 
-/// What of an object is answered.
+/// The representation of an object in a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Shape {
     /// The object as it is stored.
@@ -104,18 +104,18 @@ pub enum Shape {
     PartialMetadataList(MetaVersion),
 }
 
-/// What the client takes of what is served.
+/// The result of content negotiation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Accepted {
-    /// How the answer is written.
+    /// The encoding of the response.
     pub format: Format,
-    /// What of the object is answered.
+    /// The representation of the object.
     pub shape: Shape,
-    /// Whether the media type asks for an indented answer (`pretty=1`).
+    /// Whether the media type asks for an indented response (`pretty=1`).
     pub pretty: bool,
 }
 
-/// Which form of discovery the client takes at `/api` and `/apis`.
+/// The discovery format that the client accepts at `/api` and `/apis`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiscoveryForm {
     /// One document for each group and version.
@@ -126,21 +126,21 @@ pub enum DiscoveryForm {
     AggregatedV2beta1,
 }
 
-/// How the body of a create, update or delete is written.
+/// The encoding of the body of a create, update or delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BodyType {
-    /// JSON, as every client of Kubernetes can send it.
+    /// JSON, which every Kubernetes client can send.
     Json,
     /// YAML.
     Yaml,
-    /// Kubernetes' protobuf form, which typed clients send for the kinds of their scheme.
+    /// Kubernetes' protobuf encoding, which typed clients send for the kinds of their scheme.
     Protobuf,
 }
 
 impl BodyType {
     /// All of them.
     pub const ALL: &[Self] = &[Self::Json, Self::Yaml, Self::Protobuf];
-    /// Those that need no table of the kind.
+    /// The text encodings, which need no protobuf schema of the kind.
     pub const TEXT: &[Self] = &[Self::Json, Self::Yaml];
 
     /// The media type.
@@ -154,7 +154,7 @@ impl BodyType {
     }
 }
 
-/// How the body of a patch is to be understood.
+/// The patch format of a request body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PatchType {
     /// RFC 6902.
@@ -184,7 +184,7 @@ const JSON: &str = "application/json";
 const YAML: &str = "application/yaml";
 const SERVED: [Format; 3] = [Format::Json, Format::Yaml, Format::Protobuf];
 
-/// The answer to a request for an object or a list.
+/// Negotiates the response to a request for an object or a list.
 ///
 /// # Errors
 /// [`Failure::NotAcceptable`], listing what is served.
@@ -196,7 +196,7 @@ pub fn answer(accept: Option<&[u8]>, spoken: Spoken) -> Result<Accepted, Failure
     .ok_or_else(|| not_acceptable(&[JSON, YAML, protobuf::MEDIA_TYPE]))
 }
 
-/// The answer to a watch: JSON, each event on a line, or protobuf, each event in a frame.
+/// Negotiates the response to a watch: JSON with one event per line, or protobuf with one event per frame.
 ///
 /// # Errors
 /// [`Failure::NotAcceptable`], listing what is served.
@@ -208,7 +208,7 @@ pub fn stream(accept: Option<&[u8]>, spoken: Spoken) -> Result<Accepted, Failure
     .ok_or_else(|| not_acceptable(&["application/json;stream=watch", protobuf::WATCH_MEDIA_TYPE]))
 }
 
-/// The answer to a request for something that has one shape only: discovery, versions.
+/// Negotiates the response for a document with only one shape, such as discovery or versions.
 ///
 /// # Errors
 /// [`Failure::NotAcceptable`], listing what is served.
@@ -217,13 +217,13 @@ pub fn plain(accept: Option<&[u8]>) -> Result<Format, Failure> {
         .ok_or_else(|| not_acceptable(&[JSON, YAML]))
 }
 
-/// How a `Status` is written: as the client likes best of what can be, and as JSON when it takes nothing.
+/// Negotiates the encoding of a `Status`. Falls back to JSON if the client accepts no served encoding.
 #[must_use]
 pub fn status(accept: Option<&[u8]>) -> Format {
     choose(accept, |format, entry| entry.target().is_none().then_some(format)).unwrap_or(Format::Json)
 }
 
-/// The answer to `/api` and `/apis`. As upstream, one entry that asks for the aggregated form is enough to get it.
+/// Negotiates the response to `/api` and `/apis`. As upstream, any entry that asks for aggregated discovery selects it.
 ///
 /// # Errors
 /// [`Failure::NotAcceptable`], listing what is served.
@@ -238,14 +238,13 @@ pub fn discovery(accept: Option<&[u8]>) -> Result<DiscoveryForm, Failure> {
     aggregated.map_or_else(|| plain(accept).map(DiscoveryForm::Separate), Ok)
 }
 
-/// Whether JSON is among what the client takes, whatever it prefers: for documents that are served as JSON only.
+/// Whether the client accepts JSON at any preference. For documents that are served only as JSON.
 #[must_use]
 pub fn takes_json(accept: Option<&[u8]>) -> bool {
     choose(accept, |format, _| (format == Format::Json).then_some(())).is_some()
 }
 
-/// The form of a document that is served in these media types only. As for OpenAPI upstream, what a media type's parameters
-/// say is not looked at.
+/// Negotiates among the given media types only. Ignores media type parameters, as upstream does for OpenAPI.
 ///
 /// # Errors
 /// [`Failure::NotAcceptable`], listing what is served.
@@ -255,7 +254,7 @@ pub fn one_of<T: Copy>(accept: Option<&[u8]>, served: &[(&'static str, T)]) -> R
     with_entries(accept, |entries| entries.iter().find_map(find)).ok_or_else(|| not_acceptable(&types))
 }
 
-/// Whether an answer is indented: `?pretty=`, or a client that shows it to people without being asked.
+/// Whether to indent a response: by `?pretty=`, or by default for curl, wget and browsers.
 #[must_use]
 pub fn pretty(query: Option<&str>, user_agent: Option<&str>) -> bool {
     match query {
@@ -264,10 +263,10 @@ pub fn pretty(query: Option<&str>, user_agent: Option<&str>) -> bool {
     }
 }
 
-/// The body of a create, update or delete, where the types of `allowed` are taken. No type at all counts as JSON.
+/// Determines the body type of a create, update or delete among `allowed`. A missing `Content-Type` means JSON.
 ///
 /// # Errors
-/// [`Failure::UnsupportedMediaType`], listing what is taken.
+/// [`Failure::UnsupportedMediaType`], listing the accepted types.
 pub fn body(content_type: Option<&[u8]>, allowed: &[BodyType]) -> Result<BodyType, Failure> {
     let essence = essence(content_type).filter(|essence| !essence.is_empty());
     let essence = essence.as_deref().unwrap_or(JSON);
@@ -278,10 +277,10 @@ pub fn body(content_type: Option<&[u8]>, allowed: &[BodyType]) -> Result<BodyTyp
         .ok_or_else(|| unsupported(&allowed.iter().map(|body| body.media_type()).collect::<Vec<_>>()))
 }
 
-/// The body of a patch to a kind that takes the types of `allowed`.
+/// Determines the patch type among `allowed`, the types that the kind supports.
 ///
 /// # Errors
-/// [`Failure::UnsupportedMediaType`], listing what is taken.
+/// [`Failure::UnsupportedMediaType`], listing the accepted types.
 pub fn patch(content_type: Option<&[u8]>, allowed: &[PatchType]) -> Result<PatchType, Failure> {
     let essence = essence(content_type).unwrap_or_default();
     allowed
@@ -297,7 +296,7 @@ pub fn is_apply(content_type: Option<&[u8]>) -> bool {
     essence(content_type).unwrap_or_default() == PatchType::Apply.media_type()
 }
 
-/// Whether the client takes gzip (`Accept-Encoding`).
+/// Whether the client accepts gzip (`Accept-Encoding`).
 #[must_use]
 pub fn takes_gzip(accept_encoding: Option<&[u8]>) -> bool {
     let text = accept_encoding.map(String::from_utf8_lossy).unwrap_or_default();
@@ -375,7 +374,7 @@ impl<'a> Entry<'a> {
         self.parameters.iter().rev().find(|(own, _)| *own == name).map(|(_, value)| *value)
     }
 
-    /// Kind, group and version that the object is to be turned into; absent parts are empty.
+    /// The kind, group and version that the object is to be converted to. Absent parameters are empty.
     fn target(&self) -> Option<(&'a str, &'a str, &'a str)> {
         let parts = ["as", "g", "v"].map(|name| self.parameter(name));
         parts.iter().any(Option::is_some).then(|| {
@@ -410,7 +409,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// The weight in thousandths, when the pair is `q`. One that is no number counts as 1, as upstream has it.
+/// The weight in thousandths, if the parameter is `q`. As upstream, a value that is not a number counts as 1.
 fn weight_of((name, value): (&str, &str)) -> Option<u16> {
     if !name.trim().eq_ignore_ascii_case("q") {
         return None;
@@ -427,7 +426,8 @@ fn weight_of((name, value): (&str, &str)) -> Option<u16> {
     Some(thousandths)
 }
 
-/// The first pair of an entry, by preference, and a served format that `fits` takes.
+/// Returns the result of `fits` for the first pair of an entry, in order of preference, and a served format that it
+/// accepts.
 fn choose<T>(accept: Option<&[u8]>, fits: impl Fn(Format, &Entry<'_>) -> Option<T>) -> Option<T> {
     with_entries(accept, |entries| {
         entries.iter().filter(|entry| !entry.foreign()).find_map(|entry| {
@@ -437,7 +437,7 @@ fn choose<T>(accept: Option<&[u8]>, fits: impl Fn(Format, &Entry<'_>) -> Option<
     })
 }
 
-/// The entries that are not refused, by preference. No header at all takes anything.
+/// Passes the entries with a nonzero `q` to `found`, in order of preference. A missing header accepts anything.
 fn with_entries<T>(accept: Option<&[u8]>, found: impl FnOnce(&[Entry<'_>]) -> T) -> T {
     let text = accept.map_or(Cow::Borrowed(""), String::from_utf8_lossy);
     let text = if text.trim().is_empty() { "*/*" } else { text.as_ref() };
@@ -547,7 +547,7 @@ mod tests {
         );
     }
 
-    /// What typed clients, informers and metadata clients send.
+    /// Uses the `Accept` headers of typed clients, informers and metadata clients.
     #[test]
     fn protobuf_is_served_where_it_can_be() {
         use Format::{Json, Protobuf};

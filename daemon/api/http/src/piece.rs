@@ -1,7 +1,7 @@
-//! A part of a long answer. It refers to its bytes, which are copied only into the chunk that is being sent.
+//! A segment of a long response. It references its bytes, which are copied only into the chunk that is being sent.
 //!
-//! The objects of a long list are not in the processor's caches. So a piece holds the object, and touches its bytes as little as it can.
-//! A large object is put together only while it is sent, and what is derived from it can be kept.
+//! The objects of a long list are not in the CPU caches, so a segment holds the object and touches its bytes as little
+//! as possible. A large object is assembled only while it is sent, and values derived from it can be cached.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hanse_store::object::Object;
 
-/// Some fixed text, and the bytes of a source without their first ones.
+/// A static prefix, followed by the bytes of a source from an offset on.
 #[derive(Clone)]
 pub struct Piece {
     before: &'static str,
     source: Source,
     skipped: usize,
-    /// Of all that it stands for.
+    /// The total length, prefix included.
     length: usize,
 }
 
@@ -25,7 +25,7 @@ enum Source {
     Object(Arc<Object>),
 }
 
-/// Two pieces that are held at the same time and have the same place have the same bytes.
+/// The identity of a segment. Two live segments with the same identity have the same bytes.
 pub(crate) type Place = (usize, usize, usize, &'static str);
 
 impl From<Bytes> for Piece {
@@ -41,7 +41,7 @@ impl From<Arc<Object>> for Piece {
 }
 
 impl Piece {
-    /// A whole JSON object as an item of a list, without the opening brace and the fields of `start` if it begins with them.
+    /// Turns a whole JSON object into a list item. Omits the fields of `start` if the object begins with them.
     pub fn into_item(self, is_first: bool, start: Option<&str>) -> Self {
         let start = start.filter(|start| match &self.source {
             Source::Bytes(bytes) => bytes.starts_with(start.as_bytes()),
@@ -71,7 +71,7 @@ impl Piece {
         to.extend_from_slice(&text[self.skipped..]);
     }
 
-    /// Its bytes; shared, where nothing stands before them.
+    /// The segment's bytes. Shared without copying if there is no prefix.
     pub fn bytes(&self) -> Bytes {
         match &self.source {
             Source::Bytes(bytes) if self.before.is_empty() => bytes.slice(self.skipped..),
@@ -88,7 +88,7 @@ impl Piece {
         (address, self.skipped, self.length, self.before)
     }
 
-    /// Whether nobody else holds its source.
+    /// Whether this segment holds the only reference to its source.
     pub(crate) fn is_unique(&self) -> bool {
         match &self.source {
             Source::Bytes(bytes) => bytes.is_unique(),
@@ -97,7 +97,7 @@ impl Piece {
     }
 }
 
-/// The bytes of all pieces, behind so many zeros.
+/// Concatenates the segments after `zeros` bytes of padding.
 pub(crate) fn written<'a>(zeros: usize, pieces: impl IntoIterator<Item = &'a Piece> + Clone) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(zeros + pieces.clone().into_iter().map(Piece::len).sum::<usize>());
     bytes.resize(zeros, 0);

@@ -1,5 +1,5 @@
-//! Query parameters, and the options that verbs read from them. A parameter that cannot be understood is an error of
-//! the client's, never ignored; one that is not known is ignored, as upstream does.
+//! Query parameters, and the options that verbs read from them. A malformed parameter is a client error and is never
+//! ignored. An unknown parameter is ignored, as upstream.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -12,15 +12,16 @@ use hanse_schema::decode::FieldValidation;
 
 use crate::status::Failure;
 
-/// The parameters of a request, decoded, in their order. The first of a name counts, but for lists.
+/// The decoded parameters of a request, in order. For a repeated name the first value applies, except for list
+/// parameters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Query(Vec<(String, String)>);
 
-/// Parameters of one request; more is 400.
+/// Maximum number of parameters in one request. A request with more gets 400.
 const PARAMETERS_MAX: usize = 100;
 
 impl Query {
-    /// Divides and decodes a query without its `?`.
+    /// Splits and decodes a query without its `?`.
     ///
     /// # Errors
     /// 400: the encoding is broken, or there are too many parameters.
@@ -39,7 +40,8 @@ impl Query {
         Ok(Self(pairs))
     }
 
-    /// Narrows the label selector. The requirement comes first, so that nothing of the client's text can swallow it.
+    /// Adds a requirement to the label selector. It is prepended, so that the client's text cannot change how it is
+    /// parsed.
     pub fn require_label(&mut self, requirement: &str) {
         let selector = match self.text("labelSelector").trim() {
             "" => requirement.to_owned(),
@@ -77,10 +79,10 @@ impl Query {
         self.get(name).map(|value| !value.eq_ignore_ascii_case("false") && value != "0")
     }
 
-    /// A whole number.
+    /// Parses an integer parameter.
     ///
     /// # Errors
-    /// 400: it is none, or does not fit.
+    /// 400: the value is not an integer, or is out of range.
     pub fn number(&self, name: &str) -> Result<Option<i64>, Failure> {
         match self.get(name) {
             None | Some("") => Ok(None),
@@ -91,10 +93,10 @@ impl Query {
         }
     }
 
-    /// How long the client gives its request, where it says so. As upstream, 0 and less say nothing.
+    /// The request timeout that the client specifies. As upstream, zero and negative values mean none.
     ///
     /// # Errors
-    /// 400: it is no duration in Go's form.
+    /// 400: the value is not a Go duration.
     pub fn timeout(&self) -> Result<Option<Duration>, Failure> {
         let text = self.text("timeout");
         if text.is_empty() {
@@ -124,15 +126,15 @@ pub enum WantedRevision {
     Latest,
     /// `0`: any.
     Any,
-    /// Some revision.
+    /// A specific revision.
     Given(u64),
 }
 
 impl WantedRevision {
-    /// Reads it.
+    /// Parses a `resourceVersion`.
     ///
     /// # Errors
-    /// 400: it is no number.
+    /// 400: it is not a number.
     pub fn parse(text: &str) -> Result<Self, Failure> {
         match text {
             "" => Ok(Self::Latest),
@@ -165,27 +167,27 @@ pub struct ListOptions {
     pub label_selector: String,
     /// Field selector, not yet parsed.
     pub field_selector: String,
-    /// From which state.
+    /// `resourceVersion`.
     pub revision: WantedRevision,
-    /// How exactly.
+    /// `resourceVersionMatch`.
     pub revision_match: Option<RevisionMatch>,
-    /// Objects of one page; 0 is all.
+    /// The page size; 0 means unlimited.
     pub limit: u64,
-    /// Where the page before ended.
+    /// The `continue` token from the previous page.
     pub continue_token: String,
     /// Whether the watch is sent bookmarks.
     pub bookmarks: bool,
-    /// Whether the watch begins with the objects that there are (WatchList).
+    /// Whether the watch starts with the existing objects (WatchList).
     pub send_initial_events: Option<bool>,
-    /// When the watch ends.
+    /// The timeout of the watch.
     pub timeout: Option<Duration>,
 }
 
 impl ListOptions {
-    /// Reads and checks the parameters. `watch` says which rules hold.
+    /// Parses and validates the parameters. `watch` selects the rules for a watch instead of a list.
     ///
     /// # Errors
-    /// 400 for what cannot be read, 422 for what does not go together.
+    /// 400 for a malformed value, 422 for an invalid combination.
     pub fn parse(query: &Query, watch: bool) -> Result<Self, Failure> {
         let match_text = query.text("resourceVersionMatch");
         let send_initial_events = query.optional_flag("sendInitialEvents");
@@ -273,11 +275,11 @@ fn watch_causes(query: &Query, match_text: &str, send_initial_events: Option<boo
 pub struct WriteOptions {
     /// Do everything but the write.
     pub dry_run: bool,
-    /// What is done about unknown and duplicate fields.
+    /// The handling of unknown and duplicate fields.
     pub field_validation: FieldValidation,
-    /// Who writes, for `managedFields`; empty when the client does not say it.
+    /// The manager name for `managedFields`; empty if the client gives none.
     pub field_manager: String,
-    /// Whether an apply takes fields that others own.
+    /// Whether a server-side apply takes over fields that other managers own.
     pub force: bool,
 }
 
@@ -294,10 +296,10 @@ impl WriteOptions {
         Self::parse_with(query, kind, causes)
     }
 
-    /// Reads and checks the parameters of a server-side apply.
+    /// Parses and validates the parameters of a server-side apply.
     ///
     /// # Errors
-    /// As [`WriteOptions::parse`]; an apply must say who applies.
+    /// As [`WriteOptions::parse`]; also 422 if `fieldManager` is missing.
     pub fn parse_apply(query: &Query) -> Result<Self, Failure> {
         let mut causes = Vec::new();
         if query.text("fieldManager").is_empty() {
@@ -337,7 +339,7 @@ pub fn dry_run_causes<'a>(values: impl Iterator<Item = &'a str>) -> Vec<Cause> {
     values.iter().any(|value| *value != "All").then(cause).into_iter().collect()
 }
 
-/// What a `+` stands for: itself in a path, a space in a query.
+/// The meaning of `+`: itself in a path, a space in a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Plus {
     IsPlus,

@@ -16,7 +16,7 @@ use crate::lifecycle::{Lifecycle, STAGES};
 use crate::query::{Plus, Query, percent_decode};
 use crate::status::Failure;
 
-/// Which question is asked.
+/// A health endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Probe {
     /// `/healthz`, the old name of both others together.
@@ -50,18 +50,18 @@ impl Probe {
     }
 }
 
-/// What the path stands below.
+/// The scope that a path addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
     /// The host itself.
     Host,
-    /// A logical cluster, by its id or by a path of workspaces: not yet looked up.
+    /// A logical cluster, by id or by workspace path. Not resolved yet.
     Cluster(ClusterText),
     /// All logical clusters of the group: `/clusters/*`.
     Wildcard,
 }
 
-/// The text behind `/clusters/`: a logical cluster's id, or a path that begins with one. Its grammar is checked.
+/// The validated path segment after `/clusters/`: a logical cluster's id, or a workspace path that begins with one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterText(String);
 
@@ -86,14 +86,14 @@ impl ClusterText {
         &self.0
     }
 
-    /// The id, when the text is an id and no path: one segment, or anything that begins with `system:`.
+    /// The id, if the text is an id rather than a path: one segment, or anything that begins with `system:`.
     #[must_use]
     pub fn id(&self) -> Option<ClusterId> {
         ClusterId::new(&self.0).ok()
     }
 }
 
-/// What a client wants to do with a resource.
+/// The Kubernetes verb of a resource request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
     /// Read one object.
@@ -102,7 +102,7 @@ pub enum Verb {
     List,
     /// Follow changes.
     Watch,
-    /// Make one.
+    /// Create one.
     Create,
     /// Replace one.
     Update,
@@ -130,14 +130,14 @@ impl Verb {
         }
     }
 
-    /// Whether it changes nothing.
+    /// Whether the verb is read-only.
     #[must_use]
     pub fn reads(self) -> bool {
         matches!(self, Self::Get | Self::List | Self::Watch)
     }
 }
 
-/// A request for a resource, as the path names it. Whether there is such a resource is not yet known.
+/// A resource request as parsed from the path. The resource may not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourcePath {
     /// API group, empty for core.
@@ -150,16 +150,16 @@ pub struct ResourcePath {
     pub namespace: Option<String>,
     /// The object, where the path has one.
     pub name: Option<String>,
-    /// The part behind the object's name.
+    /// The subresource, which follows the object's name.
     pub subresource: Option<String>,
-    /// What is to be done.
+    /// The verb.
     pub verb: Verb,
 }
 
-/// A page of discovery.
+/// A discovery endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DiscoveryPath {
-    /// `/`: the paths that there are.
+    /// `/`: the list of served paths.
     Index,
     /// `/api`: versions of the core group, or all of it (aggregated).
     Core,
@@ -171,7 +171,7 @@ pub enum DiscoveryPath {
     Version(String, String),
 }
 
-/// A page of OpenAPI.
+/// An OpenAPI endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpenApiPath {
     /// `/openapi/v2`.
@@ -184,7 +184,7 @@ pub enum OpenApiPath {
     V3Outline(String),
 }
 
-/// A page of OpenID Connect Discovery: how tokens of service accounts are checked.
+/// An OpenID Connect Discovery endpoint, for verifying service account tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OpenIdPath {
     /// `/.well-known/openid-configuration`.
@@ -193,38 +193,38 @@ pub enum OpenIdPath {
     Keys,
 }
 
-/// What the path below the target is.
+/// The endpoint that the path addresses within its target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestKind {
     /// Objects.
     Resource(ResourcePath),
-    /// What is served.
+    /// API discovery.
     Discovery(DiscoveryPath),
-    /// How it looks.
+    /// OpenAPI schemas.
     OpenApi(OpenApiPath),
-    /// How tokens of service accounts are checked.
+    /// OpenID Connect Discovery for service account tokens.
     OpenId(OpenIdPath),
-    /// Whether the daemon is well; one check by name, or all.
+    /// A health probe: one check by name, or all.
     Health(Probe, Option<String>),
-    /// `/access/workspaces`: where the sender may enter.
+    /// `/access/workspaces`: the workspaces that the sender may access.
     MyWorkspaces,
-    /// `/access/exports`: what the sender may bind or serve.
+    /// `/access/exports`: the exports that the sender may bind or serve.
     MyExports,
-    /// `/access/who-can`: whom the bindings of a logical cluster grant something.
+    /// `/access/who-can`: the subjects to which a logical cluster's bindings grant a permission.
     WhoCan,
     /// The version of the API.
     Version,
-    /// `/metrics`: what the daemon counts.
+    /// `/metrics`: the daemon's metrics.
     Metrics,
-    /// `/access/agents`: what the invitation of an agent must hold.
+    /// `/access/agents`: the data for an agent's invitation.
     AgentPlace,
-    /// `/agents/<name>/…`: what the agent of a cluster asks for.
+    /// `/agents/<name>/…`: a request from a cluster's agent.
     Agent(String, AgentVerb),
     /// Anything below the path of a mounted cluster.
     Mounted,
 }
 
-/// See [`hanse_tunnel`].
+/// An agent's request in the protocol of [`hanse_tunnel`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgentVerb {
     /// Join, renew, offer.
@@ -238,39 +238,40 @@ pub enum AgentVerb {
 /// An APIExport: its logical cluster and its name.
 pub type ExportName = (ClusterId, String);
 
-/// A request whose path and query are understood.
+/// A request with its path and query parsed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// Below which virtual workspace.
+    /// The virtual workspace of an initializer or terminator, if the path has one.
     pub lifecycle: Option<Lifecycle>,
-    /// Below the virtual workspace of which export.
+    /// The export whose virtual workspace the path addresses, if any.
     pub export: Option<ExportName>,
-    /// The identity hash behind the resource, as in `widgets:<hash>`.
+    /// The identity hash after the resource name, as in `widgets:<hash>`.
     pub identity: Option<String>,
-    /// Below which logical cluster.
+    /// The addressed logical cluster, wildcard or host.
     pub target: Target,
-    /// What.
+    /// The addressed endpoint.
     pub kind: RequestKind,
     /// The parameters.
     pub query: Query,
-    /// The path below the target, as it came: what a carried request repeats. Begins with `/`.
+    /// The raw path below the target, which a forwarded request repeats. Begins with `/`.
     pub rest: String,
-    /// The query, as it came, without `?`.
+    /// The raw query, without `?`.
     pub raw_query: String,
 }
 
-/// The logical cluster, each region's own, that `/services/admin` stands for.
+/// The logical cluster that `/services/admin` maps to. Each region has its own.
 pub const ADMIN_CLUSTER: &str = "system:shards";
-/// How the URLs of the virtual workspaces of exports begin.
+/// The URL prefix of the virtual workspaces of exports.
 pub const EXPORT_SERVICE: &str = "/services/apiexport/";
-/// Longest text behind `/clusters/`: deeper trees than this allows cannot be written in a URL.
+/// Maximum length of the segment after `/clusters/`. A longer workspace path cannot be used in a URL.
 const CLUSTER_TEXT_BYTES_MAX: usize = 4096;
 
 impl Request {
-    /// Understands a method, a path and a query (without `?`).
+    /// Parses a method, a path and a query (without `?`).
     ///
     /// # Errors
-    /// 400, 404, 405 or 501, as the grammar says.
+    /// 400 for a malformed path or query, 404 for an unknown path, 405 for an unsupported method, 501 for `/metrics`
+    /// below `/clusters/`.
     pub fn parse(method: &http::Method, path: &str, query: &str) -> Result<Self, Failure> {
         let raw_query = query.to_owned();
         let query = Query::parse(query)?;
@@ -294,7 +295,8 @@ impl Request {
         Ok(Self { lifecycle, export, identity, target, kind, query, rest: rest.to_owned(), raw_query })
     }
 
-    /// A request that is not ours to understand, where its path names a mounted cluster. The page about its grants stays ours.
+    /// Builds an opaque request if the path names a mounted cluster. `/access/who-can` is excepted, because this server
+    /// serves it.
     pub fn mounted(path: &str, query: &str, is_mounted: impl Fn(&ClusterText) -> bool) -> Option<Self> {
         let (target, rest) = split_target(path).ok()?;
         (matches!(&target, Target::Cluster(text) if is_mounted(text)) && rest != "/access/who-can").then(|| Self {
@@ -309,12 +311,13 @@ impl Request {
         })
     }
 
-    /// Whether it concerns a tunnel. These have limits of their own, so that a slow cluster holds no seat of a workspace's.
+    /// Whether the request uses a tunnel. Tunnels have separate limits, so that a slow cluster holds no permit of a
+    /// workspace's concurrency limit.
     pub fn is_tunneled(&self) -> bool {
         matches!(self.kind, RequestKind::Mounted | RequestKind::Agent(_, AgentVerb::Control | AgentVerb::Data))
     }
 
-    /// What stands before `/clusters/` in its path.
+    /// The part of the path before `/clusters/`.
     pub fn service(&self) -> String {
         if let Some((cluster, name)) = &self.export {
             return format!("{EXPORT_SERVICE}{cluster}/{name}");
@@ -325,7 +328,7 @@ impl Request {
             .unwrap_or_default()
     }
 
-    /// Whether the request is answered by a stream that has no end of its own.
+    /// Whether the request is a watch, whose response is an open-ended stream.
     #[must_use]
     pub fn is_watch(&self) -> bool {
         matches!(&self.kind, RequestKind::Resource(path) if path.verb == Verb::Watch)
@@ -375,7 +378,7 @@ fn split_target(path: &str) -> Result<(Target, &str), Failure> {
     Ok((target, rest))
 }
 
-/// Divides a path at its slashes and decodes each part. One slash at the end is allowed, empty parts are not.
+/// Splits a path at its slashes and decodes each segment. Allows a trailing slash, but no empty segment.
 fn segments_of(path: &str) -> Result<Vec<Cow<'_, str>>, Failure> {
     let Some(path) = path.strip_prefix('/') else {
         return Err(Failure::NoSuchPath);
@@ -387,7 +390,7 @@ fn segments_of(path: &str) -> Result<Vec<Cow<'_, str>>, Failure> {
     path.split('/').map(|part| if part.is_empty() { Err(Failure::NoSuchPath) } else { decode_segment(part) }).collect()
 }
 
-/// Percent-decodes one part of a path.
+/// Percent-decodes one path segment.
 fn decode_segment(part: &str) -> Result<Cow<'_, str>, Failure> {
     let decoded = percent_decode(part, Plus::IsPlus)
         .ok_or_else(|| Failure::BadRequest("the path is not valid percent-encoded UTF-8".to_owned()))?;
@@ -455,7 +458,7 @@ fn health(probe: Probe, check: &[&str]) -> Result<RequestKind, Failure> {
     }
 }
 
-/// `[watch/][namespaces/<ns>/]<resource>[/<name>[/<subresource>]]`, as k8s.io/apiserver's request info divides it.
+/// Parses `[watch/][namespaces/<ns>/]<resource>[/<name>[/<subresource>]]`, like k8s.io/apiserver's `RequestInfo`.
 fn resource(
     method: &http::Method,
     group: &str,
@@ -499,7 +502,7 @@ fn verb_of(method: &http::Method, named: bool, watch: bool, watch_prefix: bool) 
         ("GET", true) => Ok(Verb::Get),
         ("GET", false) => Ok(if watch { Verb::Watch } else { Verb::List }),
         _ if watch_prefix => Err(Failure::MethodNotServed),
-        // With a name it is a subresource that takes POST; whether there is one is decided with the kind.
+        // A POST with a name addresses a subresource. The kind later determines whether that subresource exists.
         ("POST", _) => Ok(Verb::Create),
         ("PUT", true) => Ok(Verb::Update),
         ("PATCH", true) => Ok(Verb::Patch),

@@ -1,4 +1,4 @@
-//! The body of a request on its way in: read whole within a limit, or taken and dropped.
+//! The body of an incoming request: read completely within a size limit, or drained and discarded.
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
@@ -10,14 +10,14 @@ use crate::status::Failure;
 /// The body of a request, not yet read.
 #[derive(Debug)]
 pub enum RequestBody {
-    /// All there.
+    /// Already in memory.
     Whole(Bytes),
     /// Still on the socket.
     Incoming(hyper::body::Incoming),
 }
 
 impl RequestBody {
-    /// How many bytes its sender has announced; nothing, where it has not.
+    /// The length that the sender has declared; 0 if it declared none.
     pub fn announced(&self) -> u64 {
         match self {
             Self::Whole(bytes) => bytes.len() as u64,
@@ -25,10 +25,10 @@ impl RequestBody {
         }
     }
 
-    /// Reads all of it.
+    /// Reads the whole body.
     ///
     /// # Errors
-    /// 413 above [`REQUEST_BYTES_MAX`], 400 when it breaks off.
+    /// 413 above [`REQUEST_BYTES_MAX`], 400 if the transfer fails.
     pub async fn read(&mut self) -> Result<Bytes, Failure> {
         let too_large = || Failure::TooLarge(format!("limit is {REQUEST_BYTES_MAX}"));
         if self.announced() > REQUEST_BYTES_MAX as u64 {
@@ -45,13 +45,14 @@ impl RequestBody {
         }
     }
 
-    /// Takes what nobody has read of it and drops it, before the request is answered with this status. Many clients write all of
-    /// a request before they read any of the answer: unread bytes would end the connection (HTTP/1.1) or the stream (HTTP/2)
-    /// under their hands. Whether it has come to its end; a long or a slow one is not waited for.
+    /// Drains the unread body before a response with this status is sent. Many clients write the whole request before
+    /// they read the response, and unread bytes would reset their connection (HTTP/1.1) or stream (HTTP/2).
+    ///
+    /// Returns whether the body was drained completely. Gives up on a long or slow one.
     pub async fn pass_over(&mut self, status: http::StatusCode) -> bool {
         let Self::Incoming(incoming) = self else { return true };
         let (bytes_max, patience) = match status {
-            // Its sender may write here, and only has to hear that this is too much.
+            // The sender is allowed to write here, so higher limits apply to let it receive the 413.
             http::StatusCode::PAYLOAD_TOO_LARGE => (TOO_LARGE_BYTES_MAX, REQUEST_PATIENCE),
             _ => (UNREAD_BYTES_MAX, UNREAD_PATIENCE),
         };

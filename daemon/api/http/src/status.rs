@@ -1,24 +1,24 @@
-//! The one place that turns errors into `metav1.Status`, with reason, code, message and details as upstream words them
-//! (k8s.io/apimachinery/pkg/api/errors). A table test holds every pair.
+//! The one place that turns errors into `metav1.Status`, with upstream's reasons, codes, messages and details
+//! (k8s.io/apimachinery/pkg/api/errors). A table test checks every pair of code and reason.
 
 use bytes::Bytes;
 use hanse_schema::cause::quote;
 use hanse_store::home::HomeError;
 use serde_json::{Map, Value, json};
 
-/// A resource and maybe a name in it: what a `Status` is about.
+/// The subject of a `Status`: a resource, and optionally an object name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subject {
     /// API group, empty for core.
     pub group: String,
     /// Plural resource name.
     pub resource: String,
-    /// Name, empty where none is meant.
+    /// The object's name; empty if there is none.
     pub name: String,
 }
 
 impl Subject {
-    /// Joins the parts.
+    /// Creates a subject.
     #[must_use]
     pub fn new(group: &str, resource: &str, name: &str) -> Self {
         Self { group: group.to_owned(), resource: resource.to_owned(), name: name.to_owned() }
@@ -46,21 +46,21 @@ impl Subject {
 pub struct Cause {
     /// Machine-readable type, for example `FieldValueInvalid`.
     pub(crate) reason: String,
-    /// In words, without the field.
+    /// The human-readable message, without the field.
     pub(crate) message: String,
     /// Path of the field, for example `metadata.name`; may be empty.
     pub(crate) field: String,
 }
 
 impl Cause {
-    /// Joins the parts.
+    /// Creates a cause.
     #[must_use]
     pub fn new(reason: &str, message: impl Into<String>, field: &str) -> Self {
         Self { reason: reason.to_owned(), message: message.into(), field: field.to_owned() }
     }
 }
 
-/// A refusal in the words of who refused.
+/// A denial with the code, reason and message of the webhook or policy that issued it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Denial {
     /// HTTP status code, 400 or higher.
@@ -69,11 +69,11 @@ pub struct Denial {
     pub reason: String,
     /// The whole message.
     pub message: String,
-    /// `details` as they are shown.
+    /// The `details` field of the `Status`.
     pub details: Option<Value>,
 }
 
-/// Why a request has no other answer. Each variant is one pair of code and reason.
+/// An API error. Each variant has one pair of code and reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
     /// 400: the request cannot be understood.
@@ -82,9 +82,9 @@ pub enum Failure {
     Unauthorized,
     /// 403, about a resource. The text follows "is forbidden: ".
     Forbidden(Subject, String, Vec<Cause>),
-    /// 403, about a path that is no resource. The text follows "forbidden: ".
+    /// 403, about a non-resource URL. The text follows "forbidden: ".
     ForbiddenPath(String),
-    /// What a webhook or a policy of the logical cluster has refused, with its own code and reason.
+    /// A denial by a webhook or policy of the logical cluster, with its own code and reason.
     Denied(Box<Denial>),
     /// 404: the object is not there.
     NotFound(Subject),
@@ -98,17 +98,18 @@ pub enum Failure {
     NotAcceptable(String),
     /// 409: the name is taken.
     AlreadyExists(Subject),
-    /// 409: the name is taken by an object that is on its way out, and will be free.
+    /// 409: the name is taken by an object that is being deleted.
     StillLeaving(Subject),
     /// 409: no free name was found for `generateName`.
     GenerateNameConflict(Subject),
-    /// 409: somebody else's change came first, or a precondition does not hold.
+    /// 409: a concurrent change came first, or a precondition does not hold.
     Conflict(Subject, String),
-    /// 409: an apply wants fields to be different that others own. The whole message, and a cause for each field.
+    /// 409: a server-side apply changes fields that other managers own. Holds the whole message, and a cause for each
+    /// field.
     ApplyConflict(String, Vec<Cause>),
-    /// 410: the revision is no longer kept.
+    /// 410: the revision has been compacted.
     Expired(String),
-    /// 410, with a token that goes on inconsistently.
+    /// 410, with a `continue` token that resumes the list inconsistently.
     ExpiredContinue(String, String),
     /// 413: the body, or the object, is too large.
     TooLarge(String),
@@ -118,30 +119,30 @@ pub enum Failure {
     UnsupportedMediaType(String),
     /// 422: the object breaks a rule. Group, kind, name, causes.
     Invalid(String, String, String, Vec<Cause>),
-    /// 422: a patch does not fit the object. As upstream, the answer does not say why.
+    /// 422: a patch cannot be applied to the object. As upstream, the response gives no reason.
     Inapplicable,
-    /// 429: too much at once.
+    /// 429: too many concurrent requests.
     TooManyRequests(String),
-    /// 500: a broken invariant; the request is lost, nothing else.
+    /// 500: a broken invariant. Only this request is affected.
     Internal(String),
-    /// 500 without a reason, as upstream answers for an apply that does not fit its type.
+    /// 500 without a reason, which upstream returns for a server-side apply that does not match its type.
     Unknown(String),
     /// 501: not served on purpose.
     NotImplemented(String),
     /// 503: try again later; nothing happened.
     Unavailable(String),
-    /// 503: another region is out of reach; nothing happened. Without `Retry-After`: clients would come again, ten times
-    /// in silence, and whether to wait for a region is for a person to decide.
+    /// 503: another region is unreachable; nothing happened. Has no `Retry-After`, because clients would silently retry
+    /// ten times, and a person should decide whether to wait for a region.
     OutOfReach(String),
-    /// 507: the home's disk has no room; nothing happened. Without `Retry-After`: somebody has to make room first.
+    /// 507: the home's disk is full; nothing happened. Has no `Retry-After`, because space must be freed first.
     StorageFull(String),
-    /// 504: the outcome is unknown, or the answer took too long.
+    /// 504: the outcome is unknown, or the response took too long.
     Timeout(String),
     /// 504: the replica has not reached the revision.
     TooLargeResourceVersion {
-        /// What was asked for.
+        /// The requested revision.
         wanted: u64,
-        /// What the replica has.
+        /// The replica's revision.
         current: u64,
     },
 }
@@ -157,15 +158,15 @@ struct Details {
     present: bool,
 }
 
-/// Seconds that a client waits after an answer that asks it to come again.
+/// The value of `Retry-After`, in seconds.
 pub(crate) const RETRY_AFTER_SECONDS: u64 = 1;
 
-/// Most causes that an answer lists.
+/// Maximum number of causes that a response lists.
 pub(crate) const CAUSES_MAX: usize = 100;
 
 impl Failure {
-    /// 422 from causes: the first [`CAUSES_MAX`], and one more that says how many are left out. A small request can break
-    /// a rule ten thousands of times, and each cause stands in the answer twice.
+    /// Builds a 422 from the first [`CAUSES_MAX`] causes, plus one that counts the omitted ones. A small request can
+    /// break a rule tens of thousands of times, and each cause appears twice in the response.
     #[must_use]
     pub fn invalid<C: Into<Cause>>(group: &str, kind: &str, name: &str, causes: Vec<C>) -> Self {
         let left_out = causes.len().saturating_sub(CAUSES_MAX);
@@ -293,7 +294,7 @@ impl Failure {
         }
     }
 
-    /// Seconds for the header `Retry-After`, where the client should come again.
+    /// The seconds for the `Retry-After` header, if the client should retry.
     #[must_use]
     pub fn retry_after(&self) -> Option<u64> {
         match self {
@@ -414,7 +415,7 @@ pub fn qualified(group: &str, resource: &str) -> String {
     if group.is_empty() { resource.to_owned() } else { format!("{resource}.{group}") }
 }
 
-/// `Kind "name" is invalid: field: message`, several in brackets, the same one only once.
+/// Formats `Kind "name" is invalid: field: message`. Several causes are deduplicated and listed in brackets.
 fn invalid_message(kind: &str, name: &str, causes: &[Cause]) -> String {
     let mut lines: Vec<String> = Vec::with_capacity(causes.len());
     for cause in causes {

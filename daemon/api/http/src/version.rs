@@ -1,11 +1,11 @@
-//! `/version`: which Kubernetes this server is like.
+//! `/version`: the Kubernetes version that this server is compatible with.
 
 use bytes::Bytes;
 use serde_json::json;
 
-/// The Kubernetes version whose API is served.
+/// The major version of the Kubernetes API that is served.
 pub const KUBERNETES_MAJOR: &str = "1";
-/// As above.
+/// The minor version of the Kubernetes API that is served.
 pub const KUBERNETES_MINOR: &str = "36";
 
 /// `/version`, as indented JSON. Clients parse `major`, `minor` and `gitVersion`; the rest must be there as text.

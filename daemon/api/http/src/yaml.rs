@@ -1,10 +1,10 @@
-//! YAML: bodies of requests read as JSON, and answers written for people who ask for `application/yaml`.
+//! YAML: converts request bodies to JSON, and encodes responses for clients that ask for `application/yaml`.
 //!
-//! Reading has the semantics of upstream's `sigs.k8s.io/yaml`, which is YAML 1.1: see `resolve.rs`. What a document can grow
-//! to by its aliases, and how deep it is nested, are bounded.
+//! Reading has the semantics of upstream's `sigs.k8s.io/yaml`, which is YAML 1.1: see `resolve.rs`. Alias expansion and
+//! nesting depth are bounded.
 //!
-//! Writing is JSON in block style. Whatever is not certainly a plain word is written as a double-quoted string, whose escapes
-//! are those of JSON, and those of all that YAML forbids. So every YAML reader gives back the JSON that went in.
+//! Writing produces block style. Any string that is not certainly a plain word is double-quoted, with JSON's escapes
+//! plus escapes for all characters that YAML forbids. So every YAML parser yields the original JSON.
 
 mod build;
 mod object;
@@ -29,7 +29,7 @@ use tree::Tree;
 pub struct Read {
     /// The value; null for an empty text.
     pub value: Value,
-    /// What a strict reader says about keys that are given twice: `line 3: key "a" already set in map`.
+    /// A strict parser's messages about duplicate keys: `line 3: key "a" already set in map`.
     pub duplicates: Vec<String>,
 }
 
@@ -41,12 +41,12 @@ impl Read {
     }
 }
 
-/// Reads the first document of a text. The last of several values of a key counts.
+/// Parses the first document of a text. For a duplicate key, the last value wins.
 ///
 /// # Errors
-/// It is no YAML, or holds what JSON cannot, or grows beyond its limits.
+/// The text is not YAML, cannot be represented as JSON, or exceeds a limit.
 pub fn to_json(body: &[u8]) -> Result<Read, Problem> {
-    // Nearly every body is JSON, which is YAML; what is not plain JSON takes the long way.
+    // Fast path: nearly every body is JSON, which is also YAML. Anything else goes through the YAML parser.
     if let Some(value) = plain::json(body) {
         return Ok(Read { value, duplicates: Vec::new() });
     }
@@ -57,7 +57,7 @@ pub fn to_json(body: &[u8]) -> Result<Read, Problem> {
     Ok(Read { value, duplicates: builder.duplicates() })
 }
 
-/// The text, when it has no characters that YAML forbids.
+/// Decodes the text, and rejects characters that YAML forbids.
 fn readable(body: &[u8]) -> Result<Cow<'_, str>, Problem> {
     let text: Cow<'_, str> = match body {
         [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes)?.into(),
@@ -76,15 +76,15 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Problem>
         .or(Err(Problem::new("incomplete UTF-16 surrogate pair")))
 }
 
-/// Whether a YAML document may hold the character as it stands (`c-printable`, without the mark of byte order).
+/// Whether a YAML document may contain the character unescaped (`c-printable`, without the byte-order mark).
 fn is_allowed(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r' | ' '..='~' | '\u{85}' | '\u{a0}'..='\u{fefe}' | '\u{ff00}'..='\u{fffd}' | '\u{10000}'..)
 }
 
-/// Writes a JSON document as YAML.
+/// Encodes a JSON document as YAML.
 ///
 /// # Errors
-/// The bytes are not JSON, which no answer of this server is.
+/// The bytes are not JSON, which never happens for this server's responses.
 pub fn from_json(json: &[u8]) -> Result<Bytes, Failure> {
     let value: Value = serde_json::from_slice(json)
         .or_else(|_too_deep| hanse_schema::json::parse(json))
@@ -94,8 +94,8 @@ pub fn from_json(json: &[u8]) -> Result<Bytes, Failure> {
     Ok(Bytes::from(text))
 }
 
-/// The value and a line feed, its lines indented by `depth` steps. A nested block begins on a line of its own; in a list
-/// it begins behind the dash. The depth is bounded by that of the JSON reader.
+/// Writes the value and a line feed, indented by `depth` levels. A nested block starts on its own line, or after the
+/// dash in a list. The JSON parser bounds the depth.
 fn block(text: &mut String, value: &Value, depth: usize) {
     match value {
         Value::Object(map) if !map.is_empty() => {
@@ -129,11 +129,11 @@ fn block(text: &mut String, value: &Value, depth: usize) {
     }
 }
 
-/// What follows a key: on the same line, or as a block on the next lines.
+/// Writes the value after a key: on the same line, or as a block on the following lines.
 fn nested(text: &mut String, value: &Value, depth: usize) {
     let steps = match value {
         Value::Object(map) if !map.is_empty() => Some(depth + 1),
-        // A list stands below its key, not behind it, as upstream's does.
+        // As upstream, a list is not indented relative to its key.
         Value::Array(list) if !list.is_empty() => Some(depth),
         _ => None,
     };
@@ -159,7 +159,7 @@ fn scalar(text: &mut String, string: &str) {
         text.push_str(string);
     } else {
         for c in Value::from(string).to_string().chars() {
-            // What JSON may hold as it stands, and YAML may not, or takes for the end of a line.
+            // Escape the characters that JSON allows unescaped, but YAML forbids or treats as line breaks.
             if is_allowed(c) && !matches!(c, '\u{85}' | '\u{2028}' | '\u{2029}') {
                 text.push(c);
             } else {
@@ -169,7 +169,8 @@ fn scalar(text: &mut String, string: &str) {
     }
 }
 
-/// Letters, digits and a few marks, beginning with a letter, ending in no colon, and no word that means something else.
+/// Whether a string needs no quotes: it starts with a letter, contains only letters, digits and `-_./`, and is not a
+/// YAML keyword.
 fn is_plain(string: &str) -> bool {
     const WORDS: [&str; 11] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null", "nan", "inf"];
     let bytes = string.as_bytes();

@@ -1,4 +1,4 @@
-//! What a request needs to know of an APIBinding: the resources that it serves, and the claims that are in force.
+//! An APIBinding, reduced to the data that requests need: its bound resources and its applied permission claims.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use hanse_api_http::status::qualified;
 
 /// Label of bindings and endpoint slices: the [`hashed`] export.
 pub const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";
-/// With the [`hashed`] export behind it: the label of the objects that it has claimed.
+/// The prefix of the label on claimed objects. The [`hashed`] export follows it.
 pub const CLAIMED: &str = "claimed.internal.apis.kcp.io/";
 
 #[derive(Debug)]
@@ -32,11 +32,11 @@ pub struct Binding {
     /// Storage names.
     pub resources: Arc<[String]>,
     pub claims: Vec<Claim>,
-    /// Whether its deletion has begun, and takes the objects along.
+    /// Whether the binding is being deleted, and its objects with it.
     pub deletes: bool,
 }
 
-/// What a provider may do with one resource of one consumer.
+/// A permission claim: a provider's access to one resource of one consumer.
 #[derive(Debug, Clone, Default)]
 pub struct Claim {
     /// As [`Binding::export`].
@@ -47,15 +47,15 @@ pub struct Claim {
     /// The key of the label.
     pub label: String,
     pub selector: Selector,
-    /// `matchLabels`: the provider's objects get them.
+    /// The selector's `matchLabels`, which are added to the objects that the provider writes.
     pub labels: Value,
-    /// Each `resourceSelector` of v1alpha1 that limits it: the binding's, the export's.
+    /// The v1alpha1 `resourceSelector` lists that restrict the claim: the binding's and the export's.
     pub places: Vec<Vec<Value>>,
-    /// For a read that no label selector describes.
+    /// An additional filter, for a read that no label selector can describe.
     pub reach: Option<Arc<Reach>>,
 }
 
-/// The objects that several claims open together.
+/// The objects that several claims grant access to together.
 #[derive(Debug)]
 pub enum Reach {
     AnyOf(Vec<Claim>),
@@ -119,13 +119,13 @@ impl Claim {
         self.verbs.iter().any(|own| own == "*" || own == verb)
     }
 
-    /// Whether it opens a stored object.
+    /// Whether the claim grants access to a stored object.
     pub fn opens(&self, key: &Key, object: &Object) -> bool {
         self.covers((key.namespace(), key.name()), |label| object.label(label))
             && self.reach.as_ref().is_none_or(|reach| reach.opens(key, object))
     }
 
-    /// Whether it opens the object with this namespace, name and labels.
+    /// Whether the claim covers the object with this namespace, name and labels.
     pub fn covers<'a>(&self, (namespace, name): (&str, &str), label: impl Fn(&str) -> Option<&'a str>) -> bool {
         let fits = |place: &Value| {
             ["", namespace].contains(&text(&place["namespace"])) && ["", name].contains(&text(&place["name"]))
@@ -138,12 +138,13 @@ pub fn definitions_scope() -> Scope {
     Scope { resource: BOUND_DEFINITIONS.to_owned(), cluster: ClusterId::new(BOUND_CLUSTER).ok(), namespace: None }
 }
 
-/// Where this group keeps the definition that it serves for one resource of an export.
+/// The key of the bound CRD that this group serves for one resource of an export.
 pub fn definition_key(storage: &str, export: &str) -> Option<Key> {
     Key::new(BOUND_DEFINITIONS, &ClusterId::new(BOUND_CLUSTER).ok()?, storage, export).ok()
 }
 
-/// The definition for `<plural>.<group>:<identity>:`. Of several providers with one identity, the one with the most objects here counts.
+/// Finds the bound CRD for `<plural>.<group>:<identity>:`. If several providers share an identity, the one with the
+/// most objects in this group wins.
 pub fn definition_by_identity(state: &State, start: &str) -> Option<Key> {
     let (scope, after) = (definitions_scope(), definition_key(start, "-")?);
     let keys = state.list(&scope, Some(&after)).take_while(|(key, _)| key.namespace().starts_with(start));
@@ -156,7 +157,7 @@ pub fn definition_by_identity(state: &State, start: &str) -> Option<Key> {
     keys.max_by_key(weight).map(|(key, _)| key.clone())
 }
 
-/// SHA-224 in base 62 (kcp contract §8).
+/// SHA-224 in base 62, as kcp uses it in labels.
 pub fn hashed(text: &str) -> String {
     const DIGITS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
     let mut number: Vec<usize> = Sha224::digest(text).iter().copied().map(usize::from).collect();

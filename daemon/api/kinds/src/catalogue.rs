@@ -1,7 +1,8 @@
-//! What a logical cluster serves, as it tells its clients: discovery and OpenAPI.
+//! The discovery and OpenAPI documents of a logical cluster.
 //!
-//! A catalogue is a function of its kinds. It is cheap to make and to keep: nothing is written before somebody asks, what
-//! tells of built-in kinds only is shared by all, and OpenAPI documents stand on a shelf of limited size.
+//! A catalogue is a function of its kinds, and is cheap to create and to keep. Documents are built on first request.
+//! Those that describe only built-in kinds are shared by all logical clusters. OpenAPI documents live in a cache of
+//! limited size.
 
 use std::sync::{Arc, LazyLock};
 
@@ -13,7 +14,7 @@ use crate::openapi::{self, Defined, OpenApi};
 use hanse_api_http::body::Answer;
 use hanse_api_http::status::Failure;
 
-/// The documents of one set of kinds: the built-in ones and those of definitions.
+/// The documents of one set of kinds, built-in and custom.
 #[derive(Debug)]
 pub struct Catalogue {
     discovery: Discovery,
@@ -21,8 +22,8 @@ pub struct Catalogue {
 }
 
 impl Catalogue {
-    /// A catalogue of the built-in kinds and of these. The order of the kinds means nothing. Where a custom kind has the
-    /// group, version and plural of a built-in one, the built-in one is shown.
+    /// Creates a catalogue of the built-in kinds and these custom kinds, in any order. A built-in kind hides a custom
+    /// kind with the same group, version and plural.
     #[must_use]
     pub(crate) fn new(custom: &[Defined]) -> Self {
         let kinds: Vec<Arc<Kind>> = custom.iter().map(|defined| Arc::clone(&defined.kind)).collect();
@@ -30,7 +31,7 @@ impl Catalogue {
         Self { discovery: built_in.discovery.with(&kinds), openapi: built_in.openapi.with(custom) }
     }
 
-    /// The catalogue of the built-in kinds, which all share that have no others.
+    /// The catalogue of the built-in kinds, shared by all logical clusters without custom kinds.
     #[must_use]
     pub(crate) fn built_in() -> Arc<Self> {
         Arc::clone(&BUILT_IN)
@@ -49,7 +50,7 @@ impl Catalogue {
         Self { discovery: Discovery::new(&kinds), openapi: BUILT_IN.openapi.only(built_in, custom) }
     }
 
-    /// Answers a GET of discovery.
+    /// Responds to a discovery GET.
     ///
     /// # Errors
     /// [`Failure::NoSuchPath`] for a group or version that is not served, [`Failure::NotAcceptable`].
@@ -62,10 +63,9 @@ impl Catalogue {
         self.discovery.answer(place, accept, if_none_match)
     }
 
-    /// Answers a GET of OpenAPI.
+    /// Responds to an OpenAPI GET.
     ///
-    /// It can work for seconds where there are thousands of definitions: callers on an asynchronous runtime run it where
-    /// blocking is allowed.
+    /// With thousands of CRDs this can take seconds, so async callers run it on a blocking thread.
     ///
     /// # Errors
     /// As [`Catalogue::discovery`].

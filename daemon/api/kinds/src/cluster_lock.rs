@@ -1,6 +1,6 @@
-//! One after the other, in each logical cluster: for writes that would refuse each other if they came at the same time.
+//! A lock per logical cluster, which serializes writes that would conflict if they ran concurrently.
 //!
-//! ClusterLocks are of one daemon. They save attempts; that writes are right is for their transactions to see.
+//! The locks are local to one daemon and only save retries. The transactions' preconditions ensure correctness.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use hanse_base::id::ClusterId;
 use tokio::sync::OwnedMutexGuard;
 
-/// The lines that writers wait in.
+/// The locks of all logical clusters.
 #[derive(Default)]
 pub struct ClusterLocks {
     by_cluster: Mutex<HashMap<ClusterId, Weak<Line>>>,
@@ -16,17 +16,17 @@ pub struct ClusterLocks {
 
 type Line = tokio::sync::Mutex<()>;
 
-/// A writer's turn. The next one has its turn when this is dropped.
+/// The guard of a lock. Released on drop.
 pub struct ClusterLock(#[expect(dead_code, reason = "held, never read")] OwnedMutexGuard<()>);
 
 impl ClusterLocks {
-    /// Waits until it is the caller's turn in this logical cluster, in order of arrival.
+    /// Acquires the lock of a logical cluster. Waiters are served in order of arrival.
     pub async fn take(&self, cluster: &ClusterId) -> ClusterLock {
         let line = self.line(cluster);
         ClusterLock(line.lock_owned().await)
     }
 
-    /// No panic can happen while the lock is held; were there one, the map would be whole all the same.
+    /// Ignores poisoning: nothing panics under the lock, and the map would stay consistent if something did.
     fn line(&self, cluster: &ClusterId) -> Arc<Line> {
         let mut lines = self.by_cluster.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(line) = lines.get(cluster).and_then(Weak::upgrade) {
@@ -41,7 +41,7 @@ impl ClusterLocks {
     }
 }
 
-/// From here on, lines that nobody waits in are taken away. There are never more than this and the requests at work.
+/// Unused locks are removed when the map reaches this size. It never exceeds this number plus the requests in flight.
 const LINES_KEPT: usize = 64;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! Conversion of custom resources between the versions of their definition: by a webhook (`ConversionReview`), by the rules of an
-//! APIConversion, or by naming the other version.
+//! Converts custom resources between the versions of their CRD: by a webhook (`ConversionReview`), by the rules of an
+//! APIConversion, or by changing only `apiVersion`.
 //!
-//! What a webhook may change, and what is told when it gives no good answer, is upstream's
+//! The limits on a webhook's changes and the error messages are upstream's
 //! (k8s.io/apiextensions-apiserver/pkg/apiserver/conversion/webhook_converter.go).
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use hanse_api_http::status::Failure;
 pub struct Converter {
     egress: Arc<dyn Egress>,
     random: Arc<dyn Random>,
-    /// The logical cluster that has the definition; nothing for requests that no custom resource is asked for by.
+    /// The logical cluster that has the CRD. `None` for requests that involve no custom resource.
     cluster: Option<ClusterId>,
 }
 
@@ -34,10 +34,10 @@ impl Converter {
         Self { egress: Arc::clone(egress), random: Arc::clone(random), cluster: cluster.cloned() }
     }
 
-    /// Converts objects to a version. Those of that version stay as they are.
+    /// Converts objects to a version. Objects already in that version are unchanged.
     ///
     /// # Errors
-    /// 500 when the webhook gives no answer, or one that is not a conversion of these objects.
+    /// 500 if a conversion rule fails, the webhook call fails, or its response is not a conversion of these objects.
     pub async fn convert(
         &self,
         custom: &Custom,
@@ -102,8 +102,8 @@ impl Converter {
     }
 }
 
-/// Cuts positions into parts whose objects a webhook is given at once: few enough, and small enough together that the answer is not
-/// larger than what is read of one. An object that is larger than that goes alone.
+/// Splits positions into batches, one for each webhook call. Limits count and size, so that the response stays within
+/// the size limit. An oversized object gets its own batch.
 fn parts(positions: &[usize], bytes: impl Fn(usize) -> usize) -> Vec<&[usize]> {
     let (mut parts, mut rest) = (Vec::new(), positions);
     while !rest.is_empty() {
@@ -119,7 +119,7 @@ fn parts(positions: &[usize], bytes: impl Fn(usize) -> usize) -> Vec<&[usize]> {
     parts
 }
 
-/// The converted objects of an answer in `v1`.
+/// Extracts the converted objects from a `v1` response.
 pub fn read(answer: &[u8], uid: &str, wanted: usize) -> Result<Vec<Value>, String> {
     let review = parsed(answer)?;
     if review["kind"] != "ConversionReview" || review["apiVersion"] != "apiextensions.k8s.io/v1" {
@@ -132,8 +132,8 @@ pub fn read(answer: &[u8], uid: &str, wanted: usize) -> Result<Vec<Value>, Strin
     converted(review, wanted)
 }
 
-/// The converted objects of an answer in `v1beta1`. As upstream, it need not say what it is, nor which question it answers: webhooks
-/// that know only this version may not do so.
+/// Extracts the converted objects from a `v1beta1` response. As upstream, the response need not have a kind or echo the
+/// uid, because webhooks that know only this version may omit them.
 fn read_v1beta1(answer: &[u8], wanted: usize) -> Result<Vec<Value>, String> {
     converted(parsed(answer)?, wanted)
 }
@@ -161,7 +161,8 @@ fn converted(mut review: Value, wanted: usize) -> Result<Vec<Value>, String> {
     Ok(converted)
 }
 
-/// What a webhook must leave as it was: what the object is and who it is. Of its metadata only labels and annotations are its.
+/// Checks that the webhook has preserved the object's kind and identity. Restores the metadata, of which a webhook may
+/// change only labels and annotations.
 fn checked(given: &Value, mut converted: Value, api_version: &str) -> Result<Value, Failure> {
     let wrong = |why: &str| Err(Failure::Unknown(format!("invalid converted object: {why}")));
     if converted["apiVersion"] != api_version {
@@ -197,12 +198,12 @@ fn sorted(map: &Value) -> Value {
     Value::Object(map)
 }
 
-/// A webhook is given this many objects at once, at most.
+/// Maximum number of objects in one webhook call.
 const OBJECTS_PER_CALL: usize = 500;
-/// A webhook is given about this many bytes at once, at most, unless a single object has more: converted objects may be larger, and
-/// an answer may have [`hanse_api_egress::EGRESS_ANSWER_BYTES_MAX`].
+/// Approximate maximum bytes in one webhook call, unless a single object is larger. Leaves headroom, because converted
+/// objects may grow and a response is limited to [`hanse_api_egress::EGRESS_ANSWER_BYTES_MAX`].
 const BYTES_PER_CALL: usize = 1 << 20;
-/// As upstream waits for a conversion.
+/// The timeout of a conversion call, as upstream.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[cfg(test)]

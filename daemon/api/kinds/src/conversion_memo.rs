@@ -1,6 +1,7 @@
-//! Conversions for the computation of managed fields, which is pure and cannot wait for a webhook.
+//! Memoized conversions for the managed fields computation, which is pure and cannot wait for a webhook.
 //!
-//! The computation fails at a conversion that is not here yet. The caller fetches that one, and computes again.
+//! The computation fails when a conversion is missing. The caller fetches that conversion and runs the computation
+//! again.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -10,7 +11,7 @@ use serde_json::Value;
 
 use crate::conversion::Converter;
 
-/// An apply needs up to four for each version in which somebody owns fields.
+/// Maximum number of memoized conversions. An apply needs up to four for each version in which a manager owns fields.
 const CONVERSIONS_MAX: usize = 64;
 
 #[derive(Default)]
@@ -22,7 +23,7 @@ struct Conversions {
     missing: Option<Wish>,
 }
 
-/// An object, and the version that it is wanted in.
+/// An object, and the desired version.
 type Wish = (Value, String);
 
 impl ConversionMemo {
@@ -39,7 +40,7 @@ impl ConversionMemo {
         Err(format!("the object's managers need more than {CONVERSIONS_MAX} conversions"))
     }
 
-    /// Fetches what the last computation has missed. False when it missed nothing: then all is forgotten.
+    /// Fetches the conversion that the last computation lacked. If none was missing, clears the memo and returns false.
     pub(crate) async fn fetch(&self, converter: &Converter, custom: &Custom) -> bool {
         let missing = self.lock().missing.take();
         let Some((object, api_version)) = missing else {

@@ -1,8 +1,8 @@
-//! Which kinds a logical cluster has beside the built-in ones: those of its CustomResourceDefinitions, and of its APIBindings.
+//! The custom kinds of a logical cluster: those of its CustomResourceDefinitions and of its APIBindings.
 //!
-//! A definition is a stored object like any other; there is no list of definitions beside the state. What is made of one (its
-//! compiled schemas) is kept by content, so that a thousand logical clusters with the same definition share it, and is found by
-//! the object's key and revision.
+//! A CRD is an ordinary stored object; there is no registry beside the state. Its compiled schemas are looked up by the
+//! object's key and revision. They are shared by content, so a thousand logical clusters with the same CRD hold one
+//! copy.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -33,16 +33,16 @@ use hanse_api_http::cache::Cache;
 use hanse_api_http::limits::{CATALOGUES_CACHED, DEFINITIONS_CACHED};
 use hanse_api_http::status::{Failure, Subject, qualified};
 
-/// Where CustomResourceDefinitions are stored.
+/// The storage resource name of CustomResourceDefinitions.
 pub const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
 /// A kind that a logical cluster serves, and since when.
 #[derive(Clone)]
 pub struct Found {
     pub kind: Arc<Kind>,
-    /// Revision of its definition; 0 for built-in kinds.
+    /// The revision of its CRD; 0 for built-in kinds.
     pub since: Revision,
-    /// Where its definition is.
+    /// The key of its CRD.
     pub definition: Option<Key>,
 }
 
@@ -51,26 +51,26 @@ impl Found {
         Self { kind: Arc::clone(kind), since: Revision::default(), definition: None }
     }
 
-    /// Whether the state has a later form of its definition.
+    /// Whether the state has a newer revision of its CRD.
     pub fn is_outdated(&self, state: &State) -> bool {
         self.definition.as_ref().and_then(|key| state.get(key)).is_some_and(|object| object.revision() > self.since)
     }
 }
 
-/// What is known of one definition.
+/// The cached data of one CRD.
 #[derive(Clone)]
 struct Known {
-    /// Its group and the names that it was granted, in the form of a definition.
+    /// Its group and accepted names, as a partial CRD.
     holder: Arc<Value>,
-    /// What it serves; nothing when it is not established.
+    /// Its compiled kinds; `None` if it is not established.
     compiled: Option<Arc<Compiled>>,
 }
 
-/// What a definition serves, by content.
+/// The compiled kinds of a CRD, shared by content.
 struct Compiled {
     digest: Digested,
     kinds: Vec<Arc<Kind>>,
-    /// See [`Known::holder`]: group and names are part of the content.
+    /// As [`Known::holder`]. It can be shared because group and names are part of the content.
     holder: Arc<Value>,
 }
 
@@ -89,25 +89,25 @@ impl Compiled {
 
 type Digested = [u8; 32];
 
-/// What is known of the definitions of all logical clusters.
+/// The caches of CRDs, bindings and catalogues for all logical clusters.
 pub struct Definitions {
-    /// By the definition's key and revision.
+    /// By the CRD's key and revision.
     known: Cache<(Key, Revision), Known>,
     by_content: Mutex<HashMap<Digested, Weak<Compiled>>>,
     catalogues: Cache<Digested, Arc<Catalogue>>,
-    /// The catalogue of a logical cluster, and the last change of its definitions when it was made.
+    /// The catalogue of a logical cluster, and the revision of the last CRD or binding change that it reflects.
     latest: Cache<ClusterId, (Revision, Arc<Catalogue>)>,
     built_in: Arc<Catalogue>,
     /// The bindings of a logical cluster, and their last change.
     bindings: Cache<ClusterId, (Revision, Arc<[Binding]>)>,
     /// Lets bindings of one export share their list of resources.
     resources: Cache<Arc<[String]>, Arc<[String]>>,
-    /// Those who write definitions, exports or bindings of one logical cluster.
+    /// Serializes the writers of CRDs, exports and bindings in each logical cluster.
     pub writers: ClusterLocks,
 }
 
 impl Definitions {
-    /// Knows nothing yet.
+    /// Creates empty caches.
     pub fn new() -> Self {
         Self {
             known: Cache::new(DEFINITIONS_CACHED),
@@ -131,7 +131,7 @@ impl Definitions {
         self.at(state, &self.key(state, cluster, (group, plural))?, version)
     }
 
-    /// The kind of the definition at a key.
+    /// The kind that the CRD at a key serves in a version.
     pub fn at(&self, state: &State, key: &Key, version: &str) -> Option<Found> {
         let object = state.get(key)?;
         let compiled = self.known(key, object).compiled?;
@@ -139,7 +139,7 @@ impl Definitions {
         Some(Found { kind: Arc::clone(kind), since: object.revision(), definition: Some(key.clone()) })
     }
 
-    /// Where the definition of a resource is. No resource is both defined and bound.
+    /// The key of a resource's CRD, local or bound. No resource has both.
     pub fn key(&self, state: &State, cluster: &ClusterId, (group, plural): (&str, &str)) -> Option<Key> {
         definition_of(cluster, group, plural).filter(|key| state.get(key).is_some()).or_else(|| {
             let resource = qualified(group, plural);
@@ -172,8 +172,7 @@ impl Definitions {
         bindings
     }
 
-    /// The kind that is served under a name in a logical cluster, built-in ones included, in any served version of the group
-    /// or in the one given.
+    /// Finds a served kind, built-in or custom, by group, version and kind name.
     pub fn by_kind(&self, state: &State, cluster: &ClusterId, group: &str, version: &str, name: &str) -> Option<Found> {
         if let Some(kind) = hanse_schema::kind::by_kind(group, version, name) {
             return Some(Found::built_in(kind));
@@ -191,7 +190,7 @@ impl Definitions {
         compiled.map(|compiled| compiled.kinds.clone()).unwrap_or_default()
     }
 
-    /// The documents that tell what a logical cluster serves.
+    /// The discovery and OpenAPI documents of a logical cluster.
     pub fn catalogue(&self, state: &State, cluster: Option<&ClusterId>) -> Arc<Catalogue> {
         let Some(cluster) = cluster else { return Arc::clone(&self.built_in) };
         let bound =
@@ -212,8 +211,8 @@ impl Definitions {
         catalogue
     }
 
-    /// The catalogue of these definitions, with all built-in kinds or with some. `bindings` are those of the logical cluster: one that is
-    /// being deleted takes no new objects.
+    /// The catalogue of these CRDs, with all built-in kinds or `only` some. `bindings` are those of the logical
+    /// cluster: the kinds of a binding that is being deleted lose the verb `create`.
     pub fn catalogue_of(
         &self,
         state: &State,
@@ -251,7 +250,7 @@ impl Definitions {
         catalogue
     }
 
-    /// Where the definitions are that a logical cluster has or binds.
+    /// The keys of a logical cluster's own and bound CRDs.
     fn all(&self, state: &State, cluster: &ClusterId) -> Vec<Key> {
         let (scope, bindings) = (definitions_of(cluster), self.bindings(state, cluster));
         state
@@ -261,7 +260,7 @@ impl Definitions {
             .collect()
     }
 
-    /// The group and the names of the definition at a key.
+    /// The group and accepted names of the CRD at a key.
     pub fn holder(&self, state: &State, key: &Key) -> Option<Arc<Value>> {
         Some(self.known(key, state.get(key)?).holder)
     }
@@ -280,11 +279,11 @@ impl Definitions {
         known
     }
 
-    /// Who holds names of a group in a logical cluster, beside the definition with this name: the other definitions, and the
-    /// built-in kinds.
+    /// The names already taken in an API group of a logical cluster: by the built-in kinds, and by all CRDs except the
+    /// one named `but`.
     pub fn holders(&self, state: &State, cluster: &ClusterId, group: &str, but: &str) -> Vec<Arc<Value>> {
         let scope = definitions_of(cluster);
-        // A definition is named after its resource and its group.
+        // A CRD's name is `<plural>.<group>`.
         let is_other = |name: &str| name != but && name.split_once('.').is_some_and(|(_, of)| of == group);
         let others = state.list(&scope, None).filter(|(key, _)| is_other(key.name()));
         let mut holders: Vec<Arc<Value>> = others.map(|(key, object)| self.known(key, object).holder).collect();
@@ -298,7 +297,8 @@ impl Definitions {
         holders
     }
 
-    /// Nothing when the definition is not established. The schemas of one that is compiled already are not parsed.
+    /// Compiles a CRD; `None` if it is not established. Skips parsing the schemas if the same content is already
+    /// compiled.
     fn compile(&self, key: &Key, stored: &[u8]) -> Option<Arc<Compiled>> {
         let Stored { spec, status } = serde_json::from_slice(stored).ok()?;
         let mut definition = Value::from_iter([("status", status)]);
@@ -333,11 +333,11 @@ impl Definitions {
         Some(compiled)
     }
 
-    /// Sets the status of a definition that is about to be stored, so that it is established, and served, by the commit that makes
-    /// it; without effect on other kinds.
+    /// Computes the status of a CRD that is about to be stored, so that the commit that creates it also establishes it.
+    /// Does nothing for other kinds.
     ///
     /// # Errors
-    /// 503: the other definitions cannot be known.
+    /// 503: the linearizable read of the other CRDs failed. 403: an APIBinding already binds the resource.
     pub async fn settle(
         &self,
         (home, now): (&dyn Home, &str),
@@ -360,7 +360,8 @@ impl Definitions {
     }
 }
 
-/// Holds while nobody has taken or given up names of resources in a logical cluster.
+/// Preconditions that hold while no CRD or binding of the logical cluster changes, so that no resource name is taken or
+/// released.
 pub fn names_unchanged(state: &State, cluster: &ClusterId) -> [Precondition; 2] {
     [DEFINITIONS, BINDINGS].map(|resource| Precondition::ResourceUnchanged {
         cluster: cluster.clone(),
@@ -369,7 +370,7 @@ pub fn names_unchanged(state: &State, cluster: &ClusterId) -> [Precondition; 2] 
     })
 }
 
-/// A definition's group and the names that it was granted, in the form of a definition.
+/// A CRD's group and accepted names, as a partial CRD.
 fn holder_of(definition: &Value) -> Arc<Value> {
     Arc::new(json!({
         "spec": {"group": definition["spec"]["group"]},
@@ -377,12 +378,12 @@ fn holder_of(definition: &Value) -> Arc<Value> {
     }))
 }
 
-/// Where the definition of a custom resource is; nothing for names that no definition can have.
+/// The key of a custom resource's CRD. `None` for names that no CRD can have.
 pub fn definition_of(cluster: &ClusterId, group: &str, plural: &str) -> Option<Key> {
     Key::new(DEFINITIONS, cluster, "", &format!("{plural}.{group}")).ok()
 }
 
-/// Where the definitions of a logical cluster are.
+/// The storage scope of a logical cluster's CRDs.
 pub(crate) fn definitions_of(cluster: &ClusterId) -> Scope {
     Scope { resource: DEFINITIONS.to_owned(), cluster: Some(cluster.clone()), namespace: None }
 }
@@ -392,18 +393,18 @@ pub fn is_definition(kind: &Kind) -> bool {
     kind.group == "apiextensions.k8s.io" && kind.plural == "customresourcedefinitions"
 }
 
-/// What an object needs to be stored with the status that it was given.
+/// The additions to a transaction that stores an object with its computed status.
 #[derive(Default)]
 pub struct Settled {
-    /// Nobody else has taken names meanwhile.
+    /// Preconditions that no concurrent write has taken names.
     pub conditions: Vec<Precondition>,
-    /// What the same commit writes beside it.
+    /// Additional writes in the same commit.
     pub operations: Vec<Operation>,
-    /// To be held until the definition is stored, so that others who write definitions here see it.
+    /// Must be held until the CRD is stored, so that the next CRD writer on this daemon sees it.
     pub lock: Option<ClusterLock>,
 }
 
-/// The parts of a stored definition that say what it serves.
+/// The fields of a stored CRD that determine its served kinds.
 #[derive(Deserialize)]
 struct Stored<'a> {
     #[serde(borrow)]

@@ -1,7 +1,7 @@
-//! Which groups, versions and resources are served: one document for each, and all in one (KEP-3352).
+//! API discovery: one document for each group and version, and aggregated discovery (KEP-3352).
 //!
-//! Each document is made when it is first asked for, and shared as bytes ever after. Groups without custom kinds are shared by
-//! all logical clusters.
+//! Each document is built on first request, and its bytes are shared afterwards. Groups without custom kinds are shared
+//! by all logical clusters.
 
 mod group;
 mod order;
@@ -45,7 +45,7 @@ pub(crate) struct Discovery {
     named: Whole,
 }
 
-/// `/api` or `/apis`, in all forms.
+/// `/api` or `/apis`, in all formats.
 #[derive(Debug, Default)]
 struct Whole {
     separate: OnceLock<Document>,
@@ -60,8 +60,8 @@ impl Discovery {
         Self::of(by_group(kinds).into_iter().map(|(name, kinds)| Arc::new(Group::new(name, &kinds))).collect())
     }
 
-    /// Describes what these describe and further kinds. Groups without further kinds are shared. A resource that is there
-    /// already stays as it is.
+    /// Returns this discovery extended by further kinds. Unaffected groups are shared. An existing resource is not
+    /// replaced.
     #[must_use]
     pub(crate) fn with(&self, kinds: &[Arc<Kind>]) -> Self {
         let mut further = by_group(kinds);
@@ -81,7 +81,7 @@ impl Discovery {
         Self { groups, core: Whole::default(), named: Whole::default() }
     }
 
-    /// Answers a GET of one of the documents.
+    /// Responds to a GET of one of the documents.
     ///
     /// # Errors
     /// [`Failure::NoSuchPath`] for a group or version that is not served, [`Failure::NotAcceptable`].

@@ -1,4 +1,4 @@
-//! A document that is made once and served to everybody: its bytes, its media type and its ETag.
+//! A document that is built once and served to all clients: its bytes, its media type and its ETag.
 
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, VARY};
@@ -23,7 +23,7 @@ impl Document {
         Self::named(content_type, &hash, bytes)
     }
 
-    /// A document whose hash is known without its bytes: hexadecimal digits that differ wherever the bytes differ.
+    /// A document whose hash is known in advance. The hash is hexadecimal and must change whenever the bytes change.
     #[must_use]
     pub(crate) fn named(content_type: &'static str, hash: &str, bytes: Bytes) -> Self {
         let etag = etag(hash);
@@ -55,7 +55,7 @@ impl Document {
     }
 }
 
-/// 304 when `If-None-Match` names the document with this hash, without making the document.
+/// Returns 304 if `If-None-Match` matches this hash, without building the document.
 #[must_use]
 pub(crate) fn not_modified(content_type: &'static str, hash: &str, if_none_match: Option<&[u8]>) -> Option<Answer> {
     let etag = etag(hash);
@@ -79,7 +79,7 @@ fn etag(hash: &str) -> HeaderValue {
     HeaderValue::try_from(format!("\"{hash}\"")).unwrap_or(HeaderValue::from_static("\"\""))
 }
 
-/// Compares as RFC 9110 has it for `If-None-Match`: a list, weak marks without meaning, `*` for anything.
+/// Matches `If-None-Match` by RFC 9110: the header is a list, the weak prefix is ignored, and `*` matches anything.
 fn is_named_by(etag: &HeaderValue, header: &[u8]) -> bool {
     header.split(|byte| *byte == b',').map(<[u8]>::trim_ascii).any(|entry| {
         let entry = entry.strip_prefix(b"W/").unwrap_or(entry);

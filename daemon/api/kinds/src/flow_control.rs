@@ -1,4 +1,4 @@
-//! Where a region keeps the objects of `flowcontrol.apiserver.k8s.io`, which all of its workspaces show.
+//! The location of a region's `flowcontrol.apiserver.k8s.io` objects, which all of its workspaces serve.
 
 use hanse_base::id::ClusterId;
 

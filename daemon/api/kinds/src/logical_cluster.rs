@@ -1,4 +1,4 @@
-//! The phase of a LogicalCluster, and the labels that show it (kcp contract §3 and §5).
+//! The phase of a LogicalCluster, and the labels that reflect it, as in kcp.
 
 use hanse_base::id::ClusterId;
 use hanse_base::id::Revision;
@@ -14,7 +14,7 @@ use sha2::{Digest, Sha224};
 use crate::stored_object::set_label;
 use hanse_api_http::lifecycle::{INITIALIZING, STAGES, Stage, TERMINATING};
 
-/// Where LogicalClusters are stored.
+/// The storage resource name of LogicalClusters.
 pub const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
 /// Annotation with the path of the object's workspace.
 pub const PATH_ANNOTATION: &str = "kcp.io/path";
@@ -32,7 +32,7 @@ pub fn key(id: &ClusterId) -> Option<Key> {
     Key::new(LOGICAL_CLUSTERS, id, "", metadata::LOGICAL_CLUSTER_NAME).ok()
 }
 
-/// The initializers or terminators of a LogicalCluster or a Workspace that are not done.
+/// The pending initializers or terminators of a LogicalCluster or a Workspace.
 pub fn pending<'a>(object: &'a Value, stage: &Stage) -> impl Iterator<Item = &'a str> + use<'a> {
     object["status"][stage.list].as_array().into_iter().flatten().filter_map(Value::as_str)
 }
@@ -42,7 +42,7 @@ pub fn awaits(object: &Value, stage: &Stage, name: &str) -> bool {
     object["status"]["phase"] == stage.phase && pending(object, stage).any(|pending| pending == name)
 }
 
-/// Sets the phase that follows from the rest of a LogicalCluster or a Workspace.
+/// Derives the phase of a LogicalCluster or a Workspace from its other fields, and sets it.
 pub fn set_phase(object: &mut Value) {
     let waits = |stage| pending(object, stage).next().is_some();
     let phase = match metadata::is_deleting(object) {
@@ -84,17 +84,18 @@ pub fn wants_inactive(object: &Value) -> bool {
     INACTIVE.iter().any(|key| metadata::annotation(object, key) == Some("true"))
 }
 
-/// A limit as an annotation has it. A negative one is none, as in kcp.
+/// Parses a limit annotation. As in kcp, a negative value means no limit.
 pub fn limit_of(text: &str) -> Option<u64> {
     u64::try_from(Quantity::parse(text).ok()?.whole_units().max(0)).ok()
 }
 
-/// The path that a LogicalCluster names.
+/// The path annotation of a LogicalCluster.
 pub fn path(object: &Object) -> Option<String> {
     metadata::annotation(&hanse_schema::json::parse(&object.bytes()).ok()?, PATH_ANNOTATION).map(str::to_owned)
 }
 
-/// A revision at which the logical cluster had its path, unless it is known to have had it at the given one.
+/// Returns a later revision at which the logical cluster had its current path. `None` if it is known to have had that
+/// path at `revision`.
 pub fn arrived_after(state: &State, id: &ClusterId, revision: Revision) -> Option<Revision> {
     let key = key(id).filter(|_| id.as_str() != ROOT)?;
     let now = state.get(&key).filter(|now| now.revision() > revision)?;

@@ -1,8 +1,9 @@
-//! What the served kinds look like: OpenAPI v3, one document for each group and version, and OpenAPI v2, one for all.
+//! The OpenAPI documents of the served kinds: one v3 document for each group version, and one v2 document for all.
 //!
-//! kubectl reads v3 to validate, to explain and to compute patches; v2 is there for clients that know nothing else. The index
-//! costs no document: the hash of a group and version follows from the digests of its kinds. Documents are made when they are
-//! asked for. Those of built-in kinds are kept for good, others on a shelf of limited size that all logical clusters share.
+//! kubectl reads v3 to validate, to explain and to compute patches; v2 serves clients that support nothing else. The
+//! index needs no document to be built, because a group version's hash is derived from the digests of its kinds.
+//! Documents are built on demand. Those of built-in kinds are kept permanently, the others in a cache of limited size
+//! that all logical clusters share.
 
 mod book;
 mod chapter;
@@ -26,19 +27,19 @@ use hanse_api_http::status::Failure;
 use hanse_schema::kind::Kind;
 use shelf::Shelf;
 
-/// A kind that comes from a definition.
+/// A kind that comes from a CRD.
 #[derive(Debug, Clone)]
 pub(crate) struct Defined {
     /// The kind.
     pub(crate) kind: Arc<Kind>,
-    /// Digest of the definition's content; all versions of a definition may have the same.
+    /// The digest of the CRD's content. All versions of a CRD may share it.
     pub(crate) digest: [u8; 32],
 }
 
 /// A path of OpenAPI, below the logical cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place<'a> {
-    /// `/openapi/v3`: where the documents are.
+    /// `/openapi/v3`: the index of the documents.
     Index,
     /// `/openapi/v3/<api/v1 or apis/group/version>`, and the value of `?hash=`.
     Document(&'a str, Option<&'a str>),
@@ -46,7 +47,7 @@ pub enum Place<'a> {
     V2,
 }
 
-/// How a document is written.
+/// The encoding of a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Form {
     Json,
@@ -58,13 +59,13 @@ enum Form {
 pub(crate) struct OpenApi {
     /// By their path, `api/v1` for instance.
     chapters: BTreeMap<String, Arc<Chapter>>,
-    /// Of the paths and hashes of all chapters.
+    /// The hash of the paths and hashes of all group versions.
     hash: OnceLock<String>,
-    /// The documents of v2 where all kinds are built in.
+    /// The v2 documents, if all kinds are built in.
     v2: Option<Kept>,
 }
 
-/// Documents that are kept for good, once they were asked for.
+/// Documents that are kept permanently after their first request.
 #[derive(Debug, Default)]
 struct Kept {
     json: OnceLock<Document>,
@@ -87,7 +88,7 @@ impl OpenApi {
         Self { chapters: chapter::built_in(), hash: OnceLock::new(), v2: Some(Kept::default()) }
     }
 
-    /// The documents of these kinds and of further ones. A chapter without further kinds is shared.
+    /// Returns these documents extended by further kinds. Unaffected group versions are shared.
     pub(crate) fn with(&self, kinds: &[Defined]) -> Self {
         let mut chapters = self.chapters.clone();
         for (path, kinds) in chapter::by_path(kinds) {
@@ -97,8 +98,8 @@ impl OpenApi {
         Self { chapters, hash: OnceLock::new(), v2: None }
     }
 
-    /// The documents of a virtual workspace: the chapters of these built-in kinds and of further ones. As in kcp, the pages of discovery
-    /// have documents, too.
+    /// The documents of a virtual workspace: the group versions of these built-in kinds and of further kinds. As in
+    /// kcp, the discovery endpoints have documents, too.
     pub(crate) fn only(&self, built_in: &[Arc<Kind>], further: &[Defined]) -> Self {
         let served: BTreeSet<String> =
             built_in.iter().map(|kind| hanse_schema::openapi::path(&kind.group, &kind.version)).collect();
@@ -114,7 +115,7 @@ impl OpenApi {
         all
     }
 
-    /// Answers a GET of one of the documents.
+    /// Responds to a GET of one of the documents.
     ///
     /// # Errors
     /// [`Failure::NoSuchPath`] for a group or version that is not served, [`Failure::NotAcceptable`].
@@ -143,8 +144,8 @@ impl OpenApi {
         }
     }
 
-    /// As upstream, the index is JSON whatever the client takes. Its URLs begin with `/openapi/v3`: client-go puts the path of its
-    /// own server before those, and the home does not know that path for a forwarded request.
+    /// Serves the index. As upstream, it is JSON regardless of `Accept`. Its URLs begin with `/openapi/v3`: client-go
+    /// prepends its own server's path, and the home does not know that path for a forwarded request.
     fn index(&self, if_none_match: Option<&[u8]>) -> Answer {
         let hash = self.hash();
         if let Some(answer) = document::not_modified(JSON, hash, if_none_match) {
@@ -179,15 +180,16 @@ impl OpenApi {
     }
 }
 
-/// Documents of custom kinds, which are the same wherever their hashes are the same.
+/// The cache of documents with custom kinds, keyed by hash. Equal hashes mean equal documents.
 static SHELF: LazyLock<Shelf<(String, Form)>> = LazyLock::new(|| Shelf::new(SHELF_BYTES_MAX));
-/// Documents beyond this are made again when they are asked for.
+/// The capacity of that cache. Evicted documents are rebuilt on demand.
 const SHELF_BYTES_MAX: usize = 64 << 20;
 
 const JSON: &str = "application/json";
 const PROTOBUF_V2: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
 const PROTOBUF_V3: &str = "application/com.github.proto-openapi.spec.v3.v1.0+protobuf";
-/// The second name of each protobuf form is older, and no valid media type; client-go asks for it.
+/// Each protobuf encoding has two names. The one with `@` is older and not a valid media type, but client-go asks for
+/// it.
 const V2_FORMS: &[(&str, Form)] = &[
     (JSON, Form::Json),
     ("application/com.github.proto-openapi.spec.v2@v1.0+protobuf", Form::Protobuf),
@@ -199,14 +201,15 @@ const V3_FORMS: &[(&str, Form)] = &[
     (PROTOBUF_V3, Form::Protobuf),
 ];
 
-/// With its hash in the URL, a document never changes: clients keep it for a year, the longest that caches are told.
+/// A document whose URL contains its hash never changes, so clients cache it for a year, the customary maximum.
 const UNTIL_IT_CHANGES: &str = "public, immutable, max-age=31536000";
 
 fn hex(digest: &[u8]) -> String {
     digest.iter().map(|byte| format!("{byte:02X}")).collect()
 }
 
-/// Sends a client that knows an old hash to the newest. The target is relative, so that it stays in its logical cluster.
+/// Redirects a client with an outdated hash to the current one. The target is relative, so that it stays in its logical
+/// cluster.
 fn moved(path: &str, hash: &str) -> Answer {
     let last = path.rsplit('/').next().unwrap_or_default();
     let mut answer = Answer::new(Body::empty());

@@ -96,7 +96,7 @@ impl<'a> PermissionClaim<'a> {
     }
 }
 
-/// A built-in kind that providers can claim (kcp contract §8).
+/// The built-in kind of a resource, if providers can claim it.
 pub fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
     const OF_KCP: [&str; 6] =
         ["apibindings", "logicalclusters", "partitions", "partitionsets", "workspaces", "workspacetypes"];

@@ -1,7 +1,9 @@
-//! References by path in WorkspaceTypes and APIExportEndpointSlices. A path can pass to another workspace; a reference does not.
+//! References by path in WorkspaceTypes and APIExportEndpointSlices. A path can later name another workspace, but a
+//! reference keeps its original target.
 //!
-//! When a reference is written, or as soon as its path leads somewhere, the server *pins* it: an annotation holds the id of that
-//! logical cluster for as long as the reference stays in the object. The id is the annotation's whole value, so a restore renews it.
+//! The server *pins* a reference when it is written, or as soon as its path resolves: an annotation holds the id of
+//! that logical cluster for as long as the reference stays in the object. The id is the annotation's whole value, so a
+//! restore rewrites it.
 
 use std::borrow::Cow;
 
@@ -17,7 +19,7 @@ use crate::stored_object::set_annotation;
 use hanse_api_http::federation::locate::look;
 use hanse_api_http::request::ClusterText;
 
-/// How the annotations begin. The server overwrites those that a client sends.
+/// The prefix of the pin annotations. The server overwrites those that a client sends.
 pub const PINNED: &str = "references.hanse.dev/";
 /// The fields that hold a reference, or a list of them.
 const FIELDS: [&str; 6] = [
@@ -29,9 +31,9 @@ const FIELDS: [&str; 6] = [
     "/spec/limitAllowedParents/types",
 ];
 
-/// A reference whose path is no id.
+/// A reference whose path is not an id.
 struct Reference {
-    /// Where its path stands in the object.
+    /// The JSON pointer to its path in the object.
     pointer: String,
     path: String,
     annotation: String,
@@ -63,7 +65,7 @@ pub fn pin(state: &State, object: &mut Value) -> bool {
     are_pinned
 }
 
-/// The object with the pinned id in place of each path that leads elsewhere by now.
+/// Returns the object with each path replaced by its pinned id, if the path no longer resolves to that id.
 pub fn as_pinned<'a>(state: &State, object: &'a Value) -> Cow<'a, Value> {
     let mut pinned = Cow::Borrowed(object);
     for Reference { pointer, path, annotation } in references(object) {

@@ -1,11 +1,12 @@
-//! The number of replicas of a custom resource, at the paths that its definition names, as an `autoscaling/v1` Scale.
+//! The `scale` subresource of a custom resource: maps between the replica paths in its CRD and an `autoscaling/v1`
+//! Scale.
 
 use hanse_schema::kind::{Scale, Text};
 use serde_json::{Map, Value, json};
 
 use hanse_api_http::status::Failure;
 
-/// The wanted number of replicas, where the object has one.
+/// The desired number of replicas, if the object has one.
 pub fn wanted(scale: &Scale, object: &Value) -> Result<Option<i64>, Failure> {
     let Some(value) = at(object, &scale.spec_replicas).filter(|value| !value.is_null()) else { return Ok(None) };
     let number = value.as_i64().ok_or_else(|| {
@@ -15,12 +16,12 @@ pub fn wanted(scale: &Scale, object: &Value) -> Result<Option<i64>, Failure> {
     number.map(Some)
 }
 
-/// A path as definitions write it.
+/// Formats a path in the dotted notation of CRDs.
 pub fn dotted(path: &[Text]) -> String {
     path.iter().map(|key| format!(".{key}")).collect()
 }
 
-/// The Scale of an object, as those who admit a change see it. Without a number it wants 0.
+/// The Scale of an object, as admission sees it. A missing replica count means 0.
 pub fn of(scale: &Scale, object: &Value) -> Value {
     let number = |path: &[Text]| at(object, path).and_then(Value::as_i64).unwrap_or(0);
     let mut about = Map::new();
@@ -48,7 +49,7 @@ fn at<'a>(object: &'a Value, path: &[Text]) -> Option<&'a Value> {
     path.iter().try_fold(object, |value, key| value.get(key.as_ref()))
 }
 
-/// Sets the value at a path, making the objects on the way. Nothing, which is how Scale writes 0, is 0.
+/// Sets the value at a path, creating missing parent objects. Null becomes 0, because Scale omits a count of 0.
 pub fn set(object: &mut Value, path: &[Text], value: Value) -> Result<(), Failure> {
     let mut place = object;
     for key in path {

@@ -11,14 +11,14 @@ use serde_json::{Value, json};
 
 use hanse_api_http::request::{ADMIN_CLUSTER, ResourcePath};
 
-/// Where Shards are stored.
+/// The storage resource name of Shards.
 pub const SHARDS: &str = "shards.core.kcp.io";
 /// A region with this annotation takes no new workspaces, whatever its value.
 pub const CORDON: &str = "experimental.core.kcp.io/unschedulable";
 /// Annotation of a Shard that is a copy.
 pub const REPRESENTATION: &str = "core.kcp.io/shard-representation";
 
-/// How willing a region is to take a workspace, the best first.
+/// A region's capacity for a new workspace, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Room {
     Free,
@@ -27,7 +27,7 @@ pub enum Room {
     Cordoned,
 }
 
-/// Whether the path is one of Shards.
+/// Whether the path addresses Shards.
 pub fn is_shards(path: &ResourcePath) -> bool {
     path.resource == "shards" && path.group == "core.kcp.io"
 }
@@ -49,15 +49,15 @@ fn stored(state: &State, name: &str) -> Option<Bytes> {
     Some(state.get(&Key::new(SHARDS, &cluster(), "", name).ok()?)?.bytes())
 }
 
-/// The workspaces that are at home in this group. `root` is none.
+/// The number of workspaces whose home is this group, excluding `root`.
 pub fn used(state: &State) -> u64 {
     let is_founder = state.region().is_some_and(|region| region.founder == *state.group());
     (state.cluster_count() as u64).saturating_sub(is_founder.into())
 }
 
-/// The room of a region: by the own count for this one, by what it has published for another.
+/// A region's capacity. Uses the local count for this region, and the published count for another.
 pub fn room(state: &State, name: &str) -> Room {
-    // Most Shards limit nothing, and are not parsed for each new workspace.
+    // Most Shards have no limits. This check avoids parsing them for each new workspace.
     let may_limit = |text: &str| text.contains(CORDON) || text.contains("\"resourceLimits\"");
     let shard = stored(state, name).filter(|bytes| std::str::from_utf8(bytes).is_ok_and(may_limit));
     let Some(shard) = shard.and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()) else { return Room::Free };
@@ -79,7 +79,7 @@ pub fn number(quantity: &Value) -> Option<u64> {
     u64::try_from(Quantity::parse(quantity.as_str()?).ok()?.whole_units()).ok()
 }
 
-/// Writes the status of the own Shard.
+/// Sets the status of this region's Shard.
 pub fn set_status(shard: &mut Value, used: u64, now: &str) {
     let condition = |kind: &str, status: &str| {
         let mut before = shard["status"]["conditions"].as_array().into_iter().flatten();

@@ -1,4 +1,4 @@
-//! The encoding of an object, once: from the value in canonical form to the bytes that are stored and answered.
+//! Encodes an object once, from its canonical value to the bytes that are both stored and served.
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, Revision};
@@ -13,10 +13,10 @@ use hanse_api_http::status::Failure;
 /// Annotation of every object: the logical cluster that it is in.
 pub const CLUSTER_ANNOTATION: &str = "kcp.io/cluster";
 
-/// Encodes an object with room for its revision.
+/// Encodes an object with a gap for its revision.
 ///
 /// # Errors
-/// 413: it is larger than an object may be.
+/// 413: the object exceeds the size limit.
 pub fn draft(object: &Value) -> Result<Draft, Failure> {
     let Some(draft) = Draft::of(object) else {
         return Err(Failure::Internal("an object without metadata cannot be stored".to_owned()));
@@ -24,8 +24,10 @@ pub fn draft(object: &Value) -> Result<Draft, Failure> {
     within_limit(draft)
 }
 
+/// Checks the size of a draft.
+///
 /// # Errors
-/// 413: it is larger than an object may be.
+/// 413: the object exceeds the size limit.
 pub fn within_limit(draft: Draft) -> Result<Draft, Failure> {
     if draft.bytes.len() > OBJECT_BYTES_MAX {
         return Err(Failure::TooLarge(format!(
@@ -36,8 +38,8 @@ pub fn within_limit(draft: Draft) -> Result<Draft, Failure> {
     Ok(draft)
 }
 
-/// As [`draft`]. An object that is too large only by what is written down about the owners of its fields is stored without
-/// that, as upstream. Not for what somebody applies: who owns which field would be lost.
+/// Like [`draft`], but drops `managedFields` if the object is too large only because of them, as upstream does. Not for
+/// server-side apply, which would lose field ownership.
 ///
 /// # Errors
 /// As [`draft`].
@@ -59,15 +61,15 @@ pub fn parsed(bytes: &[u8]) -> Result<Value, Failure> {
         .map_err(|error| Failure::Internal(format!("a stored object cannot be read: {error}")))
 }
 
-/// The bytes of a draft under the revision that it was given.
+/// The bytes of a draft with its assigned revision filled in.
 pub fn stored(draft: &Draft, revision: Revision) -> Result<Bytes, Failure> {
     draft.at(revision).ok_or_else(|| Failure::Internal("a draft has no place for its revision".into()))
 }
 
-/// A new object that is not stored, as a dry run shows it: without a revision, as it has none.
+/// The bytes of a new object in a dry run, which has no `resourceVersion`.
 ///
 /// # Errors
-/// Only when the draft is not JSON with metadata, which [`draft`] does not make.
+/// Only if the draft is not JSON with metadata, which [`draft`] never produces.
 pub fn unstored(draft: &Draft) -> Result<Bytes, Failure> {
     let mut object: Value = hanse_schema::json::parse(&draft.bytes)
         .map_err(|error| Failure::Internal(format!("a draft cannot be read: {error}")))?;
@@ -75,7 +77,7 @@ pub fn unstored(draft: &Draft) -> Result<Bytes, Failure> {
     Ok(Bytes::from(object.to_string()))
 }
 
-/// Sets the annotation that tells which logical cluster an object is in. Annotations stay sorted by key.
+/// Sets the annotation that names an object's logical cluster. Annotations stay sorted by key.
 pub fn annotate_cluster(object: &mut Value, cluster: &ClusterId) {
     set_annotation(object, CLUSTER_ANNOTATION, cluster.as_str());
 }
@@ -106,7 +108,8 @@ fn set_in_map(object: &mut Value, field: &str, key: &str, text: &str) {
     }
 }
 
-/// Takes away what only the server sets on a new object; who admits it is not to be misled by what a client has sent.
+/// Removes the server-set metadata fields from a new object, so that admission does not see values forged by the
+/// client.
 pub fn wipe_system_fields(object: &mut Value) {
     if let Some(metadata) = metadata::of_mut(object) {
         metadata::wipe_system_fields(metadata);
@@ -120,7 +123,7 @@ pub fn uuid(random: &dyn Random) -> String {
     uuid_of(bytes)
 }
 
-/// The UUID of version 4 that these bytes make.
+/// Formats these bytes as a version 4 UUID.
 pub fn uuid_of(mut bytes: [u8; 16]) -> String {
     bytes[6] = bytes[6] & 0x0f | 0x40;
     bytes[8] = bytes[8] & 0x3f | 0x80;

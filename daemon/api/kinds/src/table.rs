@@ -1,9 +1,9 @@
-//! Objects in the shape that a client asks for: as they are stored, as a table for people, or their metadata only; in JSON, or
-//! in protobuf, which is written from JSON.
+//! Renders objects in the shape that a client asks for: as stored, as a Table, or as metadata only. The output is JSON,
+//! or protobuf encoded from JSON.
 //!
-//! The stored bytes are never taken apart where they can be passed on: an object inside a table's row is the stored
-//! object, and metadata are cut out of it. Only a table's cells need a parsed object. The shapes and their wording are
-//! those of k8s.io/apiserver/pkg/endpoints/handlers/response.go.
+//! Stored bytes are passed through without parsing wherever possible: the object in a table row is the stored object,
+//! and metadata is sliced out of it. Only table cells need a parsed object. The shapes and messages are those of
+//! k8s.io/apiserver/pkg/endpoints/handlers/response.go.
 
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
@@ -25,12 +25,12 @@ use hanse_api_http::negotiate::{Format, MetaVersion, Shape};
 use hanse_api_http::piece::Piece;
 use hanse_api_http::status::Failure;
 
-/// What of the object a table's row carries (`includeObject=`).
+/// The part of the object that a table row includes (`includeObject=`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Include {
     /// Nothing.
     None,
-    /// Its metadata: what clients get when they do not say.
+    /// Its metadata. This is the default.
     Metadata,
     /// All of it.
     Object,
@@ -53,14 +53,14 @@ impl Include {
     }
 }
 
-/// What a list says of itself.
+/// The metadata of a list (`ListMeta`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListHead {
     /// Revision of the state that was listed.
     pub revision: Revision,
-    /// Where the next page goes on; `None` on the last one.
+    /// The token for the next page; `None` on the last one.
     pub continue_token: Option<String>,
-    /// How many objects are behind this page, where that is known.
+    /// The number of objects after this page, if known.
     pub remaining: Option<u64>,
 }
 
@@ -79,7 +79,8 @@ impl ListHead {
     }
 }
 
-/// Shapes stored objects of one kind for one answer or one watch. A watch keeps it: only its first table has columns.
+/// Renders stored objects of one kind for one response or one watch. A watch keeps it, because only its first table has
+/// column definitions.
 #[derive(Debug)]
 pub struct Shaper {
     kind: Arc<Kind>,
@@ -93,7 +94,7 @@ pub struct Shaper {
 /// Version, shape, and whether it is protobuf.
 pub type ShapedAs = (String, Shape, bool);
 
-/// Shorter lists would push the runs of long ones out of the cache.
+/// Minimum length of a list whose encoding is cached. Shorter lists would evict the runs of long ones.
 const KEPT_ITEMS_MIN: usize = 100;
 
 impl Shaper {
@@ -103,14 +104,14 @@ impl Shaper {
         Self { kind, shape, include, now_ms: 0, columns_shown: false, is_protobuf: false }
     }
 
-    /// Sets the time that ages in a table are counted to.
+    /// Sets the current time, for the ages in a table.
     #[must_use]
     pub fn at(mut self, now_ms: u64) -> Self {
         self.now_ms = now_ms;
         self
     }
 
-    /// Sets the format; JSON unless this is called. Tables have no protobuf form.
+    /// Sets the format; the default is JSON. Tables have no protobuf encoding.
     #[must_use]
     pub fn written_as(mut self, format: Format) -> Self {
         self.is_protobuf = format == Format::Protobuf;
@@ -123,10 +124,10 @@ impl Shaper {
         self.shape == Shape::Whole && !is_converted(&self.kind) && !self.is_protobuf
     }
 
-    /// One object, as the answer to a GET or to a write.
+    /// Renders one object, as the response to a GET or a write.
     ///
     /// # Errors
-    /// [`Failure::NotAcceptable`] when the metadata of a list were asked for.
+    /// [`Failure::NotAcceptable`] if the client asked for `PartialObjectMetadataList`.
     pub fn object(&self, stored: &Bytes) -> Result<Bytes, Failure> {
         match self.shape {
             Shape::Whole if self.is_protobuf => Ok(protobuf::encode(&self.kind, &self.whole(stored)?)?.into()),
@@ -141,10 +142,10 @@ impl Shaper {
         }
     }
 
-    /// One object inside a watch event: a bookmark's object too. A table has columns the first time only.
+    /// Renders the object of a watch event, bookmarks included. Only the first table has column definitions.
     ///
     /// # Errors
-    /// As [`Shaper::object`]; upstream, too, ends a watch that was asked for a shape it cannot have.
+    /// As [`Shaper::object`]. Upstream also ends a watch that asked for an impossible shape.
     pub fn event(&mut self, stored: &Bytes, now_ms: u64) -> Result<Bytes, Failure> {
         self.now_ms = now_ms;
         let Shape::Table(version) = self.shape else { return self.object(stored) };
@@ -152,10 +153,10 @@ impl Shaper {
         self.one_row(version, stored, columns)
     }
 
-    /// A list, as pieces that make one document.
+    /// Renders a list, as segments that together form one document.
     ///
     /// # Errors
-    /// [`Failure::NotAcceptable`] when the metadata of one object were asked for.
+    /// [`Failure::NotAcceptable`] if the client asked for `PartialObjectMetadata`.
     pub fn list(&self, head: &ListHead, stored: Vec<Piece>) -> Result<Vec<Piece>, Failure> {
         let metadata = head.to_json();
         if self.is_protobuf {
@@ -179,7 +180,7 @@ impl Shaper {
             }
             Shape::Table(version) => Pieces::new(self.table_start(version, &metadata, true), false),
         };
-        // Items of Kubernetes' own kinds do not repeat what the list says.
+        // Items of Kubernetes' built-in kinds omit `kind` and `apiVersion`, which the list implies.
         let repeated = protobuf::speaks(&self.kind)
             .then(|| format!(r#"{{"kind":"{}","apiVersion":"{api_version}","#, self.kind.kind));
         if pieces.shared {
@@ -191,14 +192,15 @@ impl Shaper {
                 Shape::Whole => pieces.whole(self.whole(&object.bytes())?.into(), repeated.as_deref()),
                 Shape::PartialMetadataList(version) => pieces.whole(partial(version, &object.bytes())?.into(), None),
                 Shape::Table(version) => pieces.whole(self.row(version, &object.bytes())?.into(), None),
-                // Answered above.
+                // Rejected above.
                 Shape::PartialMetadata(_) => {}
             }
         }
         Ok(pieces.end())
     }
 
-    /// Shapers with equal forms make the same of an object. Tables have none: they show ages.
+    /// The cache key of the output: shapers with equal keys render an object identically. `None` for tables, which show
+    /// ages.
     pub fn form(&self) -> Option<ShapedAs> {
         (!matches!(self.shape, Shape::Table(_))).then(|| (self.kind.api_version(), self.shape, self.is_protobuf))
     }
@@ -231,7 +233,7 @@ impl Shaper {
         ))
     }
 
-    /// The object in the form in which its kind is served.
+    /// The object in the representation in which its kind is served.
     fn whole(&self, stored: &Bytes) -> Result<Bytes, Failure> {
         if !is_converted(&self.kind) {
             return Ok(stored.clone());
@@ -258,7 +260,7 @@ impl Shaper {
     /// `{"cells":[..],"object":..}`
     fn row(&self, version: MetaVersion, stored: &Bytes) -> Result<Bytes, Failure> {
         let object = parsed(stored)?;
-        // The mark that ends a watch's initial events must be seen, whatever of the object is wanted.
+        // The annotation that ends a watch's initial events must reach the client, regardless of `includeObject`.
         let mark = &object["metadata"]["annotations"][INITIAL_EVENTS_END];
         let include = if *mark == "true" && self.include == Include::None { Include::Metadata } else { self.include };
         let now_ms = i64::try_from(self.now_ms).unwrap_or(i64::MAX);
@@ -314,7 +316,7 @@ fn partial(version: MetaVersion, stored: &[u8]) -> Result<Bytes, Failure> {
     Ok(Bytes::from([start, version, r#"","metadata":"#, metadata, "}"].concat()))
 }
 
-/// A list under way: shared pieces where items are passed on as they are, else chunks that items are copied to.
+/// A list under construction. Unchanged items stay shared segments; otherwise items are copied into chunks.
 struct Pieces {
     pieces: Vec<Piece>,
     chunk: Vec<u8>,
@@ -327,7 +329,7 @@ impl Pieces {
         Self { pieces: Vec::new(), chunk: start.into_bytes(), shared, items: false }
     }
 
-    /// Adds an object, without the fields that it begins with.
+    /// Adds an object, omitting the leading fields in `start`.
     fn whole(&mut self, object: Piece, start: Option<&str>) {
         let item = object.into_item(!std::mem::replace(&mut self.items, true), start);
         if self.shared {

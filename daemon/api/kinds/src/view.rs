@@ -1,11 +1,14 @@
-//! Custom resources between the version in which they are stored and the version that a request speaks.
+//! Converts custom resources between their storage version and the version of a request.
 //!
-//! A custom resource is stored in the storage version of its definition, as that version's schema had it when it was written. What
-//! is stored is what is served while the definition has not been written since and the request speaks the storage version: nothing
-//! is read then. Otherwise, and where the last writer did not know the definition ([`take_over`]), it is read by the schema of the
-//! version that it is in, converted, and made to fit the schema of the request's version: what a schema does not know is dropped,
-//! and defaults are those of the stored version. Built-in kinds are stored as they are served, but for events, which
-//! [`hanse_schema::convert`] translates.
+//! A custom resource is stored in the storage version of its CRD, according to that version's schema at the time of the
+//! write. The stored bytes are served without parsing if the request is for the storage version and the CRD has not
+//! been written since.
+//!
+//! Otherwise, and if the last writer did not know the CRD ([`take_over`]), the object is decoded by the schema of its
+//! stored version, converted, and pruned to the schema of the request's version. Unknown fields are dropped, and the
+//! defaults are those of the stored version.
+//!
+//! Built-in kinds are stored as they are served, except Events, which [`hanse_schema::convert`] translates.
 //!
 //! [`take_over`]: hanse_store::object::take_over
 
@@ -26,12 +29,12 @@ use crate::stored_object::parsed;
 use hanse_api_http::piece::Piece;
 use hanse_api_http::status::Failure;
 
-/// How the objects of one kind are read and written by one request.
+/// Converts the objects of one kind for the reads and writes of one request.
 #[derive(Clone)]
 pub struct View {
     found: Found,
     converter: Converter,
-    /// Where versions differ in more than their names.
+    /// Set if the CRD has a conversion webhook or conversion rules.
     pub memo: Option<Arc<ConversionMemo>>,
 }
 
@@ -43,7 +46,7 @@ impl View {
         Self { found, converter, memo: converts.then(Arc::default) }
     }
 
-    /// Runs a computation of managed fields until it has had all its conversions.
+    /// Repeats a managed fields computation until all the conversions that it needs have been fetched.
     pub async fn converting<T>(&self, mut compute: impl FnMut() -> T) -> T {
         loop {
             let result = compute();
@@ -59,19 +62,19 @@ impl View {
         &self.found.kind
     }
 
-    /// The definition that the view was made by.
+    /// The CRD lookup result that the view is based on.
     pub fn found(&self) -> &Found {
         &self.found
     }
 
-    /// Goes on with a definition that was written again; false when it says something else of the kind now. Compiled kinds are
-    /// shared by content.
+    /// Advances the view to a newer revision of its CRD. Returns false if the kind has changed. Comparing pointers
+    /// suffices, because compiled kinds are shared by content.
     pub fn renew(&mut self, found: &Found) -> bool {
         self.found.since = found.since;
         Arc::ptr_eq(&self.found.kind, &found.kind)
     }
 
-    /// Whether the stored bytes are what is served.
+    /// Whether the stored bytes can be served unchanged.
     pub fn passes(&self, object: &Object) -> bool {
         match self.found.kind.custom() {
             None => true,
@@ -84,8 +87,8 @@ impl View {
         }
     }
 
-    /// Fills in the defaults that a write has dropped or not reached, as that of `status` in a creation. kube-apiserver does this
-    /// when it reads an object; here the stored bytes are served as they are. [`View::to_stored`] does it for other versions.
+    /// Fills in defaults that a write has dropped or skipped, such as that of `status` on create. kube-apiserver does
+    /// this on read, but here the stored bytes are served unchanged. [`View::to_stored`] does it for other versions.
     pub fn complete(&self, value: &mut Value) {
         if let Some(custom) = self.found.kind.custom().filter(|custom| self.is_stored_version(custom)) {
             // As in a read, a default that does not fit is left out.
@@ -93,7 +96,7 @@ impl View {
         }
     }
 
-    /// Whether the request speaks the version in which objects are stored.
+    /// Whether the request is for the storage version.
     pub fn is_stored(&self) -> bool {
         self.found.kind.custom().is_none_or(|custom| self.is_stored_version(custom))
     }
@@ -113,7 +116,7 @@ impl View {
         self.restored(&object.bytes()).await
     }
 
-    /// The bytes that are served for an object that does not pass, from those that are stored.
+    /// Decodes and converts stored bytes that cannot be served unchanged.
     ///
     /// # Errors
     /// As [`View::bytes`].
@@ -162,8 +165,8 @@ impl View {
         single(self.converted(vec![value]).await?)
     }
 
-    /// Stored objects as the request sees them, with one conversion for all that need one. A webhook is given them in the form of the
-    /// version that they are in: it may count on that version's defaults.
+    /// Converts stored objects to the request's version, with one conversion for all that need one. A webhook receives
+    /// them pruned and defaulted by the schema of their stored version, because it may rely on those defaults.
     ///
     /// # Errors
     /// As [`View::bytes`].
@@ -181,8 +184,8 @@ impl View {
         Ok(values)
     }
 
-    /// An object that the request has made, in the version in which it is stored, and as if a client had sent it in that version:
-    /// so it is served to those who speak it.
+    /// Converts an object from the request to the storage version. Prunes and defaults it as if a client had sent it in
+    /// that version, because requests for that version get the stored bytes.
     ///
     /// # Errors
     /// As [`View::bytes`].
@@ -195,7 +198,8 @@ impl View {
     }
 }
 
-/// Whether the schema has a default for `status`, and the object has no `status`. Older daemons store new objects so.
+/// Whether the schema has a default for `status`, and the object has no `status`. Older daemons store new objects this
+/// way.
 fn lacks_default_status(custom: &Custom, object: &Object) -> bool {
     #[derive(Deserialize)]
     struct Top {
@@ -205,7 +209,7 @@ fn lacks_default_status(custom: &Custom, object: &Object) -> bool {
         && !serde_json::from_slice(&object.text()).is_ok_and(|top: Top| top.status.is_some())
 }
 
-/// Brings an object into the form of the schema that its own version has, whether that is served or not.
+/// Prunes and defaults an object by the schema of its own version, whether or not that version is served.
 fn restore_in_own_version(custom: &Custom, value: &mut Value) {
     if let Some(version) = value["apiVersion"].as_str().and_then(|version| custom.version(version)) {
         structural::decode::restore(value, &version.schema);

@@ -1,4 +1,4 @@
-//! WorkspaceTypes: those that `root` begins with, and what the server writes on each.
+//! WorkspaceTypes: the built-in types of `root`, and the fields that the server sets on every type.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
@@ -15,18 +15,20 @@ use crate::stored_object::{parsed, set_annotation};
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::lifecycle::STAGES;
 
-/// Where WorkspaceTypes are stored.
+/// The storage resource name of WorkspaceTypes.
 pub const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";
-/// Annotation of a Workspace whose type is not in `root`: the id of the type's logical cluster. Its path may become another's.
+/// Annotation of a Workspace whose type is not in `root`: the id of the type's logical cluster. The type's path may
+/// later name another workspace.
 pub const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
-/// Where WorkspaceAuthenticationConfigurations are stored.
+/// The storage resource name of WorkspaceAuthenticationConfigurations.
 pub const AUTHENTICATIONS: &str = "workspaceauthenticationconfigurations.tenancy.kcp.io";
-/// Types that one type extends, directly or not. Above it: 403.
+/// Maximum number of types that one type extends, directly or indirectly. Above it: 403.
 pub const EXTENDED_MAX: usize = 64;
 /// The exports of `root` that every workspace has without a stored binding.
 pub const SYSTEM_EXPORTS: [&str; 2] = ["tenancy.kcp.io", "topology.kcp.io"];
 
-/// kcp's types (kcp contract §5). They hold where `root` has no object of their name, so that no region depends on `root` for them.
+/// kcp's built-in types. Each applies unless `root` has an object of the same name, so that no region depends on `root`
+/// for them.
 pub static BUILT_IN: LazyLock<[Arc<Value>; 5]> = LazyLock::new(|| {
     let of_root = |name: &str| json!({"name": name, "path": ROOT});
     let only = |names: &[&str]| json!({"types": names.iter().copied().map(of_root).collect::<Value>()});

@@ -1,12 +1,20 @@
-//! Kubernetes clusters behind workspaces.
+//! Mounts: workspaces that proxy to Kubernetes clusters through agents' tunnels.
 //!
 //! ```text
 //! Workspace ── spec.mount ──► ClusterMount ── spec.agent ──► ClusterAgent ── status.keyHash ──► tunnels, at daemons of its regions
 //! ```
-//! The path of such a workspace leads to the cluster. Its id leads to an ordinary logical cluster, which holds the grants. All of this
-//! is in the tree or published, so every region decides without the home. Which daemon holds a tunnel is stored nowhere: they are asked.
+//! The path of a mounted workspace resolves to the Kubernetes cluster. Its id resolves to an ordinary logical cluster,
+//! which holds the grants. All these objects are in the tree or are published, so every region can authorize a request
+//! without the home.
 //!
-//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `seats`, `watch`, [`reconciler`]. Requests come in by `route`.
+//! An agent keeps a control connection to two regions, and opens one data connection for each request in flight. The
+//! location of a tunnel is not stored: a daemon without one asks the daemons of the agent's regions. The daemon with
+//! the tunnel authenticates the user, from publications.
+//!
+//! This crate holds the tunnels and writes the status of mounts. It must not know routing, authorization or the verbs.
+//! Requests enter through `route`.
+//!
+//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `seats`, `watch`, [`reconciler`].
 
 pub mod object;
 pub mod presence;
@@ -22,7 +30,7 @@ use hanse_metrics::metric::Metric;
 const TUNNELS: Metric = Metric::gauge("hanse_mount_tunnels", &[], "Agents of clusters that are connected");
 const REQUESTS: Metric =
     Metric::gauge("hanse_mount_requests", &[], "Requests and streams to mounted clusters that are open");
-/// For the reference page.
+/// The metrics of mounts, for the reference page.
 pub const METRICS: [&Metric; 2] = [&TUNNELS, &REQUESTS];
 
 pub fn write_metrics(out: &mut Exposition, tunnels: &tunnels::Tunnels, seats: &seats::Seats) {

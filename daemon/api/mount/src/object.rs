@@ -1,4 +1,4 @@
-//! Reads mounts and agents from the own objects or their copies.
+//! Reads ClusterMounts and ClusterAgents from local objects or their published copies.
 
 use std::sync::LazyLock;
 
@@ -26,7 +26,8 @@ pub fn referred(workspace: &Value) -> Option<&str> {
     (reference["apiVersion"] == API_VERSION && reference["kind"] == "ClusterMount").then(|| text(&reference["name"]))
 }
 
-/// Parent and name of the ClusterMount of a workspace. Every request asks this, so an ordinary row is not parsed.
+/// The parent and name of a workspace's ClusterMount. Every request calls this, so it avoids parsing the rows of
+/// ordinary workspaces.
 pub fn reference(state: &State, cluster: &ClusterId) -> Option<(ClusterId, String)> {
     static FINDER: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(API_VERSION));
     let node = state.tree().get(cluster)?;
@@ -47,10 +48,11 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// The mount of a workspace. Each must name the other: anybody who may create a workspace can write a reference.
+    /// The mount of a workspace. Each must refer to the other, because any user who may create a workspace can write a
+    /// reference.
     ///
     /// # Errors
-    /// What is missing.
+    /// A message that names the missing workspace, ClusterMount or agent.
     pub fn of(state: &State, cluster: &ClusterId) -> Result<Self, String> {
         let (parent, name) = reference(state, cluster).ok_or("its workspace does not exist")?;
         let object = get(state, MOUNTS, &parent, &name).filter(|mount| mount["spec"]["cluster"] == cluster.as_str());
@@ -64,7 +66,7 @@ impl Mount {
     }
 }
 
-/// An agent that has joined. One that joins again under the name has another key.
+/// The identity of a joined agent. An agent that rejoins under the same name has a different key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AgentId {
     pub cluster: ClusterId,
@@ -88,7 +90,7 @@ impl Agent {
         Some(Self { id: AgentId { cluster: cluster.clone(), name: name.to_owned(), key_hash }, regions, object })
     }
 
-    /// Whether this is the secret of its invitation, and has not expired.
+    /// Whether `secret` matches the agent's invitation, and the invitation has not expired.
     pub fn is_invited_by(&self, secret: &str, now_ms: u64) -> bool {
         let spec = &self.object["spec"];
         spec["tokenHash"] == format!("{:x}", Sha256::digest(secret)) && unix_ms(&spec["tokenExpires"]) > Some(now_ms)
@@ -99,7 +101,7 @@ impl Agent {
         self.regions.iter().find(|region| region.as_str() == state.group().as_str())
     }
 
-    /// Why its clusters do not answer, while no daemon holds its tunnel.
+    /// The message for the agent's clusters while no daemon holds its tunnel.
     pub fn absence(&self, last_contact_ms: Option<u64>) -> String {
         let since = last_contact_ms
             .map_or_else(|| "has not connected yet".to_owned(), |ms| format!("was last heard at {}", time(ms)));
@@ -111,7 +113,7 @@ impl Agent {
     }
 }
 
-/// A ClusterMount or a ClusterAgent.
+/// Reads a ClusterMount or a ClusterAgent.
 pub fn get(state: &State, resource: &str, cluster: &ClusterId, name: &str) -> Option<Value> {
     serde_json::from_slice(&state.get(&Origin::of(state, cluster).key(resource, name)?)?.bytes()).ok()
 }

@@ -1,4 +1,4 @@
-//! What the daemons of an agent's regions know of it.
+//! The connection state of an agent, collected from the daemons of its regions.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::tunnels::Tunnels;
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::{Carried, CarriedAnswer, Federation};
 
-/// The target of the carried request that asks. No client can send it.
+/// The target of the presence query between daemons. Clients cannot send it.
 pub const TARGET: &str = "/presence/v1";
 const PATIENCE: Duration = Duration::from_secs(1);
 const ANSWER_BYTES_MAX: usize = 4 << 20;
@@ -20,12 +20,12 @@ const ANSWER_BYTES_MAX: usize = 4 << 20;
 pub struct Presence {
     /// Set while the agent is connected.
     pub(super) report: Option<Report>,
-    /// When a connection of it last ended.
+    /// The time at which the agent last disconnected.
     pub lost_ms: Option<u64>,
 }
 
 impl Presence {
-    /// Asks other daemons only where this one holds no tunnel.
+    /// Collects an agent's presence. Queries other daemons only if this one holds no tunnel.
     pub async fn of(tunnels: &Tunnels, federation: &dyn Federation, agent: &Agent) -> Self {
         let own = Self::here(tunnels, &agent.id);
         if own.report.is_some() {
@@ -50,7 +50,7 @@ impl Presence {
     }
 }
 
-/// Answers another daemon.
+/// Handles another daemon's presence query.
 pub fn answer(tunnels: &Tunnels, question: &[u8]) -> CarriedAnswer {
     let answer =
         serde_json::from_slice(question).and_then(|agent| serde_json::to_vec(&Presence::here(tunnels, &agent)));

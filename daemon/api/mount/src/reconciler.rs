@@ -1,5 +1,5 @@
-//! Writes what is known of each mounted cluster into its ClusterMount and its Workspace. The leader of a group runs it. Requests
-//! do not depend on it.
+//! Writes the status of each mounted cluster into its ClusterMount and its Workspace. The leader of a group runs it.
+//! Requests do not depend on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -131,7 +131,8 @@ impl Reconciler for MountReconciler {
     }
 }
 
-/// Whether the workspace that a mount names refers to it. Otherwise the mount learns nothing of it, and changes nothing.
+/// Whether the workspace that a mount names refers back to it. Otherwise the mount neither reveals nor changes that
+/// workspace.
 fn is_mutual(state: &State, (key, id): (&Key, &ClusterId)) -> bool {
     reference(state, id).is_some_and(|(parent, name)| parent == key.cluster() && name == key.name())
 }

@@ -1,4 +1,5 @@
-//! Limits the requests and streams to mounted clusters that are open at this daemon. Above a limit: 429.
+//! Concurrency limits for this daemon's open requests and streams to mounted clusters. A request above a limit gets
+//! 429.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,18 +8,19 @@ use hanse_base::id::ClusterId;
 
 use hanse_api_http::status::Failure;
 
-/// For one user in one cluster, for one cluster, and for all. The last leaves a quarter of the listener's connections to others.
+/// The limits per user and cluster, per cluster, and in total. The last leaves a quarter of the listener's connections
+/// for other requests.
 const LIMITS: [(usize, &str); 3] =
     [(1_024, "for one user in one cluster"), (4_096, "for one cluster"), (12_288, "for all clusters")];
 
-/// What is counted; `None` stands for all.
+/// The cluster and user of a counter; `None` means all.
 type Scope = (Option<ClusterId>, Option<String>);
 
-/// One for each daemon.
+/// The counters of the concurrency limits. Each daemon has one set.
 #[derive(Clone, Default)]
 pub struct Seats(Arc<Mutex<HashMap<Scope, usize>>>);
 
-/// Given back when it is dropped.
+/// A permit, released on drop.
 pub struct Seat(Seats, [Scope; 3]);
 
 impl Seats {

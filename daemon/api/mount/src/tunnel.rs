@@ -1,5 +1,5 @@
-//! The connections of one agent's process to this daemon. Each request has a data connection to itself, so that TCP's flow control
-//! stops one stream and no other.
+//! The connections from one agent process to this daemon. Each request has its own data connection, so TCP flow control
+//! stalls one stream without affecting the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,11 +22,11 @@ use tokio::time::{Instant, timeout};
 
 use hanse_api_http::body::{Answer, Body, BodyError, Duplex};
 
-/// Idle data connections. A further one is closed.
+/// The maximum number of idle data connections. Further ones are closed.
 const IDLE_CONNECTIONS_MAX: usize = 256;
-/// Below this many idle ones the agent is asked for another, so that a request rarely waits for a handshake.
+/// With fewer idle connections, the tunnel asks the agent for another, so that a request rarely waits for a handshake.
 const SPARE_CONNECTIONS: usize = 2;
-/// A request asks for a connection this often, and waits this long each time.
+/// The number of times that a request asks for a connection, and the timeout of each attempt.
 const DIALS_MAX: usize = 4;
 const DIAL_PATIENCE: Duration = Duration::from_secs(2);
 
@@ -36,25 +36,25 @@ type Connection = SendRequest<Full<Bytes>>;
 #[derive(Debug, Clone)]
 pub(super) enum Link {
     Up(Arc<Report>),
-    /// It takes no requests. Streams go on: the agent may be back in a moment.
+    /// The tunnel accepts no requests. Streams continue, because the agent may reconnect in a moment.
     Down,
     /// All streams end.
     Gone,
 }
 
-/// Why a request has no answer.
+/// The reason that a request got no response.
 pub enum SendError {
     NotSent,
-    /// The cluster may have got it.
+    /// The cluster may have received the request.
     Unanswered,
 }
 
 pub struct Tunnel {
     pub(super) instance: String,
     pub(super) link: watch::Sender<Link>,
-    /// Counts its control connections. Only the newest one speaks for it.
+    /// Counts the control connections. Only the newest one controls the tunnel.
     pub(super) generation: watch::Sender<u64>,
-    /// One permit for each data connection that the agent is still to be asked for.
+    /// One permit for each data connection still to be requested from the agent.
     wanted: Semaphore,
     returned: mpsc::Sender<(Connection, Instant)>,
     idle: Mutex<mpsc::Receiver<(Connection, Instant)>>,
@@ -76,14 +76,14 @@ impl Tunnel {
         converse(connection, dials, |report| drop(self.link.send_replace(Link::Up(Arc::new(report))))).await
     }
 
-    /// Takes no further request, and closes the idle connections.
+    /// Stops accepting requests and closes the idle connections.
     pub(super) async fn set_down(&self) {
         self.link.send_replace(Link::Down);
         let mut idle = self.idle.lock().await;
         while idle.try_recv().is_ok() {}
     }
 
-    /// What serves a new data connection.
+    /// The upgrade body that serves a new data connection.
     pub fn data(self: Arc<Self>) -> Body {
         let gone = self.gone();
         let serve = |connection| async move {
@@ -112,7 +112,7 @@ impl Tunnel {
         async move { drop(link.wait_for(reached).await) }
     }
 
-    /// Has the agent answer. `given_up` ends the wait for the answer's head.
+    /// Sends a request to the agent. `given_up` cancels the wait for the response headers.
     pub async fn send(
         self: &Arc<Self>,
         request: http::Request<Full<Bytes>>,
@@ -165,7 +165,8 @@ impl Tunnel {
         }
     }
 
-    /// The connection goes back with the last byte: a server that knows the length does not poll for the end.
+    /// Streams the response body, and returns the connection to the pool with the last byte: a server that knows the
+    /// length does not poll for the end.
     fn body(self: &Arc<Self>, body: Incoming, connection: Connection) -> Body {
         if body.is_end_stream() {
             self.give_back(connection);

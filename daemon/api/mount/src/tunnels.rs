@@ -17,19 +17,19 @@ use super::tunnel::{Link, Tunnel};
 use hanse_api_http::body::Duplex;
 use hanse_api_http::cache::Cache;
 
-/// Processes of one agent. A further one replaces the oldest.
+/// The maximum number of processes of one agent. A further one replaces the oldest.
 const INSTANCES_MAX: usize = 8;
 /// How long streams outlive their control connection.
 const LINGER: Duration = Duration::from_secs(10);
-/// How often a tunnel is compared with its ClusterAgent.
+/// The interval at which a tunnel is checked against its ClusterAgent.
 const RECHECK: Duration = Duration::from_secs(1);
 const AGENTS_CACHED: usize = 8_192;
 
-/// One for each daemon.
+/// The registry of tunnels. Each daemon has one.
 pub struct Tunnels {
     home: Arc<dyn Home>,
     clock: Arc<dyn Clock>,
-    /// The oldest first.
+    /// Each agent's tunnels, oldest first.
     held: Mutex<HashMap<AgentId, Vec<Arc<Tunnel>>>>,
     /// Notifies when an agent opens a control connection.
     attached: watch::Sender<()>,
@@ -51,7 +51,7 @@ impl Tunnels {
         }
     }
 
-    /// The tunnels of an agent that take requests, the oldest first.
+    /// An agent's tunnels that accept requests, oldest first.
     pub(super) fn up(&self, agent: &AgentId) -> Vec<Arc<Tunnel>> {
         self.held().get(agent).into_iter().flatten().filter(|tunnel| tunnel.report().is_some()).cloned().collect()
     }
@@ -71,7 +71,7 @@ impl Tunnels {
         })
     }
 
-    /// The newest of those that reach the cluster best.
+    /// The newest tunnel, preferring those that report the cluster as healthy, then those that offer it at all.
     pub fn best(&self, agent: &AgentId, cluster: &str) -> Option<Arc<Tunnel>> {
         self.up(agent).into_iter().max_by_key(|tunnel| Some(tunnel.report()?.get(cluster)?.problem.is_none()))
     }
@@ -81,7 +81,7 @@ impl Tunnels {
         self.up(agent).into_iter().find(|tunnel| tunnel.instance == instance)
     }
 
-    /// Serves a control connection, and then waits for the next one of its process.
+    /// Serves a control connection, then waits for the same process to reconnect.
     pub async fn control(
         &self,
         (agent, instance): (AgentId, String),
@@ -100,7 +100,7 @@ impl Tunnels {
         tokio::select! {
             biased;
             _ = replaced.changed() => return,
-            // Requests in flight are finished.
+            // Let requests in flight finish.
             () = closed => return tunnel.set_down().await,
             () = self.revoked(&agent) => {}
             () = life => {}
@@ -119,7 +119,7 @@ impl Tunnels {
         self.held().values().flatten().filter(|tunnel| tunnel.report().is_some()).count()
     }
 
-    /// The tunnel of a process, and what tells that a newer control connection has taken it over.
+    /// Returns the tunnel of a process, and a receiver that signals when a newer control connection takes it over.
     fn attach(&self, agent: &AgentId, instance: String) -> (Arc<Tunnel>, watch::Receiver<u64>) {
         let mut held = self.held();
         let tunnels = held.entry(agent.clone()).or_default();

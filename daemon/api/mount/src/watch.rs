@@ -1,4 +1,5 @@
-//! Lets a cluster's watch end cleanly, wherever its way breaks: the client gets whole events, and resumes after the last one.
+//! Ends a mounted cluster's watch cleanly when any connection on its path breaks. The client gets only whole events,
+//! and resumes after the last one.
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, TryStreamExt};
@@ -7,19 +8,20 @@ use http_body_util::BodyExt;
 
 use hanse_api_http::body::{Answer, Body, BodyError};
 
-/// As client-go's decoder (k8s.io/apimachinery/pkg/runtime/serializer/streaming). A longer event ends the watch.
+/// The limit of client-go's decoder (k8s.io/apimachinery/pkg/runtime/serializer/streaming). A longer event ends the
+/// watch.
 const EVENT_BYTES_MAX: usize = 16 << 20;
 
-/// How events are divided (k8s.io/apimachinery/pkg/util/framer).
+/// The framing of events (k8s.io/apimachinery/pkg/util/framer).
 #[derive(Debug, Clone, Copy)]
 enum Framing {
     Lines,
-    /// Four bytes in network order stand before each.
+    /// Each event has a four-byte big-endian length prefix.
     Lengths,
     Unknown,
 }
 
-/// The answer 200 to a watch.
+/// Wraps the 200 response to a watch so that it emits only whole events.
 pub fn whole_events(answer: Answer) -> Answer {
     let headers = answer.headers();
     let framing = match headers.get(CONTENT_TYPE).filter(|_| !headers.contains_key(CONTENT_ENCODING)) {
@@ -35,7 +37,7 @@ pub fn whole_events(answer: Answer) -> Answer {
     })
 }
 
-/// The events that the chunk completes. The rest is held.
+/// Returns the events that the chunk completes, and buffers the rest in `held`.
 fn complete(framing: Framing, held: &mut BytesMut, chunk: &[u8]) -> Option<Bytes> {
     let before = held.len();
     held.extend_from_slice(chunk);

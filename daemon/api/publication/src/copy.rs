@@ -1,8 +1,8 @@
-//! Where a group keeps its copy of another group's publications, and how old that is.
+//! The storage layout and the age of a group's copy of another group's publications.
 //!
-//! The copy of `<resource>` in `<cluster>` of `<group>` stands under the resource `published/<resource>`, which no URL can name, in
-//! the logical cluster `system:published:<group>` and the namespace `<cluster>`. An object that has found no room has a mark
-//! there instead, under the resource `published/left-out`.
+//! The copy of `<resource>` in `<cluster>` of `<group>` is stored under the resource `published/<resource>`, which no
+//! URL can name, in the logical cluster `system:published:<group>` and the namespace `<cluster>`. An object that was
+//! omitted for lack of space has a marker there instead, under the resource `published/left-out`.
 
 use std::time::Duration;
 
@@ -18,19 +18,19 @@ use hanse_api_kinds::binding::hashed;
 const CURSORS: &str = "published/cursors";
 const LEFT_OUT: &str = "left-out";
 
-/// How far a copy is.
+/// The progress of a copy.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Cursor {
     /// A revision of the publishing group.
     pub(crate) revision: Revision,
     /// When the copy was last known to be complete, by the wall clock of this group's leader.
     pub(crate) confirmed_ms: u64,
-    /// The resources that the writer has copied. A version that knows others lists again.
+    /// The resources that the writer has copied. A daemon version with a different list relists.
     pub(crate) resources: Vec<String>,
 }
 
-/// The time since the group has confirmed the copy; `None` where there is no whole copy. A clock that was set back does not make a
-/// copy young.
+/// The time since the copy was last confirmed; `None` if there is no complete copy. A clock that was set back does not
+/// make a copy look fresh.
 #[must_use]
 pub fn age(state: &State, group: &GroupId, now_ms: u64) -> Option<Duration> {
     Some(Duration::from_millis(now_ms.abs_diff(confirmed_ms(state, group)?)))
@@ -42,20 +42,20 @@ pub fn confirmed_ms(state: &State, group: &GroupId) -> Option<u64> {
     cursor(state, group).map(|cursor| cursor.confirmed_ms)
 }
 
-/// The groups that there is a copy of.
+/// The groups of which a copy exists.
 #[must_use]
 pub fn groups(state: &State) -> Vec<GroupId> {
     let all = Scope { resource: CURSORS.to_owned(), cluster: None, namespace: None };
     state.list(&all, None).filter_map(|(key, _)| GroupId::new(key.name()).ok()).collect()
 }
 
-/// How many objects have found no room in the copy.
+/// The number of objects omitted from the copy for lack of space.
 #[must_use]
 pub fn left_out(state: &State, group: &GroupId) -> u64 {
     state.count(&scope(group, LEFT_OUT, None))
 }
 
-/// The logical cluster of one of them.
+/// The logical cluster of one of the omitted objects.
 #[must_use]
 pub fn first_left_out(state: &State, group: &GroupId) -> Option<ClusterId> {
     let marks = scope(group, LEFT_OUT, None);
@@ -63,7 +63,8 @@ pub fn first_left_out(state: &State, group: &GroupId) -> Option<ClusterId> {
     clusters.find(|cluster| *cluster != place(group))
 }
 
-/// Whether the copy of a logical cluster lacks nothing that decides about access. Any such object can be a revocation.
+/// Whether the copy of a logical cluster has every object that affects authorization. Any missing one could be a
+/// revocation.
 pub fn is_whole(state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
     let marks = scope(group, LEFT_OUT, Some(cluster));
     let is_of_schema = |key: &Key| [SCHEMAS, CONVERSIONS].iter().any(|resource| key.name().starts_with(resource));
@@ -71,12 +72,12 @@ pub fn is_whole(state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
         || state.get(&overflow_key(group)).is_none() && state.list(&marks, None).all(|(key, _)| is_of_schema(key))
 }
 
-/// The mark of an object that is left out.
+/// The key of an omitted object's marker.
 pub(crate) fn mark_key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &str) -> Option<Key> {
     key(group, LEFT_OUT, cluster, &format!("{resource}/{}", hashed(name)))
 }
 
-/// The mark that stands for all objects that have found no room for marks of their own.
+/// The key of the overflow marker, which represents all omitted objects beyond the limit on markers.
 pub(crate) fn overflow_key(group: &GroupId) -> Key {
     key(group, LEFT_OUT, &place(group), "any").expect("the name of a group is a segment")
 }
@@ -99,12 +100,12 @@ pub fn scope(group: &GroupId, resource: &str, cluster: Option<&ClusterId>) -> Sc
     Scope { resource: stored_as(resource), cluster: Some(place(group)), namespace: cluster.map(ToString::to_string) }
 }
 
-/// Where the copy of one object stands.
+/// The key of one object's copy.
 pub fn key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &str) -> Option<Key> {
     Key::new(&stored_as(resource), &place(group), cluster.as_str(), name).ok()
 }
 
-/// When anything in the copy that decides about access last changed.
+/// The revision of the copy's last change that affects authorization.
 pub fn last_change(state: &State, group: &GroupId) -> Revision {
     let place = place(group);
     DECIDING.iter().map(|resource| state.last_change(&place, &stored_as(resource))).max().unwrap_or_default()
@@ -114,11 +115,11 @@ pub fn stored_as(resource: &str) -> String {
     format!("{COPY_PREFIX}{resource}")
 }
 
-/// Where this group holds what one logical cluster publishes: its own objects, or their copies.
+/// The local source of one logical cluster's publications: its own objects, or their copies.
 #[derive(Debug, Clone)]
 pub struct Origin {
     pub cluster: ClusterId,
-    /// Its home, where that is another group.
+    /// Its home, if that is another group.
     pub elsewhere: Option<GroupId>,
 }
 

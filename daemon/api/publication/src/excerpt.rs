@@ -1,4 +1,4 @@
-//! Which objects are published, and which parts of them.
+//! Selects the published objects and their published fields.
 
 use std::sync::LazyLock;
 
@@ -25,10 +25,10 @@ pub const AGENTS: &str = "clusteragents.mounts.hanse.dev";
 pub const MOUNTS: &str = "clustermounts.mounts.hanse.dev";
 pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
 
-/// What decides about access to a logical cluster.
+/// The resources that affect authorization in a logical cluster.
 pub const DECIDING: [&str; 7] =
     [EXPORTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, AUTHENTICATIONS, WORKSPACE_TYPES];
-/// What only logical clusters with an export publish.
+/// The resources that only logical clusters with an export publish.
 pub(crate) const OF_PROVIDERS: [&str; 7] = [
     "mutatingadmissionpolicies.admissionregistration.k8s.io",
     "mutatingadmissionpolicybindings.admissionregistration.k8s.io",
@@ -45,10 +45,10 @@ pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
     all
 });
 
-/// Annotation of a LogicalCluster: alternatives, divided by `;`, of groups, divided by `,`.
+/// Annotation of a LogicalCluster: alternatives separated by `;`, each a list of groups separated by `,`.
 pub const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
 
-/// How the annotations of an export begin that its bindings repeat.
+/// The prefix of an export's annotations that are copied to its bindings.
 pub const EXTRA: &str = "extra.apis.kcp.io/";
 
 /// The resource, if this version knows it as published.
@@ -61,7 +61,7 @@ pub fn scope(resource: &str, cluster: Option<&ClusterId>) -> Scope {
     Scope { resource: resource.to_owned(), cluster: cluster.cloned(), namespace: None }
 }
 
-/// What other regions get of an object; `None` where they need nothing of it.
+/// The published fields of an object; `None` if other regions do not need the object.
 pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
     let (resource, provides) = (key.resource(), state.count(&scope(EXPORTS, Some(&key.cluster()))) > 0);
     if OF_PROVIDERS.contains(&resource) && !provides || resource == SERVICE_ACCOUNTS && object.deleting() {
@@ -121,7 +121,8 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
     })
 }
 
-/// Other regions decide about paths, kcp's kinds and impersonation only, unless the rule can be part of a maximal permission policy.
+/// Whether other regions need a rule. They authorize only non-resource URLs, kcp's kinds and impersonation. The caller
+/// keeps all rules of a provider, because any may be part of a maximal permission policy.
 fn counts_elsewhere(rule: &Value) -> bool {
     let texts = |field| rule[field].as_array().into_iter().flatten().filter_map(Value::as_str);
     texts("nonResourceURLs").next().is_some()

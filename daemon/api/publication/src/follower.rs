@@ -1,4 +1,5 @@
-//! Keeps the copy of one other group's publications: a list, then changes behind a cursor. The leader of a group runs it.
+//! Maintains the copy of one other group's publications: lists them, then follows changes from a cursor. The leader of
+//! a group runs it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,13 +24,14 @@ use crate::message::{Page, Question, ask};
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::WorkspaceLimits;
 
-/// A copy without changes is confirmed by a commit this often, or four times within the limit of its age.
+/// The interval at which a commit confirms an unchanged copy. Shortened to a quarter of the copy's maximum age if that
+/// is less.
 const CONFIRM_EVERY: Duration = Duration::from_secs(300);
-/// Between two questions, so that a burst of changes takes few commits.
+/// The pause between requests, so that a burst of changes takes few commits.
 const GATHER: Duration = Duration::from_millis(50);
-/// How long an answer may take beyond its wait for changes.
+/// The timeout of a response, in addition to its long-poll wait.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
-/// While objects are left out, the follower looks for room this often.
+/// The interval for checking for free space while objects are omitted.
 const ROOM_EVERY: Duration = Duration::from_secs(2);
 const DELETIONS_MAX: usize = 1_000;
 
@@ -40,14 +42,14 @@ pub struct Follower {
     group: GroupId,
     confirm_every: Duration,
     bytes_max: u64,
-    /// How far the copy is, where that is further than the stored cursor says.
+    /// The revision that the copy has reached, if it is ahead of the stored cursor.
     position: Option<Revision>,
     /// Whether the last step succeeded.
     is_following: bool,
 }
 
 impl Follower {
-    /// A follower that goes on from the stored cursor.
+    /// Creates a follower that resumes from the stored cursor.
     #[must_use]
     pub fn new(
         federation: Arc<dyn Federation>,
@@ -88,10 +90,11 @@ impl Follower {
         }
     }
 
-    /// Copies the next changes, or everything. Waits for a change for so long at most.
+    /// Copies the next changes, or relists everything. Waits at most `wait` for a change.
     ///
     /// # Errors
-    /// The copy is as old as it was.
+    /// The publishing group or the local group is unavailable, or the request was rejected. The copy's age is not
+    /// reset.
     pub async fn step(&mut self, wait: Duration) -> Result<(), PublicationError> {
         let state = self.state().await?;
         let (cursor, fence) = (copy::cursor(&state, &self.group), self.fence(&state));
@@ -111,7 +114,7 @@ impl Follower {
         };
         let mut operations = self.intake(&*self.state().await?).take(&page.items)?.operations;
         let now_ms = self.clock.wall_ms();
-        // Also where the items change nothing: each daemon compares the stored cursor with the group's last change.
+        // Store the cursor even if the items change nothing: each daemon compares it with the group's last change.
         if !page.items.is_empty() || Duration::from_millis(now_ms.abs_diff(cursor.confirmed_ms)) >= self.confirm_every {
             operations.extend(self.cursor(page.revision, if page.more { cursor.confirmed_ms } else { now_ms }));
         }
@@ -120,7 +123,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Lists everything, and commits where the copy differs.
+    /// Lists everything, and commits the differences.
     async fn compare(&mut self) -> Result<(), PublicationError> {
         self.position = None;
         let fence = self.fence(&*self.state().await?);
@@ -130,14 +133,14 @@ impl Follower {
     /// Removes the copy of a group that has left the federation.
     ///
     /// # Errors
-    /// The own group does not answer.
+    /// The local group is unavailable.
     pub async fn forget(&self) -> Result<(), PublicationError> {
         let fence = self.fence(&*self.state().await?);
         self.keep_only(&fence, &BTreeSet::new()).await?;
         self.commit(&fence, vec![Operation::Delete(copy::cursor_key(&self.group))]).await
     }
 
-    /// Copies everything, page by page. The cursor is that of the first page: changes since then come again.
+    /// Copies everything, page by page. The cursor is the first page's revision, so later changes are replayed.
     async fn list(&self, fence: &Precondition) -> Result<(), PublicationError> {
         let begun_ms = self.clock.wall_ms();
         let (mut after, mut first, mut listed) = (None, None, BTreeSet::new());
@@ -176,7 +179,8 @@ impl Follower {
         Some(Operation::Put(copy::cursor_key(&self.group), Draft::of(&cursor)?))
     }
 
-    /// Holds while nobody else has moved the cursor: a late commit of a former leader must not bring a revoked binding back.
+    /// A precondition that the cursor is unchanged. It stops a former leader's late commit from restoring a revoked
+    /// binding.
     fn fence(&self, state: &State) -> Precondition {
         let key = copy::cursor_key(&self.group);
         match state.get(&key) {

@@ -1,10 +1,11 @@
-//! What a copy takes of a page. Nothing in a page holds up the rest: an object without room is left out and marked.
+//! Turns a page of publications into writes to the copy. No item blocks the others: an object that does not fit is
+//! omitted and marked.
 //!
 //! | an item that | needs |
 //! | --- | --- |
 //! | deletes, or adds no bytes | nothing |
-//! | adds up to [`COPY_SLACK_BYTES`] | a copy below its limit and an eighth more |
-//! | adds more | a copy below its limit, and room on the disk |
+//! | adds up to [`COPY_SLACK_BYTES`] | a copy below its limit plus one eighth |
+//! | adds more | a copy below its limit, and free disk space |
 
 use hanse_base::id::GroupId;
 use hanse_base::mutant::Mutant;
@@ -19,10 +20,11 @@ use crate::copy;
 use crate::excerpt::published;
 use crate::message::{Item, PublicationError};
 
-/// Marks of one copy. Above it one mark stands for all further objects, and the copy decides nothing.
+/// Maximum markers in one copy. Above it, one marker represents all further objects, and the copy is not used for
+/// authorization.
 const MARKS_MAX: u64 = 10_000;
 
-/// A copy, and the room that it has.
+/// A copy and its space limits.
 pub(super) struct Intake<'a> {
     pub(super) state: &'a State,
     pub(super) group: &'a GroupId,
@@ -30,21 +32,22 @@ pub(super) struct Intake<'a> {
     pub(super) disk_has_room: bool,
 }
 
-/// What a page changes.
+/// The writes that result from a page.
 #[derive(Default)]
 pub(super) struct Taken {
     pub(super) operations: Vec<Operation>,
-    /// The keys of the page's objects and marks.
+    /// The keys of the page's objects and markers.
     pub(super) keys: Vec<Key>,
 }
 
 impl Intake<'_> {
-    /// Whether an object of any size finds room.
+    /// Whether an object of any size fits.
     pub(super) fn has_room(&self) -> bool {
         self.disk_has_room && self.bytes() <= self.bytes_max
     }
 
-    /// Makes the copy agree with the items, as far as they find room. Resources that only a newer version publishes are passed over.
+    /// Computes the writes that update the copy to the items, as far as they fit. Skips resources that only a newer
+    /// version publishes.
     pub(super) fn take(&self, items: &[Item]) -> Result<Taken, PublicationError> {
         let growth_max = match self.has_room() {
             true => usize::MAX,
@@ -56,7 +59,7 @@ impl Intake<'_> {
             let held = self.state.get(&key).map(|object| object.draft());
             let mark = || copy::mark_key(self.group, &item.resource, &item.cluster, &item.name);
             let old_mark = (marks > 0).then(mark).flatten().filter(|mark| self.state.get(mark).is_some());
-            // Without owners and deletion: no controller acts on a copy.
+            // Drop the owner and deletion data, so that no controller acts on a copy.
             let draft = item.object.as_ref().and_then(Draft::of);
             let draft =
                 draft.map(|whole| Draft { bytes: whole.bytes, revision_at: whole.revision_at, ..Draft::default() });
@@ -82,7 +85,8 @@ impl Intake<'_> {
         Ok(taken)
     }
 
-    /// The object's older form stays, if there is one: consumers keep the export that they have bound.
+    /// Marks an object as omitted. Its older version stays, if there is one, so consumers keep the export that they
+    /// have bound.
     fn leave_out(&self, key: Key, mark: Key, taken: &mut Taken) {
         let draft = Draft::of(&json!({"metadata": {}})).filter(|_| self.state.get(&mark).is_none());
         taken.operations.extend(draft.map(|draft| Operation::Put(mark.clone(), draft)));

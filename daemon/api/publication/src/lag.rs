@@ -1,8 +1,9 @@
-//! How far a copy is behind its home, as each daemon finds out for itself.
+//! Measures how far a copy lags behind its home. Each daemon measures this independently.
 //!
-//! The leader copies, and it can be stuck: behind a tenant's bulk, or on a disk that takes no entry. It then cannot commit that
-//! fact either. So every daemon asks each other group for the revision of its last published change, and compares that with the
-//! cursor in its own replica. This costs one open request for each group, and two small messages a second while the group changes.
+//! The leader maintains the copy, and it can be stuck: behind a tenant's bulk writes, or on a disk that accepts no log
+//! entry. It then cannot commit that fact either. So every daemon asks each other group for the revision of its last
+//! published change, and compares that with the cursor in its own replica. This costs one open request for each group,
+//! and two small messages a second while the group changes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,15 +19,15 @@ use hanse_api_http::federation::Federation;
 
 /// A change usually arrives within this time. After it the copy counts as behind.
 pub const GRACE: Duration = Duration::from_secs(1);
-/// Between two requests.
+/// The pause between requests.
 const PAUSE: Duration = Duration::from_millis(500);
-/// How long the group holds a request while nothing changes, and how long its response may take beyond that.
+/// The long-poll wait of a request while nothing changes, and the additional timeout of its response.
 const WAIT: Duration = Duration::from_secs(5);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Changes of one group that are remembered. Above it the last one stands for those after it.
+/// Maximum pending changes tracked for one group. Above it, later changes are merged into the last entry.
 const PENDING_MAX: usize = 64;
 
-/// What one daemon knows of the last changes of all other groups.
+/// One daemon's knowledge of the latest changes of all other groups.
 #[derive(Default)]
 pub struct Lags(Mutex<BTreeMap<GroupId, Heard>>);
 
@@ -34,19 +35,19 @@ pub struct Lags(Mutex<BTreeMap<GroupId, Heard>>);
 struct Heard {
     /// Whether the last request got a response.
     is_current: bool,
-    /// Changes that the copy has lacked, oldest first.
+    /// Changes not yet seen in the copy, oldest first.
     pending: VecDeque<Pending>,
 }
 
 struct Pending {
     revision: Revision,
     heard: Instant,
-    /// A change that was made during a break may be of any age, and gets no grace.
+    /// The end of the grace period. A change made during an interruption may be of any age, and gets none.
     overdue: Instant,
 }
 
 impl Lags {
-    /// For how long the copy has lacked a change that this daemon has heard of.
+    /// The time for which the copy has lacked a change that this daemon knows of.
     #[must_use]
     pub fn lag(&self, state: &State, group: &GroupId) -> Duration {
         let all = self.all();
@@ -55,7 +56,7 @@ impl Lags {
             .map_or(Duration::ZERO, |first| first.heard.elapsed())
     }
 
-    /// Whether the copy lacks a change beyond its grace, or the group does not say how far it is.
+    /// Whether the copy lacks a change beyond its grace period, or the group did not respond to the last poll.
     pub fn is_behind(&self, state: &State, group: &GroupId) -> bool {
         let is_overdue = |first: &Pending| first.overdue <= Instant::now();
         self.all()
@@ -63,7 +64,7 @@ impl Lags {
             .is_some_and(|heard| !heard.is_current || heard.lacked(state, group).is_some_and(is_overdue))
     }
 
-    /// Asks one group, until it is dropped.
+    /// Polls one group until the future is dropped.
     pub async fn watch(&self, federation: &dyn Federation, group: GroupId) {
         self.all().entry(group.clone()).or_default();
         let mut known = None;
@@ -88,7 +89,7 @@ impl Heard {
     fn note(&mut self, head: Option<Revision>, copied: Revision) {
         let was_current = std::mem::replace(&mut self.is_current, head.is_some());
         let Some(revision) = head else { return };
-        // A group that was put back has a lower head than before.
+        // A restored group can have a lower head revision than before.
         self.pending.retain(|pending| pending.revision > copied && pending.revision <= revision);
         let is_full = self.pending.len() >= PENDING_MAX;
         match self.pending.back_mut() {

@@ -1,10 +1,18 @@
-//! Publications: a copy, in every region, of the few objects that others need while their home is out of reach.
+//! Publications: the few objects that other regions need while their home is unreachable, copied into every region.
 //!
-//! Each group is the only writer of its publications. The leader of every other group lists them, follows their changes with a
-//! cursor, and commits them as ordinary objects of a `system:` logical cluster. So a copy survives what its region survives, and
-//! a region can spoil the copies of its own logical clusters only.
+//! They are a logical cluster's access rules (ClusterRoles and their bindings), WorkspaceTypes, exports with their
+//! schemas, the admission policies and webhooks of providers, mounts, and each region's Shard with its public keys.
+//! `excerpt` has the exact list.
 //!
-//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], `intake`, [`follower`], [`lag`].
+//! Promise: each group is the only writer of its publications. The leader of every other group lists them, follows
+//! their changes with a cursor, and commits them as ordinary objects of a `system:` logical cluster. So a copy is as
+//! durable as the region that holds it, and a region can corrupt only the copies of its own logical clusters. Every
+//! daemon can determine whether a copy is too old, behind or incomplete.
+//!
+//! It must not know how the copies are used: authorization, admission and exports read them.
+//!
+//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], `intake`, [`follower`], [`lag`],
+//! `region_keys`.
 
 pub mod excerpt;
 pub mod message;

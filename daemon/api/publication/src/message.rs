@@ -1,5 +1,5 @@
-//! What daemons ask each other about publications: JSON in a carried request without a user. The version is part of the target; a
-//! daemon that does not know it answers 404.
+//! The protocol for fetching publications: JSON in a forwarded request without a user. The version is part of the
+//! target; a daemon that does not know it responds with 404.
 
 use hanse_base::id::{ClusterId, GroupId, Revision};
 use http_body_util::{BodyExt, Limited};
@@ -11,20 +11,21 @@ use hanse_api_http::federation::{Carried, Federation};
 
 /// The target of these requests. The listener does not serve it.
 pub const TARGET: &str = "/publications/v1";
-/// An answer. A logical cluster that publishes more is decided by the copy, which comes in pages.
+/// Maximum size of a response. If a logical cluster publishes more, authorization uses the copy, which is fetched in
+/// pages.
 pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Question {
-    /// All of one logical cluster, unless it is still at the known revision.
+    /// Requests the authorization objects of one logical cluster, unless it is still at the known revision.
     Cluster { cluster: ClusterId, known: Option<Revision> },
-    /// A page of everything, behind a resource, a logical cluster and a name.
+    /// Requests a page of all publications, after a resource, a logical cluster and a name.
     List { after: Option<(String, ClusterId, String)> },
-    /// What has changed behind a revision. Waits for the first change, for so long at most.
+    /// Requests the changes after a revision. Waits at most `wait_ms` for the first change.
     Changes { after: Revision, wait_ms: u64 },
-    /// The revision of the last change, in a page without items. Waits while it is the known one, for so long at most. Older versions
-    /// answer 400.
+    /// Requests the revision of the last change, as a page without items. Waits at most `wait_ms` while it equals
+    /// `known`. Older versions respond with 400.
     Head { known: Revision, wait_ms: u64 },
 }
 
@@ -47,27 +48,28 @@ pub struct Item {
     pub object: Option<Value>,
 }
 
-/// Parses an object by itself. Inside its page, one that is just below the parser's limit of depth would make the page unreadable.
+/// Parses an object separately. Parsed as part of its page, an object just below the parser's depth limit would make
+/// the page unreadable.
 fn alone<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     let text = Option::<&RawValue>::deserialize(deserializer)?;
     Ok(text.and_then(|text| serde_json::from_str(text.get()).ok()))
 }
 
-/// Why a copy was not brought up to date.
+/// The reason why a copy was not updated.
 #[derive(Debug, thiserror::Error)]
 pub enum PublicationError {
-    /// The publishing group no longer knows the changes behind the cursor: list again.
+    /// The publishing group has compacted the changes after the cursor: list again.
     #[error("the cursor is older than the window")]
     Expired,
-    /// One of both groups does not answer: try again later.
+    /// One of the two groups is unavailable: try again later.
     #[error("{0}")]
     Unavailable(String),
-    /// The publishing group does not take the question, or has sent what this daemon does not take.
+    /// The publishing group rejected the request, or sent a response that this daemon cannot parse.
     #[error("{0}")]
     Refused(String),
 }
 
-/// Asks a daemon of the group.
+/// Sends a request to a daemon of the group.
 pub async fn ask(federation: &dyn Federation, group: &GroupId, question: &Question) -> Result<Page, PublicationError> {
     let unavailable = |why: &dyn ToString| PublicationError::Unavailable(why.to_string());
     let request = Carried::internal(TARGET, serde_json::to_vec(question).map_err(|error| unavailable(&error))?);

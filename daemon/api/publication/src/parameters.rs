@@ -1,5 +1,5 @@
-//! The parameters of a provider's policies. They travel inside the copy of the policy's binding, so the kinds that are published stay a
-//! fixed list, and a consumer's region needs no definition to read them.
+//! The parameters of a provider's admission policies. They are embedded in the copy of the policy's binding, so the
+//! published kinds remain a fixed list, and a consumer's region needs no CRD to read them.
 
 use std::collections::BTreeSet;
 
@@ -24,13 +24,13 @@ use hanse_api_kinds::stored_object::parsed;
 /// The field of a binding's copy that holds its [`Parameters`].
 pub const FIELD: &str = "parameters";
 
-/// What a `paramRef` selects, in all namespaces that it can mean.
+/// The objects that a `paramRef` selects, in all namespaces that it can refer to.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Parameters {
     /// Each object is a JSON text, so that a deep one does not make the page too deep to be read.
     Selected { namespaced: bool, objects: Vec<String> },
-    /// Why they are not published.
+    /// The reason why they are not published.
     Withheld(String),
 }
 
@@ -42,7 +42,7 @@ pub(super) struct Reference {
 }
 
 impl Reference {
-    /// Those of all logical clusters that have an export.
+    /// Finds the references of all logical clusters that have an export.
     pub(super) fn all(definitions: &Definitions, state: &State) -> Vec<Self> {
         let providers: BTreeSet<ClusterId> =
             state.list(&scope(EXPORTS, None), None).map(|(key, _)| key.cluster()).collect();
@@ -67,7 +67,7 @@ impl Reference {
         self.resources.iter().map(|resource| scope(resource, Some(&self.key.cluster())))
     }
 
-    /// Whether its parameters may have changed behind a revision.
+    /// Whether its parameters may have changed after a revision.
     pub(super) fn is_newer(&self, state: &State, after: Revision) -> bool {
         self.resources.iter().any(|resource| state.last_change(&self.key.cluster(), resource) > after)
     }
@@ -139,9 +139,9 @@ fn served(kind: &Kind, mut object: Value) -> Result<Value, String> {
     Ok(object)
 }
 
-/// The parameters of one binding. Above it none are published.
+/// Maximum total size of one binding's parameters. Above it, none are published.
 const BYTES_MAX: usize = 128 << 10;
-/// Each resource of bindings, with that of their policies.
+/// Pairs of a binding resource and its policy resource.
 const POLICIES: [(&str, &str); 2] = [
     (
         "mutatingadmissionpolicybindings.admissionregistration.k8s.io",

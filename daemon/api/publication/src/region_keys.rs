@@ -1,5 +1,5 @@
-//! The public keys with which other regions sign tokens and agents' certificates. Each region publishes its own on its Shard, and
-//! they count for the logical clusters at home there only.
+//! The public keys that verify other regions' tokens and agent certificates. Each region publishes its keys on its
+//! Shard. They are valid only for the logical clusters whose home is in that region.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use hanse_api_kinds::stored_object::parsed;
 
 /// Annotation of a Shard.
 pub const KEYS_ANNOTATION: &str = "hanse.dev/service-account-keys";
-/// Above it, the keys of regions that were not asked for lately are parsed again.
+/// Capacity of the key cache, in regions. Evicted keys are parsed again on their next use.
 const REGIONS_CACHED: usize = 256;
 
 /// The parsed keys, with the revision of the copy that they come from.
@@ -38,7 +38,7 @@ impl RegionKeys {
         };
         let shard = parsed(&object.bytes()).ok()?;
         let text = metadata::annotation(&shard, KEYS_ANNOTATION)?;
-        // A Shard changes with every new workspace; unchanged keys keep the tokens that they have verified.
+        // A Shard changes with every new workspace. Reuse unchanged keys, to keep their cache of verified tokens.
         let keys = before.filter(|keys| keys.text() == text).unwrap_or_else(|| PublicKeys::parse(text));
         self.0.put(group.clone(), (object.revision(), Arc::clone(&keys)));
         Some(keys)

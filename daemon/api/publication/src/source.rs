@@ -1,4 +1,4 @@
-//! Answers other regions' questions about the own publications, from a state that holds everything acknowledged.
+//! Serves this group's publications to other regions, from linearizable reads.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,13 +20,13 @@ use hanse_api_http::federation::CarriedAnswer;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::definitions::Definitions;
 
-/// A page ends with the object that takes it above one of these.
+/// A page ends with the object that reaches one of these limits.
 const PAGE_BYTES: usize = 1 << 20;
 const PAGE_ITEMS: usize = 1_000;
 /// The longest wait for a change.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// The answer to a question; 503 as soon as `closing` turns true.
+/// Responds to a request. Returns 503 as soon as `closing` becomes true.
 pub async fn answer(
     home: &dyn Home,
     definitions: &Definitions,
@@ -63,7 +63,8 @@ async fn page(home: &dyn Home, definitions: &Definitions, question: &[u8]) -> Re
     }
 }
 
-/// By the local replica: one that is behind only makes the asker learn of a change later.
+/// Returns the revision of the last published change. Reads the local replica: if that lags, the caller only learns of
+/// a change later.
 async fn head(home: &dyn Home, known: Revision, wait: Duration) -> Page {
     let newest = |state: &State| {
         // A restore can change everything without an event.
@@ -98,7 +99,7 @@ fn of_cluster(
     }
 }
 
-/// Sends what stands at each changed key now, so that it does not matter whether a page of a list has held it already.
+/// Returns the current value at each changed key, so it does not matter whether a list page has already included it.
 async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wait: Duration) -> Result<Page, Failure> {
     let expired = |error: Compacted| Failure::Expired(error.to_string());
     let mut subscriptions: Vec<_> =
@@ -146,7 +147,8 @@ async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wa
         OF_PROVIDERS.into_iter().chain([CLUSTER_ROLES]).map(|resource| scope(resource, Some(cluster)))
     });
     let scopes: Vec<_> = scopes.collect();
-    // A follower does not wait after a break. The daemon that answered before it may be of a version that publishes no parameters.
+    // After an interruption a follower sends no wait, and gets all parameters again. The daemon that served it before
+    // may be of a version that publishes none.
     let mut references = Reference::all(definitions, &state);
     references.retain(|reference| wait.is_zero() || reference.is_newer(&state, after));
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
@@ -164,7 +166,7 @@ async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wa
     Ok(Page { revision: last.map_or(revision, |event| event.revision), ..page })
 }
 
-/// Ends at the first event of any subscription, or when one has lost events.
+/// Completes at the first event of any subscription, or when one has lost events.
 async fn any_event(mut subscriptions: Vec<Subscription>) {
     if subscriptions.is_empty() {
         return std::future::pending().await;
@@ -177,7 +179,7 @@ async fn any_event(mut subscriptions: Vec<Subscription>) {
     }
 }
 
-/// One item for each key, as far as the limits reach.
+/// Fills a page with one item for each key, up to the limits.
 fn filled<'a>(
     definitions: &Definitions,
     state: &State,

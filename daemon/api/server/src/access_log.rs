@@ -1,9 +1,10 @@
-//! One line for each request: at `debug` for all, at `info` for slow ones and for those that prove nobody, at `warn` for those
-//! that failed here.
+//! The access log, one line for each request: `warn` for server errors, `info` for slow, unauthenticated or throttled
+//! requests, `debug` for the rest.
 //!
-//! A line has the request's id (`Audit-ID`), which the answer has, too, and which a carried request takes to its home: so one
-//! id finds a request in the logs of both daemons. It shows the path without its query, and never a header, a body or a token.
-//! Whoever can reach the listener can cause lines; above `info` only [`LINES_PER_SECOND_MAX`] of them are written.
+//! A line has the request's id (`Audit-ID`). The response has the same id, and a forwarded request takes it to its
+//! home, so one id finds a request in the logs of both daemons. A line shows the path without its query, and never a
+//! header, a body or a token. Any client that reaches the listener can cause lines, so at `info` and above at most
+//! [`LINES_PER_SECOND_MAX`] are written each second.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,14 +20,14 @@ use hanse_api_http::body::Answer;
 use hanse_api_http::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
 use hanse_api_http::status::Failure;
 
-/// What is known of a request while it is answered.
+/// Information collected about a request while it is handled.
 pub(crate) struct RequestInfo {
-    /// Whether its connection is one of the reserved.
+    /// Whether the request came on a reserved connection.
     pub(crate) is_reserved: bool,
     pub(crate) counted: Counted,
-    /// Who it is from, once that is known.
+    /// The user, once authenticated.
     pub(crate) user: Option<Arc<User>>,
-    /// Its audit event, where the policy selects it.
+    /// The audit event, if the policy selects the request.
     pub(crate) record: Option<Box<Record>>,
     pub(crate) warnings: RefusalWarnings,
 }
@@ -51,7 +52,7 @@ impl RequestInfo {
     }
 }
 
-/// A request that was answered.
+/// A request that got a response.
 pub(crate) struct Answered<'a> {
     pub(crate) origin: Origin,
     pub(crate) method: &'a Method,
@@ -70,21 +71,21 @@ pub(crate) fn is_valid(id: &HeaderValue) -> bool {
 }
 
 tokio::task_local! {
-    /// The id of the request that is at work.
+    /// The id of the current request.
     pub(crate) static ID: HeaderValue;
 }
 
-/// The span of the request that is at work, for whoever writes a line. Most requests have no line, and a span for each would cost
-/// a twentieth of a GET.
+/// Creates the span of the current request on demand, for code that logs. Most requests log nothing, and a span for
+/// each would cost a twentieth of a GET.
 #[must_use]
 pub fn request_span() -> Option<tracing::Span> {
     ID.try_with(|id| tracing::error_span!("request", audit_id = id.to_str().unwrap_or_default())).ok()
 }
 
-/// Keeps lines that outsiders can cause from filling the log.
+/// Rate-limits the log lines that clients can cause.
 #[derive(Debug, Default)]
 pub(crate) struct LineLimit {
-    /// The second, and how many lines it has had.
+    /// The current second, and its count of lines.
     second: AtomicU64,
     lines: AtomicU64,
 }
@@ -100,12 +101,12 @@ impl LineLimit {
     }
 }
 
-/// How loud a line is.
+/// The severity of a log line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Weight {
-    /// It failed here.
+    /// The request failed with a 5xx code.
     Failed,
-    /// It took long, or proved nobody.
+    /// The request was slow, unauthenticated (401) or throttled (429).
     Notable,
     Plain,
 }
@@ -121,7 +122,7 @@ impl Answered<'_> {
         }
     }
 
-    /// Writes the line. False when it was held back.
+    /// Writes the line. Returns false if the rate limit suppressed it.
     pub(crate) fn log(&self, limit: &LineLimit, now: Duration) -> bool {
         let weight = self.weight();
         if weight != Weight::Plain && !limit.take(now) {

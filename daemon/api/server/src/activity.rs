@@ -1,4 +1,4 @@
-//! Whether a connection is in use. A request costs two atomic steps, and no timer.
+//! Tracks whether a connection is in use. A request costs two atomic operations and no timer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use hanse_api_http::limits::ConnectionLimits;
 
-/// Looks at a connection within its time limit, which it outlives by one such part at most.
+/// The number of checks within one idle timeout. A connection outlives the timeout by at most one check interval.
 const LOOKS: u32 = 16;
 
 #[derive(Default)]
@@ -17,7 +17,7 @@ pub(super) struct Activity {
     ended: AtomicU64,
 }
 
-/// A request at work, or a stream that answers one.
+/// A guard for a request in flight, or for its response stream.
 pub(super) struct Busy(Arc<Activity>);
 
 impl Drop for Busy {
@@ -32,14 +32,14 @@ impl Activity {
         Busy(Arc::clone(self))
     }
 
-    /// Completes when the connection has been idle for as long as it may, counted from this call.
+    /// Completes when the connection has been idle for its timeout, counted from this call.
     pub(super) async fn idle(&self, limits: &ConnectionLimits, mut crowded: watch::Receiver<bool>) {
         let (mut ended, mut since) = (self.ended.load(Ordering::Relaxed), Instant::now());
         loop {
             if self.begun.load(Ordering::Relaxed) != ended {
                 (ended, since) = (self.ended.load(Ordering::Relaxed), Instant::now());
             }
-            // Few looks where there are many connections.
+            // Check less often when there are many connections.
             let (limit, looks) = if *crowded.borrow_and_update() { (limits.crowded, 1) } else { (limits.idle, LOOKS) };
             if since.elapsed() >= limit {
                 return;

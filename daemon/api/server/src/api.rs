@@ -1,5 +1,5 @@
-//! The API server: one value for each daemon. It answers requests of clients ([`Api::answer`]) and requests that other
-//! daemons carry here ([`Api::answer_carried`]).
+//! The API server, one for each daemon. It serves requests from clients ([`Api::answer`]) and requests that other
+//! daemons forward here ([`Api::answer_carried`]).
 
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -56,30 +56,30 @@ use hanse_api_publication::lag::Lags;
 use hanse_api_publication::region_keys::RegionKeys;
 use hanse_api_workspace::arrival;
 
-/// Marks a request whose connection has one of the places for health probes and administrators.
+/// Marks a request whose connection is one of those reserved for health probes and administrators.
 #[derive(Clone, Copy)]
 pub(super) struct Reserved;
 
-/// What the server is told when it is made.
+/// The configuration of the API server.
 pub struct ApiConfig {
     /// Scheme, host and port that clients of this region use, without a slash at the end.
     pub url: String,
-    /// The certificates with which clients verify this API, PEM, for the ConfigMap `kube-root-ca.crt` of each namespace;
-    /// empty when they are not known.
+    /// The CA certificates with which clients verify this API, in PEM, for the ConfigMap `kube-root-ca.crt` of each
+    /// namespace; empty if unknown.
     pub root_ca: String,
     /// The commit of the program and its time, for `/version`.
     pub commit: (&'static str, &'static str),
     /// Each workspace has the host name `<id>.<domain>`.
     pub domain: Option<String>,
-    /// What the owner has set for workspaces.
+    /// The operator's limits for workspaces.
     pub workspaces: WorkspaceLimits,
-    /// The way out to webhooks.
+    /// The client for outgoing webhook calls.
     pub egress: Arc<dyn Egress>,
-    /// Who clients are.
+    /// Authenticates clients.
     pub authenticator: Authenticator,
-    /// What one workspace and one user may take.
+    /// The limits for each workspace and user.
     pub fairness: Shares,
-    /// Health checks of the daemon, beside the server's own.
+    /// The daemon's health checks, in addition to the server's own.
     pub checks: Vec<Check>,
 }
 
@@ -88,26 +88,26 @@ pub struct Api {
     services: Arc<Services>,
     admission: Admission,
     domain: Option<String>,
-    /// Turns true once, when the server stops: connections end, too.
+    /// Becomes true once, when the server stops. Connections then close too.
     stopping: watch::Sender<bool>,
     line_limit: LineLimit,
     fairness: Fairness,
     audit: OnceLock<Arc<Audit>>,
-    /// Beats while the listener's loop lives.
+    /// A heartbeat of the listener's loop.
     pulse: Pulse,
-    /// What the daemon around the server counts.
+    /// Writes the metrics of the rest of the daemon.
     surroundings: OnceLock<Surroundings>,
-    /// Whether the process works at all.
+    /// The liveness checks.
     live: Vec<Check>,
-    /// Whether requests should be sent here: the daemon's checks, and that the server is not stopping.
+    /// The readiness checks: the daemon's, and that the server is not stopping.
     ready: Vec<Check>,
 }
 
-/// Writes what the daemon around the server counts. Called for each reading of `/metrics`: it must not wait.
+/// Writes the metrics of the rest of the daemon. Called for each scrape of `/metrics`, so it must not block.
 pub(crate) type Surroundings = Box<dyn Fn(&mut Exposition) + Send + Sync>;
 
 impl Api {
-    /// A server; it answers as soon as it is asked.
+    /// Creates a server that can serve requests at once.
     #[must_use]
     pub fn new(
         config: ApiConfig,
@@ -161,14 +161,14 @@ impl Api {
         })
     }
 
-    /// Ends all watches cleanly and refuses new requests with 503. Requests in flight go on.
+    /// Ends all watches cleanly and rejects new requests with 503. Requests in flight continue.
     pub fn close(&self) {
         self.stopping.send_replace(true);
         self.services.closing.send_replace(true);
     }
 
-    /// As [`Api::close`], for a daemon that belongs to its region no more: what it holds gets older and older. It goes on
-    /// answering whether it is ready, which its own checks deny.
+    /// Like [`Api::close`], for a daemon that was removed from its region, whose state grows stale. It still serves
+    /// readiness probes, which the daemon's own checks fail.
     pub fn retire(&self) {
         self.services.closing.send_replace(true);
     }
@@ -179,7 +179,7 @@ impl Api {
         *self.services.closing.borrow()
     }
 
-    /// Answers a request of a client. Never fails: every error is an answer.
+    /// Serves a client's request. Never fails: every error becomes a response.
     pub async fn answer(
         self: &Arc<Self>,
         request: http::Request<RequestBody>,
@@ -206,7 +206,7 @@ impl Api {
             answer
         };
         let mut answer = access_log::ID.scope(audit_id.clone(), work).await;
-        // This keeps it out of HPACK's table (RFC 7541 §6.2.3), where it would push out the headers that do come again.
+        // Keeps the id out of HPACK's table (RFC 7541 §6.2.3), where it would evict headers that do repeat.
         audit_id.set_sensitive(true);
         answer.headers_mut().insert(AUDIT_ID, audit_id);
         if !body.pass_over(answer.status()).await && version < http::Version::HTTP_2 {
@@ -241,7 +241,7 @@ impl Api {
         answer::compressed(accept_encoding, answer).await
     }
 
-    /// Counts an answered request, and logs it.
+    /// Counts and logs a completed request.
     fn note(&self, answered: &Answered<'_>) {
         self.services.metrics.answered(answered.origin, answered.info.counted, answered.code, answered.took);
         if !answered.log(&self.line_limit, self.services.clock.monotonic()) {
@@ -295,8 +295,9 @@ impl Api {
         }
     }
 
-    /// Answers a request that a daemon of `from` has carried here, because this group is the home. It is authenticated and
-    /// authorized again, and never carried further: at the wrong home it is 503 with `Retry-After`.
+    /// Serves a request that a daemon of `from` forwarded here because this group is the home. The request is
+    /// authenticated and authorized again, and never forwarded further: at the wrong home it gets 503 with
+    /// `Retry-After`.
     pub async fn answer_carried(self: &Arc<Self>, from: &GroupId, carried: Carried) -> CarriedAnswer {
         if let Some(answer) = internal::answer(&self.services, from, &carried).await {
             return answer;
@@ -374,7 +375,8 @@ impl Api {
         mounted.map_or_else(|| Request::parse(method, path, query), Ok)
     }
 
-    /// Who the sender of the request is. A service account's token decides where a request at the host is meant for.
+    /// Determines the request's user. A service account's token also selects the logical cluster of a request at the
+    /// host.
     async fn identify(
         &self,
         holder: Holder,
@@ -385,7 +387,7 @@ impl Api {
         if matches!(holder, Holder::Stranger(_)) && request.is_err() {
             return Err(Failure::Unauthorized);
         }
-        // The logs name the sender of a malformed request, too.
+        // Log the user of a malformed request, too.
         let mut request = request.inspect_err(|_| {
             if let Holder::Known(user) = &holder {
                 info.user = Some(Arc::clone(user));
@@ -408,7 +410,7 @@ impl Api {
         Ok(())
     }
 
-    /// Counts a request and limits its time; a panic costs this request only.
+    /// Applies the concurrency limit and the timeout to a request. A panic fails only this request.
     async fn guarded(self: &Arc<Self>, inquiry: Inquiry<'_>, info: &mut RequestInfo) -> Result<Answer, Failure> {
         let health = matches!(inquiry.request.kind, RequestKind::Health(..));
         if *self.services.closing.borrow() && !health {
@@ -449,7 +451,7 @@ impl Api {
         }
     }
 
-    /// Authorizes a request, and lets it wait for its turn.
+    /// Authorizes a request, then passes it through the fairness queues.
     async fn dispatch(&self, mut inquiry: Inquiry<'_>, info: &mut RequestInfo) -> Result<Answer, Failure> {
         let sender = (!Class::is_exempt(&inquiry)).then(|| Arc::clone(&inquiry.user));
         let permit = route::authorization::authorize(&self.services, &mut inquiry).await;
@@ -466,7 +468,7 @@ impl Api {
         }
     }
 
-    /// Pages about the server itself stand here; the rest is routed.
+    /// Serves the pages about the server itself, and routes everything else.
     async fn perform(&self, inquiry: Inquiry<'_>, permit: Permit, info: &mut RequestInfo) -> Result<Answer, Failure> {
         if let Some(record) = &mut info.record {
             record.read_request(inquiry.body).await?;
@@ -483,7 +485,7 @@ impl Api {
         }
     }
 
-    /// Every request has an id: its own, where that is one that can be shown, or a new one.
+    /// The request's id: the one that the client sent if it is safe to log, otherwise a new one.
     fn audit_id(&self, given: Option<&http::HeaderValue>) -> http::HeaderValue {
         let known = given.filter(|id| access_log::is_valid(id)).cloned();
         known.unwrap_or_else(|| {
@@ -492,39 +494,39 @@ impl Api {
         })
     }
 
-    /// Asks the parent's policies and webhooks about a workspace that is being restored. Returns the content of its row.
+    /// Runs the parent's policies and webhooks on a workspace that is being restored. Returns the content of its row.
     ///
     /// # Errors
-    /// They refuse it, or cannot be asked.
+    /// They deny the workspace, or cannot be run.
     pub async fn admit_restored(&self, new: &NewWorkspace) -> Result<bytes::Bytes, Failure> {
         Box::pin(arrival::admit_restored(&self.services, &self.admission, new)).await
     }
 
-    /// What the group's leader runs for exports and bindings.
+    /// The reconciler of exports and bindings, for the group's leader to run.
     #[must_use]
     pub fn export_reconciler(&self) -> ExportReconciler {
         ExportReconciler::new(Arc::clone(&self.services))
     }
 
-    /// How far the copies of other groups' publications are behind. Every daemon runs [`Lags::watch`] for each of those groups.
+    /// The lag of the copies of other groups' publications. Every daemon runs [`Lags::watch`] for each of those groups.
     #[must_use]
     pub fn lags(&self) -> &Arc<Lags> {
         &self.services.policies.lags
     }
 
-    /// What the group's leader runs for mounted clusters.
+    /// The reconciler of mounted clusters, for the group's leader to run.
     #[must_use]
     pub fn mount_reconciler(&self) -> MountReconciler {
         let Services { tunnels, federation, clock, .. } = &*self.services;
         MountReconciler::new(Arc::clone(tunnels), Arc::clone(federation), Arc::clone(clock))
     }
 
-    /// Adds what the daemon around the server counts to `/metrics`. Only the first call counts.
+    /// Adds the metrics of the rest of the daemon to `/metrics`. Only the first call has an effect.
     pub fn surround(&self, surroundings: Surroundings) {
         self.surroundings.get_or_init(|| surroundings);
     }
 
-    /// Turns the audit log on. To be called before the server serves; only the first call counts.
+    /// Enables the audit log. Call it before serving; only the first call has an effect.
     pub fn set_audit(&self, audit: Arc<Audit>) {
         self.audit.get_or_init(|| audit);
     }
@@ -533,7 +535,7 @@ impl Api {
         self.audit.get().is_some()
     }
 
-    /// What `/metrics` shows.
+    /// The text of `/metrics`.
     #[must_use]
     pub fn metrics(&self) -> String {
         let mut out = Exposition::new();
@@ -553,19 +555,20 @@ impl Api {
         out.into_text()
     }
 
-    /// Beats while the listener's loop lives, at least every [`PULSE_INTERVAL`](hanse_api_http::limits::PULSE_INTERVAL).
+    /// The heartbeat of the listener's loop. It beats at least every
+    /// [`PULSE_INTERVAL`](hanse_api_http::limits::PULSE_INTERVAL).
     #[must_use]
     pub fn pulse(&self) -> &Pulse {
         &self.pulse
     }
 
-    /// Requests and watches at work now.
+    /// The numbers of requests and of watches in flight.
     #[must_use]
     pub fn at_work(&self) -> (usize, usize) {
         (self.services.requests.load(Ordering::Relaxed), self.services.watches.load(Ordering::Relaxed))
     }
 
-    /// Identifies clients. The daemon updates it when the files of credentials change.
+    /// Authenticates clients. The daemon updates it when the credential files change.
     #[must_use]
     pub fn authenticator(&self) -> &Authenticator {
         &self.services.authenticator

@@ -30,7 +30,7 @@ pub struct Audit {
     overflow: Overflow,
 }
 
-/// What happens when a sink does not keep up.
+/// The behaviour when a sink falls behind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Overflow {
@@ -43,14 +43,14 @@ pub enum Overflow {
 }
 
 impl Audit {
-    /// A log whose events reach the sinks while [`Audit::run`] runs.
+    /// Creates the log. Events reach the sinks only while [`Audit::run`] runs.
     #[must_use]
     pub fn new(policy: Policy, sinks: Vec<Box<dyn Sink>>, overflow: Overflow) -> Self {
         let queues = sinks.into_iter().map(|sink| Queue::new(sink, overflow == Overflow::Refuse)).collect();
         Self { policy, queues, overflow }
     }
 
-    /// Delivers events until `stop` is set, and then those that are queued.
+    /// Delivers events until `stop` is set, then flushes the queues.
     pub async fn run(self: Arc<Self>, stop: watch::Receiver<bool>) {
         futures_util::future::join_all(self.queues.iter().map(|queue| queue.deliver(stop.clone()))).await;
     }

@@ -1,13 +1,13 @@
-//! Keeps one workspace, or one user in it, from taking the daemon from the others.
+//! Fair queuing: keeps one workspace, or one user in it, from starving the others.
 //!
 //! ```text
-//! request ──► a seat of its user ──► a seat of its workspace ──► the workspace's pace ──► a seat of its level
+//! request ──► user's permit ──► workspace's permit ──► workspace's CPU rate limit ──► priority level's permit
 //! ```
-//! One request of each user waits at the workspace, and one of each workspace at the level. All queues are first in, first out,
-//! so users and workspaces take turns however many requests each has sent.
+//! One request of each user waits at the workspace, and one of each workspace at the priority level. All queues are
+//! FIFO, so users and workspaces take turns however many requests each has sent.
 //!
-//! Seats bound requests that wait for a disk, a webhook or another region. Most reads never wait, so no number of seats would slow
-//! a flood of them: the pace does, by the processor time that they take.
+//! Concurrency limits bound the requests that wait for a disk, a webhook or another region. Most reads never wait, so
+//! no concurrency limit would slow a flood of them. The rate limit does, by charging their CPU time.
 
 mod class;
 mod flow;
@@ -31,7 +31,7 @@ use flow::{Flow, Flows};
 use hanse_api_http::body::Answer;
 use hanse_api_http::status::Failure;
 
-/// What one workspace, and one user in it, may take of one daemon: `[fairness]` of the configuration.
+/// The limits for one workspace, and for one user in it, at one daemon: `[fairness]` in the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Shares {
@@ -39,7 +39,7 @@ pub struct Shares {
     user_requests_max: NonZeroU16,
     workspace_watches_max: NonZeroU16,
     user_watches_max: NonZeroU16,
-    /// Of one core, while other workspaces are active.
+    /// The share of one core, enforced while other workspaces are active.
     workspace_cpu_percent: NonZeroU16,
 }
 
@@ -60,15 +60,15 @@ impl Default for Shares {
 pub(crate) struct Fairness {
     shares: Shares,
     flows: Flows,
-    /// Seats, by `class::Level`.
+    /// The concurrency limits, indexed by `class::Level`.
     levels: [Semaphore; 4],
-    /// Places for requests that wait behind another one of their workspace.
+    /// Bounds the requests that wait behind another one of their workspace.
     queue: Semaphore,
     waits: Histogram,
     refused: [Counter; 3],
 }
 
-/// Why a request gets 429.
+/// The reason for a 429.
 #[derive(Clone, Copy)]
 enum Refusal {
     QueueFull,
@@ -88,10 +88,10 @@ impl Fairness {
         }
     }
 
-    /// Does the work when it is the request's turn. A watch holds its seats until its stream begins.
+    /// Runs `work` once the request has its permits. A watch holds them until its stream starts.
     ///
     /// # Errors
-    /// 429, before the work has begun; or the work's own.
+    /// 429 before the work has started, or the work's own error.
     pub(crate) async fn run(
         &self,
         class: &Class<'_>,
@@ -123,7 +123,7 @@ impl Fairness {
             }
             None => Box::pin(self.queued(&user, &workspace, seats())).await.map_err(|why| self.refuse(why))?,
         };
-        // Each poll is charged at once, so that a client that disconnects has paid.
+        // Charge each poll at once, so that a client cannot avoid the cost by disconnecting.
         let metered = std::future::poll_fn(|context| {
             let began = is_contended.then(Instant::now);
             let polled = work.poll_unpin(context);
@@ -145,7 +145,8 @@ impl Fairness {
         }
     }
 
-    /// The seats, where they are free and nobody of the workspace waits. A semaphore of tokio's gives a freed permit to its waiters first.
+    /// The fast path: takes the permits if they are free and no request of the workspace waits. It cannot overtake,
+    /// because tokio's semaphore gives a freed permit to its waiters first.
     fn at_once<'a>(
         &'a self,
         class: &Class<'_>,
@@ -160,7 +161,7 @@ impl Fairness {
         seats.iter().all(Option::is_some).then_some(seats)
     }
 
-    /// Bounds how many requests wait for their seats, and how long.
+    /// Waits for the permits, bounding the queue lengths and the wait.
     async fn queued<T>(&self, user: &Flow, workspace: &Flow, seats: impl Future<Output = T>) -> Result<T, Refusal> {
         fn place(queue: &Semaphore) -> Result<SemaphorePermit<'_>, Refusal> {
             queue.try_acquire().or(Err(Refusal::QueueFull))
@@ -191,13 +192,14 @@ impl Fairness {
     }
 }
 
-/// Above it: 429. With the seats of all levels it is less than `REQUESTS_IN_FLIGHT_MAX`.
+/// The maximum number of queued requests; further ones get 429. Together with the permits of all levels it is below
+/// `REQUESTS_IN_FLIGHT_MAX`.
 const QUEUED_MAX: usize = 1_536;
-/// After it: 429.
+/// A request that waits longer gets 429.
 const QUEUE_PATIENCE: Duration = Duration::from_secs(15);
 /// Charged for the work that is not measured: TLS, HTTP, authentication, replication.
 const REQUEST_COST: Duration = Duration::from_micros(100);
-/// Charged for sending a byte of an answer.
+/// Charged for each byte of a response.
 const BYTE_COST_NS: u64 = 1;
 
 const WAITS: Metric =

@@ -1,8 +1,8 @@
-//! `/healthz`, `/livez`, `/readyz` and `/version`: what every client and every supervisor asks first.
+//! The health probes `/healthz`, `/livez` and `/readyz`.
 //!
-//! The text is kube-apiserver's (k8s.io/apiserver/pkg/server/healthz): `ok`, or one line for each check. The caller owns
-//! the checks; this file runs them and words the answer. A failed check's reason is told only where it was asked for by
-//! name: the list is public.
+//! The output is kube-apiserver's (k8s.io/apiserver/pkg/server/healthz): `ok`, or one line for each check. The caller
+//! owns the checks; this module runs them and formats the response. The list is public, so a failed check's reason
+//! appears only when the check is requested by name.
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName};
@@ -11,27 +11,27 @@ use http::{HeaderValue, StatusCode};
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::request::Probe;
 
-/// One named check. It must answer at once: it reads state, it does not go out and measure.
+/// One named check. It must return at once: it reads state and does no I/O.
 pub struct Check {
     name: &'static str,
     run: Box<dyn Fn() -> Result<(), String> + Send + Sync>,
 }
 
 impl Check {
-    /// A check of that name; the error says what is wrong.
+    /// Creates a check. The error of `run` describes the failure.
     #[must_use]
     pub fn new(name: &'static str, run: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Self {
         Self { name, run: Box::new(run) }
     }
 
-    /// The check that holds whenever the process answers.
+    /// The check that passes whenever the process responds.
     #[must_use]
     pub(crate) fn ping() -> Self {
         Self::new("ping", || Ok(()))
     }
 }
 
-/// What the query of a probe says.
+/// The query parameters of a probe.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Asked {
     /// `?verbose`, with or without a value.
@@ -40,7 +40,7 @@ pub(crate) struct Asked {
     pub(crate) exclude: Vec<String>,
 }
 
-/// Answers `/<probe>`: 200 `ok` (or the list, when asked for), or 500 with the list.
+/// Serves `/<probe>`: 200 `ok` (or the list, with `?verbose`), or 500 with the list.
 #[must_use]
 pub(crate) fn all(probe: Probe, checks: &[Check], asked: &Asked) -> Answer {
     let mut lines = String::new();
@@ -75,7 +75,7 @@ pub(crate) fn all(probe: Probe, checks: &[Check], asked: &Asked) -> Answer {
     }
 }
 
-/// Answers `/<probe>/<name>`: 200 `ok`, or 500 with the reason. `None` when there is no check of that name.
+/// Serves `/<probe>/<name>`: 200 `ok`, or 500 with the reason. `None` if there is no check of that name.
 #[must_use]
 pub(crate) fn single(checks: &[Check], name: &str) -> Option<Answer> {
     let check = checks.iter().find(|check| check.name == name)?;

@@ -8,7 +8,8 @@ use http::request::Parts;
 
 use hanse_api_mount::object::reference;
 
-/// The request's target with the logical cluster that its host names. A path that names a place itself stays as it is.
+/// Prefixes the request's target with the logical cluster that its host names. Returns `None` for other hosts, and for
+/// paths under `/clusters/` or `/services/`.
 pub(super) fn addressed(request: &Parts, domain: &str) -> Option<Uri> {
     let host = request
         .uri
@@ -21,7 +22,8 @@ pub(super) fn addressed(request: &Parts, domain: &str) -> Option<Uri> {
     (rest == domain && is_segment(id) && !is_placed).then(|| format!("/clusters/{id}{target}").parse().ok())?
 }
 
-/// What [`addressed`] has made, by path: the host name of a mounted workspace leads to its cluster.
+/// Rewrites the result of [`addressed`] from id to path for a mounted workspace, so that its host name reaches the
+/// mounted cluster.
 pub(super) fn entered(state: &State, uri: &Uri) -> Option<Uri> {
     let (id, rest) = uri.path_and_query()?.as_str().strip_prefix("/clusters/")?.split_once('/')?;
     let id = ClusterId::new(id).ok().filter(|id| reference(state, id).is_some())?;

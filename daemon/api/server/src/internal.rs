@@ -1,4 +1,4 @@
-//! Requests that daemons send each other on their own account. They have no user, and the listener serves none of them.
+//! Internal requests between daemons. They have no user, and the listener serves none of them.
 
 use hanse_base::id::GroupId;
 
@@ -9,7 +9,7 @@ use hanse_api_mount::presence;
 use hanse_api_publication::{message, source};
 use hanse_api_workspace::merge;
 
-/// The response to such a request of a daemon of `from`. `None` for a client's request.
+/// Serves an internal request from a daemon of `from`. Returns `None` for a forwarded client request.
 pub(super) async fn answer(services: &Services, from: &GroupId, carried: &Carried) -> Option<CarriedAnswer> {
     let (home, body) = (&**services.federation.local(), &carried.body);
     Some(match carried.target.as_str() {

@@ -1,4 +1,4 @@
-//! The listener and what stands around a request: connections, TLS, limits, access log, health, metrics.
+//! The listener and the handling around a request: connections, TLS, limits, access log, health, metrics.
 //!
 //! Reading order: [`listener`], [`api`], `pages`.
 

@@ -1,4 +1,4 @@
-//! From a listening socket to requests: TLS, HTTP/1.1 and HTTP/2, limits, and a stop that loses nothing.
+//! The HTTPS listener: TLS, HTTP/1.1 and HTTP/2, connection limits and graceful shutdown.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -36,10 +36,10 @@ use hanse_api_http::request_body::RequestBody;
 /// Certificates or keys that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// The certificate and the key do not fit, or are of a kind that is not supported.
+    /// The certificate and the key do not match, or their type is not supported.
     #[error("the server's certificate or key cannot be used: {0}")]
     Server(#[from] rustls::Error),
-    /// The authorities that sign client certificates.
+    /// The CAs for client certificates cannot be used.
     #[error("the authority of client certificates cannot be used: {0}")]
     Clients(#[from] rustls::server::VerifierBuilderError),
 }
@@ -57,13 +57,13 @@ pub fn client_verifier(authorities: Vec<CertificateDer<'static>>) -> Result<Arc<
     Ok(WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).allow_unauthenticated().build()?)
 }
 
-/// The TLS side of the listener: TLS 1.2 and 1.3, HTTP/2 preferred, client certificates where there is a verifier.
+/// The listener's TLS configuration: TLS 1.2 and 1.3, HTTP/2 preferred, and client certificates if there is a verifier.
 ///
-/// No session is resumed: that would let a client in by the certificate that it had then, unchecked. It costs clients that
-/// connect again and again a whole handshake each time.
+/// Session resumption is off, because it would admit a client by its earlier certificate without checking it again.
+/// Clients that reconnect often pay a full handshake each time.
 ///
 /// # Errors
-/// The certificate and the key do not fit.
+/// The certificate and the key do not match.
 pub fn tls_config(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -83,9 +83,9 @@ pub fn tls_config(
 }
 
 impl Api {
-    /// Serves the listener until `shutdown` turns true (or its sender is gone): then nothing more is accepted, watches end
-    /// cleanly, requests in flight are finished, and what is not done after [`SHUTDOWN_PATIENCE`] is cut. A connection has the
-    /// newest configuration of TLS that there is when it comes.
+    /// Serves the listener until `shutdown` becomes true or its sender is dropped. It then stops accepting, ends
+    /// watches cleanly, finishes the requests in flight, and aborts those still running after [`SHUTDOWN_PATIENCE`].
+    /// Each connection uses the TLS configuration that is current when it is accepted.
     pub async fn serve(
         self: Arc<Self>,
         listener: TcpListener,
@@ -95,13 +95,13 @@ impl Api {
     ) {
         let (mut connections, crowded) = (JoinSet::new(), watch::Sender::new(false));
         loop {
-            // Each change wakes all connections, so the crowd ends only well below the limit.
+            // Hysteresis: each change wakes all connections, so the crowded state ends only well below the limit.
             let is_crowded = connections.len() >= limits.max - if *crowded.borrow() { limits.max / 16 } else { 0 };
             crowded.send_if_modified(|crowded| std::mem::replace(crowded, is_crowded) != is_crowded);
             self.services().metrics.connections_are(connections.len());
             self.pulse().beat();
             tokio::select! {
-                // Within a block of its own, because the guard that it gives cannot be held over the wait below.
+                // In its own block, because the guard that `wait_for` returns cannot be held across the await below.
                 () = async { drop(shutdown.wait_for(|stop| *stop).await) } => break,
                 Some(ended) = connections.join_next() => log_panic(ended),
                 () = tokio::time::sleep(PULSE_INTERVAL) => {}
@@ -142,7 +142,7 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
     }
 }
 
-/// A connection's place at the listener.
+/// The limits that apply to one connection, and whether it is a reserved one.
 struct Place {
     limits: ConnectionLimits,
     crowded: watch::Receiver<bool>,
@@ -152,14 +152,15 @@ struct Place {
 async fn handshake(acceptor: TlsAcceptor, stream: TcpStream, stalled: Duration) -> std::io::Result<TlsStream<Tcp>> {
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
     SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
-    // It also counts while the peer's window is closed (tcp(7)), when nothing polls a watch for its own time limit.
+    // This timeout also runs while the peer's window is closed (tcp(7)), when nothing polls a watch for its own
+    // timeout.
     SockRef::from(&stream).set_tcp_user_timeout(Some(stalled))?;
-    // Answers are written whole: waiting for more would only delay them.
+    // Responses are written whole, so Nagle's algorithm would only delay them.
     stream.set_nodelay(true)?;
     tokio::time::timeout(HANDSHAKE_PATIENCE, acceptor.accept(Tcp::new(stream))).await?
 }
 
-/// One connection from its handshake to its end.
+/// Serves one connection, from the handshake until it closes.
 async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, place: Place) {
     let address = api.is_audited().then(|| stream.peer_addr().ok()).flatten();
     let activity = &Arc::new(Activity::default());
@@ -185,7 +186,7 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
         }
         let (api, certificate, busy) = (Arc::clone(&api), certificate.clone(), activity.begin());
         let upgrade = request.extensions_mut().remove::<OnUpgrade>().map(|upgrade| (upgrade, upgraded.clone()));
-        // hyper and tokio move this future seven times.
+        // Boxed, because hyper and tokio move this future seven times.
         Box::pin(async move {
             let mut answer = api.answer(request.map(RequestBody::Incoming), certificate.as_ref()).await;
             if let Some((upgrade, upgraded)) = upgrade
@@ -232,7 +233,7 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
 }
 
 async fn until<T>(work: impl Future<Output = T>, end: impl Future<Output = ()>) -> Option<T> {
-    // This set polls the end only when it was woken, and not with every frame of the connection.
+    // `FuturesUnordered` polls `end` only when it was woken, not for every frame of the connection.
     let mut end = FuturesUnordered::from_iter([end]);
     tokio::select! {
         done = work => Some(done),
@@ -240,7 +241,7 @@ async fn until<T>(work: impl Future<Output = T>, end: impl Future<Output = ()>) 
     }
 }
 
-/// The limits of one connection.
+/// Builds the HTTP server with the limits of one connection.
 fn builder() -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder

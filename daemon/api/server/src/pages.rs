@@ -17,15 +17,15 @@ use hanse_api_http::status::Failure;
 use hanse_api_http::version::version;
 use hanse_api_publication::copy;
 
-/// Whether a request is for one of them.
+/// Whether a request is for one of these pages.
 pub(crate) fn has(kind: &RequestKind) -> bool {
     matches!(kind, RequestKind::Health(..) | RequestKind::Version | RequestKind::Metrics | RequestKind::OpenId(_))
 }
 
-/// The page that a request is for.
+/// Serves the version page or an OpenID page.
 ///
 /// # Errors
-/// There is no such page, or check.
+/// There is no such page.
 pub(crate) fn page(services: &Services, request: &Request, place: &Place) -> Result<Answer, Failure> {
     match &request.kind {
         RequestKind::Version => Ok(json_page(version(services.commit))),
@@ -36,13 +36,13 @@ pub(crate) fn page(services: &Services, request: &Request, place: &Place) -> Res
             let mut keys = vec![issuer.public_keys()];
             keys.extend(copy::groups(&state).iter().filter_map(of));
             let mut url = services.url.clone();
-            // Where regions have their own keys, a logical cluster has those of its home only.
+            // If regions have their own keys, a logical cluster lists only those of its home.
             if let Place::Here(located) = place {
                 let differ = keys.iter().any(|other| other.text() != keys[0].text());
                 if differ {
                     keys = vec![of(&located.group).unwrap_or_else(|| issuer.public_keys())];
                 }
-                // The roles of `root` decide about the host's page, so a tenant cannot grant it.
+                // The RBAC of `root` guards the host's page, so a tenant cannot grant access to it.
                 if differ || located.cluster.as_str() != ROOT {
                     url = format!("{url}/clusters/{}", located.cluster);
                 }
@@ -53,7 +53,7 @@ pub(crate) fn page(services: &Services, request: &Request, place: &Place) -> Res
     }
 }
 
-/// What the daemon counts, as text.
+/// The response to `/metrics`.
 pub(crate) fn metrics(text: String) -> Answer {
     let mut answer = Answer::new(Body::whole(Bytes::from(text)));
     let media_type = HeaderValue::from_static(hanse_metrics::exposition::MEDIA_TYPE);
@@ -61,7 +61,7 @@ pub(crate) fn metrics(text: String) -> Answer {
     answer
 }
 
-/// The answer to a probe, or to one of its checks.
+/// The response to a probe, or to one of its checks.
 ///
 /// # Errors
 /// There is no such check.

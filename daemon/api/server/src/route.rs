@@ -1,4 +1,4 @@
-//! Where a request is answered: at the home of its logical cluster, here or in another region.
+//! Routes a request to the home of its logical cluster: serves it here, or forwards it to another region.
 
 mod access_pages;
 mod agent;
@@ -46,10 +46,10 @@ use hanse_api_kinds::view::View;
 use hanse_api_kinds::{flow_control, shard};
 use hanse_api_verbs::call::Call;
 
-/// Answers a request that is permitted.
+/// Serves or forwards an authorized request.
 ///
 /// # Errors
-/// There is nothing at its path, or what the verb says.
+/// Nothing is served at the path, or the verb fails.
 pub(crate) async fn route(
     services: &Arc<Services>,
     admission: &Admission,
@@ -125,7 +125,8 @@ pub(crate) async fn route(
     answer_here(services, admission, &mut inquiry, &target).await
 }
 
-/// Its ClusterAgent stands in place of roles. A workspace is made here, beside its ClusterMount.
+/// Runs a write for an agent, whose ClusterAgent replaces RBAC. A workspace is created in this region, beside its
+/// ClusterMount.
 async fn write_for_agent(
     services: &Arc<Services>,
     admission: &Admission,
@@ -155,15 +156,15 @@ async fn write_for_agent(
         .map(drop)
 }
 
-/// The objects that a request is about.
+/// The objects that a request addresses.
 struct Target<'a> {
     cluster: Option<&'a ClusterId>,
     found: Found,
     claim: Option<&'a Claim>,
 }
 
-/// The kind that a definition or a binding gives the path. One that the local replica does not know is looked for
-/// once more in a state that holds everything acknowledged, so that one finds what one has just defined.
+/// Finds the kind that a CRD or a binding serves at the path. If the local replica lacks it, retries with a
+/// linearizable read, so a client finds a kind that it has just defined.
 async fn custom(
     services: &Services,
     cluster: Option<&ClusterId>,
@@ -186,7 +187,8 @@ async fn custom(
     find(&*home.read().await?).ok_or(Failure::NoSuchPath)
 }
 
-/// Answers for a bound kind. Where its export changes meanwhile, a read or a refused write begins again with the new schema.
+/// Serves a request for a bound kind. If the export changes meanwhile, a read or a rejected write restarts with the new
+/// schema.
 async fn answer_bound(
     services: &Arc<Services>,
     admission: &Admission,
@@ -207,7 +209,7 @@ async fn answer_bound(
         if !changed_nothing {
             return answer;
         }
-        // A successor may serve it by now, but not to the former provider.
+        // A successor binding may serve the kind by now, but not to the former provider.
         let now = match target.cluster.filter(|_| target.claim.is_none()) {
             Some(cluster) => services.definitions.find(&state, cluster, (&kind.group, &kind.version, &kind.plural)),
             None => services.definitions.at(&state, &key, &kind.version),
@@ -219,7 +221,7 @@ async fn answer_bound(
     }
 }
 
-/// The part of the kind that the path names.
+/// The subresource that the path names.
 fn part(kind: &Kind, path: &ResourcePath) -> Result<Part, Failure> {
     if hanse_api_workspace::is_move(kind, path) || hanse_api_workspace::is_question(path) {
         return Ok(Part::Object);
@@ -296,7 +298,7 @@ fn part_of(kind: &Kind, path: &ResourcePath) -> Result<Part, Failure> {
     })
 }
 
-/// Whether the kind has the verb, and the path the parts that the verb needs.
+/// Checks that the kind supports the verb, and that the path has the segments that the verb needs.
 fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failure> {
     if path.namespace.is_some() && !kind.namespaced {
         return Err(Failure::NoSuchPath);
@@ -312,7 +314,7 @@ fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failu
         Verb::DeleteCollection => KindVerb::DeleteCollection,
     };
     let in_namespace = path.namespace.is_some() || !kind.namespaced;
-    // Crossplane deletes a custom kind in all namespaces so, and goes on only after a 404.
+    // Crossplane deletes a custom kind across all namespaces this way, and continues only after a 404.
     if !in_namespace
         && !matches!(path.verb, Verb::List | Verb::Watch)
         && (path.name.is_some() || kind.custom().is_some())
@@ -320,7 +322,7 @@ fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failu
         return Err(Failure::NoSuchPath);
     }
     let fits = match path.verb {
-        // As discovery says, it can only be replaced.
+        // As discovery states, `finalize` supports only update.
         verb if part == Part::Finalize => in_namespace && verb == Verb::Update,
         verb if part == Part::Token => in_namespace && verb == Verb::Create,
         Verb::Get if path.subresource.is_some() => in_namespace,

@@ -1,10 +1,10 @@
-//! What a connection writes, gathered until the tasks that have something to say have said it.
+//! Coalesces a connection's writes until all ready tasks have run.
 //!
-//! HTTP/2 flushes after every frame of more than a few hundred bytes, and over TLS each flush is a record and a system
-//! call. A watch event is such a frame, and wakes every stream of a connection at once. So a flush only marks bytes as
-//! ready here, and [`Gathering`], which polls the connection, writes them when the runtime has gone through the tasks
-//! that are ready: many events leave in one record. A single answer waits for nothing but that round.
-//! A long answer leaves four records at a time.
+//! HTTP/2 flushes after every frame of more than a few hundred bytes, and over TLS each flush costs a record and a
+//! system call. A watch event is such a frame, and it wakes every stream of a connection at once. So here a flush only
+//! marks bytes as ready. [`Gathering`], which polls the connection, writes them after the runtime has run the ready
+//! tasks, so many events share one record. A single response waits only for that scheduler round. A long response is
+//! written four records at a time.
 
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::tcp::Mute;
 use crate::window_updates::WindowUpdates;
 
-/// A stream whose writes are gathered. Clones are the same stream: the HTTP library holds one, [`Gathering`] the other.
+/// A stream that buffers its writes. Clones share the stream: the HTTP library holds one, and [`Gathering`] the other.
 pub(crate) struct Socket<S>(Arc<Mutex<Inner<S>>>);
 
 impl<S> Clone for Socket<S> {
@@ -32,7 +32,7 @@ struct Inner<S> {
     stream: S,
     /// At most [`BATCH_BYTES`] and a record.
     gathered: BytesMut,
-    /// Whether the bytes are on their way out and only the peer is waited for.
+    /// Whether the buffer is being written and waits only for the peer.
     draining: bool,
     /// Set when no [`Gathering`] polls the connection any more.
     flushes_itself: bool,
@@ -50,17 +50,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         })))
     }
 
-    /// Polls a connection that writes to this socket, and writes what it has gathered.
+    /// Polls a connection that writes to this socket, and writes the buffered bytes.
     pub(crate) fn gathering<C>(&self, connection: C) -> Gathering<S, C> {
         Gathering { socket: self.clone(), connection, turn: Arc::default(), asked: false }
     }
 
-    /// From now on a flush writes: for a connection that was upgraded.
+    /// Makes every later flush write at once. Used for an upgraded connection.
     pub(crate) fn end_gathering(&self) {
         self.inner().flushes_itself = true;
     }
 
-    /// A lock that nobody waits for: only the connection's own task writes.
+    /// The lock is uncontended: only the connection's own task writes.
     fn inner(&self) -> MutexGuard<'_, Inner<S>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -74,15 +74,15 @@ impl<S: AsyncWrite + Unpin> Inner<S> {
         Poll::Ready(if written == 0 { Err(io::ErrorKind::WriteZero.into()) } else { Ok(()) })
     }
 
-    /// Writes everything that was gathered.
+    /// Writes the whole buffer.
     fn poll_drain(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.draining = true;
         while !self.gathered.is_empty() {
             ready!(self.poll_write_gathered(context, self.gathered.len()))?;
         }
-        // Back to the buffer's start while it is empty: later that would be a copy.
+        // Reclaim the start of the buffer while it is empty; doing it later would copy.
         let is_moved = self.gathered.try_reclaim(self.gathered.capacity() + 1);
-        // A connection that has had a long answer does not keep the room for one.
+        // Free a buffer that grew for a long response.
         if is_moved && self.gathered.capacity() >= BATCH_BYTES {
             self.gathered = BytesMut::new();
         }
@@ -141,7 +141,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         true
     }
 
-    /// Done by [`Gathering`]. Where nothing is gathered, the stream itself may still hold a batch.
+    /// Leaves the flush to [`Gathering`]. If the buffer is empty, flushes the stream, which may still hold a batch.
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.inner();
         if inner.flushes_itself {
@@ -157,7 +157,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
     }
 }
 
-/// A connection together with the writing of what it gathers.
+/// A future that drives a connection and writes its buffered bytes.
 pub(crate) struct Gathering<S, C> {
     socket: Socket<S>,
     connection: C,
@@ -166,7 +166,7 @@ pub(crate) struct Gathering<S, C> {
     asked: bool,
 }
 
-/// Woken when the runtime has gone through the tasks that were ready.
+/// Woken after the runtime has run the tasks that were ready.
 #[derive(Default)]
 struct Round {
     come: AtomicBool,
@@ -185,7 +185,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
     C: Future<Output = Result<T, E>> + Unpin,
 {
-    /// What the connection ended with; `None` when the socket failed.
+    /// The connection's result; `None` if the socket failed.
     type Output = Option<Result<T, E>>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
@@ -214,8 +214,7 @@ where
         if !this.asked {
             this.asked = true;
             let turn = Waker::from(Arc::clone(&this.turn));
-            // The runtime wakes the given waker after the tasks that are ready now: that the future is dropped does not
-            // matter to it.
+            // The runtime wakes this waker after the tasks that are ready now, even though the future is dropped.
             if pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&turn)).is_ready() {
                 turn.wake();
             }
@@ -224,9 +223,9 @@ where
     }
 }
 
-/// The most that one TLS record carries (RFC 8446 §5.1).
+/// The maximum payload of one TLS record (RFC 8446 §5.1).
 const RECORD_BYTES: usize = 16 << 10;
-/// The most that rustls takes in one write (`DEFAULT_BUFFER_LIMIT`), and so sends with one system call.
+/// The most that rustls accepts in one write (`DEFAULT_BUFFER_LIMIT`), and so sends with one system call.
 const BATCH_BYTES: usize = 4 * RECORD_BYTES;
 
 #[cfg(test)]
@@ -257,7 +256,7 @@ mod tests {
                 }
                 tokio::task::yield_now().await;
             }
-            // Waits for nothing: what is gathered must leave without another write.
+            // Never completes: the buffered bytes must be sent without another write.
             std::future::pending::<()>().await;
             Ok::<_, std::io::Error>(())
         });

@@ -11,9 +11,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
-/// A stream that need not wake anybody.
+/// A stream whose read wake-ups can be suspended.
 pub(super) trait Mute {
-    /// What arrives wakes nobody until the next read. The caller sees to it that there will be one.
+    /// Suspends wake-ups for incoming data until the next read. The caller must ensure that a read follows.
     fn mute(&mut self);
 }
 
@@ -25,9 +25,9 @@ pub(super) struct Tcp {
 
 enum State {
     Watched(TcpStream),
-    /// It does not block.
+    /// Removed from the `epoll` set, and still non-blocking.
     Muted(std::net::TcpStream),
-    /// The system has refused a change between the two.
+    /// The operating system failed a switch between the other two states.
     Lost,
 }
 

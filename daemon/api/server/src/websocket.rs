@@ -1,5 +1,6 @@
 //! Watches over WebSocket (RFC 6455): one message for each event, text for JSON and binary for protobuf, as in
-//! k8s.io/apiserver/pkg/endpoints/handlers/watch.go. The daemon that the client speaks to wraps the stream, wherever it comes from.
+//! k8s.io/apiserver/pkg/endpoints/handlers/watch.go. The daemon that the client is connected to wraps the stream,
+//! whether local or forwarded.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -23,14 +24,15 @@ use hanse_api_http::status::Failure;
 const TOKEN_PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";
 /// RFC 6455 §1.3.
 const KEY_SUFFIX: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/// What a client sends means nothing.
+/// The size limit of client messages, which are ignored.
 const INCOMING_BYTES_MAX: usize = 4096;
 
-/// The headers of a request for the upgrade.
+/// The headers of a WebSocket upgrade request.
 pub(super) struct Handshake(HeaderMap);
 
 impl Handshake {
-    /// Also moves a token from the protocols to `Authorization`, so that nobody repeats it.
+    /// Detects a WebSocket upgrade. Also moves a token from the subprotocols to `Authorization`, so that it is not
+    /// echoed.
     pub(super) fn of(headers: &mut HeaderMap) -> Option<Box<Self>> {
         headers.get(header::UPGRADE).filter(|upgrade| upgrade.as_bytes().eq_ignore_ascii_case(b"websocket"))?;
         let (tokens, others): (Vec<&str>, Vec<&str>) =
@@ -44,7 +46,7 @@ impl Handshake {
         Some(Box::new(Self(headers.clone())))
     }
 
-    /// Turns the answer of a watch into the upgrade.
+    /// Turns the response to a watch into the upgrade response.
     pub(super) fn accept(&self, mut answer: Answer) -> Result<Answer, Failure> {
         let is_known = self.0.get(header::SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13");
         let key = self.0.get(header::SEC_WEBSOCKET_KEY).filter(|_| is_known);
@@ -71,7 +73,7 @@ fn protocols(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     lists.flat_map(|list| list.split(',')).map(str::trim).filter(|name| !name.is_empty())
 }
 
-/// `None`: one side has broken off.
+/// Sends the events as messages. Returns `None` if either side aborts.
 async fn serve(connection: Box<dyn Duplex>, mut events: Body, is_text: bool) -> Option<()> {
     let limits = WebSocketConfig::default()
         .read_buffer_size(INCOMING_BYTES_MAX)
@@ -81,7 +83,7 @@ async fn serve(connection: Box<dyn Duplex>, mut events: Body, is_text: bool) -> 
     let mut unsent = BytesMut::new();
     loop {
         tokio::select! {
-            // Reading answers pings and the close.
+            // Reading also replies to pings and close frames.
             heard = socket.next() => drop(heard?.ok()?),
             frame = events.frame() => match frame {
                 Some(frame) => unsent.extend_from_slice(frame.ok()?.data_ref()?),
@@ -98,7 +100,8 @@ async fn serve(connection: Box<dyn Duplex>, mut events: Body, is_text: bool) -> 
     timeout(CLOSING_PATIENCE, closed).await.ok()?
 }
 
-/// Takes a line, or a frame without its length. Chunks from another region end anywhere.
+/// Removes the first event from the buffer: a line, or a frame without its length prefix. Chunks from another region
+/// can end anywhere.
 fn first_event(bytes: &mut BytesMut, is_text: bool) -> Option<Message> {
     if is_text {
         let end = bytes.iter().position(|byte| *byte == b'\n')?;

@@ -1,8 +1,9 @@
-//! Reads a flood of small window updates in bulk.
+//! Reads a flood of small HTTP/2 window updates in bulk.
 //!
-//! Go's HTTP/2 client gives its windows back whenever the program has read 4 KiB (`inflowMinRefresh` in `x/net/http2/flow.go`), and gzip
-//! reads no more at once. Each update would wake the connection, and let it write 4 KiB: this costs three times what the list itself does.
-//! So a connection that hears nothing else is not read for a moment. A request that comes meanwhile waits for the end of that moment.
+//! Go's HTTP/2 client sends a window update whenever the program has read 4 KiB (`inflowMinRefresh` in
+//! `x/net/http2/flow.go`), and gzip reads no more than that at once. Each update would wake the connection to write 4
+//! KiB, which costs three times as much as the list itself. So reading pauses briefly on a connection that receives
+//! only such updates. A request that arrives meanwhile waits until the pause ends.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -10,10 +11,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep};
 
-/// The small window updates that a connection has sent in a row.
+/// Counts the consecutive small window updates of a connection.
 #[derive(Default)]
 pub(super) struct WindowUpdates {
-    /// When the first came, and how many there are.
+    /// The time of the first update, and the count.
     run: Option<(Instant, usize)>,
     pause: Option<Pin<Box<Sleep>>>,
 }
@@ -28,7 +29,7 @@ impl WindowUpdates {
         Poll::Ready(())
     }
 
-    /// Notes what was read.
+    /// Records the bytes that were read.
     pub(super) fn read(&mut self, bytes: &[u8]) {
         self.run = small_updates(bytes).map(|count| {
             let (since, before) = self.run.filter(|(since, _)| since.elapsed() < PAUSE).unwrap_or((Instant::now(), 0));
@@ -36,7 +37,7 @@ impl WindowUpdates {
         });
     }
 
-    /// Notes that there is nothing more to read. A pause may begin.
+    /// Records that there is nothing more to read, which may start a pause.
     pub(super) fn drained(&mut self) {
         if self.run.take_if(|(_, count)| *count >= FLOOD_UPDATES_MIN).is_some() {
             self.pause = Some(Box::pin(sleep(PAUSE)));
@@ -44,7 +45,8 @@ impl WindowUpdates {
     }
 }
 
-/// How many `WINDOW_UPDATE` frames (RFC 9113 §6.9) the bytes are, if they are nothing else and each gives less than a frame's room.
+/// Counts the `WINDOW_UPDATE` frames (RFC 9113 §6.9) in `bytes`. Returns `None` if there is anything else, or if an
+/// increment is a full frame (16 KiB) or more.
 fn small_updates(bytes: &[u8]) -> Option<usize> {
     let (frames, rest) = bytes.as_chunks::<13>();
     let is_small = |frame: &[u8; 13]| matches!(frame, [0, 0, 4, 8, 0, _, _, _, _, 0, 0, 0..0x40, _]);
@@ -52,7 +54,7 @@ fn small_updates(bytes: &[u8]) -> Option<usize> {
 }
 
 const PAUSE: Duration = Duration::from_millis(4);
-/// Within the time of a pause. They stand for 8 MB a second.
+/// This many updates within `PAUSE` are a flood. They correspond to 8 MB a second.
 const FLOOD_UPDATES_MIN: usize = 16;
 
 #[cfg(test)]
@@ -68,7 +70,7 @@ mod tests {
         [[0, 0, 4, 8, 0, 0, 0, 0, 1].as_slice(), &bytes.to_be_bytes()].concat()
     }
 
-    /// How long a connection is not read in all that sends these, so far apart.
+    /// The total pause of a connection that sends `reads` at intervals of `apart`.
     async fn paused(reads: &[Vec<u8>], apart: Duration) -> Duration {
         let (mut updates, mut paused) = (WindowUpdates::default(), Duration::ZERO);
         for bytes in reads {

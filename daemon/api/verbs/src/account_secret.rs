@@ -1,5 +1,5 @@
-//! The Secret that holds a token of a service account for as long as it is there (`kubernetes.io/service-account-token`). The
-//! commit that makes the Secret brings the token: nobody sees it without.
+//! Secrets of type `kubernetes.io/service-account-token`, whose token is valid while the Secret exists. The commit that
+//! creates the Secret includes the token, so no client sees it empty.
 
 use hanse_schema::default::account_token::{self, ACCOUNT, ACCOUNT_UID, is_account_token};
 use hanse_schema::metadata;
@@ -11,10 +11,12 @@ use hanse_api_authn::token::{Grant, Reference};
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::stored_object;
 
-/// Fills a new object that is such a Secret. To be called when it has its name and uid, which the token is bound to.
+/// Fills in the token if the new object is such a Secret. Call it once the object has its name and uid, to which the
+/// token is bound.
 ///
-/// Upstream takes a Secret without an account, and deletes it a moment later; here it is refused. An account that goes at this
-/// very moment takes the Secret along, as it would had it gone right afterwards: the garbage collector misses its owner.
+/// Upstream accepts a Secret without an account and deletes it a moment later; this server rejects it. If the account
+/// is deleted concurrently, the garbage collector finds the owner missing and deletes the Secret, as for a later
+/// deletion.
 ///
 /// # Errors
 /// 403 when there is no such account, 501 when this daemon signs no tokens.

@@ -1,4 +1,4 @@
-//! From a body to an object of the path's kind, name and namespace.
+//! Decodes a request body into an object of the path's kind, name and namespace.
 
 use hanse_schema::decode::{FieldValidation, decode};
 use hanse_schema::kind::Kind;
@@ -11,8 +11,8 @@ use hanse_api_http::negotiate::{self, BodyType};
 use hanse_api_http::status::Failure;
 use hanse_api_http::yaml;
 
-/// The body as an object in the stored form, in canonical form and in the namespace of the path, with its warnings. What
-/// clients send there without meaning it is taken away: the version 0, and owners that are named twice.
+/// Decodes the body into the canonical stored representation, in the path's namespace, and returns it with its
+/// warnings. Removes two things that clients send unintentionally: `resourceVersion` 0 and duplicate owner references.
 pub fn decoded(call: &Call<'_>, body: &[u8], validation: FieldValidation) -> Result<(Value, Vec<String>), Failure> {
     let (object, mut warnings) = sent(call, call.kind, body, validation)?;
     call.warnings.add(&warnings);
@@ -23,7 +23,8 @@ pub fn decoded(call: &Call<'_>, body: &[u8], validation: FieldValidation) -> Res
     Ok((object, warnings))
 }
 
-/// The body as an object of a kind, which need not be that of the path: a subresource may speak one of its own. With its warnings.
+/// Decodes the body as `kind`, and returns it with its warnings. A subresource may use a different kind than the
+/// path's.
 pub(crate) fn sent(
     call: &Call<'_>,
     kind: &Kind,
@@ -34,13 +35,13 @@ pub(crate) fn sent(
     Ok(match negotiate::body(call.header(http::header::CONTENT_TYPE), taken)? {
         BodyType::Json => decode(kind, body, validation).map(|decoded| (decoded.value, decoded.warnings))?,
         BodyType::Yaml => yaml::object(kind, body, validation).map(|decoded| (decoded.value, decoded.warnings))?,
-        // Fields are numbered: there are no names that could be unknown.
+        // Protobuf fields are numbered, so there are no unknown field names.
         BodyType::Protobuf => (protobuf::decode(kind, body)?, Vec::new()),
     })
 }
 
-/// An object is written where the path says; a body may leave its namespace out, but not name another. One that lives in no
-/// namespace loses what the body says of it without a word, as upstream: many charts give all their objects a namespace.
+/// Checks the body's namespace against the path: the body may omit it, but not name another. As upstream, a
+/// cluster-scoped object's namespace is dropped silently, because many charts set one on all their objects.
 pub(crate) fn agree_on_namespace(call: &Call<'_>, object: &mut Value) -> Result<(), Failure> {
     let Some(namespace) = call.path.namespace.as_deref() else {
         metadata::remove_field(object, "namespace");

@@ -1,11 +1,11 @@
-//! One request for objects on its way through the verbs.
+//! The argument that every verb takes.
 
 use std::ops::Deref;
 
 use hanse_api_admission::Admission;
 use hanse_api_context::Context;
 
-/// What is known of the request, and who admits what it writes.
+/// The request's context, and the admission chain for its writes.
 pub struct Call<'a> {
     pub context: Context<'a>,
     pub admission: &'a Admission,

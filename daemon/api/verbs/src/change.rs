@@ -1,12 +1,13 @@
-//! Read, compute, propose; again when somebody else came between. The common part of update, patch and apply.
+//! Optimistic concurrency for update, patch and server-side apply: read, compute, propose, and retry if the object
+//! changed after it was read.
 //!
-//! The first attempt reads the local replica, which is nearly always new enough: what it proposes holds only at the
-//! revision that was read. Whatever would be answered without a proposal (an error, a change of nothing) is decided on a
-//! state that holds everything acknowledged.
+//! The first attempt reads the local replica, which is nearly always current. That is safe, because the proposal has
+//! the revision that was read as a precondition. A response that needs no proposal (an error, or a no-op) is decided on
+//! a linearizable read.
 //!
-//! As upstream, attempts are not counted: one is lost only to somebody else's success, and the request's own time ends
-//! them ([`REQUEST_PATIENCE`](hanse_api_http::limits::REQUEST_PATIENCE)). A client that says which version it has seen is refused
-//! at once.
+//! As upstream, the number of attempts is unbounded: an attempt fails only because another write succeeded, and the
+//! request's timeout ends the loop ([`REQUEST_PATIENCE`](hanse_api_http::limits::REQUEST_PATIENCE)). A client that
+//! sends a stale `resourceVersion` is rejected at once.
 
 use std::sync::Arc;
 
@@ -30,10 +31,11 @@ use hanse_api_kinds::cluster_lock::ClusterLock;
 use hanse_api_kinds::definitions::Settled;
 use hanse_api_kinds::stored_object::stored;
 
-/// Changes the object as [`change`] does, or makes the one that `new` gives where there is none. The status tells which.
+/// Updates the object as [`change`] does, or creates the result of `new` if it does not exist. The status code shows
+/// which.
 ///
 /// # Errors
-/// As [`change`]; whatever `new` says, and what a new object is refused for.
+/// Those of [`change`], of `new`, and of creating the object.
 pub(crate) async fn change_or_create(
     call: &Call<'_>,
     name: &str,
@@ -46,8 +48,8 @@ pub(crate) async fn change_or_create(
             return Ok((StatusCode::OK, changed));
         }
         match store_new(call, new()?, options).await {
-            // Somebody else was first, and what they have made is there to be changed. Where admission has given the object
-            // the name of another one, it would be found taken for ever.
+            // Another request created the object first, so update it. If admission renamed the object to a taken name,
+            // retrying would loop forever.
             Err(Failure::AlreadyExists(taken)) if taken.name == name => {}
             created => {
                 return Ok((StatusCode::CREATED, created?));
@@ -56,10 +58,10 @@ pub(crate) async fn change_or_create(
     }
 }
 
-/// Changes the object to what `compute` makes of the stored one. `None`: there is no such object.
+/// Replaces the stored object with the result of `compute`. Returns `None` if there is no such object.
 ///
 /// # Errors
-/// 409 when the client's `resourceVersion` is not the stored one; whatever `compute` and the checks say.
+/// 409 if the client's `resourceVersion` is not the stored one; the errors of `compute`, admission and validation.
 pub(crate) async fn change(
     call: &Call<'_>,
     name: &str,
@@ -69,7 +71,7 @@ pub(crate) async fn change(
     let key = call.key(name)?;
     let mut state = call.home.view();
     let mut newest = false;
-    // From the second round on the state is the newest: a round ends in an answer, or waits for a commit.
+    // From the second round on, the read is linearizable: each round ends in a response or waits for a commit.
     loop {
         let step = match state.get(&key) {
             Some(object) => attempt(call, options, &key, object, &mut compute).await,
@@ -94,13 +96,13 @@ pub(crate) async fn change(
     }
 }
 
-/// What was stored, in the version of the request.
+/// Converts the stored object to the request's API version.
 async fn shown(call: &Call<'_>, decided: Result<Option<Changed>, Failure>) -> Result<Option<Changed>, Failure> {
     let Some(Changed { bytes, warnings }) = decided? else { return Ok(None) };
     Ok(Some(Changed { bytes: call.view.written(bytes).await?, warnings }))
 }
 
-/// Whether the object in the state is what everybody sees.
+/// Whether the object in `state` is current, by a linearizable read.
 pub(crate) async fn is_newest(call: &Call<'_>, key: &Key, state: &State) -> Result<bool, Failure> {
     let newest = call.home.read().await?;
     let revision = |state: &State| state.get(key).map(|object| object.revision());
@@ -108,7 +110,7 @@ pub(crate) async fn is_newest(call: &Call<'_>, key: &Key, state: &State) -> Resu
 }
 
 enum Step {
-    /// The object is already what it is to be, or the run is dry.
+    /// The write is a no-op or a dry run.
     Nothing(Changed),
     Propose(Proposal),
 }
@@ -117,7 +119,7 @@ struct Proposal {
     txn: Txn,
     warnings: Vec<String>,
     draft: hanse_store::object::Draft,
-    /// Held until the transaction has happened.
+    /// Held until the transaction has completed.
     lock: Option<ClusterLock>,
 }
 
@@ -133,14 +135,14 @@ async fn attempt(
     let mut wanted = call.view.converting(|| compute(&old)).await?;
     metadata::drop_zero_version(&mut wanted.object);
     expect_version(call, key.name(), &wanted.object, &old)?;
-    // In a patch, another uid is a change of an immutable field: 422, on which clients do not try again.
+    // In a patch, a different uid is a change to an immutable field: 422, which clients do not retry.
     if call.path.verb != Verb::Patch || call.part == Part::Scale {
         expect_uid(call, key.name(), &wanted.object, metadata::uid(&old))?;
     }
     let mut write = Write::begin((call, options), Some(old), wanted).await?;
     let Settled { conditions, mut operations, lock } = write.check().await?;
     let ends = ends(call, write.object());
-    // Defaults may stand in another order than they were stored in.
+    // Compare values, not bytes: defaulted fields may be in a different order than the stored ones.
     if !ends && call.view.passes(current) && write.object() == write.old() {
         return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings: write.into_warnings() })));
     }
@@ -149,7 +151,7 @@ async fn attempt(
         return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings })));
     }
     if options.dry_run {
-        // Its answer shows the revision that the object has.
+        // A dry run's response shows the object's current revision.
         return Ok(Some(Step::Nothing(Changed { bytes: stored(&draft, current.revision())?, warnings })));
     }
     let operation = if ends { Operation::Delete(key.clone()) } else { Operation::Put(key.clone(), draft.clone()) };
@@ -161,7 +163,7 @@ async fn attempt(
     Ok(Some(Step::Propose(Proposal { txn, warnings, draft, lock })))
 }
 
-/// The version that a client says it has seen must be the stored one. Some kinds ask for one.
+/// Checks the client's `resourceVersion` against the stored one. Some kinds require one.
 fn expect_version(call: &Call<'_>, name: &str, object: &Value, old: &Value) -> Result<(), Failure> {
     match metadata::resource_version(object) {
         "" if !call.kind.unconditional_update => Err(write_rules::without_version(call, name)),
@@ -171,7 +173,7 @@ fn expect_version(call: &Call<'_>, name: &str, object: &Value, old: &Value) -> R
     }
 }
 
-/// `None`: somebody else came first.
+/// Submits the transaction. Returns `None` on a conflict with another write.
 async fn propose(call: &Call<'_>, key: &Key, proposal: Proposal) -> Result<Option<Changed>, Failure> {
     let outcome = call.home.submit(proposal.txn).await?;
     drop(proposal.lock);
@@ -186,7 +188,7 @@ async fn propose(call: &Call<'_>, key: &Key, proposal: Proposal) -> Result<Optio
     }
 }
 
-/// A body with a uid means the object that has it, and no other. `own` is the stored object's; empty where there is none.
+/// Treats a uid in the body as a precondition. `own` is the stored object's uid, or empty if there is no such object.
 pub(crate) fn expect_uid(call: &Call<'_>, name: &str, object: &Value, own: &str) -> Result<(), Failure> {
     let wanted = metadata::uid(object);
     if wanted.is_empty() || wanted == own {
@@ -196,8 +198,8 @@ pub(crate) fn expect_uid(call: &Call<'_>, name: &str, object: &Value, own: &str)
     Err(Failure::Conflict(call.subject(name), why))
 }
 
-/// Whether the change takes away the last thing that a deletion has waited for. A LogicalCluster waits for all that is in it, and
-/// goes with that.
+/// Whether the change removes the last finalizer of a terminating object, and so deletes it. Excludes a LogicalCluster,
+/// which waits for its content and is deleted with it.
 fn ends(call: &Call<'_>, object: &Value) -> bool {
     let waits = |list: Option<&Value>| list.and_then(Value::as_array).is_some_and(|list| !list.is_empty());
     metadata::is_deleting(object)

@@ -1,4 +1,4 @@
-//! POST: a new object, with all that it brings along, in one transaction.
+//! POST: creates an object, and the objects that come with it, in one transaction.
 
 use bytes::Bytes;
 use hanse_schema::metadata;
@@ -22,7 +22,7 @@ use hanse_api_kinds::definitions::Settled;
 use hanse_api_kinds::stored_object;
 use hanse_api_kinds::stored_object::stored;
 
-/// Makes the object that the body holds.
+/// Creates the object in the body.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
@@ -40,7 +40,8 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     Ok(answer)
 }
 
-/// A name that is taken by what is on its way out will be free, and people wait for that: they are told, as upstream.
+/// The error for a taken name. As upstream, it says if the existing object is terminating, because users then wait for
+/// the name.
 async fn taken_by(call: &Call<'_>, taken: Subject) -> Failure {
     if let (Ok(key), Ok(state)) = (call.key(&taken.name), call.home.read().await)
         && state.get(&key).is_some_and(|object| object.deleting())
@@ -50,7 +51,7 @@ async fn taken_by(call: &Call<'_>, taken: Subject) -> Failure {
     Failure::AlreadyExists(taken)
 }
 
-/// Checks a new object and stores it. A generated name that is taken is followed by others; a given one is not.
+/// Checks a new object and stores it. Retries with another name if a generated one is taken, but not a given one.
 pub(crate) async fn store_new(call: &Call<'_>, wanted: Wanted, options: &WriteOptions) -> Result<Changed, Failure> {
     let prefix = metadata::generate_name(&wanted.object).to_owned();
     let generated = metadata::name(&wanted.object).is_empty() && !prefix.is_empty();
@@ -110,7 +111,8 @@ async fn propose(
     match call.home.submit(txn).await? {
         Outcome::Done { first, .. } => stored(&draft, first),
         Outcome::Refused(refusal) => {
-            // What its status was decided on has changed meanwhile: the next attempt sees that.
+            // An input of the object's status changed meanwhile. Report a conflict, so that the next attempt recomputes
+            // it.
             if let Some(own) = own.filter(|_| !matches!(refusal, Refusal::OverQuota { .. } | Refusal::Malformed { .. }))
                 && call.home.read().await?.rehearse(&own).is_ok()
             {
@@ -121,7 +123,7 @@ async fn propose(
     }
 }
 
-/// Upstream's alphabet: no vowels, so that no words come out, and nothing that looks alike.
+/// Upstream's alphabet: no vowels, to avoid words, and no look-alike characters.
 const NAME_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 const NAME_SUFFIX_LENGTH: usize = 5;
 const GENERATED_NAME_BYTES_MAX: usize = 63;

@@ -8,7 +8,7 @@ use hanse_api_authz::role::{Binding, RoleKind};
 use hanse_api_authz::rule::RBAC;
 use hanse_api_http::status::Failure;
 
-/// What stands in for an object that is not stored; else 404.
+/// The default ClusterRole to serve in place of an object that is not stored; otherwise 404.
 pub(super) fn instead(call: &Call<'_>, name: &str) -> Result<Value, Failure> {
     let is_default = call.kind.group == RBAC && call.kind.plural == "clusterroles" && defaults::role(name).is_some();
     let cluster = call

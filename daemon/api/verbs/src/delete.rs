@@ -1,7 +1,7 @@
-//! DELETE of one object: gone at once, or marked, when something must happen first.
+//! DELETE of one object: removes it at once, or marks it as terminating if it has finalizers.
 //!
-//! Dependents are left to the garbage collector. What it is to do with them stands in the object itself, as one of its two
-//! finalizers: `foregroundDeletion` and `orphan`.
+//! The garbage collector handles dependents. The propagation policy is recorded on the object, as the finalizer
+//! `foregroundDeletion` or `orphan`.
 
 use bytes::Bytes;
 use hanse_schema::definition::status;
@@ -43,23 +43,23 @@ pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     Ok(answer)
 }
 
-/// `Status` of a deletion that has happened.
+/// The `Status` of a completed deletion.
 fn success(call: &Call<'_>, name: &str, uid: &str) -> Bytes {
     let details = [("name", name), ("group", &*call.kind.group), ("kind", &*call.kind.plural), ("uid", uid)];
     let details: Value = details.into_iter().filter(|(_, text)| !text.is_empty()).collect();
     format!(r#"{{"kind":"Status","apiVersion":"v1","metadata":{{}},"status":"Success","details":{details}}}"#).into()
 }
 
-/// What has become of the object.
+/// The result of deleting an object.
 pub(crate) enum Deleted {
-    /// It is gone; these are its last bytes, and its uid.
+    /// The object was removed. Holds its last bytes and its uid.
     Gone(Bytes, String),
-    /// It is marked and waits for its finalizers.
+    /// The object is terminating and waits for its finalizers.
     Waiting(Bytes),
 }
 
-/// Deletes the object at the key; again when somebody else came between, until the request's own time ends. Adds what there
-/// is to warn of.
+/// Deletes the object at the key. Retries on conflict until the request times out. Stores admission's warnings in
+/// `warnings`.
 pub(crate) async fn delete_one(
     call: &Call<'_>,
     key: &Key,
@@ -68,7 +68,7 @@ pub(crate) async fn delete_one(
 ) -> Result<Deleted, Failure> {
     let mut state = call.home.view();
     let mut newest = false;
-    // From the second round on the state is the newest: a round ends in an answer, or waits for a commit.
+    // From the second round on, the read is linearizable: each round ends in a response or waits for a commit.
     loop {
         let mut plan = match state.get(key) {
             Some(object) => plan(call, key, object, options),
@@ -80,7 +80,7 @@ pub(crate) async fn delete_one(
                 Err(failure) => plan = Err(failure),
             }
         }
-        // What is answered without a proposal is decided on a state that holds everything acknowledged.
+        // A response that needs no proposal is decided on a linearizable read.
         if options.dry_run || !matches!(&plan, Ok(Plan { operation: Some(_), .. })) {
             newest = newest || is_newest(call, key, &state).await?;
         }
@@ -104,7 +104,7 @@ pub(crate) async fn delete_one(
             Ok(Plan { operation, draft }) if newest => {
                 let gone = matches!(operation, Some(Operation::Delete(_)));
                 let bytes = match (operation, state.get(key)) {
-                    // A dry run's answer shows the revision that the object has.
+                    // A dry run's response shows the object's current revision.
                     (Some(_), Some(object)) => stored(&draft, object.revision())?,
                     _ => draft.bytes,
                 };
@@ -118,7 +118,7 @@ pub(crate) async fn delete_one(
     }
 }
 
-/// Whether the logical cluster's policies and webhooks let the object go. Returns their warnings.
+/// Runs the logical cluster's policies and webhooks on the deletion. Returns their warnings.
 async fn admitted(call: &Call<'_>, object: &Object, options: &DeleteOptions) -> Result<Vec<String>, Failure> {
     if !call.admission.concerns(call) {
         return Ok(Vec::new());
@@ -126,15 +126,15 @@ async fn admitted(call: &Call<'_>, object: &Object, options: &DeleteOptions) -> 
     check_deletion(call, call.view.value(object).await?, options).await
 }
 
-/// What a deletion does to an object.
+/// The effect of a deletion on an object.
 pub(crate) struct Plan {
-    /// `None`: it is already on its way out.
+    /// `None` if the object is already terminating and needs no change.
     pub(crate) operation: Option<Operation>,
-    /// The object afterwards, or as it was last.
+    /// The object after the operation, or its last state.
     pub(crate) draft: Draft,
 }
 
-/// Decides it.
+/// Decides whether to remove the object or mark it as terminating.
 pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &DeleteOptions) -> Result<Plan, Failure> {
     call.expect_visible(key, object)?;
     let (bytes, gone) =
@@ -143,7 +143,7 @@ pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &Delete
         options,
         DeleteOptions { uid: None, resource_version: None, propagation: None | Some(Propagation::Background), .. }
     );
-    // Stored keys have no escapes, so an object without this text waits for nothing, and need not be parsed.
+    // Stored JSON keys have no escapes, so an object without this text has no finalizers and need not be parsed.
     if is_plain && !is_definition(call.kind) && memchr::memmem::find(&bytes, b"\"finalizers\"").is_none() {
         return Ok(gone());
     }
@@ -167,15 +167,15 @@ pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &Delete
         mark(call, &mut value);
     }
     if !call.view.passes(object) {
-        // All but the metadata stays as an earlier form of the definition had it.
+        // Everything but the metadata still follows an earlier revision of the CRD.
         take_over(&mut value);
     }
     let draft = stored_object::draft(&value)?;
     Ok(Plan { operation: Some(Operation::Put(key.clone(), draft.clone())), draft })
 }
 
-/// Sets the finalizer of the garbage collector that stands for what becomes of the dependents; whether one was added or taken
-/// away. Without a word from the client the finalizer that is there stays (k8s.io/apiserver/pkg/registry/generic/registry).
+/// Sets the garbage collector's finalizer for the propagation policy. Returns whether the finalizers changed. If the
+/// client gave no policy, an existing finalizer stays (k8s.io/apiserver/pkg/registry/generic/registry).
 fn set_collection(object: &mut Value, propagation: Option<Propagation>) -> bool {
     let Some(propagation) = propagation else { return false };
     let wanted = match propagation {
@@ -204,7 +204,7 @@ fn set_collection(object: &mut Value, propagation: Option<Propagation>) -> bool 
 /// Marks an object as being deleted.
 pub fn mark(call: &Call<'_>, object: &mut Value) {
     match metadata::of_mut(object) {
-        // Upstream marks these two kinds by the time alone.
+        // Upstream sets only `deletionTimestamp` on these two kinds.
         Some(fields) if write_rules::is_namespace(call.kind) || is_definition(call.kind) => {
             metadata::set_field(fields, "deletionTimestamp", call.now_text().into())
         }

@@ -1,4 +1,4 @@
-//! DELETE of many objects: those that a list would show, in transactions of bounded size.
+//! DELETE of a collection: deletes the objects that a list would return, in transactions of bounded size.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use hanse_api_http::limits::DELETE_BATCH_MAX;
 use hanse_api_http::query::ListOptions;
 use hanse_api_http::status::Failure;
 
-/// Deletes the objects and answers with the list of them.
+/// Deletes the objects and responds with their list.
 pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     write_rules::may_delete(call, "")?;
@@ -30,7 +30,7 @@ pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<An
     let page = list::page(call, &options, &selection).await?;
     let mut warnings = Vec::new();
     if call.admission.concerns(call) {
-        // Each is up to those who admit, in a dry run, too.
+        // Each object passes admission separately, in a dry run too.
         delete_each(call, &page.objects, &delete_options, &mut warnings).await?;
     } else {
         for batch in page.objects.chunks(DELETE_BATCH_MAX) {
@@ -42,7 +42,7 @@ pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<An
     Ok(answer)
 }
 
-/// One by one, until one is refused.
+/// Deletes the objects one by one, and stops at the first error.
 async fn delete_each(
     call: &Call<'_>,
     objects: &[(Key, Arc<Object>)],
@@ -52,7 +52,7 @@ async fn delete_each(
     for (key, _) in objects {
         let mut told = Vec::new();
         match delete_one(call, key, options, &mut told).await {
-            // Somebody else has deleted it.
+            // Another request has deleted it.
             Ok(_) | Err(Failure::NotFound(_)) => {}
             Err(failure) => return Err(failure),
         }
@@ -62,7 +62,7 @@ async fn delete_each(
     Ok(())
 }
 
-/// All of a batch in one transaction, or one by one where somebody else came between.
+/// Deletes a batch in one transaction. On conflict, falls back to deleting one by one.
 async fn delete_batch(call: &Call<'_>, batch: &[(Key, Arc<Object>)], options: &DeleteOptions) -> Result<(), Failure> {
     let Some((first, _)) = batch.first() else { return Ok(()) };
     let mut preconditions = vec![Precondition::ClusterHome(first.cluster())];

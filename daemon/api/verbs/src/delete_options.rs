@@ -22,14 +22,14 @@ pub struct DeleteOptions {
     pub(crate) uid: Option<String>,
     /// The revision that the object must have.
     pub resource_version: Option<String>,
-    /// What becomes of the dependents, where the client says it.
+    /// The propagation policy, if the client gave one.
     pub(crate) propagation: Option<Propagation>,
-    /// How long the object may take to end, where the client says it; never negative. Nothing here takes any time; who
-    /// admits is told.
+    /// The grace period, if the client gave one; never negative. Nothing here terminates gracefully, so it is only
+    /// passed to admission.
     pub(crate) grace_seconds: Option<i64>,
 }
 
-/// What becomes of the dependents of a deleted object.
+/// The propagation policy for the dependents of a deleted object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Propagation {
     /// They are deleted after it.
@@ -60,11 +60,11 @@ impl DeleteOptions {
         Self::parse(call.query, call.header(http::header::CONTENT_TYPE), body)
     }
 
-    /// Reads and checks the options. The body counts; the query where there is no body. As upstream, protobuf is taken for
-    /// kinds that have no protobuf form, too.
+    /// Parses and validates the options, from the body or, if there is none, from the query. As upstream, protobuf is
+    /// accepted even for kinds without a protobuf encoding.
     ///
     /// # Errors
-    /// 415 for a body of another type, 400 for what cannot be read, 422 for what is not allowed.
+    /// 415 for an unsupported media type, 400 for undecodable options, 422 for invalid ones.
     pub fn parse(query: &Query, content_type: Option<&[u8]>, body: &[u8]) -> Result<Self, Failure> {
         let options = if body.is_empty() {
             of_query(query)?
@@ -101,13 +101,13 @@ impl DeleteOptions {
             uid: text("/preconditions/uid").map(str::to_owned),
             resource_version: text("/preconditions/resourceVersion").map(str::to_owned),
             propagation: Propagation::of(&options),
-            // As upstream, what is negative counts as one second: kubectl's own default is -1.
+            // As upstream, a negative value means one second; kubectl's own default is -1.
             grace_seconds: options["gracePeriodSeconds"].as_i64().map(|seconds| if seconds < 0 { 1 } else { seconds }),
         })
     }
 
-    /// The options as the home of a Workspace gets them: the revision means something in this region only, and the row's
-    /// version stands for it. The uid goes along, for the name may be another workspace's there by now.
+    /// The options to forward to the home of a Workspace. Omits the revision, which is valid only in this region; the
+    /// row's version replaces it. Keeps the uid, because the name may belong to another workspace there by now.
     pub fn for_owner(&self) -> Bytes {
         let mut options = json!({});
         if let Some(uid) = &self.uid {
@@ -119,7 +119,7 @@ impl DeleteOptions {
         Bytes::from(options.to_string())
     }
 
-    /// The options as they are shown to those who admit the deletion.
+    /// The options as admission sees them.
     pub fn to_json(&self) -> Value {
         let mut options = json!({});
         if let Some(seconds) = self.grace_seconds {
@@ -143,7 +143,7 @@ impl DeleteOptions {
         options
     }
 
-    /// Whether an object is the one that is meant.
+    /// Checks the uid and `resourceVersion` preconditions against an object.
     pub fn expect(&self, call: &Call<'_>, name: &str, object: &Value) -> Result<(), Failure> {
         let table = [
             ("UID", &self.uid, metadata::uid(object), "deleted and then recreated"),
@@ -163,8 +163,8 @@ impl DeleteOptions {
     }
 }
 
-/// A body of another kind is a mistake, and must not delete anything. The group and version are not looked at: upstream
-/// takes `DeleteOptions` in each that it serves.
+/// Rejects a body of another kind: it is a mistake, and must not delete anything. Ignores group and version, because
+/// upstream accepts `DeleteOptions` in each that it serves.
 fn expect_kind(options: &Value) -> Result<(), Failure> {
     let text = |field: &str| options.get(field).and_then(Value::as_str).unwrap_or_default();
     let (kind, version) = (text("kind"), text("apiVersion"));

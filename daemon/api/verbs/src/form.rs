@@ -1,4 +1,4 @@
-//! The form in which a client wants objects: format, shape, indentation.
+//! Content negotiation for responses: encoding, shape and indentation.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use hanse_api_http::status::Failure;
 use hanse_api_http::yaml;
 use hanse_api_kinds::table::{Include, Shaper};
 
-/// How the objects of a call are to be answered.
+/// The negotiated representation of a call's response.
 pub struct Form {
     pub(crate) accepted: Accepted,
     pub(crate) shaper: Shaper,
@@ -33,7 +33,7 @@ impl Form {
         Self::accepted(call, negotiate::answer(call.header(ACCEPT), spoken(call))?)
     }
 
-    /// As [`Form::of`], for an answer that is of a type of its own whatever the kind is: a `Scale`.
+    /// Like [`Form::of`], for a response that has its own type whatever the kind: a `Scale`.
     pub(crate) fn of_own_type(call: &Context<'_>) -> Result<Self, Failure> {
         Self::accepted(call, negotiate::answer(call.header(ACCEPT), Spoken::Everything)?)
     }
@@ -51,13 +51,13 @@ impl Form {
         Ok(Self { accepted, shaper, pretty })
     }
 
-    /// An object as it is stored, in the form asked for.
+    /// The response for a stored object, in the negotiated representation.
     pub fn object(&self, status: StatusCode, stored: &Bytes) -> Result<Answer, Failure> {
         self.shaped(status, Body::whole(self.shaper.object(stored)?))
     }
 
-    /// An object of a type that is no kind of its own, given as JSON: whole, whatever shape was asked for, as upstream does it
-    /// with a `Status`.
+    /// The response for a JSON object whose type is not a served kind. It is sent whole, whatever shape was requested,
+    /// as upstream sends a `Status`.
     pub(crate) fn typed(
         &self,
         status: StatusCode,
@@ -71,7 +71,8 @@ impl Form {
         self.shaped(status, Body::whole(bytes))
     }
 
-    /// What the shaper has made: JSON, to be written as JSON or YAML, indented or not, or protobuf.
+    /// The response for the shaper's output. Protobuf is sent unchanged. JSON is indented or converted to YAML if
+    /// requested.
     pub(crate) fn shaped(&self, status: StatusCode, body: Body) -> Result<Answer, Failure> {
         let body = match (self.accepted.format, self.pretty) {
             (Format::Json, false) | (Format::Protobuf, _) => body,
@@ -85,7 +86,7 @@ impl Form {
     }
 }
 
-/// What the kind of a call can be written as.
+/// The encodings and shapes that the call's kind supports.
 fn spoken(call: &Context<'_>) -> Spoken {
     match (speaks(call.kind), call.kind.is_review()) {
         (true, true) => Spoken::Untabled,

@@ -15,7 +15,7 @@ use hanse_api_http::limits::REVISION_PATIENCE;
 use hanse_api_http::query::WantedRevision;
 use hanse_api_http::status::Failure;
 
-/// The object's bytes as they are stored. Without `resourceVersion` it is the newest there is, anywhere.
+/// Responds with the object's stored bytes. Without `resourceVersion` the read is linearizable.
 pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let name = call.name()?;
@@ -28,10 +28,10 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, Failure> {
     form.object(StatusCode::OK, &call.view.bytes(object).await?)
 }
 
-/// The state that a read with this `resourceVersion` is answered from.
+/// The state that serves a read with this `resourceVersion`.
 ///
 /// # Errors
-/// 503 when the newest is asked for and cannot be known, 504 for a revision that is not reached.
+/// 503 if a linearizable read is unavailable; 504 if the replica does not reach the revision in time.
 pub(crate) async fn state(call: &Call<'_>, wanted: WantedRevision) -> Result<Arc<State>, Failure> {
     let state = match wanted {
         WantedRevision::Latest => call.home.read().await?,

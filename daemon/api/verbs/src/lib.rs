@@ -1,7 +1,20 @@
-//! The verbs on objects of a logical cluster that is at home here; one file each.
+//! The Kubernetes verbs on the objects of a logical cluster whose home is this group; one file each.
 //!
-//! Reading order: [`call`], [`get`], [`list`], [`watch`], [`create`], `change` (read, compute, propose, again when somebody came between) with
-//! its users [`update`] and [`patch`], then [`delete`] and [`delete_collection`].
+//! Every write passes through `write`. It applies defaults, records field managers, runs admission, validates, and
+//! encodes the object once, with a gap for its revision. The verb then builds one transaction of preconditions and
+//! operations. Uids, generated names and times are chosen here, before the proposal, so that all replicas agree on
+//! them.
+//!
+//! PUT, PATCH, server-side apply and writes of `status` and `scale` are functions from the stored object to the desired
+//! one. `change` runs them with optimistic concurrency: it reads the local replica, computes, and proposes with the
+//! revision that it read as a precondition. It retries if the object changed meanwhile. A response that needs no
+//! proposal is decided on a linearizable read. A write that changes nothing is not proposed.
+//!
+//! The verbs see a `Kind` and treat built-in, custom and bound kinds alike. This crate must not know routing, Raft or
+//! the rows of the tree: Workspaces are committed by `workspace`.
+//!
+//! Reading order: [`call`], [`get`], [`list`], [`watch`], [`create`], `change` with its callers [`update`] and
+//! [`patch`], then [`delete`] and [`delete_collection`].
 
 pub mod body;
 pub mod call;
@@ -42,10 +55,10 @@ use hanse_api_http::request::Verb;
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
 
-/// Answers a request for objects.
+/// Dispatches a resource request to its verb.
 ///
 /// # Errors
-/// What the verb says.
+/// The verb's error, or 405 if the verb is not served.
 pub async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
     if call.part == Part::Scale {
         return Box::pin(scale::answer(call, body)).await;
@@ -56,7 +69,7 @@ pub async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, F
         Verb::Watch => return watch::watch(call).await,
         _ => {}
     }
-    // Each apart, so that a read does not carry the room that writes need.
+    // Each write is boxed, to keep the future small for reads.
     let body = body.read().await?;
     match call.path.verb {
         _ if call.kind.is_review() => Box::pin(review::create(call, body)).await,

@@ -1,4 +1,4 @@
-//! GET of many objects: the newest, any, not older than, or exactly some state; whole or in pages.
+//! LIST, with the `resourceVersion` semantics most recent, any, not older than, and exact; whole or paginated.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub struct Page<T = (Key, Arc<Object>)> {
     pub objects: Vec<T>,
 }
 
-/// The list's bytes: the stored objects with commas between, never parsed for JSON clients.
+/// Responds with the list. For JSON clients it joins the stored bytes with commas, without parsing them.
 pub(crate) async fn list(call: &Call<'_>) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = ListOptions::parse(call.query, false)?;
@@ -36,7 +36,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Answer, Failure> {
     shown(call, &form, &page.head, page.objects).await
 }
 
-/// The answer with these objects.
+/// The response for a page.
 pub async fn answer(call: &Call<'_>, form: &Form, page: &Page) -> Result<Answer, Failure> {
     shown(call, form, &page.head, page.objects.iter().map(|(_, object)| Arc::clone(object)).collect()).await
 }
@@ -50,7 +50,7 @@ pub async fn page(call: &Call<'_>, options: &ListOptions, selection: &Selection)
     page_of(call, options, selection, |key, object| (key.clone(), Arc::clone(object))).await
 }
 
-/// What a page holds of each object.
+/// Selects the data that a page keeps of each object.
 type Keep<T> = fn(&Key, &Arc<Object>) -> T;
 
 async fn page_of<T>(
@@ -71,7 +71,7 @@ async fn page_of<T>(
         let token = Token::decode(&options.continue_token, &scope)?;
         return continued(call, &asked, token).await;
     }
-    // A page of a given state is exactly that state, so that its other pages can be, too.
+    // A paginated list at a given revision is exact, so that its other pages can be too.
     let exact =
         options.revision_match == Some(RevisionMatch::Exact) || (options.revision_match.is_none() && options.limit > 0);
     let state = get::state(call, options.revision).await?;
@@ -104,7 +104,7 @@ async fn continued<T>(call: &Call<'_>, asked: &Asked<'_, T>, token: Token) -> Re
     })
 }
 
-/// What is listed.
+/// The parameters of a list.
 struct Asked<'a, T> {
     scope: &'a Scope,
     selection: &'a Selection,
@@ -115,11 +115,11 @@ struct Asked<'a, T> {
     keep: Keep<T>,
 }
 
-/// Objects that one look gives at once, when a selector may leave some of them out.
+/// The minimum number of objects to fetch at once when a selector may filter some out.
 const CHUNK: usize = 1_000;
 
 impl<T> Asked<'_, T> {
-    /// The objects as they were at the revision, behind the token's. Nothing when that state is no longer kept.
+    /// The page of objects at `revision` that follows the token's key. `None` if that revision is no longer retained.
     async fn at(&self, state: &State, revision: Revision, token: Option<&Token>) -> Result<Option<Page<T>>, Failure> {
         let after = token.map(|token| &token.last);
         let is_now = revision >= state.revision() && !self.selection.needs_view(self.view);
@@ -136,7 +136,7 @@ impl<T> Asked<'_, T> {
         let more = found.len() > self.limit;
         found.truncate(self.limit);
         let total = match token {
-            // What was left is known from the page before; in another state it is not.
+            // The previous page gives the remaining count, unless the list continues at a different revision.
             Some(token) => token.remaining.filter(|_| token.revision.is_some()),
             None if self.selection.is_everything() => state.count_at(self.scope, revision),
             None => None,
@@ -148,7 +148,7 @@ impl<T> Asked<'_, T> {
         Ok(Some(Page { head: ListHead { revision, continue_token, remaining }, objects }))
     }
 
-    /// One object more than the limit, so that it is known whether there are more.
+    /// The limit plus one, to detect whether more objects follow.
     fn wanted(&self) -> usize {
         self.limit.saturating_add(1)
     }
@@ -162,7 +162,7 @@ impl<T> Asked<'_, T> {
             .collect()
     }
 
-    /// Where only one object can be wanted, it is looked up instead of looked for.
+    /// Uses a key look-up instead of a scan if the selectors can match only one object.
     fn only(&self, state: &State, after: Option<&Key>) -> Option<Objects> {
         let (name, cluster) = (self.selection.name()?, self.scope.cluster.as_ref()?);
         let namespace = match &self.scope.namespace {
@@ -177,7 +177,8 @@ impl<T> Asked<'_, T> {
         Some(object.map(|object| (key, Arc::clone(object))).into_iter().collect())
     }
 
-    /// As [`Asked::now`], but at any revision, and by what the request sees of the objects. Nothing when the state is no longer kept.
+    /// Like [`Asked::now`], but at any revision, and selecting on the objects as the request sees them. `None` if the
+    /// revision is no longer retained.
     async fn seen(&self, state: &State, revision: Revision, after: Option<&Key>) -> Result<Option<Objects>, Failure> {
         let chunk = if self.selection.is_everything() { self.wanted() } else { self.wanted().max(CHUNK) };
         let mut after = after.cloned();
@@ -195,12 +196,13 @@ impl<T> Asked<'_, T> {
     }
 }
 
-/// Where a page ended. Opaque to clients: base64 of `revision:remaining:key`, each maybe empty but for the key.
+/// A continue token: the position after a page. Opaque to clients: base64 of `revision:remaining:key`, where only the
+/// key is required.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
-    /// The state that all pages show; `None` after it is gone.
+    /// The revision of all pages; `None` after it has expired.
     pub revision: Option<Revision>,
-    /// How many objects came after it.
+    /// The number of objects after the page.
     pub remaining: Option<u64>,
     /// The last object of the page.
     pub last: Key,
@@ -213,10 +215,10 @@ impl Token {
         URL_SAFE_NO_PAD.encode([head.as_bytes(), self.last.as_bytes()].concat())
     }
 
-    /// Reads a token that was given out for the same scope.
+    /// Decodes a token that was issued for the same scope.
     ///
     /// # Errors
-    /// 400.
+    /// 400: the token is malformed, or belongs to another scope.
     pub fn decode(text: &str, scope: &Scope) -> Result<Self, Failure> {
         let invalid = || {
             Failure::BadRequest("continue key is not valid: it must be one that a list of this kind gave".to_owned())

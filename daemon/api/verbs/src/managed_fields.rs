@@ -1,4 +1,4 @@
-//! Who owns which field: `metadata.managedFields` of every object that is written (KEP-555).
+//! Field ownership: maintains `metadata.managedFields` on every write (KEP-555).
 
 use hanse_schema::apply::set::Set;
 use hanse_schema::apply::shape::Shape;
@@ -15,7 +15,7 @@ use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
 use hanse_api_kinds::conversion_memo::ConversionMemo;
 
-/// Writes down what one request does to the owners of fields.
+/// The field manager of one request.
 pub(crate) struct Manager<'a> {
     call: &'a Call<'a>,
     name: String,
@@ -25,7 +25,7 @@ pub(crate) struct Manager<'a> {
 }
 
 impl<'a> Manager<'a> {
-    /// For a write with these options.
+    /// Creates the manager for a write with these options.
     pub(crate) fn new(call: &'a Call<'a>, options: &WriteOptions) -> Self {
         let agent = call.header(USER_AGENT).map(String::from_utf8_lossy).unwrap_or_default();
         Self {
@@ -38,7 +38,7 @@ impl<'a> Manager<'a> {
     }
 
     fn writer(&self) -> Writer<'_> {
-        // Events are stored, and everything behind the decoder sees them, in one form.
+        // Events have one stored representation, which is all that the code after the decoder sees.
         let (kind, subresource) = (self.call.kind.stored(), self.call.part.segment().unwrap_or_default());
         Writer {
             shape: Shape::from(&kind.shape),
@@ -52,8 +52,8 @@ impl<'a> Manager<'a> {
         }
     }
 
-    /// Sets `managedFields` of an object that is about to be stored; `live` is the stored one, nothing on creation.
-    /// Where they cannot be computed, as while a conversion webhook is down, they stay as they were.
+    /// Sets `managedFields` of an object that is about to be stored. `live` is the stored object, or `None` on
+    /// creation. If the entries cannot be computed, as while a conversion webhook is down, they stay unchanged.
     pub(crate) async fn update(&self, live: Option<&Value>, object: &mut Value) {
         let given = self.versions.memo.map(|_| object["metadata"].get(MANAGED_FIELDS).cloned());
         let update = || {
@@ -68,16 +68,16 @@ impl<'a> Manager<'a> {
         }
     }
 
-    /// The stored object with the applied one laid over it.
+    /// Merges the applied configuration into the stored object.
     ///
     /// # Errors
-    /// 409 with a cause for each field that somebody else owns; what else upstream refuses.
+    /// 409 with a cause for each field that another manager owns; the other errors of upstream's apply.
     pub(crate) fn apply(&self, live: Option<&Value>, applied: &Value, force: bool) -> Result<Value, Failure> {
         Ok(self.writer().apply(live, applied, forced(force))?)
     }
 
-    /// The scale of a stored object with the applied one laid over it. Its `managedFields` are those that the object has then:
-    /// who owns the number of replicas in one of them owns it in the other.
+    /// Merges the applied configuration into the Scale of a stored object. The result has the object's new
+    /// `managedFields`: the owner of the replica count is the same in the Scale and in the object.
     ///
     /// # Errors
     /// As [`Manager::apply`].
@@ -108,13 +108,13 @@ const fn forced(force: bool) -> Force {
     if force { Force::Yes } else { Force::No }
 }
 
-/// A version of a kind, and where its objects have the wanted number of replicas.
+/// A version of a kind, and the path of the desired replica count in its objects.
 fn place_of_replicas(version: &CustomVersion) -> (&str, Vec<&str>) {
     let path = version.scale.iter().flat_map(|scale| &scale.spec_replicas);
     (&*version.api_version, path.map(AsRef::as_ref).collect())
 }
 
-/// Sets `managedFields`, or takes them away.
+/// Sets or removes `managedFields`.
 pub(crate) fn set_entries(object: &mut Value, entries: Option<Value>) {
     if let Some(metadata) = metadata::of_mut(object) {
         match entries {
@@ -126,11 +126,11 @@ pub(crate) fn set_entries(object: &mut Value, entries: Option<Value>) {
 
 const MANAGED_FIELDS: &str = "managedFields";
 
-/// The versions in which the fields of an object can have been written: those of its definition, served or not. Who has written in
-/// one that is not served any more still owns what it has set.
+/// All versions of a CRD, served or not, in which an object's fields may have been written. A manager that wrote in a
+/// version that is no longer served still owns its fields.
 struct AllVersions<'a> {
     api_version: String,
-    /// The kind in whose form the objects are stored.
+    /// The kind in whose representation the objects are stored.
     kind: &'a Kind,
     memo: Option<&'a ConversionMemo>,
 }
@@ -148,7 +148,7 @@ impl Versions for AllVersions<'_> {
             Some(custom) if self.memo.is_some() => {
                 custom.version(api_version).map(|version| Shape::custom(&version.schema))
             }
-            // What `convert` gives is the object of the request, whose schema knows all its fields.
+            // `convert` returns the request's object, so the request's schema covers all its fields.
             Some(custom) => custom.version(api_version).map(|_| Shape::custom(&custom.schema)),
             None => (api_version == self.api_version).then(|| Shape::from(&self.kind.shape)),
         }

@@ -1,4 +1,4 @@
-//! What every namespace holds from its first moment, made in the transaction that makes the namespace.
+//! The default objects of every namespace, created in the same transaction as the namespace.
 
 use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
@@ -11,18 +11,18 @@ use hanse_api_kinds::stored_object;
 /// Name of the ConfigMap in every namespace that holds the certificates with which clients verify this API.
 const ROOT_CA: &str = "kube-root-ca.crt";
 
-/// What the first objects of namespaces are made from.
+/// The inputs for building a namespace's default objects.
 pub struct Beginning<'a> {
-    /// Where the namespaces are.
+    /// The logical cluster of the namespaces.
     pub cluster: &'a ClusterId,
-    /// PEM; empty when it is not known, and then not published.
+    /// The CA certificates in PEM. If empty, no ConfigMap is created.
     pub root_ca: &'a str,
-    /// The time, as objects show it.
+    /// The creation timestamp.
     pub now: &'a str,
 }
 
-/// An object that the server makes in every workspace. It is written as text: a workspace has seven, and values of them would be a
-/// tenth of what its creation costs.
+/// An object that the server creates in every workspace. It is written directly as text: a workspace has seven, and
+/// building JSON values for them would be a tenth of its creation's cost.
 #[derive(Default)]
 pub struct Plain<'a> {
     /// Storage name of its resource.
@@ -33,17 +33,17 @@ pub struct Plain<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
     pub label: Option<(&'a str, &'a str)>,
-    /// Beside that of its logical cluster.
+    /// An annotation in addition to that of its logical cluster.
     pub annotation: Option<(&'a str, &'a str)>,
-    /// The fields behind its metadata, as JSON; empty for none.
+    /// The fields after `metadata`, as JSON; empty for none.
     pub fields: &'a str,
 }
 
 impl Beginning<'_> {
-    /// The service account `default`, and the certificates of the API.
+    /// The service account `default`, and the ConfigMap with the API's CA certificates.
     ///
     /// # Errors
-    /// Only when an object breaks a limit.
+    /// An object exceeds a size limit.
     pub fn objects(&self, namespace: &str, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
         let core = || Plain { api_version: "v1", namespace, ..Plain::default() };
         let account = Plain { resource: "serviceaccounts", kind: "ServiceAccount", name: "default", ..core() };
@@ -99,10 +99,10 @@ impl Beginning<'_> {
     }
 }
 
-/// A text as JSON.
+/// Encodes a text as a JSON string.
 pub fn quoted(text: &str) -> String {
     serde_json::to_string(text).expect("writing text to memory cannot fail")
 }
 
-/// Tools look for this annotation; the words are ours.
+/// The value of `kubernetes.io/description`. Tools look for the annotation; the wording is our own.
 const ABOUT: &str = "Certificates with which clients inside the platform verify the API server.";

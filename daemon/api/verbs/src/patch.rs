@@ -1,4 +1,4 @@
-//! PATCH: JSON patch, JSON merge patch and strategic merge patch. (Server-side apply is in `apply`.)
+//! PATCH: JSON patch, JSON merge patch and strategic merge patch. (Server-side apply is in `server_side_apply`.)
 
 use bytes::Bytes;
 use hanse_schema::cause::Cause;
@@ -22,7 +22,7 @@ use hanse_api_http::negotiate;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
 
-/// Changes the object as the body says.
+/// Applies the patch in the body to the object.
 pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
     if negotiate::is_apply(call.header(CONTENT_TYPE)) {
         return crate::server_side_apply::apply(call, body).await;
@@ -40,23 +40,23 @@ pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Answer, Failur
     Ok(answer)
 }
 
-/// The patch could be laid on the object, and what came out is none of the kind: as upstream, that is no bad request.
+/// The error for a patch that applied but whose result is not an object of the kind. As upstream, it is 422, not 400.
 pub(crate) fn misfit(patched: &Value, error: &DecodeError) -> Failure {
     Failure::invalid("", "", "", vec![Cause::invalid("patch", &patched.to_string(), error.why())])
 }
 
-/// A patch that is read, to be laid on what is stored.
+/// A parsed patch.
 pub struct Patch {
     parsed: Parsed,
     validation: FieldValidation,
 }
 
 impl Patch {
-    /// The kind of patch that the client sends. To be asked before the options are read: which options are allowed
-    /// depends on it, so a patch that is not served must not be refused for its options.
+    /// The patch type of the request. Call it before parsing the options: the allowed options depend on it, and an
+    /// unsupported patch type must not be reported as invalid options.
     ///
     /// # Errors
-    /// 415 for a type that the kind does not take.
+    /// 415 for a type that the kind does not support.
     pub fn type_of(call: &Call<'_>) -> Result<PatchType, Failure> {
         let types = PatchType::of(call.kind);
         let allowed: Vec<negotiate::PatchType> = types
@@ -73,28 +73,28 @@ impl Patch {
         patch_type.ok_or_else(|| Failure::UnsupportedMediaType(format!("{media_type} is not served")))
     }
 
-    /// Reads the body by its media type.
+    /// Parses the body according to its media type.
     ///
     /// # Errors
-    /// 415 for a type that the kind does not take, 400 for a body that is no patch.
+    /// 415 for a type that the kind does not support, 400 for a malformed patch.
     pub fn parse(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, Failure> {
         let validation = options.field_validation;
         Ok(Self { parsed: parse_body(Self::type_of(call)?, body, validation)?, validation })
     }
 
-    /// The `resourceVersion` that a merge patch asks for; empty when it asks for none.
+    /// The `resourceVersion` that a merge patch specifies; empty if none.
     pub fn resource_version(&self) -> &str {
         self.parsed.patch.pointer("/metadata/resourceVersion").and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// What the patch makes of a stored object: patched in the form that the client sees, in canonical form again.
+    /// Applies the patch to a stored object in the representation that the client sees, and canonicalizes the result.
     ///
     /// # Errors
-    /// The patch does not fit, or its result is not an object of the kind.
+    /// The patch does not apply, or its result is not an object of the kind.
     pub fn compute(&self, call: &Call<'_>, old: &Value) -> Result<Wanted, Failure> {
         let seen = from_stored(call.kind, old.clone());
         let patched = apply(call.kind, &seen, &self.parsed)?;
-        // Upstream finds no name in a result that does not say what it is, as after a replacement of the path "".
+        // Upstream finds no name in a result without `apiVersion` and `kind`, as after a replacement of the path "".
         if call.kind.custom().is_none()
             && self.parsed.patch_type != PatchType::Strategic
             && patched.is_object()

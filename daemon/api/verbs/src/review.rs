@@ -1,7 +1,8 @@
-//! Reviews: questions about users and what they may do, which are asked by a POST and answered in its answer. Nothing is stored.
+//! Reviews: queries about users and their permissions. The client POSTs one and gets the result in the response.
+//! Nothing is stored.
 //!
-//! Kinds: `SelfSubjectReview` and `TokenReview` (authentication.k8s.io), `SelfSubjectAccessReview`, `SubjectAccessReview`,
-//! `LocalSubjectAccessReview` and `SelfSubjectRulesReview` (authorization.k8s.io).
+//! Kinds: `SelfSubjectReview` and `TokenReview` (authentication.k8s.io), `SelfSubjectAccessReview`,
+//! `SubjectAccessReview`, `LocalSubjectAccessReview` and `SelfSubjectRulesReview` (authorization.k8s.io).
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ use hanse_api_http::headers::DEEP_REVIEW;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
 
-/// Answers the question in the body.
+/// Evaluates the review in the body.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
@@ -56,7 +57,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
         return Err(Failure::invalid(&call.kind.group, &call.kind.kind, "", causes));
     }
     review["status"] = status;
-    // The fields come in the order of the table, as in every answer.
+    // Put the fields in the order of the kind's table, as in every response.
     let review =
         hanse_schema::decode::redecode(call.kind, &review, hanse_schema::decode::FieldValidation::Ignore)?.value;
     let mut answer = form.object(StatusCode::CREATED, &Bytes::from(review.to_string()))?;
@@ -69,7 +70,7 @@ async fn policy(call: &Call<'_>) -> Result<Arc<Policy>, Failure> {
     call.services.policies.of(call.cluster.ok_or(Failure::MethodNotServed)?, call.user, Freshness::Newest).await
 }
 
-/// Whether a user may do what the spec says.
+/// The status of an access review: whether the user may perform the action in `spec`.
 async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Failure> {
     let is_deep = call.header(DEEP_REVIEW) == Some(b"true");
     if is_deep && !call.user.is_master() {
@@ -102,7 +103,7 @@ async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Fai
     })
 }
 
-/// Everything that the sender may do in a namespace.
+/// The status of a rules review: all permissions of the requesting user in a namespace.
 async fn rules(call: &Call<'_>, namespace: &str) -> Result<Value, Failure> {
     let policy = policy(call).await?;
     let (mut on_resources, mut on_paths) = (Vec::new(), Vec::new());

@@ -33,7 +33,7 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::scale::{dotted, of, set, wanted};
 use hanse_api_kinds::stored_object::parsed;
 
-/// Answers a request for the scale of an object.
+/// Serves a request for the `scale` subresource.
 pub(crate) async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
     let scale = call.kind.scale.as_ref().ok_or(Failure::NoSuchPath)?;
     match call.path.verb {
@@ -85,7 +85,7 @@ async fn patch(call: &Call<'_>, scale: &Scale, body: Bytes) -> Result<Answer, Fa
     .await
 }
 
-/// Sets the wanted number of replicas to that of the Scale that `scaled` makes of the object.
+/// Sets the object's desired replica count to that of the Scale that `scaled` computes from it.
 async fn write(
     call: &Call<'_>,
     scale: &Scale,
@@ -113,7 +113,7 @@ async fn write(
             set_entries(&mut object, sent["metadata"].get("managedFields").cloned());
         }
         if let Some(metadata) = metadata::of_mut(&mut object) {
-            // Preconditions of the client, where it has any.
+            // Pass on the client's preconditions, if any.
             for field in ["resourceVersion", "uid"] {
                 if let Some(text) = sent["metadata"][field].as_str().filter(|text| !text.is_empty()) {
                     metadata.insert(field.to_owned(), Value::from(text));
@@ -138,7 +138,8 @@ fn shown(form: &Form, scale: &Scale, object: &Value) -> Result<Answer, Failure> 
     form.typed(StatusCode::OK, (&autoscaling::SCALE, ("autoscaling/v1", "Scale")), json)
 }
 
-/// The Scale of an object, for a patch or an apply: what leaves the number out must not make it 0 where there is none.
+/// The Scale to patch or apply to. A missing replica count is marked as absent, so that a patch that omits it does not
+/// set it to 0.
 fn to_change(scale: &Scale, object: &Value) -> Result<Value, Failure> {
     let mut value = of(scale, object);
     if wanted(scale, object)?.is_none() {
@@ -147,6 +148,6 @@ fn to_change(scale: &Scale, object: &Value) -> Result<Value, Failure> {
     Ok(value)
 }
 
-/// Stands for a number of replicas that is not there while a Scale is being changed. As upstream, the smallest `int32`
+/// The sentinel for a missing replica count while a Scale is being changed. As upstream, the smallest `int32`
 /// (apiextensions-apiserver, `registry/customresource/etcd.go`).
 const ABSENT: i64 = i32::MIN as i64;

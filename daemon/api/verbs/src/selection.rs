@@ -1,5 +1,5 @@
-//! Which objects of a scope a list, a watch or a deletecollection wants: label and field selectors, decided without
-//! reading an object's JSON wherever the key and the labels tell enough.
+//! Label and field selectors of a list, watch or deletecollection. Avoids parsing an object's JSON when its key and
+//! labels suffice.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,20 +26,20 @@ pub(crate) type Objects = Vec<(Key, Arc<Object>)>;
 pub struct Selection {
     labels: label::Selector,
     fields: field::Selector,
-    /// What the field selector needs of an object.
+    /// The data that the field selector needs from an object.
     needs: Needs,
-    /// What a provider may see, beside the selectors.
+    /// The objects that a provider may see, in addition to the selectors.
     reach: Option<Arc<Reach>>,
-    /// The logical clusters of which he sees nothing.
+    /// The inactive logical clusters, which are hidden from the provider.
     inactive: BTreeSet<ClusterId>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum Needs {
     Nothing,
-    /// Name and namespace: the key tells them.
+    /// Only name and namespace, which are in the key.
     Key,
-    /// Something in the JSON.
+    /// A field that requires parsing the JSON.
     Json,
 }
 
@@ -49,10 +49,10 @@ pub(crate) fn is_across_consumers(call: &Context<'_>) -> bool {
 }
 
 impl Selection {
-    /// Reads both selectors.
+    /// Parses both selectors.
     ///
     /// # Errors
-    /// 400 with what is wrong.
+    /// 400 with the parse error.
     pub fn parse(kind: &Kind, label_selector: &str, field_selector: &str) -> Result<Self, Failure> {
         let labels = label::Selector::parse(label_selector).map_err(Failure::BadRequest)?;
         let fields = field::Selector::parse(kind, field_selector).map_err(Failure::BadRequest)?;
@@ -70,39 +70,39 @@ impl Selection {
         Ok(Self { labels, fields, needs, reach: None, inactive: BTreeSet::new() })
     }
 
-    /// Leaves out what a provider's claim does not reach.
+    /// Excludes the objects that a provider's claim does not cover.
     pub(crate) fn within(self, claim: Option<&Claim>) -> Self {
         Self { reach: claim.and_then(|claim| claim.reach.clone()), ..self }
     }
 
-    /// Leaves out the inactive logical clusters, for a provider who reads across all consumers.
+    /// Excludes the inactive logical clusters, for a provider that reads across all consumers.
     pub(crate) fn of_active(self, call: &Context<'_>, state: &State) -> Self {
         let applies = is_across_consumers(call) && !Mutant::InactiveConsumes.lives();
         Self { inactive: state.inactive_clusters().take_while(|_| applies).cloned().collect(), ..self }
     }
 
-    /// Whether everything is wanted.
+    /// Whether the selection matches all objects.
     pub(crate) fn is_everything(&self) -> bool {
         self.labels.is_empty() && self.needs == Needs::Nothing && self.reach.is_none() && self.inactive.is_empty()
     }
 
-    /// The one name that can be wanted, where there is only one.
+    /// The name that the field selector requires, if it requires one.
     pub(crate) fn name(&self) -> Option<&str> {
         self.fields.name().filter(|name| !name.is_empty())
     }
 
-    /// Whether the object at the key is wanted, by what is stored of it and by the defaults of today. What a webhook makes of it is
-    /// for [`Selection::chosen`] to know.
+    /// Whether the object at the key matches, by its stored content and the current defaults. [`Selection::chosen`]
+    /// also accounts for conversion webhooks.
     pub(crate) fn wants(&self, key: &Key, object: &Object) -> bool {
         self.wants_labels(key, object) && self.wants_fields(key, object)
     }
 
-    /// Whether fields are asked for that a request may see otherwise than they are stored.
+    /// Whether the selector tests fields that conversion may change for the request.
     pub(crate) fn needs_view(&self, view: &View) -> bool {
         self.needs == Needs::Json && view.kind().custom().is_some()
     }
 
-    /// Those of the objects that are wanted, as the request sees them.
+    /// Filters the objects, as the request sees them.
     ///
     /// # Errors
     /// A conversion failed.
@@ -123,7 +123,7 @@ impl Selection {
         Ok(objects)
     }
 
-    /// Whether what is stored of an object tells all that is asked for.
+    /// Whether the stored object suffices to evaluate the selectors.
     fn tells(&self, view: &View, object: &Object) -> bool {
         !self.needs_view(view) || view.passes(object)
     }

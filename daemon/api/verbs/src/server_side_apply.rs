@@ -19,7 +19,7 @@ use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
 use hanse_api_http::yaml;
 
-/// Makes the object what the body says, as far as it says anything, or creates it.
+/// Merges the applied configuration into the object, or creates the object.
 pub(crate) async fn apply(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = WriteOptions::parse_apply(call.query)?;
@@ -36,13 +36,13 @@ pub(crate) async fn apply(call: &Call<'_>, body: Bytes) -> Result<Answer, Failur
     Ok(answer)
 }
 
-/// One who applies with a uid means the object that had it, and not another.
+/// The error for an apply with a uid when the object does not exist. The uid forbids creating another.
 fn missing(call: &Call<'_>, name: &str, uid: &str) -> Failure {
     let why = format!("uid mismatch: the provided object specified uid {uid}, and no existing object was found");
     Failure::Conflict(call.subject(name), why)
 }
 
-/// The body as an object, with its name filled in from the path, and the keys that it gives twice.
+/// Parses the body and fills in its name from the path. Also returns its duplicate keys.
 fn read(call: &Call<'_>, body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
     let (mut applied, duplicates) = yaml::applied(body)?;
     if !applied["metadata"].is_object() {
@@ -61,7 +61,8 @@ fn read(call: &Call<'_>, body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
     Ok((applied, duplicates))
 }
 
-/// Decoding drops a null that the schema does not allow. An applied one must reach validation, or it would delete the field unseen.
+/// Restores applied nulls. Decoding drops a null that the schema does not allow, but an applied one must reach
+/// validation, or it would silently delete the field.
 fn keep_nulls(applied: &Value, merged: &Value, decoded: &mut Value) {
     match (applied, decoded) {
         (Value::Object(applied), Value::Object(decoded)) => {
@@ -86,33 +87,33 @@ fn keep_nulls(applied: &Value, merged: &Value, decoded: &mut Value) {
     }
 }
 
-/// An applied body, to be laid on what is stored.
+/// A parsed apply configuration.
 pub struct Applied {
     applied: Value,
-    /// What was wrong with the body and is not refused.
+    /// Problems with the body that do not reject it.
     warnings: Vec<String>,
 }
 
 impl Applied {
-    /// Reads a body.
+    /// Parses a body.
     ///
     /// # Errors
-    /// It is no object, or not the one of the path.
+    /// The body is not an object, or not the one that the path names.
     pub fn read(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, Failure> {
         let (applied, duplicates) = read(call, body)?;
         let warnings = yaml::applied_duplicates(duplicates, options.field_validation)?;
         Ok(Self { applied, warnings })
     }
 
-    /// The `resourceVersion` that the client asks for; empty when it asks for none.
+    /// The `resourceVersion` that the client specifies; empty if none.
     pub fn resource_version(&self) -> &str {
         metadata::resource_version(&self.applied)
     }
 
-    /// The stored object with the applied one laid over it, in canonical form.
+    /// Merges the configuration into the stored object, and canonicalizes the result.
     ///
     /// # Errors
-    /// Somebody else owns a field; the result is not an object of the kind.
+    /// Another manager owns a field, or the result is not an object of the kind.
     pub fn onto(&self, call: &Call<'_>, live: Option<&Value>, options: &WriteOptions) -> Result<Wanted, Failure> {
         let manager = Manager::new(call, options);
         // Events are applied in the form in which they are stored.
@@ -127,10 +128,10 @@ impl Applied {
         Ok(Wanted { object: decoded.value, warnings, managed: true })
     }
 
-    /// The scale of a stored object with the applied one laid over it, as [`Manager::apply_scale`] gives it.
+    /// Merges the configuration into the Scale of a stored object, with [`Manager::apply_scale`].
     ///
     /// # Errors
-    /// Somebody else owns the number of replicas; the body is no Scale.
+    /// Another manager owns the replica count, or the body is not a Scale.
     pub(crate) fn onto_scale(
         &self,
         call: &Call<'_>,
@@ -141,10 +142,10 @@ impl Applied {
         Ok(Wanted { object, warnings: self.warnings.clone(), managed: true })
     }
 
-    /// The new object, where there is none yet.
+    /// Builds the object to create when none exists.
     ///
     /// # Errors
-    /// As above, and where the body means an object that is gone.
+    /// Those of `onto`; 409 if the body has the uid of an object that no longer exists.
     pub fn anew(&self, call: &Call<'_>, options: &WriteOptions) -> Result<Wanted, Failure> {
         let wanted = self.onto(call, None, options)?;
         match metadata::uid(&wanted.object) {

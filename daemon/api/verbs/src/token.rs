@@ -1,5 +1,5 @@
-//! POST `…/serviceaccounts/<name>/token`: a token for the account, as a TokenRequest. Nothing is stored; as upstream, a dry run
-//! gets a token as well, for there is no write that it would leave out.
+//! POST `…/serviceaccounts/<name>/token`: issues a token for the account, as a TokenRequest. Nothing is stored. As
+//! upstream, a dry run gets a token too, because there is no write to skip.
 
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     Ok(answer)
 }
 
-/// The account that the path names, which the request must agree with.
+/// The service account that the path names. The request's name and uid, if set, must match it.
 fn account(call: &Call<'_>, state: &State, request: &Value) -> Result<Reference, Failure> {
     let name = call.name()?;
     let own = metadata::name(request);
@@ -90,7 +90,7 @@ fn reference(name: &str, object: &Arc<Object>) -> Reference {
     Reference { name: name.to_owned(), uid: object.uid().unwrap_or_default() }
 }
 
-/// Fills what the client has left out from the account.
+/// Fills in the request's metadata from the account, and the default audience.
 fn complete(call: &Call<'_>, issuer: &Issuer, account: &Reference, request: &mut Value) {
     set(request, "name", &account.name);
     set(request, "uid", &account.uid);
@@ -107,7 +107,8 @@ fn set(request: &mut Value, field: &str, text: &str) {
     }
 }
 
-/// The Secret that the token is bound to. Pods and nodes, which upstream binds tokens to as well, are no kinds here.
+/// The Secret that the token is bound to. Upstream also binds tokens to Pods and Nodes, which this server does not
+/// have.
 fn bound(call: &Call<'_>, state: &State, wanted: &Value) -> Result<Option<Reference>, Failure> {
     if wanted.is_null() {
         return Ok(None);
@@ -131,7 +132,7 @@ fn bound(call: &Call<'_>, state: &State, wanted: &Value) -> Result<Option<Refere
     Ok(Some(secret))
 }
 
-/// Puts the token and its end into the request.
+/// Signs the token, and puts it and its expiry into the request's status.
 fn grant(
     call: &Call<'_>,
     issuer: &Issuer,

@@ -1,4 +1,4 @@
-//! `TokenReview`: whose token it is.
+//! `TokenReview`: authenticates a token on behalf of a client.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use hanse_api_authn::token::account::confirm;
 use hanse_api_authn::user::User;
 use hanse_api_http::status::Failure;
 
-/// Whose token it is. One that is not known is an answer, not an error.
+/// The status of a TokenReview. An unknown token gives an unauthenticated status, not an error.
 pub(crate) async fn status(call: &Call<'_>, review: &Value) -> Result<Value, Failure> {
     let token = review["spec"]["token"].as_str().unwrap_or_default();
     if token.is_empty() {
@@ -22,12 +22,13 @@ pub(crate) async fn status(call: &Call<'_>, review: &Value) -> Result<Value, Fai
         Ok((user, audiences)) if audiences.is_empty() => json!({"authenticated": true, "user": user.to_json()}),
         Ok((user, audiences)) => json!({"authenticated": true, "user": user.to_json(), "audiences": audiences}),
         Err(Refused::Unknown) => json!({"user": {}, "error": Refused::Unknown.to_string()}),
-        // As upstream, which asks several who may know a token.
+        // An aggregate error, as upstream, which tries several authenticators.
         Err(why) => json!({"user": {}, "error": format!("[{}, {why}]", Refused::Unknown)}),
     })
 }
 
-/// The user of a token, and for which of the wanted audiences it is. A service account's is known in its own logical cluster only.
+/// The user of a token, and the requested audiences for which it is valid. A service account's token is valid only in
+/// its own logical cluster.
 async fn holder(
     call: &Call<'_>,
     token: &str,

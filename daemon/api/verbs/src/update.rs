@@ -1,4 +1,4 @@
-//! PUT: the whole object, or one of its subresources. Where the kind allows it, an update makes what is not there.
+//! PUT: replaces the whole object, or one of its subresources. Creates a missing object if the kind allows it.
 
 use bytes::Bytes;
 use hanse_schema::kind::Part;
@@ -15,7 +15,7 @@ use hanse_api_http::body::Answer;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::Failure;
 
-/// Replaces the object with what the body holds.
+/// Replaces the object with the one in the body.
 pub(crate) async fn update(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = WriteOptions::parse(call.query, "UpdateOptions")?;
@@ -31,7 +31,7 @@ pub(crate) async fn update(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
         if !call.kind.create_on_update || call.part != Part::Object {
             return Err(Failure::NotFound(call.subject(name)));
         }
-        // Who changes what it has read does not mean to bring back what was deleted since.
+        // A client that updates an object it has read does not intend to recreate it after a deletion.
         let new = wanted(again()?);
         expect_uid(call, name, &new.object, "")?;
         Ok(new)

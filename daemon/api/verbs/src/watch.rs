@@ -1,13 +1,13 @@
-//! GET with `watch`: a stream of events that begins where the client says, misses nothing and repeats nothing.
+//! WATCH: a stream of events that starts at the client's revision, with no gaps and no duplicates.
 //!
 //! ```text
-//! state at the start ──► ADDED of what there is (when asked for) ──► bookmark that ends them
-//! Subscription ────────► the shared line of each event, or a line made at a selector's border
-//! definition ──────────► the end, when it changes or has gone
+//! state at the start ──► ADDED for existing objects (if requested) ──► bookmark that ends them
+//! Subscription ────────► each event's shared line, or a new one when an object enters or leaves the selection
+//! CRD ─────────────────► the end, when it changes or is deleted
 //! timer ───────────────► bookmarks, the end
 //! ```
-//! A stream holds a place in the hub and nothing else: a reader that does not read is not sent more, falls behind the
-//! window, and is ended with 410.
+//! A stream holds only a subscription in the watch hub. A client that stops reading is sent nothing more, falls behind
+//! the history window, and gets 410.
 
 mod consumers;
 mod definition;
@@ -116,23 +116,23 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
 
 /// `"kind":"ConfigMap","apiVersion":"v1"`, for bookmarks.
 fn kind_line(call: &Call<'_>) -> String {
-    // A bookmark goes the way of every object, which is from the stored form to the one that is asked for.
+    // A bookmark is converted like every object, from the stored representation to the requested one.
     let stored = call.kind.stored();
     format!(r#""kind":"{}","apiVersion":"{}""#, stored.kind, stored.api_version())
 }
 
-/// Where a stream begins.
+/// The starting point of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Start {
-    /// With what there is; `mark` asks for the bookmark that ends it.
+    /// Start with the existing objects. `mark` requests the bookmark that ends them.
     WithInitial { mark: bool },
-    /// Behind a revision.
+    /// Start after a revision.
     After(Revision),
 }
 
 impl Start {
-    /// A revision that the group has not reached, or one from before the workspace had its path, may be another workspace's. Going on
-    /// from it would leave that one's objects in the client's cache.
+    /// Determines the starting point. Rejects a revision that the group has not reached, or one from before the
+    /// workspace got its path: it may belong to another workspace, whose objects would then stay in the client's cache.
     async fn find(call: &Call<'_>, options: &ListOptions) -> Result<(Arc<State>, Self), Failure> {
         let state = get::state(call, options.revision).await?;
         let start = Self::of(options, &state);
@@ -155,7 +155,7 @@ impl Start {
     }
 }
 
-/// How events become lines.
+/// Filters events and encodes them as lines.
 struct Lines {
     kind_line: String,
     selection: Selection,
@@ -168,7 +168,7 @@ struct Lines {
 impl Lines {
     /// The line of an event; `None` when it is not for this watcher.
     async fn line(&mut self, event: &Event) -> Result<Option<Bytes>, Failure> {
-        // How old the form of a deleted object is, the one before it tells.
+        // For a deletion, use the previous object: its revision shows which CRD revision it was written under.
         let last = if event.kind == EventKind::Deleted { event.previous.as_ref() } else { Some(&event.object) };
         let now = self.is_shown(&event.key, last).await?;
         if event.kind != EventKind::Modified || self.selection.is_everything() {
@@ -179,7 +179,7 @@ impl Lines {
             (true, true) => self.shown(event).await.map(Some),
             (false, true) => self.object(EventKind::Added.as_str(), &event.object).await.map(Some),
             (true, false) => {
-                // The object leaves the selection: it is shown as it was last, under the revision of its leaving.
+                // The object leaves the selection: send its previous state as DELETED, with this event's revision.
                 let Some(previous) = &event.previous else { return Ok(None) };
                 match Object::new(&previous.draft(), event.revision) {
                     Some(object) => self.farewell(previous, &object).await.map(Some),
@@ -199,7 +199,7 @@ impl Lines {
         Ok(!chosen.is_empty())
     }
 
-    /// The line of what goes, under the revision of its going. How old its form is, the object before it tells.
+    /// The DELETED line for `last`. The revision of `previous` shows whether it needs conversion.
     async fn farewell(&mut self, previous: &Object, last: &Object) -> Result<Bytes, Failure> {
         let mut bytes = last.bytes();
         if !self.view.passes(previous) {
@@ -208,7 +208,8 @@ impl Lines {
         self.made(EventKind::Deleted.as_str(), &bytes)
     }
 
-    /// The line in the form asked for. All watchers of a form share it, except for tables and converted versions.
+    /// The line in the requested representation. Watchers of the same representation share it, except for tables and
+    /// converted versions.
     async fn shown(&mut self, event: &Event) -> Result<Bytes, Failure> {
         static KEPT: LazyLock<Derived<ShapedAs, Bytes>> = LazyLock::new(|| Derived::new(16 << 20));
         if event.kind == EventKind::Deleted
@@ -266,7 +267,7 @@ impl Lines {
 /// One stream.
 struct Watch {
     lines: Lines,
-    /// Nothing for built-in kinds.
+    /// `None` for built-in kinds.
     definition: Option<Definition>,
     /// Only for a provider's watch over all consumers.
     consumers: Option<Consumers>,
@@ -276,17 +277,17 @@ struct Watch {
     mark: Option<Revision>,
     /// Set when the last line has been sent.
     ended: bool,
-    /// Why it ends; the client's going away, while nothing else is known.
+    /// The reason for the end. Defaults to a client disconnect.
     end: WatchEnd,
     bookmarks: Option<Instant>,
     deadline: Instant,
     timer: Pin<Box<Sleep>>,
-    /// Ready when the server stops. Waits in one place for the stream's life: it is polled for each chunk.
+    /// Ready when the server stops. It is polled for each chunk, so it is created once for the stream's life.
     closed: BoxFuture<'static, ()>,
     _slot: Slot,
 }
 
-/// Why a stream has something to do.
+/// The reason that a stream woke up.
 enum Woken {
     Batch(Result<Batch, Compacted>),
     Definition(Result<Batch, Compacted>),
@@ -323,7 +324,7 @@ impl Watch {
     }
 
     fn timed(mut self, options: &ListOptions, services: &Services) -> Self {
-        // Without a limit of its own a watch ends after one to two times the patience, so that clients spread over time.
+        // Without a timeout of its own, a watch ends after one to two times `WATCH_PATIENCE`, to spread out reconnects.
         let spread = WATCH_PATIENCE.mul_f64(1.0 + f64::from((services.random.number() & 0xffff) as u16) / 65_536.0);
         self.deadline = Instant::now() + options.timeout.unwrap_or(spread).min(LONGEST);
         self.bookmarks = options.bookmarks.then(|| Instant::now() + BOOKMARK_INTERVAL);
@@ -354,7 +355,7 @@ impl Watch {
         Some((Ok(chunk), self))
     }
 
-    /// How what is shown is defined now.
+    /// Checks whether the watched kind's CRD has changed.
     fn definition_change(&mut self) -> Change {
         self.definition
             .as_ref()
@@ -372,7 +373,7 @@ impl Watch {
         None
     }
 
-    /// What happened until the definition had gone.
+    /// Sends the remaining events up to the deletion of the CRD.
     async fn last_events(&mut self, gone: Revision) -> Result<Option<Bytes>, Failure> {
         self.lines.services.federation.local().hub().reached(gone).await;
         while let Some(batch) = self.subscription.take().map_err(|compacted| self.too_old(compacted))? {
@@ -399,7 +400,7 @@ impl Watch {
             if let Change::Removed(revision) = change {
                 return self.last_events(revision).await;
             }
-            // What ends a stream goes before what it carries, so that a busy one ends, too.
+            // Poll the reasons to end before the events, so that a busy stream ends too.
             let woken = tokio::select! {
                 biased;
                 expired = Consumers::changed(&mut self.consumers) => return Err(expired),
@@ -409,7 +410,7 @@ impl Watch {
                 batch = self.subscription.next() => Woken::Batch(batch),
             };
             let batch = match woken {
-                // What it holds may have been written after the change.
+                // The batch may hold objects written after the CRD changed.
                 Woken::Batch(Ok(_)) if self.definition_change() == Change::Redefined => return Ok(self.redefined()),
                 Woken::Batch(Ok(batch)) => batch,
                 Woken::Definition(Ok(_)) => continue,
@@ -430,7 +431,7 @@ impl Watch {
         }
     }
 
-    /// The lines of a batch: one is shared, several are joined.
+    /// The lines of a batch. A single line is shared without a copy; several are concatenated.
     async fn chunk(&mut self, events: &[Arc<Event>]) -> Result<Option<Bytes>, Failure> {
         let mut only = None;
         let mut joined = BytesMut::new();
@@ -449,7 +450,7 @@ impl Watch {
         Ok(only.or_else(|| (!joined.is_empty()).then(|| joined.freeze())))
     }
 
-    /// ADDED lines of what there is, in chunks; then, once, the bookmark that ends them.
+    /// The ADDED lines of the existing objects, in chunks; then, once, the bookmark that ends them.
     async fn initial_chunk(&mut self) -> Result<Option<Bytes>, Failure> {
         let mut chunk = BytesMut::new();
         for (_, object) in self.initial.by_ref() {
@@ -472,5 +473,5 @@ impl Drop for Watch {
     }
 }
 
-/// No watch lives longer, whatever `timeoutSeconds` says: a number of seconds that no clock can add is not one.
+/// The maximum duration of a watch, whatever `timeoutSeconds` says. A huge value would overflow the clock.
 const LONGEST: Duration = Duration::from_secs(86_400);

@@ -1,12 +1,12 @@
-//! The one way of a write, from the object that a verb wants to the object that is committed:
+//! The write path that all verbs share, from the desired object to the committed one:
 //!
 //! ```text
 //! defaults ──► managed fields ──► mutating admission ──► rules, validation ──► validating admission, quotas ──► status of
-//! definitions, policies, exports and bindings ──► encoding
+//! CRDs, policies, exports and bindings ──► encoding
 //! ```
-//! Verbs differ in how they compute the wanted object; kinds differ in where it is committed: in a transaction of the group
-//! ([`create`](crate::create), [`change`](crate::change)), or in a row of the tree (`workspace`). Whoever adds a
-//! check to all writes adds it here, or to [`Admission`](hanse_api_admission::Admission).
+//! Verbs differ in how they compute the desired object. Kinds differ in where it is committed: in a transaction of the
+//! group ([`create`](crate::create), [`change`](crate::change)), or in a row of the tree (`workspace`). Add a check for
+//! all writes here, or to [`Admission`](hanse_api_admission::Admission).
 
 use bytes::Bytes;
 use hanse_schema::apply::keep_times;
@@ -30,11 +30,11 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::definitions::Settled;
 use hanse_api_kinds::stored_object;
 
-/// What a verb wants the object to be.
+/// The desired object that a verb has computed.
 pub struct Wanted {
     /// The object in canonical form, in the version of the request.
     pub object: Value,
-    /// Whether its `managedFields` are right already, as after an apply.
+    /// Whether its `managedFields` are already up to date, as after a server-side apply.
     pub managed: bool,
     /// Texts for `Warning` headers.
     pub warnings: Vec<String>,
@@ -42,12 +42,12 @@ pub struct Wanted {
 
 /// The object after the write.
 pub(crate) struct Changed {
-    /// Its bytes as they are stored; those that it had last, when the write has removed it.
+    /// The stored bytes, or the last ones if the write deleted the object.
     pub(crate) bytes: Bytes,
     pub(crate) warnings: Vec<String>,
 }
 
-/// A write that those who change objects have seen.
+/// A write after mutating admission.
 pub struct Write<'a> {
     call: &'a Call<'a>,
     operation: Operation,
@@ -57,11 +57,11 @@ pub struct Write<'a> {
 }
 
 impl<'a> Write<'a> {
-    /// Fills in what the server sets, writes down who owns which field, and lets policies and webhooks change the object. `old`
-    /// is the stored object, nothing on creation.
+    /// Sets defaults and server-set fields, updates `managedFields`, and runs mutating admission. `old` is the stored
+    /// object, or `None` on creation.
     ///
     /// # Errors
-    /// A policy or a webhook refuses the write, or cannot be asked.
+    /// A policy or a webhook denies the write, or cannot be run.
     pub async fn begin(
         (call, options): (&'a Call<'a>, &WriteOptions),
         old: Option<Value>,
@@ -88,14 +88,14 @@ impl<'a> Write<'a> {
         Ok(write)
     }
 
-    /// Readies the object again that a policy or a webhook has changed, or may have.
+    /// Reapplies defaults and server-set fields after a policy or webhook may have changed the object.
     pub fn changed(&mut self, told: Vec<String>) {
         self.warnings.extend(told);
         ready(self.call, &mut self.operation.object, old_of(&self.operation.old));
         annotate(self.call, &mut self.operation.object);
     }
 
-    /// What those are asked about who have a say.
+    /// The operation that admission sees.
     pub fn operation(&mut self) -> &mut Operation {
         &mut self.operation
     }
@@ -105,22 +105,22 @@ impl<'a> Write<'a> {
         self.warnings.extend(told);
     }
 
-    /// The object as it is to be.
+    /// The new object.
     pub fn object(&self) -> &Value {
         &self.operation.object
     }
 
-    /// The object as it is; null on creation.
+    /// The existing object; null on creation.
     pub fn old(&self) -> &Value {
         &self.operation.old
     }
 
-    /// As [`Write::object`], for what a kind adds.
+    /// Like [`Write::object`], but mutable, for kind-specific fields.
     pub fn object_mut(&mut self) -> &mut Value {
         &mut self.operation.object
     }
 
-    /// Readies a new object for another attempt, which may be under another name: other fields may rest on it.
+    /// Prepares a new object for another attempt, optionally under a new name, on which other fields may depend.
     pub fn renew(&mut self, name: Option<&str>) {
         let object = &mut self.operation.object;
         if let (Some(name), Some(metadata)) = (name, metadata::of_mut(object)) {
@@ -130,19 +130,19 @@ impl<'a> Write<'a> {
         annotate(self.call, object);
     }
 
-    /// Checks the object, and asks those who have a say: [`Write::validate`], then [`Write::approve`].
+    /// Runs validation and validating admission: [`Write::validate`], then [`Write::approve`].
     ///
     /// # Errors
-    /// The object breaks a rule, or the write is refused.
+    /// The object is invalid, or admission denies the write.
     pub(crate) async fn check(&mut self) -> Result<Settled, Failure> {
         self.validate()?;
         self.approve().await
     }
 
-    /// Checks the object by the rules of the server and of its kind.
+    /// Validates the object against the rules of the server and of its kind.
     ///
     /// # Errors
-    /// It breaks one.
+    /// The object breaks one of these rules.
     pub fn validate(&mut self) -> Result<(), Failure> {
         let Self { call, operation, .. } = self;
         if let Some(old) = old_of(&operation.old) {
@@ -169,10 +169,11 @@ impl<'a> Write<'a> {
         Ok(())
     }
 
-    /// Asks policies, webhooks and quotas about a valid object. What it gives must hold when the object is committed.
+    /// Runs validating policies, webhooks and quotas on a valid object, and computes its status. Returns the
+    /// preconditions and operations to commit with it.
     ///
     /// # Errors
-    /// The write is refused.
+    /// The write is denied.
     pub async fn approve(&mut self) -> Result<Settled, Failure> {
         let Self { call, operation, warnings, .. } = self;
         let (told, quotas) = call.admission.validate(call, operation).await?;
@@ -188,13 +189,13 @@ impl<'a> Write<'a> {
         Ok(settled)
     }
 
-    /// The object in the form in which it is stored.
+    /// Encodes the object in its storage version.
     ///
     /// # Errors
     /// It is too large, or a conversion failed.
     pub(crate) async fn encode(&self) -> Result<Draft, Failure> {
         let object = &self.operation.object;
-        // Most objects are stored as they stand, and need no copy.
+        // Most objects are stored unchanged and need no copy.
         if self.call.view.is_stored()
             && !is_account_token(object)
             && let Ok(draft) = stored_object::draft(object)
@@ -222,7 +223,7 @@ impl<'a> Write<'a> {
         if self.managed { stored_object::draft(&stored) } else { stored_object::lean_draft(stored) }
     }
 
-    /// Texts for `Warning` headers, once each.
+    /// Texts for `Warning` headers, without duplicates.
     pub fn into_warnings(self) -> Vec<String> {
         let mut once = Vec::with_capacity(self.warnings.len());
         for text in self.warnings {
@@ -234,7 +235,7 @@ impl<'a> Write<'a> {
     }
 }
 
-/// Asks policies and webhooks whether an object may be deleted. Returns texts for `Warning` headers.
+/// Runs policies and webhooks on a deletion. Returns texts for `Warning` headers.
 ///
 /// # Errors
 /// As [`Write::begin`].
@@ -247,11 +248,11 @@ pub(crate) async fn check_deletion(
     Ok(check_unstored(call, &mut deletion, |_| Ok(())).await?.1)
 }
 
-/// The write path for an operation that stores no object: a deletion, the request for a token. `validate` runs between mutating and
-/// validating admission. Returns its result, and texts for `Warning` headers.
+/// The write path for an operation that stores no object: a deletion or a token request. `validate` runs between
+/// mutating and validating admission. Returns its result, and texts for `Warning` headers.
 ///
 /// # Errors
-/// As [`Write::begin`], and what `validate` says.
+/// Those of [`Write::begin`] and of `validate`.
 pub(crate) async fn check_unstored<T>(
     call: &Call<'_>,
     operation: &mut Operation,
@@ -267,14 +268,14 @@ fn old_of(old: &Value) -> Option<&Value> {
     Some(old).filter(|old| !old.is_null())
 }
 
-/// Nobody owns what the server itself writes: it is written when the owners are known.
+/// Adds the logical cluster's annotation. Runs after `managedFields` are computed, so that no manager owns it.
 fn annotate(call: &Call<'_>, object: &mut Value) {
     if let Some(cluster) = call.cluster {
         stored_object::annotate_cluster(object, cluster);
     }
 }
 
-/// What the server sets on an object: defaults, and what a client cannot say.
+/// Applies defaults and sets the fields that clients cannot set.
 fn ready(call: &Call<'_>, object: &mut Value, old: Option<&Value>) {
     default::defaults(call.kind, object);
     match old {

@@ -1,5 +1,5 @@
-//! A workspace that comes to a name with its content, by a move or from a backup. For the parent this is a creation: otherwise a
-//! rename would get around a policy about names.
+//! Admission of a workspace that gets a new name through a move or a restore. The parent's admission sees a CREATE;
+//! otherwise a rename would bypass a policy on names.
 
 use std::sync::Arc;
 
@@ -30,11 +30,11 @@ use hanse_api_kinds::view::View;
 use hanse_api_verbs::call::Call;
 use hanse_api_verbs::write::Wanted;
 
-/// The maps of the metadata that admission may change on arrival. Type, place and identity stay.
+/// The metadata maps that admission may change on arrival. Type, location and identity stay fixed.
 const MAPS: [&str; 2] = ["labels", "annotations"];
 
-/// Sends the users' part of a Workspace down the write path as a creation below the parent, and takes the labels and annotations
-/// that come out. Returns texts for `Warning` headers.
+/// Runs the user-owned fields of a Workspace through the write path as a CREATE in the parent, and adopts the resulting
+/// labels and annotations. Returns texts for `Warning` headers.
 pub(super) async fn admit(
     call: &Call<'_>,
     sender: &Sender<'_>,
@@ -75,7 +75,7 @@ fn entries<'a>(object: &'a Value, map: &str) -> impl Iterator<Item = (String, Va
     object["metadata"][map].as_object().into_iter().flatten().map(|(key, value)| (key.clone(), value.clone()))
 }
 
-/// As [`admit`], for a workspace that an operator restores at the admin socket. Returns the content of its row.
+/// Like [`admit`], for a workspace that an operator restores through the admin socket. Returns the content of its row.
 pub async fn admit_restored(
     services: &Arc<Services>,
     admission: &Admission,

@@ -1,4 +1,4 @@
-//! PUT, PATCH and DELETE of Workspaces: at the home of the workspace, by its row.
+//! PUT, PATCH and DELETE of Workspaces. Each writes the row at the workspace's home.
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
@@ -57,7 +57,8 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
         found => found?,
     };
     if let Purpose::CreateWorkspace { .. } = call.purpose {
-        // The region that carried this has not heard of the workspace yet: to make it again finds it made, or taken.
+        // The forwarding region does not know the workspace yet. Repeating the create finds it already created, or the
+        // name taken.
         return missing_one(call, sender, &intent, call.subject(name), body).await;
     }
     if found.row.owner == *call.home.group() {
@@ -77,7 +78,7 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
     elsewhere(call, sender, &form, &key, &found.row, outbound).await
 }
 
-/// There is no such workspace: to apply it is to make it.
+/// Handles a missing workspace: a server-side apply creates it, and other writes get 404.
 async fn missing_one(
     call: &Call<'_>,
     sender: &Sender<'_>,
@@ -100,11 +101,11 @@ fn may_write_part(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What the client wants of the object.
+/// The client's parsed change.
 struct Intent {
     change: Change,
     options: WriteOptions,
-    /// The revision that the client says it has seen.
+    /// The `resourceVersion` that the client sent.
     resource_version: Option<String>,
 }
 
@@ -135,7 +136,7 @@ impl Intent {
         let name = call.name()?;
         agree_on_name(&object, name)?;
         let resource_version = given(metadata::resource_version(&object));
-        // A carried request has the row's version instead.
+        // A forwarded request has the row's version instead.
         if resource_version.is_none() && !matches!(call.purpose, Purpose::WriteWorkspace { .. }) {
             return Err(write_rules::without_version(call, name));
         }
@@ -161,7 +162,7 @@ impl Intent {
     }
 }
 
-/// What each region shows in its own way is not the client's to say at the home: see [`for_owner`].
+/// Restores the region-specific fields that [`for_owner`] removed, from the home's own object.
 fn adopt(object: &mut Value, old: &Value) {
     if let Some(metadata) = metadata::of_mut(object) {
         metadata::set_field(metadata, "resourceVersion", Value::from(metadata::resource_version(old)));
@@ -188,13 +189,13 @@ impl Found {
     }
 }
 
-/// The Workspace in a state that holds everything that this region has acknowledged.
+/// Reads the Workspace with a linearizable read in this region.
 async fn find(call: &Call<'_>, key: &Key) -> Result<Found, Failure> {
     let state = call.home.read().await?;
     Found::in_state(&state, key)?.ok_or_else(|| Failure::NotFound(call.subject(key.name())))
 }
 
-/// A write on its way to the row's owner.
+/// A write to forward to the row's owner.
 pub(crate) struct Outbound<'a> {
     pub(crate) method: &'a str,
     pub(crate) rest: &'a str,
@@ -203,7 +204,7 @@ pub(crate) struct Outbound<'a> {
     pub(crate) dry_run: bool,
 }
 
-/// Has the row's owner write it, and answers with this region's own projection as soon as it shows the write.
+/// Forwards the write to the row's owner, and responds with this region's projection once that shows the write.
 pub(crate) async fn elsewhere(
     call: &Call<'_>,
     sender: &Sender<'_>,
@@ -238,12 +239,12 @@ async fn carry(
     }
     let mut carried = sender.carried(call, outbound.method, outbound.rest, outbound.body)?;
     if outbound.method == "DELETE" {
-        // The options are written anew, in whatever form they came.
+        // The options were re-encoded as JSON, whatever their original encoding.
         carried.headers.retain(|(name, _)| name != CONTENT_TYPE.as_str());
         carried.headers.push((CONTENT_TYPE.as_str().to_owned(), "application/json".to_owned()));
     }
     if outbound.dry_run {
-        // What comes of it is in the answer only, which is put into the form that the client wants here.
+        // A dry run's result exists only in the response. Request JSON, and convert it for the client here.
         carried.headers.retain(|(name, _)| name != ACCEPT.as_str());
         carried.headers.push((ACCEPT.as_str().to_owned(), "application/json".to_owned()));
     }
@@ -251,8 +252,8 @@ async fn carry(
     Ok(call.services.federation.carry(&row.owner, carried).await?)
 }
 
-/// A Workspace that the row's owner has answered with, as this region would show it: at its own address, and at the revision that
-/// the stored one has here.
+/// Converts the owner's response to this region's view of the Workspace: with this region's URL and the local object's
+/// revision.
 async fn as_here(call: &Call<'_>, key: &Key, answer: CarriedAnswer) -> Result<Bytes, Failure> {
     let broken = |why: String| Failure::Internal(format!("the answer of the workspace's home cannot be read: {why}"));
     let body = answer.body.collect().await.map_err(|error| broken(error.to_string()))?;
@@ -266,28 +267,27 @@ async fn as_here(call: &Call<'_>, key: &Key, answer: CarriedAnswer) -> Result<By
     Ok(Bytes::from(object.to_string()))
 }
 
-/// A dry run's answer shows the revision that the object has.
+/// A dry run's response shows the object's current revision.
 fn set_revision(object: &mut Value, state: &State, key: &Key) {
     if let (Some(metadata), Some(stored)) = (metadata::of_mut(object), state.get(key)) {
         metadata::set_field(metadata, "resourceVersion", Value::from(stored.revision().to_string()));
     }
 }
 
-/// The version that the row has now, as its owner says.
+/// The row's current version, from the owner's response header.
 pub(crate) fn row_version(answer: &CarriedAnswer) -> Option<u64> {
     let header = answer.headers.iter().find(|(name, _)| name == ROW_VERSION.as_str());
     header.and_then(|(_, version)| version.parse().ok())
 }
 
-/// This region's projection of a row at a version or a later one; `None` when it is not there in time.
+/// Waits for this region's projection of a row at `version` or later. `None` on timeout.
 pub(crate) async fn shown(call: &Call<'_>, id: &ClusterId, version: Option<u64>) -> Option<Bytes> {
     projected(&*merge::merged(call.home, id, version?).await?, id)
 }
 
-/// The body without what means something in this region only: the revision that the client saw, and, of a whole object,
-/// the address.
+/// Removes the region-specific fields from a body: `resourceVersion` and, for a PUT, `spec.URL`.
 fn for_owner(body: &Bytes, verb: Verb) -> Bytes {
-    // JSON is YAML, so a body that was sent as YAML still is what its type says.
+    // JSON is valid YAML, so a body sent as YAML still matches its content type.
     let Ok(Read { mut value, .. }) = to_json(body) else { return body.clone() };
     if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.shift_remove("resourceVersion");
@@ -300,8 +300,8 @@ fn for_owner(body: &Bytes, verb: Verb) -> Bytes {
     Bytes::from(value.to_string())
 }
 
-/// Writes the row, which is owned here; again when somebody else came between, until the request's own time ends. Each round ends
-/// in an answer, or waits for a commit.
+/// Writes a row that this group owns. Retries on conflict until the request times out. Each round ends in a response or
+/// waits for a commit.
 async fn here(
     call: &Call<'_>,
     sender: &Sender<'_>,
@@ -341,7 +341,7 @@ fn answered(form: &Form, bytes: &Bytes, version: u64, warnings: &[String]) -> Re
     Ok(answer)
 }
 
-/// A carried write holds for the workspace only that it was meant for, and at the version that the client saw.
+/// Checks that a forwarded write targets this workspace, at the row version that the client saw.
 pub(crate) fn expect_row(call: &Call<'_>, key: &Key, row: &RowView) -> Result<(), Failure> {
     let Purpose::WriteWorkspace { id, version } = call.purpose else { return Ok(()) };
     if id.as_ref().is_some_and(|id| *id != row.id) || version.is_some_and(|version| version != row.version) {
@@ -350,18 +350,19 @@ pub(crate) fn expect_row(call: &Call<'_>, key: &Key, row: &RowView) -> Result<()
     Ok(())
 }
 
-/// What became of a proposed write of a row.
+/// The outcome of a proposed row write.
 pub(crate) enum Submitted {
-    /// Written; the Workspace as it is shown since.
+    /// The row was written. Holds the projected Workspace.
     Shown(Bytes),
-    /// Written, and ended since: an empty workspace is gone as soon as its controller has seen the mark.
+    /// The row was written and has since been removed: the controller removes an empty workspace as soon as it sees the
+    /// deletion mark.
     Gone,
-    /// Somebody else came first.
+    /// Another write changed the row first.
     Overtaken,
 }
 
 impl Submitted {
-    /// The Workspace as it is shown, or as it was written where it is no longer there. `None`: it was not written.
+    /// The projected Workspace, or `object` if it no longer exists. `None` if nothing was written.
     fn or_written(self, object: &Value) -> Option<Bytes> {
         match self {
             Self::Shown(bytes) => Some(bytes),
@@ -388,7 +389,7 @@ pub(crate) async fn submit(
     Ok(projected(&state, &row.id).map_or(Submitted::Gone, Submitted::Shown))
 }
 
-/// The Workspace as [`submit`] would show it, without a proposal.
+/// The dry run of [`submit`]: returns the projected Workspace without a proposal.
 pub(crate) fn rehearse(
     call: &Call<'_>,
     key: &Key,
@@ -404,7 +405,8 @@ pub(crate) fn rehearse(
     Ok(Bytes::from(object.to_string()))
 }
 
-/// Deletes one Workspace: it is marked, its logical cluster takes nothing new, and the home empties it.
+/// Deletes one Workspace: marks it as terminating. Its logical cluster then accepts no new objects, and the home
+/// empties it.
 pub(crate) async fn delete(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = DeleteOptions::of(call, &body)?;
@@ -422,7 +424,8 @@ async fn delete_one(
     let found = find(call, key).await?;
     if found.row.owner == *call.home.group() {
         let (state, id) = (call.home.view(), &found.row.id);
-        // The order names the descendants that this region knows: it must not miss one that was acknowledged a moment ago.
+        // The deletion records the descendants that this region knows. Catch up first, so that it misses none that was
+        // just acknowledged.
         if !metadata::is_deleting(&found.object) && (state.expects_children(id) || state.is_content_lost(id)) {
             Box::pin(merge::caught_up(&*call.services.federation)).await;
         }
@@ -436,7 +439,7 @@ async fn delete_one(
     elsewhere(call, sender, form, key, &found.row, outbound).await
 }
 
-/// Marks the workspace, which is owned here; again as in [`here`].
+/// Marks a workspace that this group owns as terminating. Retries as in [`here`].
 async fn delete_here(
     call: &Call<'_>,
     sender: &Sender<'_>,
@@ -452,7 +455,7 @@ async fn delete_here(
         expect_row(call, key, &found.row)?;
         options.expect(call, key.name(), &found.object)?;
         let deletion = Operation::delete(found.object.clone(), options.to_json(), options.dry_run);
-        // As for other kinds, a deletion of many names none.
+        // As for other kinds, a `deletecollection` passes no name to admission.
         let name = call.path.name.as_deref().unwrap_or_default();
         let warnings = admission.check(name, &deletion).await?;
         if metadata::is_deleting(&found.object) {
@@ -479,7 +482,7 @@ fn set_deleting(call: &Call<'_>, object: &mut Value) {
     logical_cluster::set_phase(object);
 }
 
-/// The LogicalCluster says so, too, in the same transaction.
+/// Marks the LogicalCluster as terminating in the same transaction.
 fn mark_cluster(
     call: &Call<'_>,
     state: &State,
@@ -499,7 +502,7 @@ fn mark_cluster(
     Ok(vec![Precondition::At(key, stored.revision())])
 }
 
-/// Deletes all Workspaces that a list would show, one by one, each at its home.
+/// Deletes all Workspaces that a list would return, one by one, each at its home.
 pub(crate) async fn delete_collection(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {
     let form = Form::of(call)?;
     let options = ListOptions::parse(call.query, false)?;
@@ -509,7 +512,7 @@ pub(crate) async fn delete_collection(call: &Call<'_>, sender: &Sender<'_>, body
     for (key, _) in &page.objects {
         match delete_one(call, sender, &form, key, &delete_options).await {
             Ok(answer) if answer.status() == StatusCode::OK || answer.status() == StatusCode::NOT_FOUND => {}
-            // The first that cannot be deleted ends it; a client asks again.
+            // Stop at the first failure; the client retries.
             Ok(refusal) => return Ok(refusal),
             Err(Failure::NotFound(_)) => {}
             Err(failure) => return Err(failure),

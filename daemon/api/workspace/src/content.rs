@@ -1,4 +1,4 @@
-//! What a workspace is made of: its row's content, and the objects that its logical cluster begins with.
+//! The content of a workspace's row, and the initial objects of its logical cluster.
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
@@ -29,11 +29,11 @@ use hanse_api_mount::object as mount;
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 use hanse_api_verbs::namespace_defaults::{Beginning, Plain, quoted};
 
-/// Finalizer of every Workspace: it goes when its logical cluster is empty.
+/// The finalizer of every Workspace, removed when its logical cluster is empty.
 pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";
-/// Annotation that names who made a workspace.
+/// The annotation that names a workspace's creator.
 pub(crate) const OWNER_ANNOTATION: &str = "experimental.tenancy.kcp.io/owner";
-/// Annotation of a workspace that was restored: logical cluster and name of the one that was backed up.
+/// The annotation of a restored workspace: the logical cluster and name of the original.
 const RESTORED_ANNOTATION: &str = "hanse.dev/restored-from";
 const TYPE_ANNOTATION: &str = "internal.tenancy.kcp.io/type";
 const CLUSTER_HINT_ANNOTATION: &str = "internal.tenancy.kcp.io/cluster";
@@ -41,10 +41,10 @@ const SHARD_ANNOTATION: &str = "core.kcp.io/shard";
 const REGION_LABEL: &str = "region";
 /// The conditions that the projection adds.
 const PROJECTED: [&str; 2] = ["NameConflict", PARENT_DELETED];
-/// Namespaces that every logical cluster begins with.
+/// The initial namespaces of every logical cluster.
 const NAMESPACES: [&str; 2] = ["default", "kube-system"];
 
-/// Readies a new Workspace: what the system sets on it.
+/// Sets the system's fields on a new Workspace.
 pub(super) fn ready(object: &mut Value, id: &ClusterId, user: &User) {
     let owner = json!({ "username": user.name }).to_string();
     stored_object::set_annotation(object, OWNER_ANNOTATION, &owner);
@@ -53,7 +53,7 @@ pub(super) fn ready(object: &mut Value, id: &ClusterId, user: &User) {
     set_phase(object);
 }
 
-/// Gives a new Workspace what admission is to see of its type and its parent.
+/// Sets the fields that a new Workspace inherits from its type and its parent, and that admission must see.
 pub(super) fn inherit(object: &mut Value, inherited: &Inherited, user: &User) {
     let own = &inherited.own;
     if WorkspaceSpec::of(object).of_type.is_none_or(|of_type| of_type.path.is_empty()) {
@@ -70,7 +70,7 @@ pub(super) fn inherit(object: &mut Value, inherited: &Inherited, user: &User) {
     }
 }
 
-/// Gives a new Workspace the system's part of its type: where that is, and the controllers to wait for.
+/// Sets the system's fields that derive from the type: its logical cluster, and the initializers and terminators.
 pub(super) fn await_controllers(object: &mut Value, inherited: &Inherited) {
     if inherited.own.cluster.as_str() != ROOT {
         stored_object::set_annotation(object, TYPE_CLUSTER, inherited.own.cluster.as_str());
@@ -84,7 +84,7 @@ pub(super) fn await_controllers(object: &mut Value, inherited: &Inherited) {
     }
 }
 
-/// Readies a Workspace that is restored from a backup: the system's part of it is new.
+/// Resets the system's fields of a Workspace that is restored from a backup.
 pub(crate) fn restored(object: &mut Value, id: &ClusterId, from: &str) {
     stored_object::set_annotation(object, CLUSTER_HINT_ANNOTATION, id.as_str());
     stored_object::set_annotation(object, RESTORED_ANNOTATION, from);
@@ -95,7 +95,7 @@ pub(crate) fn restored(object: &mut Value, id: &ClusterId, from: &str) {
     }
 }
 
-/// The system's own finalizer stays until the system takes it away.
+/// Adds the system's finalizer if it is missing. Only the system may remove it.
 pub(crate) fn keep_finalizer(object: &mut Value) {
     let Some(metadata) = metadata::of_mut(object) else { return };
     let mut finalizers = metadata.get("finalizers").and_then(Value::as_array).cloned().unwrap_or_default();
@@ -105,7 +105,7 @@ pub(crate) fn keep_finalizer(object: &mut Value) {
     }
 }
 
-/// The row's content: the object without what each region adds to it.
+/// The row's content: the object without the fields that each region's projection adds.
 pub(crate) fn of_row(object: &Value) -> Bytes {
     let created = metadata::text(object, "creationTimestamp").to_owned();
     let mut object = object.clone();
@@ -139,24 +139,24 @@ fn remove(map: &mut Map<String, Value>, field: &str, keys: &[&str]) {
     }
 }
 
-/// A logical cluster about to be made.
+/// A logical cluster to create.
 pub(crate) struct NewCluster<'a> {
     pub(crate) id: &'a ClusterId,
-    /// Its path when it is made.
+    /// Its path at creation.
     pub(crate) path: &'a str,
     /// Scheme, host and port that clients of the home's region use.
     pub(crate) url: &'a str,
-    /// The certificates with which clients verify the API there, PEM; may be empty.
+    /// The CA certificates with which clients verify the API there, in PEM; may be empty.
     pub(crate) root_ca: &'a str,
-    /// Who makes it.
+    /// The creator.
     pub(crate) user: Option<&'a User>,
-    /// The Workspace that it stands behind, with its parent; none for `root`.
+    /// Its parent and its Workspace; `None` for `root`.
     pub(crate) owner: Option<(&'a ClusterId, &'a Value)>,
-    /// The time, as objects show it.
+    /// The creation timestamp.
     pub(crate) now: &'a str,
 }
 
-/// Everything that a logical cluster holds from its first moment.
+/// The initial objects of a logical cluster.
 ///
 /// # Errors
 /// Only when an object breaks a limit, which these do not.
@@ -235,19 +235,19 @@ fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, F
     });
     (object["metadata"]["annotations"], object["spec"], object["status"]) = (annotations, spec, status);
     logical_cluster::settle(&mut object);
-    // Into the canonical form, so that a later write of the same is known as a change of nothing.
+    // Canonicalize, so that a later identical write is recognized as a no-op.
     let kind = by_kind("core.kcp.io", "v1alpha1", "LogicalCluster");
     let kind = kind.ok_or_else(|| Failure::Internal("LogicalCluster is not served".to_owned()))?;
     Ok(redecode(kind, &object, FieldValidation::Ignore)?.value)
 }
 
-/// What the logical cluster `root` begins with: for the daemon that founds a federation (`Operation::FoundRoot`).
+/// The initial objects of the logical cluster `root`, for the daemon that founds a federation (`Operation::FoundRoot`).
 ///
-/// `url` is the founding region's, without a slash at the end; `root_ca` the certificates with which clients verify it, PEM, or
-/// nothing; `now_ms` the wall clock.
+/// `url` is the founding region's URL, without a trailing slash. `root_ca` holds the CA certificates with which clients
+/// verify it, in PEM, or is empty. `now_ms` is the wall clock.
 ///
 /// # Panics
-/// Never: these objects are small and have good names.
+/// Never: these objects are small and have valid names.
 #[must_use]
 pub fn root_objects(url: &str, root_ca: &str, now_ms: u64, random: &dyn Random) -> Vec<(Key, Draft)> {
     let id = ClusterId::new("root").expect("root is the id of a logical cluster");
@@ -256,8 +256,8 @@ pub fn root_objects(url: &str, root_ca: &str, now_ms: u64, random: &dyn Random) 
     first_objects(&new, random).expect("root's first objects are within all limits")
 }
 
-/// Puts back what the server has set and an apply has pruned. Rows have no managers before their first apply, so kubectl and Argo CD
-/// take all that is there for their own.
+/// Restores server-set fields that a server-side apply has pruned. Rows have no field managers before their first
+/// apply, so kubectl and Argo CD take ownership of all existing fields.
 pub(super) fn keep_system_fields(user: &User, object: &mut Value, old: &Value) {
     let missing = |field: &str| -> Vec<(&String, &str)> {
         let texts = old["metadata"][field]

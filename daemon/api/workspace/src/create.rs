@@ -1,4 +1,4 @@
-//! POST of a Workspace, and the first apply of one.
+//! Creates a Workspace, by POST or by its first server-side apply.
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
@@ -44,20 +44,21 @@ const ID_ALPHABET: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
 const ID_LENGTH: usize = 16;
 /// The first version of a row.
 const FIRST_VERSION: u64 = 1;
-/// Makes a workspace, here or in the region that it is placed in.
+/// Creates a workspace, here or in the region that placement chooses.
 pub(crate) async fn create(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
     let (mut object, warnings) = decoded(call, &body, options.field_validation)?;
     if !metadata::resource_version(&object).is_empty() {
         return Err(Failure::BadRequest("resourceVersion should not be set on objects to be created".to_owned()));
     }
-    // Rows hold owners of fields only once somebody applies: most workspaces never need them, and every region holds every row.
+    // Rows get `managedFields` only with their first apply: most workspaces never need them, and every region stores
+    // every row.
     metadata::remove_field(&mut object, "managedFields");
     let wanted = Wanted { object, warnings, managed: true };
     place(call, sender, New { wanted, options: &options, method: "POST", body }).await
 }
 
-/// Makes the workspace that somebody applies and that is not there yet.
+/// Creates a missing workspace for a server-side apply.
 pub(crate) async fn apply(
     call: &Call<'_>,
     sender: &Sender<'_>,
@@ -69,11 +70,11 @@ pub(crate) async fn apply(
     place(call, sender, New { wanted, options, method: "PATCH", body }).await
 }
 
-/// A workspace to be made.
+/// A workspace to create.
 struct New<'a> {
     wanted: Wanted,
     options: &'a WriteOptions,
-    /// How another region is asked for it, and with what.
+    /// The HTTP method and body for forwarding the request.
     method: &'static str,
     body: Bytes,
 }
@@ -115,7 +116,7 @@ pub fn new_id(services: &Services) -> Result<ClusterId, Failure> {
     ClusterId::new(&id).map_err(|error| Failure::Internal(error.to_string()))
 }
 
-/// The group to carry the request to; `None` when the workspace is made here.
+/// The group to forward the request to; `None` if the workspace is created here.
 fn placed(call: &Call<'_>, sender: &Sender<'_>, object: &Value) -> Result<Option<GroupId>, Failure> {
     let (state, own) = (call.home.view(), call.home.group().as_str());
     if sender.carried {
@@ -126,7 +127,7 @@ fn placed(call: &Call<'_>, sender: &Sender<'_>, object: &Value) -> Result<Option
     Ok((!view.local).then(|| view.group.clone()))
 }
 
-/// Has another region make it, and answers with this region's own projection as soon as there is one.
+/// Forwards the creation to another region, and responds with this region's projection once it exists.
 async fn elsewhere(
     call: &Call<'_>,
     sender: &Sender<'_>,
@@ -152,7 +153,7 @@ async fn elsewhere(
     }
 }
 
-/// The Workspace object of a logical cluster, as this group shows it.
+/// This group's projected Workspace object for a logical cluster.
 pub(crate) fn projected(state: &State, id: &ClusterId) -> Option<Bytes> {
     state.get(state.workspace_key(id)?).map(|object| object.bytes())
 }
@@ -180,7 +181,7 @@ async fn here(
         if generated {
             row.write.renew(Some(&generated_name(call, &prefix)));
         }
-        // What is malformed is said before what is forbidden.
+        // Report validation errors before permission errors.
         row.write.validate()?;
         let inherited = inherited.as_ref().map_err(Failure::clone)?;
         row.approve().await?;
@@ -199,7 +200,7 @@ async fn here(
     Err(Failure::GenerateNameConflict(call.subject(metadata::name(row.write.object()))))
 }
 
-/// One transaction: the row, its reservation, the logical cluster with its first objects.
+/// Commits the row, its name reservation, and the logical cluster with its initial objects in one transaction.
 pub(super) async fn make(
     call: &Call<'_>,
     mut object: Value,
@@ -213,11 +214,11 @@ pub(super) async fn make(
         object["status"]["initializers"] = pending(&object, &INITIALIZING).chain([defaults::INITIALIZER]).collect();
     }
     content::ready(&mut object, id, call.user);
-    // In canonical form, so that a later write of the same is known as a change of nothing.
+    // Canonicalize, so that a later identical write is recognized as a no-op.
     let object = &redecode(call.kind, &object, FieldValidation::Ignore)?.value;
     let name = metadata::name(object);
     let view = call.home.view();
-    // To ask the parent's home would hold the name there: a dry run goes by what this region knows of it.
+    // A dry run must not reserve the name at the parent's home, so it relies on this region's state.
     let reserved = dry_run || reserve(call, &view, parent, id, name).await?;
     let path = view.tree().path(parent).unwrap_or_else(|| parent.to_string());
     let new = NewCluster {
@@ -264,7 +265,7 @@ fn not_shown() -> Failure {
     Failure::Internal("a workspace was made and is not shown".to_owned())
 }
 
-/// The id is taken: by this very request, sent twice, or by another workspace.
+/// Handles a taken id: succeeds if this same request was sent twice, and fails if another workspace has the id.
 async fn repeated(call: &Call<'_>, (parent, id): (&ClusterId, &ClusterId), name: &str) -> Result<Bytes, Failure> {
     let state = call.home.read().await?;
     let same = state.workspace_key(id).is_some_and(|key| key.name() == name && key.cluster_str() == parent.as_str());
@@ -272,14 +273,15 @@ async fn repeated(call: &Call<'_>, (parent, id): (&ClusterId, &ClusterId), name:
     bytes.ok_or_else(|| Failure::AlreadyExists(call.subject(name)))
 }
 
-/// A dry run's answer shows no revision: there is none.
+/// Removes `resourceVersion` from a dry run's response, because nothing was stored.
 fn unstored(shown: Option<Bytes>) -> Result<Bytes, Failure> {
     let mut object = parsed(&shown.ok_or_else(not_shown)?)?;
     metadata::remove_field(&mut object, "resourceVersion");
     Ok(Bytes::from(object.to_string()))
 }
 
-/// Asks the parent's home to hold the name. Whether it does; creation goes ahead alone when it cannot be asked.
+/// Reserves the name at the parent's home, and returns whether it is reserved. If that home is unreachable, the
+/// creation proceeds without a reservation, unless the parent requires strict naming.
 pub(crate) async fn reserve(
     call: &Call<'_>,
     view: &State,
@@ -316,7 +318,7 @@ fn parent_deleting(call: &Call<'_>, name: &str, parent: &ClusterId) -> Failure {
     )
 }
 
-/// A refused transaction on a workspace's row.
+/// Translates a rejected transaction on a workspace's row into an API error.
 pub(crate) fn refused(call: &Call<'_>, name: &str, parent: &ClusterId, refusal: Refusal) -> Failure {
     match refusal {
         Refusal::Exists { .. } => Failure::AlreadyExists(call.subject(name)),

@@ -1,7 +1,8 @@
-//! Home workspaces: `GET` of the Workspace `~` in `root` makes the sender's, and tells where it is (kcp contract §5).
+//! Home workspaces: a `GET` of the Workspace `~` in `root` creates the user's home workspace if needed, and returns its
+//! location.
 //!
-//! Its id follows from the user's name, so only one group may make it: the home of `root`. The homes stand below `root:homes`, where
-//! administrators list, back up and delete them like other workspaces.
+//! The id derives from the user's name, so only one group may create it: the home of `root`. Home workspaces are
+//! children of `root:homes`, where administrators list, back up and delete them like other workspaces.
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
@@ -28,10 +29,10 @@ use hanse_api_verbs::call::Call;
 use hanse_api_verbs::create::generated_name;
 use hanse_api_verbs::form::Form;
 
-/// Id and name of the workspace that the homes stand below.
+/// The id and name of the parent of all home workspaces.
 const HOMES: &str = "homes";
 
-/// Whether the request asks for the sender's home.
+/// Whether the request asks for the user's home workspace.
 pub fn is_asked_for(call: &Call<'_>) -> bool {
     call.path.name.as_deref() == Some("~")
         && call.path.verb == Verb::Get
@@ -39,10 +40,10 @@ pub fn is_asked_for(call: &Call<'_>) -> bool {
         && call.cluster.is_some_and(|cluster| cluster.as_str() == ROOT)
 }
 
-/// The sender's home, as a Workspace.
+/// Returns the user's home workspace, and creates it if needed.
 pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Answer, Failure> {
     let (form, create) = (Form::of(call)?, Action::new("create", TENANCY, "workspaces", "~"));
-    // Every tenant can make such users, of any name.
+    // Reject service accounts and users scoped to another workspace: any tenant can create those, with any name.
     let who = Identity::of(call.user, ROOT);
     if who.is_account || !who.is_in_scope {
         return Err(create.refused(&call.user.name, NO_ENTRY));
@@ -93,7 +94,7 @@ async fn create_home(call: &Call<'_>, state: &State, id: &ClusterId) -> Result<(
     create(call, (&homes, id), id.as_str(), "home").await
 }
 
-/// Makes a workspace of a built-in type, unless another request has just done so.
+/// Creates a workspace of a built-in type, unless a concurrent request has just done so.
 async fn create(call: &Call<'_>, place: (&ClusterId, &ClusterId), name: &str, of_type: &str) -> Result<(), Failure> {
     let inherited = types::built_in(call, of_type).await?;
     let metadata = json!({"name": name, "uid": stored_object::uuid(&*call.services.random), "generation": 1, "creationTimestamp": call.now_text()});

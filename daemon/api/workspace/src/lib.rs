@@ -1,13 +1,30 @@
-//! Workspaces: read in every region from its own projection of the tree, written at the home of the workspace.
+//! Writes of Workspaces. Every region reads them from its own projection of the tree. Only the workspace's home writes
+//! its row.
 //!
 //! ```text
 //! POST ──► placement ──┬─► create here: reserve the name at the parent's home, one transaction
-//!                      └─► carry to the region chosen, wait until this region has merged the row
+//!                      └─► forward to the chosen region, wait until this region has merged the row
 //! PUT, PATCH, DELETE, move ──► the row's owner ──┬─► here: one transaction at the row's version
-//!                                                └─► carry, wait as above
+//!                                                └─► forward, wait as above
 //! ```
-//! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `orphan`, `merge`; beside them `restore`,
-//! and `system_objects` with `shard_write`.
+//! A creation resolves the type, chooses the region, and commits the row together with the initial objects of the
+//! logical cluster. If the parent's home cannot be reached to reserve the name, the creation proceeds, and the tree
+//! later gives distinct names to workspaces that took the same one.
+//!
+//! Each region's projection has its own revisions, so a forwarded write sends the row's version in place of the
+//! client's `resourceVersion`. The response waits until this region has merged the write, so a client reads its own
+//! writes.
+//!
+//! The parent's policies and webhooks admit a Workspace, at the parent's home. While that home is unreachable, the
+//! write proceeds without them. The annotation `hanse.dev/naming: strict` on the parent makes the write fail instead,
+//! both here and when the name cannot be reserved. A move is an UPDATE at the old name and a CREATE at the new one. A
+//! restored Workspace is a CREATE.
+//!
+//! This crate must not know routing, Raft or QUIC: it reaches its group through `Home` and other regions through
+//! `Federation`.
+//!
+//! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `orphan`,
+//! `merge`; then `restore`, and `system_objects` with `shard_write`.
 
 pub mod content;
 pub mod restore;
@@ -43,7 +60,7 @@ pub use create::new_id;
 pub use merge::parent_known;
 pub use parent_admission::is_question;
 
-/// Who sends the request, as a carried one repeats it.
+/// The client's credentials and original request, for forwarding.
 pub struct Sender<'a> {
     pub proof: &'a Proof,
     pub request: &'a Request,
@@ -51,7 +68,7 @@ pub struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    /// The request for another group. `rest` is the path below the logical cluster.
+    /// Builds the request to forward to another group. `rest` is the path below the logical cluster.
     pub(crate) fn carried(
         &self,
         call: &Call<'_>,
@@ -76,7 +93,7 @@ pub fn is_workspace(kind: &Kind) -> bool {
     kind.storage.0 == "tenancy.kcp.io" && kind.storage.1 == "workspaces"
 }
 
-/// Whether the path is one of Workspaces.
+/// Whether the path addresses Workspaces.
 pub fn is_projected(path: &ResourcePath) -> bool {
     path.resource == "workspaces" && path.group == "tenancy.kcp.io" && path.version == "v1alpha1"
 }
@@ -103,7 +120,7 @@ pub async fn write(call: &Call<'_>, sender: Sender<'_>, body: &mut RequestBody) 
     }
 }
 
-/// A workspace's row, as a state shows it.
+/// The id, version and owner of a workspace's row.
 #[derive(Debug, Clone)]
 pub(crate) struct RowView {
     pub(crate) id: hanse_base::id::ClusterId,

@@ -1,4 +1,4 @@
-//! Waiting until this region shows what another has done, so that one reads one's own writes.
+//! Waits until this region has merged another region's writes to the tree, so that clients read their own writes.
 
 use std::sync::Arc;
 
@@ -16,22 +16,23 @@ use hanse_api_http::limits::MERGE_PATIENCE;
 use hanse_api_http::status::Failure;
 use hanse_api_publication::excerpt::scope;
 
-/// Where daemons ask how far a group's own documents are. The listener does not serve it.
+/// The path at which daemons request the cursor of a group's own tree documents. The listener does not serve it to
+/// clients.
 pub const TARGET: &str = "/tree/v1/cursor";
 const CURSOR_BYTES_MAX: usize = 1 << 20;
 
-/// The first state of this replica in which the row has the version, or a later one. `None`: not in time.
+/// Waits for a local state in which the row has `version` or a later one. `None` on timeout.
 pub(crate) async fn merged(home: &Arc<dyn Home>, id: &ClusterId, version: u64) -> Option<Arc<State>> {
     until(home, scope(WORKSPACES, None), |state| state.workspace_merged(id, version)).await
 }
 
-/// Whether this replica has heard of the logical cluster, which was made elsewhere a moment ago.
+/// Waits until this replica knows a logical cluster that another region has just created. Returns false on timeout.
 pub async fn parent_known(home: &Arc<dyn Home>, id: &ClusterId) -> bool {
     until(home, scope(WORKSPACES, None), |state| state.home_of(id).is_some()).await.is_some()
 }
 
-/// Waits until this replica holds the rows that the other regions have acknowledged. It passes over a region that does not answer in
-/// time, or that runs a version without this request.
+/// Waits until this replica holds the rows that the other regions have acknowledged. Skips a region that does not
+/// respond in time, or whose version lacks this request.
 pub(super) async fn caught_up(federation: &dyn Federation) {
     let follow = async |group: GroupId| {
         let positions = tokio::time::timeout(MERGE_PATIENCE, cursor_of(federation, &group)).await.ok()??;
@@ -61,7 +62,7 @@ pub async fn answer(home: &dyn Home) -> CarriedAnswer {
     CarriedAnswer { status, headers: Vec::new(), body: Body::whole(body) }
 }
 
-/// Waits for the events of a scope, looking at each new state.
+/// Waits until `holds` is true of the local state, and rechecks on each event of `scope`. `None` on timeout.
 pub(super) async fn until(home: &Arc<dyn Home>, scope: Scope, holds: impl Fn(&State) -> bool) -> Option<Arc<State>> {
     let waiting = async {
         let mut subscription = home.hub().subscribe(scope, home.view().revision());

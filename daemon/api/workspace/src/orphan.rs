@@ -1,5 +1,5 @@
-//! Workspaces whose parent is deleted, or has lost its content. No role of that parent is left to decide about their Workspace
-//! objects, so their own roles do.
+//! Orphans: workspaces whose parent is deleted or has lost its content. The parent has no RBAC left to authorize access
+//! to their Workspace objects, so their own RBAC does.
 
 use hanse_base::id::ClusterId;
 use hanse_base::mutant::Mutant;
@@ -14,9 +14,10 @@ use hanse_api_http::federation::locate::Located;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::status::{Failure, Subject};
 
-/// Children whose owners may read the discovery of a parent. The others need `kubectl --raw`.
+/// The maximum number of children whose owners may read a parent's discovery. The owners of further ones need
+/// `kubectl --raw`.
 const CHILDREN_ASKED_MAX: usize = 64;
-/// Workspaces that a refusal names.
+/// The maximum number of workspaces that an error names.
 const NAMED_MAX: usize = 3;
 
 /// A deleted logical cluster with orphans. Every region serves its Workspaces, and the discovery that clients need for them.
@@ -54,10 +55,11 @@ pub(super) async fn owns(services: &Services, (parent, name): (&ClusterId, &str)
     services.policies.decide(id, user, |rights: &Rights<'_>| rights.expect(&delete)).await.is_ok()
 }
 
-/// Refuses the deletion of a workspace whose content is lost, while whole ones stand below it. It looks empty, and they would go too.
+/// Rejects the deletion of a workspace whose content is lost while it has intact descendants. It looks empty, but they
+/// would be deleted too.
 ///
 /// # Errors
-/// 409.
+/// 409 naming the intact descendants.
 pub(super) fn expect_nothing_whole_below(state: &State, id: &ClusterId, subject: Subject) -> Result<(), Failure> {
     if !state.is_content_lost(id) || Mutant::LostParentDeleted.lives() {
         return Ok(());

@@ -1,8 +1,8 @@
-//! Who has a say about a Workspace: the policies and webhooks of its parent, which only the parent's home has.
+//! Admission of a Workspace by its parent's policies and webhooks, which only the parent's home has.
 //!
-//! Where the parent is at home in another region, the owner of the row asks that region, by a request that only daemons send. While it
-//! is out of reach the write goes ahead, as it does without a reserved name, unless the parent asks for strict naming: a lost region
-//! keeps nobody else from working.
+//! If that home is another region, the row's owner calls it with a request that only daemons send. While it is
+//! unreachable, the write proceeds, as it does without a reserved name, so that a lost region does not block the
+//! others. A parent can opt out with strict naming.
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
@@ -25,17 +25,17 @@ use hanse_api_http::status::{Denial, Failure};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_verbs::call::Call;
 
-/// Annotation of a parent: with `strict`, no child is made while its name cannot be reserved.
+/// An annotation of a parent. With `strict`, no child is created while its name cannot be reserved.
 const NAMING_ANNOTATION: &str = "hanse.dev/naming";
-/// The last segment of the path that daemons ask at.
+/// The last path segment of the admission request between daemons.
 const SEGMENT: &str = "admission";
 
-/// What is asked for.
+/// The admission phase to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
-    /// Those who change objects.
+    /// Mutating admission.
     Mutate,
-    /// Those who only refuse.
+    /// Validating admission.
     Validate,
 }
 
@@ -48,27 +48,28 @@ impl Step {
     }
 }
 
-/// Those who have a say below one parent, as the owner of a row asks them.
+/// The client through which a row's owner runs the admission of one parent.
 pub(super) struct ParentAdmission<'a> {
     call: &'a Call<'a>,
     sender: &'a Sender<'a>,
     parent: &'a ClusterId,
-    /// The region to ask; nothing where the parent is at home here, or has nobody to ask.
+    /// The group to call; `None` if the parent's home is this group, or the parent has no policies or webhooks.
     elsewhere: Option<GroupId>,
 }
 
 impl<'a> ParentAdmission<'a> {
-    /// Those below the parent.
+    /// Creates the client for a parent.
     pub(super) fn of(call: &'a Call<'a>, sender: &'a Sender<'a>, parent: &'a ClusterId) -> Self {
         let view = call.home.view();
         let elsewhere = view.home_of(parent).filter(|home| *home != call.home.group()).cloned();
         Self { call, sender, parent, elsewhere }
     }
 
-    /// Lets those in another region change the object. Returns texts for `Warning` headers; nothing when nobody was asked.
+    /// Runs the parent's mutating admission if its home is another region. Returns texts for `Warning` headers, or
+    /// `None` if nothing ran.
     ///
     /// # Errors
-    /// The write is refused, or the parent is strict and its home is out of reach.
+    /// The write is denied, or the parent is strict and its home is unreachable.
     pub(super) async fn mutate(
         &mut self,
         name: &str,
@@ -79,7 +80,7 @@ impl<'a> ParentAdmission<'a> {
         Ok(Some(warnings(&told)))
     }
 
-    /// Asks those in another region whether the object may be so. Returns texts for `Warning` headers.
+    /// Runs the parent's validating admission if its home is another region. Returns texts for `Warning` headers.
     ///
     /// # Errors
     /// As [`ParentAdmission::mutate`].
@@ -87,8 +88,7 @@ impl<'a> ParentAdmission<'a> {
         Ok(self.ask(Step::Validate, name, operation).await?.map(|told| warnings(&told)).unwrap_or_default())
     }
 
-    /// Asks all of them, wherever they are, about an operation whose object is not theirs to change. Returns texts for `Warning`
-    /// headers.
+    /// Runs both admission phases, locally or remotely, and discards any mutation. Returns texts for `Warning` headers.
     ///
     /// # Errors
     /// As [`ParentAdmission::mutate`].
@@ -129,7 +129,7 @@ impl<'a> ParentAdmission<'a> {
         let body = answer.body.collect().await.map_err(|error| Failure::OutOfReach(error.to_string()))?.to_bytes();
         match StatusCode::from_u16(answer.status) {
             Ok(StatusCode::OK) => {}
-            // An earlier version asks nobody.
+            // An older version lacks this request, so no admission runs.
             Ok(StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) => return Ok(None),
             Ok(StatusCode::FORBIDDEN) if *self.sender.proof == Proof::Anonymous => return Ok(None),
             Ok(StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT) => {
@@ -161,7 +161,7 @@ impl<'a> ParentAdmission<'a> {
     }
 }
 
-/// Whether the parent wants no child to be written while its home cannot have its say.
+/// Whether the parent forbids writes of its children while its home is unreachable.
 pub(crate) fn is_strict(view: &State, parent: &ClusterId) -> bool {
     let object = view.workspace_key(parent).and_then(|key| view.get(key));
     let object = object.and_then(|object| serde_json::from_slice::<Value>(&object.bytes()).ok());
@@ -173,19 +173,19 @@ fn warnings(told: &Value) -> Vec<String> {
     texts.filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-/// A refusal in the words of the parent's home.
+/// Converts the `Status` from the parent's home into a denial, keeping its wording.
 fn refusal(code: u16, status: &Value) -> Failure {
     let text = |field: &str| status[field].as_str().unwrap_or_default().to_owned();
     let details = status.get("details").cloned();
     Failure::Denied(Box::new(Denial { code, reason: text("reason"), message: text("message"), details }))
 }
 
-/// Whether the request is a question that another region asks.
+/// Whether the request is another region's admission request.
 pub fn is_question(path: &ResourcePath) -> bool {
     super::is_projected(path) && path.verb == Verb::Create && path.subresource.as_deref() == Some(SEGMENT)
 }
 
-/// Answers such a question: with what has become of the object, or with the refusal.
+/// Serves another region's admission request. Responds with the admitted object, or with the denial.
 pub(super) async fn answer(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) -> Result<Answer, Failure> {
     let parent = call.cluster.filter(|_| sender.carried).ok_or(Failure::NoSuchPath)?;
     if call.home.view().home_of(parent) != Some(call.home.group()) {
@@ -211,7 +211,8 @@ pub(super) async fn answer(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) ->
     Ok(json_page(Bytes::from(told.to_string())))
 }
 
-/// Asks those of a parent that is at home here. Nothing when there is nobody to ask, and the parent has room.
+/// Runs one admission phase of a parent whose home is this group. Returns `None` if the parent has no policies or
+/// webhooks and is within its limits.
 async fn here(
     call: &Call<'_>,
     parent: &ClusterId,

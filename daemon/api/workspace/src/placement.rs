@@ -1,5 +1,5 @@
-//! Where a new workspace lives: the local region when it may, else the first by name that may and can be reached. A region
-//! below its soft limit goes before one above it.
+//! Chooses the region of a new workspace: the local region if eligible, otherwise the first eligible, reachable one by
+//! name. A region below its soft limit takes precedence over one above it.
 
 use hanse_schema::cause::Cause;
 use hanse_schema::selector::label::Selector;
@@ -12,10 +12,10 @@ use hanse_api_kinds::shard::{self, Room};
 
 use crate::spec::WorkspaceSpec;
 
-/// Chooses a region for a Workspace by `spec.location.selector` over the regions' labels.
+/// Chooses a region for a Workspace by matching `spec.location.selector` against the regions' labels.
 ///
 /// # Errors
-/// 422 when none matches, 403 when those that match are full or cordoned, 503 when those that match are out of reach.
+/// 422 if no region matches; 403 if the matching ones are full or cordoned; 503 if they are unreachable.
 pub(crate) fn place<'a>(
     object: &Value,
     name: &str,
@@ -31,7 +31,8 @@ pub(crate) fn place<'a>(
     };
     let matches = |view: &&RegionView| {
         let label = |key: &str| view.labels.get(key).map(String::as_str);
-        // kcp's manifests know the founding region as `root`: a selector that speaks of that name sees it so.
+        // kcp's manifests call the founding region `root`, so a selector that mentions that name sees the region under
+        // it.
         let is_root = state.region().is_some_and(|region| region.founder == view.group)
             && selector
                 .requirements()
@@ -66,7 +67,7 @@ pub(crate) fn place<'a>(
     )))
 }
 
-/// Whether a region takes a workspace.
+/// Checks that a region accepts a new workspace.
 ///
 /// # Errors
 /// 403 with the reason.

@@ -1,5 +1,6 @@
-//! `POST .../workspaces/<name>/move` with `{"parent": "<path or id>", "name": "<new name>"}`: renames a workspace, moves it
-//! below another parent, or both. Not a part of Kubernetes or kcp; what is left out stays as it is. Options are those of a create.
+//! `POST .../workspaces/<name>/move` with `{"parent": "<path or id>", "name": "<new name>"}`: renames a workspace,
+//! moves it to another parent, or both. An omitted field stays unchanged. The options are those of a create. Kubernetes
+//! and kcp have no such request.
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
@@ -31,7 +32,7 @@ use hanse_api_verbs::call::Call;
 use hanse_api_verbs::form::Form;
 use hanse_api_verbs::write::Wanted;
 
-/// Where the workspace is to stand.
+/// The request body: the new parent and name.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Order {
@@ -68,7 +69,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
         let old = parsed(&stored.bytes())?;
         let (before, deleting) = (content::of_row(&old), stored.deleting());
         let (object, warnings) = Box::pin(admitted(call, sender, &options, old, (&parent, &new_name))).await?;
-        // To ask the parent's home would hold the name there: a dry run goes by what this region knows of it.
+        // A dry run must not reserve the name at the parent's home, so it relies on this region's state.
         let reserved = dry_run || reserve(call, &state, &parent, &row.id, &new_name).await?;
         let (id, mut version, mut operations) = (row.id.clone(), row.version, Vec::new());
         let content = content::of_row(&object);
@@ -103,7 +104,8 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
     Err(write_rules::modified(call.subject(name)))
 }
 
-/// Who moves a workspace takes it from one parent and gives it to another.
+/// Authorizes a move: the user needs `delete` in the old parent, or must own the orphan, and `create` in the new
+/// parent.
 async fn may_move(call: &Call<'_>, name: &str, to: &ClusterId) -> Result<(), Failure> {
     let Some(from) = call.cluster.filter(|_| !call.user.is_administrator()) else { return Ok(()) };
     let may = async |parent, verb, name| {
@@ -116,7 +118,7 @@ async fn may_move(call: &Call<'_>, name: &str, to: &ClusterId) -> Result<(), Fai
     may(to, "create", "").await
 }
 
-/// A move takes the write path twice: as an update where the workspace stands, and as a creation where it comes to stand.
+/// A move takes the write path twice: as an update in the old parent, and as a creation in the new one.
 async fn admitted(
     call: &Call<'_>,
     sender: &Sender<'_>,
@@ -124,12 +126,12 @@ async fn admitted(
     old: Value,
     place: (&ClusterId, &str),
 ) -> Result<(Value, Vec<String>), Failure> {
-    // Administrators reorganize the tree as they like. For others a move is no way around the limits of types.
+    // Administrators may reorganize the tree freely. Other users cannot bypass the limits of types with a move.
     if !call.user.is_administrator() && call.cluster != Some(place.0) {
         let mut by_id = old.clone();
         let (state, of_type) = (call.home.view(), metadata::annotation(&old, TYPE_CLUSTER).unwrap_or(ROOT));
         by_id["spec"]["type"]["path"] = of_type.into();
-        // The type of an orphan may have gone with its parent.
+        // An orphan's type may have been deleted with its parent.
         if state.resolve(of_type).is_none_or(|cluster| state.is_content_lost(&cluster)) {
             by_id["spec"]["type"] = json!({"name": "universal", "path": ROOT});
         }
@@ -143,7 +145,7 @@ async fn admitted(
     Ok((object, warnings))
 }
 
-/// The new parent; the present one when none is named.
+/// The new parent, or the current one if the request names none.
 async fn parent(call: &Call<'_>, text: Option<&str>) -> Result<ClusterId, Failure> {
     let Some(text) = text else { return call.cluster.cloned().ok_or(Failure::MethodNotServed) };
     let located = locate(&**call.home, &ClusterText::new(text)?).await?;

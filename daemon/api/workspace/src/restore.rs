@@ -1,8 +1,11 @@
-//! A workspace from a backup, as a new one: what of its objects has to change so that they mean in the new logical cluster
-//! what they meant in the old one.
+//! Restores a backed-up workspace as a new one: rewrites its objects so that they mean the same in the new logical
+//! cluster as in the old.
 //!
-//! Pure, and a function of the backup and of the new logical cluster's id alone: whoever begins again after a crash makes
-//! the same objects.
+//! The rewrite is a pure function of the backup and the new logical cluster's id, so a retry after a crash produces the
+//! same objects.
+//!
+//! The objects inside the workspace do not pass admission again. Their logical cluster has no policies before the
+//! commit, and a rule that is newer than an object must not make a backup unrestorable.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,37 +24,37 @@ use super::content;
 use hanse_api_kinds::logical_cluster;
 use hanse_api_kinds::stored_object;
 
-/// Where a workspace is restored to.
+/// The destination of a restore.
 #[derive(Debug, Clone)]
 pub struct Target {
     /// The new logical cluster.
     pub id: ClusterId,
-    /// The logical cluster that it comes to stand below.
+    /// The new parent.
     pub parent: ClusterId,
-    /// Path of that.
+    /// The parent's path.
     pub parent_path: String,
-    /// The name below it.
+    /// The workspace's name in the parent.
     pub name: String,
     /// Scheme, host and port that clients of the region use, without a slash at the end.
     pub url: String,
 }
 
-/// In which order objects come to be: what others need comes first.
+/// The order in which objects are restored: dependencies first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     /// Namespaces.
     Namespaces,
-    /// Definitions of kinds.
+    /// CRDs.
     Definitions,
     /// Everything else.
     Others,
 }
 
 impl Rank {
-    /// All, in their order.
+    /// All ranks, in order.
     pub const ALL: [Self; 3] = [Self::Namespaces, Self::Definitions, Self::Others];
 
-    /// That of a resource.
+    /// The rank of a key's resource.
     #[must_use]
     pub fn of(key: &Key) -> Self {
         match key.resource() {
@@ -65,15 +68,15 @@ impl Rank {
 /// A backup cannot be restored as it is.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// An object is not one.
+    /// An object of the backup cannot be stored.
     #[error("the object {0} of the backup is not one that can be stored")]
     Object(String),
-    /// The logical clusters do not stand below each other.
+    /// The logical clusters do not form one tree.
     #[error("the logical clusters of the backup do not form one tree")]
     Tree,
 }
 
-/// How the objects of a backup become those of new logical clusters.
+/// Maps the objects of a backup to new logical clusters.
 #[derive(Debug)]
 pub struct Plan {
     target: Target,
@@ -84,10 +87,10 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// A plan for the logical clusters of a backup, parents before their children, and the uids of all its objects.
+    /// Creates a plan from the logical clusters of a backup, parents before children, and the uids of all its objects.
     ///
     /// # Errors
-    /// The logical clusters are not one with those below it.
+    /// The logical clusters do not form one tree.
     pub fn new(target: Target, clusters: Vec<SavedCluster>, mut uids: BTreeSet<Box<str>>) -> Result<Self, PlanError> {
         let mut new: BTreeMap<ClusterId, (ClusterId, String)> = BTreeMap::new();
         for cluster in &clusters {
@@ -109,11 +112,11 @@ impl Plan {
         Ok(Self { target, clusters, new, uids })
     }
 
-    /// An object as it is stored in the new logical cluster: uids and ids of logical clusters that the backup holds are the
-    /// new ones, wherever they stand as a value; all else is as it was, finalizers, deletion and managed fields included.
+    /// Rewrites an object for its new logical cluster. Replaces every string value that is a uid or a logical cluster
+    /// id from the backup. Keeps everything else, including finalizers, deletion state and managed fields.
     ///
     /// # Errors
-    /// It is not an object.
+    /// The bytes are not an object that can be stored.
     pub fn object(&self, key: &Key, bytes: &[u8]) -> Result<(Key, Draft), PlanError> {
         let wrong = || PlanError::Object(format!("{key:?}"));
         let mut object: Value = hanse_schema::json::parse(bytes).ok().ok_or_else(wrong)?;
@@ -126,7 +129,8 @@ impl Plan {
         if *key == logical_cluster::key(&key.cluster()).ok_or_else(wrong)? {
             self.renew_cluster(&mut object, id, path);
         }
-        // A provider that is restored along has a new id, which is part of where its consumers' objects are stored.
+        // A provider restored from the same backup has a new id, which is part of the storage name of its consumers'
+        // objects.
         let moved = key
             .resource()
             .rsplit_once(':')
@@ -134,12 +138,12 @@ impl Plan {
         let place = Key::new(moved.as_deref().unwrap_or(key.resource()), id, key.namespace(), key.name())
             .ok()
             .ok_or_else(wrong)?;
-        // Definitions are restored first: an instance is newer then, and may be as one of their earlier forms had it.
+        // CRDs are restored first, so an instance gets a newer revision even if it follows an earlier schema.
         take_over(&mut object);
         Ok((place, Draft::of(&object).ok_or_else(wrong)?))
     }
 
-    /// The workspaces, without their objects: the first is the one that was asked for. Its name is not reserved yet.
+    /// The workspaces, without their objects. The first is the requested one, whose name is not reserved yet.
     #[must_use]
     pub fn workspaces(&self, now_ms: u64) -> Vec<NewWorkspace> {
         let now = Moment::from_unix_ms(now_ms).format(Precision::Seconds);
@@ -159,7 +163,7 @@ impl Plan {
         self.clusters.iter().enumerate().filter_map(workspace).collect()
     }
 
-    /// The row's content of a restored workspace: what its users have put there; the system's part is new.
+    /// The row's content of a restored workspace: keeps the users' fields and resets the system's.
     fn content(&self, cluster: &SavedCluster, id: &ClusterId, now: &str) -> Bytes {
         let mut object = hanse_schema::json::parse(&cluster.content).unwrap_or_else(|_| json!({}));
         if !object.is_object() {
@@ -178,7 +182,7 @@ impl Plan {
         content::of_row(&object)
     }
 
-    /// The object that a logical cluster knows itself by.
+    /// Rewrites the LogicalCluster object.
     fn renew_cluster(&self, object: &mut Value, id: &ClusterId, path: &str) {
         stored_object::set_annotation(object, logical_cluster::PATH_ANNOTATION, path);
         if let Some(metadata) = metadata::of_mut(object) {
@@ -196,7 +200,7 @@ impl Plan {
         }
     }
 
-    /// Puts new uids and ids in the place of old ones.
+    /// Replaces old uids and ids with new ones.
     fn renew(&self, value: &mut Value) {
         match value {
             Value::String(text) => {
@@ -220,7 +224,7 @@ impl Plan {
     }
 }
 
-/// The id of a logical cluster that is made of a backup: a function of what makes it the one that it is.
+/// Derives the id of a restored logical cluster deterministically from `parts`.
 ///
 /// # Panics
 /// Never: 16 letters and digits are an id.

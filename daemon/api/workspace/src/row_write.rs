@@ -1,5 +1,5 @@
-//! The write path for a Workspace. It is [`Write`], with the steps of admission sent to the parent's home where that is another
-//! region. Creations, changes, moves and restored workspaces all take it.
+//! The write path for a Workspace: [`Write`], with admission sent to the parent's home if that is another region.
+//! Creations, changes, moves and restores all use it.
 
 use hanse_schema::{metadata, validate};
 use serde_json::Value;

@@ -1,5 +1,5 @@
-//! Cordons a region or sets its limits. A write to a copy waits until the copy is current, and is tried on it. What it would change
-//! goes to the owner as a patch.
+//! Writes of Shards, which cordon a region or set its limits. A write to a copy waits until the copy is current, and
+//! runs on it as a dry run. The resulting change goes to the owner as a merge patch.
 
 use bytes::Bytes;
 use hanse_base::id::GroupId;
@@ -25,7 +25,7 @@ use hanse_api_verbs::form::Form;
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 
-/// Writes a Shard, and answers when this region shows the change.
+/// Writes a Shard, and responds once this region shows the change.
 pub async fn write(call: &Call<'_>, sender: &Sender<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
     let name = call.name()?;
     let old = shard::get(&*call.home.read().await?, name).filter(|_| call.cluster == Some(&shard::cluster()));
@@ -56,7 +56,7 @@ pub async fn write(call: &Call<'_>, sender: &Sender<'_>, body: &mut RequestBody)
     form.object(StatusCode::OK, &shown(call, name, &new).await.unwrap_or(new).to_string().into())
 }
 
-/// The copy as soon as it has the settings of `wanted`; `None` when they do not arrive in time.
+/// Waits until the local copy has the settings of `wanted`. `None` on timeout.
 async fn shown(call: &Call<'_>, name: &str, wanted: &Value) -> Option<Value> {
     let shows = |state: &_| shard::get(state, name).filter(|shown| changes(shown, wanted) == json!({}));
     merge::until(call.home, shard::scope(), |state| shows(state).is_some()).await.and_then(|state| shows(&state))
@@ -82,7 +82,7 @@ async fn at_owner(
     Ok(carried_answer(call.services.federation.carry(owner, carried).await?))
 }
 
-/// The verb with another path, query and headers.
+/// Runs the verb again with another path, query and headers.
 async fn again(
     call: &Call<'_>,
     path: &ResourcePath,

@@ -1,5 +1,5 @@
-//! Keeps the objects that the system writes for all: one Shard for each region, the built-in types of `root`, the addresses in
-//! the status of every type, and what shows the configuration. The leader of a group runs it.
+//! Maintains the system's objects: one Shard for each region, the built-in types of `root`, the URLs in the status of
+//! every type, and the objects that reflect the configuration. The leader of a group runs it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,9 +35,9 @@ use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::scope;
 use hanse_api_publication::region_keys::KEYS_ANNOTATION;
 
-/// Between two steps, so that a burst of creations takes few writes of their count.
+/// The pause between steps, so that a burst of creations causes few writes of the workspace count.
 const PAUSE: Duration = Duration::from_millis(250);
-/// A transaction ends with the object that takes it above this.
+/// A transaction ends with the object that takes it above this size.
 const TXN_BYTES: usize = 1 << 20;
 
 /// The writer of a group's system objects.
@@ -45,18 +45,18 @@ pub struct SystemObjects {
     home: Arc<dyn Home>,
     clock: Arc<dyn Clock>,
     random: Arc<dyn Random>,
-    /// Objects that follow from the configuration, until they are stored.
+    /// Objects derived from the configuration, kept until they are stored.
     configured: Vec<(Key, Value)>,
     /// The public keys of service accounts.
     keys: Option<watch::Receiver<String>>,
-    /// The types up to this revision show these addresses of regions.
+    /// The types up to this revision already list these region URLs.
     settled: (Revision, BTreeSet<String>),
-    /// The types with a path that has led nowhere so far.
+    /// The types with a path that has not resolved yet.
     unpinned: BTreeSet<Key>,
 }
 
 impl SystemObjects {
-    /// A writer that has looked at nothing yet.
+    /// Creates a writer that has not scanned anything yet.
     #[must_use]
     pub fn new(
         home: Arc<dyn Home>,
@@ -76,10 +76,10 @@ impl SystemObjects {
         }
     }
 
-    /// Writes what is not as it should be. False where something is left to do.
+    /// Writes the objects that differ from their desired state. Returns false if work remains.
     ///
     /// # Errors
-    /// The group does not answer.
+    /// The group is unavailable.
     pub async fn step(&mut self) -> Result<bool, HomeError> {
         let state = self.home.read().await?;
         let mut txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations: Vec::new() };
@@ -138,7 +138,7 @@ impl SystemObjects {
         Ok(is_done)
     }
 
-    /// The object in canonical form; `None` where another region has sent what clients could not decode.
+    /// The object in canonical form; `None` if another region sent data that clients could not decode.
     fn draft(&self, key: &Key, mut object: Value, now: &str) -> Option<Draft> {
         let (plural, group) = key.resource().split_once('.')?;
         let kind = KINDS.iter().find(|kind| kind.group == group && kind.plural == plural)?;
@@ -178,7 +178,7 @@ fn rotation(mut keys: watch::Receiver<String>) -> BoxFuture<'static, ()> {
     })
 }
 
-/// The own Shard, a copy of each other region's, and the founding region's once more as `root`.
+/// This region's Shard, a copy of each other region's, and an alias `root` of the founding region's.
 fn shards(state: &State, now: &str) -> Vec<Value> {
     let Some(region) = state.region() else { return Vec::new() };
     let labels = |name: &str, region: &str| json!({"name": name, "region": region, "survives": "zone"});
@@ -201,7 +201,7 @@ fn shards(state: &State, now: &str) -> Vec<Value> {
     };
     let mut all = vec![own];
     for (key, object) in state.list(&scope(&copy::stored_as(SHARDS), None), None) {
-        // A region speaks for itself only.
+        // A region may publish only its own Shard.
         let is_own = GroupId::new(key.name())
             .is_ok_and(|group| copy::key(&group, SHARDS, &shard::cluster(), key.name()).as_ref() == Some(key));
         let original = serde_json::from_slice(&object.bytes()).ok().filter(|_| is_own);
@@ -213,7 +213,7 @@ fn shards(state: &State, now: &str) -> Vec<Value> {
     all.into_iter().chain(alias).collect()
 }
 
-/// The built-in types that `root` does not hold, where it is at home here.
+/// The built-in types that `root` lacks, if its home is this group.
 fn missing_types(state: &State, now: &str) -> impl Iterator<Item = (Key, Value)> {
     BUILT_IN.iter().filter(|_| state.cluster(&root()).is_some()).filter_map(move |object| {
         let key = Key::new(WORKSPACE_TYPES, &root(), "", metadata::name(object))

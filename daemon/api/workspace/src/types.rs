@@ -1,4 +1,5 @@
-//! What a new workspace gets from its type and from its parent, and whether its creator may have that type there (kcp contract §5).
+//! Resolves a new workspace's WorkspaceType: computes its inheritance from the type and the parent, and checks that the
+//! creator may use that type there.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -29,7 +30,7 @@ use hanse_api_verbs::call::Call;
 
 use crate::spec::WorkspaceSpec;
 
-/// A WorkspaceType, and where it is.
+/// A WorkspaceType and its location.
 #[derive(Debug, Clone)]
 pub(super) struct Type {
     pub(super) cluster: ClusterId,
@@ -52,18 +53,18 @@ impl Type {
     }
 }
 
-/// What a new workspace inherits.
+/// The settings that a new workspace inherits.
 #[derive(Debug)]
 pub(super) struct Inherited {
     pub(super) own: Type,
-    /// Its type, and all that this extends.
+    /// Its type, and all types that this extends.
     all: Vec<Type>,
     pub(super) required_groups: Option<String>,
     pub(super) exports: Vec<DefaultExport>,
 }
 
 impl Inherited {
-    /// Its initializers or terminators. The commit that makes a workspace does the work of `root:universal`.
+    /// Its initializers or terminators. Omits the initializer `root:universal`, whose work the creating commit does.
     pub(super) fn controllers(&self, stage: &Stage) -> Vec<String> {
         let asking = self.all.iter().filter(|one| one.spec.stages.contains(&stage));
         let names = asking.map(|one| format!("{}:{}", one.cluster, one.name()));
@@ -71,11 +72,11 @@ impl Inherited {
     }
 }
 
-/// Finds and checks the type of a Workspace that is to stand below the parent. For `root`, whose types nearly every workspace has,
-/// only a refusal asks the home.
+/// Resolves and checks the type of a new child of `parent`. Nearly every workspace has a type of `root`, so `root` is
+/// read locally, and its home is consulted only after a rejection.
 ///
 /// # Errors
-/// 403, which does not tell a type that there is not from one that may not be used; 503.
+/// 403, which does not distinguish a missing type from a forbidden one; 503 if a policy is unavailable.
 pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value) -> Result<Inherited, Failure> {
     let name = metadata::name(object);
     let of_type = WorkspaceSpec::of(object).of_type;
@@ -88,7 +89,7 @@ pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value)
     }
 }
 
-/// A type of `root`, for a workspace that the system makes.
+/// Resolves a type of `root`, for a workspace that the system creates.
 pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inherited, Failure> {
     let mut resolver = Resolver::new(call, "~", call.home.view(), Freshness::Local);
     let own = resolver.find(&root(), &PathReference { path: String::new(), name: name.to_owned() }).await?;
@@ -97,7 +98,7 @@ pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inherited, F
 
 struct Resolver<'a> {
     call: &'a Call<'a>,
-    /// The workspace's.
+    /// The workspace's name.
     name: &'a str,
     state: Arc<State>,
     of_root: Freshness,
@@ -148,7 +149,7 @@ impl<'a> Resolver<'a> {
         Ok(spec.map(|spec| Type { cluster: cluster.clone(), path: path(), name: name.to_owned(), spec }))
     }
 
-    /// A reference without a path means the nearest type of that name, from a logical cluster upwards.
+    /// Resolves a type reference. Without a path, it means the nearest type of that name in `from` or its ancestors.
     async fn find(&mut self, from: &ClusterId, reference: &PathReference) -> Result<Type, Failure> {
         let (path, name) = (&*reference.path, &*reference.name);
         let mut next = if path.is_empty() { Some(from.clone()) } else { self.state.resolve(path) };
@@ -161,7 +162,7 @@ impl<'a> Resolver<'a> {
         }
         let path = if path.is_empty() { ROOT } else { path };
         Err(match self.unusable(&format!("{path}:{name}")) {
-            // kcp's words hide from tenants which types there are.
+            // kcp's message hides from tenants which types exist. Administrators get a clearer one.
             Failure::Forbidden(_, why, _) if self.call.user.is_administrator() => self.forbidden(format!(
                 "there is no type {name}; `kubectl get workspacetypes` in {path} lists them ({why})"
             )),
@@ -207,7 +208,7 @@ impl<'a> Resolver<'a> {
         if may { Ok(()) } else { Err(self.unusable(&one.qualified())) }
     }
 
-    /// The default exports of a type, beside the system's.
+    /// The default exports of a type, except the system's. Checks that the user may bind each.
     async fn may_bind(&mut self, one: &Type) -> Result<Vec<DefaultExport>, Failure> {
         let mut exports = Vec::new();
         for reference in &one.spec.default_bindings {
@@ -228,7 +229,7 @@ impl<'a> Resolver<'a> {
         Ok(exports)
     }
 
-    /// A reference does not pass to the workspace that has the path of a deleted one.
+    /// Rejects a reference to a deleted workspace. It does not transfer to a new workspace with the same path.
     fn expect_not_deleted(&self, of: &Type, reference: &PathReference) -> Result<(), Failure> {
         let id = ClusterId::new(&reference.path).ok();
         let Some(node) = id.and_then(|id| self.state.tree().get(&id)).filter(|node| node.row.deleted) else {
@@ -241,7 +242,7 @@ impl<'a> Resolver<'a> {
         )))
     }
 
-    /// Each limit of one side must name a type that the other side counts as.
+    /// Checks that each limit of one side names the other side's type, or a type that it extends.
     fn within_limits<'l>(
         &self,
         own: &Type,

@@ -1,4 +1,4 @@
-//! Calls: which overloads of a function fit its arguments.
+//! Overload resolution: finds the overloads of a function that match a call's arguments.
 
 use super::{Checker, qualified};
 use crate::ast::{Expr, Node};

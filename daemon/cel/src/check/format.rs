@@ -1,12 +1,12 @@
-//! Calls of `format` whose text and arguments are written out: their clauses are checked when the expression is compiled, in
-//! the words of cel-go's ext/formatting.go.
+//! Compile-time check of `format` calls whose format string and argument list are literals, with the messages of
+//! cel-go's ext/formatting.go.
 
 use crate::ast::{Call, Element, Expr, Literal, Node};
 use crate::check::Checked;
 use crate::problem::Problem;
 use crate::ty::Type;
 
-/// What is wrong with a call of `format`, if it is one whose text and list of arguments are written out.
+/// Checks a call of `format` whose format string and argument list are literals. Returns the problem, if there is one.
 pub(super) fn check(checked: &Checked, expr: &Expr, call: &Call) -> Option<Problem> {
     let Some(Expr { node: Node::Literal(Literal::String(text)), .. }) = &call.target else { return None };
     let [Expr { node: Node::List(args), .. }] = call.args.as_slice() else { return None };
@@ -25,7 +25,7 @@ pub(super) fn check(checked: &Checked, expr: &Expr, call: &Call) -> Option<Probl
     }
 }
 
-/// What is wrong, and with which argument.
+/// An error message, and the position of the argument at fault.
 struct Wrong {
     at: Option<u32>,
     message: String,
@@ -94,7 +94,7 @@ impl Clauses<'_> {
         if fits || *ty == Type::Dyn { Ok(()) } else { Err(refused(arg, ty, message)) }
     }
 
-    /// Whether an argument and all of its parts that are written out can be shown as text.
+    /// Checks that `%s` can format an argument, including the elements of list and map literals.
     fn text(&self, arg: &Expr) -> Result<(), Wrong> {
         let ty = self.ty(arg);
         if matches!(ty, Type::Optional(_) | Type::Object(_) | Type::Opaque(_)) {
@@ -117,7 +117,7 @@ impl Clauses<'_> {
     }
 }
 
-/// What comes after a precision such as `.3`, if there is one.
+/// Skips an optional precision such as `.3`, and returns the rest.
 fn precision(rest: &[u8]) -> Result<&[u8], String> {
     let Some(digits) = rest.strip_prefix(b".") else { return Ok(rest) };
     let length = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();

@@ -1,4 +1,4 @@
-//! Lists, maps and objects written out.
+//! Type checking of list, map and object literals.
 
 use std::sync::Arc;
 
@@ -98,7 +98,7 @@ impl Checker<'_> {
         }
     }
 
-    /// The type of a part, or what it holds if it is optional.
+    /// The type of an element or field value, unwrapped if it is marked optional.
     fn part(&mut self, expr: &Expr, optional: bool) -> Type {
         let ty = self.get(expr);
         if !optional {
@@ -114,7 +114,7 @@ impl Checker<'_> {
         }
     }
 
-    /// The type of two parts: `dyn` if they do not agree, which is told later.
+    /// The common type of two elements; `dyn` if they do not unify, which `validate` reports later.
     fn join(&mut self, former: Option<Type>, ty: Type) -> Type {
         let Some(former) = former else { return ty };
         if self.unifier.assignable(&former, &ty) {

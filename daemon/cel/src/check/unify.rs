@@ -1,41 +1,41 @@
-//! Whether types agree, and what unknown types must be for them to agree: the rules of cel-go's checker/types.go.
+//! Type unification: decides assignability and binds type variables, by the rules of cel-go's checker/types.go.
 //!
-//! Types can grow with every step of an expression, twofold at each, so the work on types has a budget. When it is used up,
-//! everything agrees, and the checker refuses the expression.
+//! A type can double in size with every step of an expression, so unification has a work budget. Once it is exhausted,
+//! all types unify, and the checker rejects the expression.
 
 use std::sync::Arc;
 
 use crate::ty::Type;
 
-/// What is known of the types that are not known.
+/// The bindings of type variables.
 #[derive(Debug, Default)]
 pub(crate) struct Unifier {
     bindings: Vec<Option<Type>>,
-    /// Former bindings, to go back to when types turn out not to agree.
+    /// Previous bindings, restored when unification fails.
     trail: Vec<(u32, Option<Type>)>,
     work: u32,
     depth: u32,
 }
 
 impl Unifier {
-    /// A type to be found.
+    /// Creates an unbound type variable.
     pub(crate) fn fresh(&mut self) -> Type {
         let number = u32::try_from(self.bindings.len()).unwrap_or(u32::MAX);
         self.bindings.push(None);
         Type::Variable(number)
     }
 
-    /// Whether the types were more than can be looked at.
+    /// Whether the work budget is exhausted.
     pub(crate) fn exhausted(&self) -> bool {
         self.work > WORK_MAX
     }
 
-    /// Counts the parts of a type. A type that nests too deeply uses up the budget.
+    /// Charges the size of a type to the budget. A type that nests too deeply exhausts it.
     pub(crate) fn measure(&mut self, ty: &Type) {
         self.deeper((), |this| parts(ty).into_iter().flatten().for_each(|part| this.measure(part)));
     }
 
-    /// Goes one part deeper, unless the budget is used up.
+    /// Recurses one level, or returns `otherwise` if the budget is exhausted.
     fn deeper<T>(&mut self, otherwise: T, look: impl FnOnce(&mut Self) -> T) -> T {
         self.work = self.work.saturating_add(if self.depth >= DEPTH_MAX { WORK_MAX } else { 1 });
         if self.exhausted() {
@@ -47,15 +47,14 @@ impl Unifier {
         result
     }
 
-    /// Whether a value of `from` can be where `to` is asked for, both ways round as cel-go has it. If so, unknown types are
-    /// bound.
+    /// Whether `from` is assignable to `to`; symmetric, as in cel-go. On success, binds type variables.
     pub(crate) fn assignable(&mut self, to: &Type, from: &Type) -> bool {
         let mark = self.trail.len();
         let agree = self.agree(to, from);
         self.finish(mark, agree)
     }
 
-    /// The same for each pair of two lists.
+    /// Checks assignability for each pair of two lists.
     pub(crate) fn all_assignable(&mut self, to: &[Type], from: &[Type]) -> bool {
         let mark = self.trail.len();
         let agree = to.len() == from.len() && to.iter().zip(from).all(|(to, from)| self.agree(to, from));
@@ -110,7 +109,7 @@ impl Unifier {
         }
     }
 
-    /// Whether `ty` can be what the unknown type stands for, and whether that had been bound before.
+    /// Whether `ty` can be substituted for the type variable, and whether that variable was already bound.
     fn substitutes(&mut self, ty: &Type, number: u32) -> (bool, bool) {
         if matches!(ty, Type::Variable(same) if *same == number) {
             return (true, true);
@@ -153,7 +152,7 @@ impl Unifier {
         }
     }
 
-    /// The one of two types that agree that says less.
+    /// Returns the less specific of two types that unify.
     pub(crate) fn most_general(&mut self, one: &Type, other: &Type) -> Type {
         if self.less_specific(one, other) { one.clone() } else { other.clone() }
     }
@@ -177,7 +176,7 @@ impl Unifier {
         }
     }
 
-    /// Whether an unknown type occurs in `ty`, or is it.
+    /// The occurs check: whether `ty` is or contains the type variable.
     fn occurs(&mut self, number: u32, ty: &Type) -> bool {
         self.deeper(false, |this| this.occurs_parts(number, ty))
     }
@@ -193,7 +192,7 @@ impl Unifier {
         parts(ty).into_iter().flatten().any(|part| self.occurs(number, part))
     }
 
-    /// `ty` with what is known put in, and with `dyn` for what is not if `finally`.
+    /// Substitutes the bound type variables in `ty`. With `finally`, unbound ones become `dyn`.
     pub(crate) fn substitute(&mut self, ty: &Type, finally: bool) -> Type {
         self.deeper(Type::Dyn, |this| this.substitute_parts(ty, finally))
     }
@@ -216,7 +215,7 @@ impl Unifier {
         }
     }
 
-    /// `ty` of a declaration with `fresh` types for its `parameters`.
+    /// Instantiates a declared type: replaces its type `parameters` by the `fresh` variables.
     pub(crate) fn instantiate(ty: &Type, parameters: &[&str], fresh: &[Type]) -> Type {
         let inner = |ty: &Type| Arc::new(Self::instantiate(ty, parameters, fresh));
         match ty {
@@ -241,7 +240,7 @@ fn parts(ty: &Type) -> [Option<&Type>; 2] {
     }
 }
 
-/// How many parts of types are looked at in one expression: a hundred times what long expressions need.
+/// Limit of type nodes visited for one expression: a hundred times what long expressions need.
 const WORK_MAX: u32 = 1_000_000;
-/// How deeply types nest at most.
+/// Limit of the nesting depth of types.
 const DEPTH_MAX: u32 = 400;

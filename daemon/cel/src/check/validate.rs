@@ -1,4 +1,4 @@
-//! What Kubernetes asks of an expression besides its types: literals that cannot be right are told when it is compiled.
+//! Kubernetes' checks beyond types: invalid literals are reported at compile time.
 
 use std::ops::RangeInclusive;
 
@@ -9,8 +9,8 @@ use crate::library::pattern;
 use crate::problem::Problem;
 use crate::ty::Type;
 
-/// What is wrong with the literals of an expression: arguments of `duration`, `timestamp` and `matches`, and lists and maps
-/// whose parts differ in type.
+/// Checks the literals of an expression: arguments of `duration`, `timestamp` and `matches`, and lists and maps whose
+/// elements differ in type.
 pub(crate) fn validate(checked: &Checked) -> Vec<Problem> {
     let mut validator = Validator { checked, formats: 0, shown_bytes: 0, problems: Vec::new() };
     validator.visit(&checked.root);
@@ -19,9 +19,9 @@ pub(crate) fn validate(checked: &Checked) -> Vec<Problem> {
 
 struct Validator<'a> {
     checked: &'a Checked,
-    /// How many calls of `format` are around: their arguments may differ in type.
+    /// The number of enclosing `format` calls, whose arguments may differ in type.
     formats: u32,
-    /// How long the messages about types are together: types can be larger than the text.
+    /// Total length of the type messages so far: a type can be larger than the source text.
     shown_bytes: usize,
     problems: Vec<Problem>,
 }
@@ -114,7 +114,7 @@ impl<'a> Validator<'a> {
     }
 }
 
-/// Whether a text is a duration of Go: `1h30m`, `-1.5s`, `0`, of less than about 292 years.
+/// Whether a string is a Go duration (`1h30m`, `-1.5s`, `0`) of less than about 292 years.
 fn is_duration(text: &str) -> bool {
     let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
     if rest == "0" {
@@ -140,14 +140,15 @@ fn is_duration(text: &str) -> bool {
         else {
             return false;
         };
-        // The zero before keeps `.5` a number; the one after a whole number would make it ten times as large.
+        // The prepended zero makes `.5` parse. The appended zero multiplies a whole number by ten, which is undone
+        // here.
         total += seconds * if number.contains('.') { value } else { value / 10.0 };
         rest = after;
     }
     !text.is_empty() && text != "-" && text != "+" && total <= NANOSECONDS_MAX_SECONDS
 }
 
-/// Whether a text is a time of RFC 3339, between the years 1 and 9999.
+/// Whether a string is an RFC 3339 timestamp between the years 1 and 9999.
 fn is_timestamp(text: &str) -> bool {
     let number = |from: usize, length: usize| {
         let digits = text.get(from..from + length).filter(|part| part.bytes().all(|b| b.is_ascii_digit()));
@@ -178,9 +179,9 @@ fn is_timestamp(text: &str) -> bool {
     zone.len() == 6 && zone.starts_with(['+', '-']) && zone.get(3..4) == Some(":") && offset
 }
 
-/// The longest duration, in seconds: what 63 bits of nanoseconds hold.
+/// The longest duration, in seconds: 63 bits of nanoseconds.
 const NANOSECONDS_MAX_SECONDS: f64 = 9_223_372_036.854_775;
-/// The times that there are, in seconds since 1970: the years 1 to 9999.
+/// The range of valid timestamps, in seconds since 1970: the years 1 to 9999.
 const SECONDS: RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
-/// After so many bytes of messages about types, further ones are left out.
+/// Limit of the total length of type messages. Further messages are omitted.
 const SHOWN_BYTES_MAX: usize = 1 << 20;

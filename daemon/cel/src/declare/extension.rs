@@ -1,5 +1,5 @@
-//! The functions of cel-go's extensions that Kubernetes switches on: strings (version 2), sets, lists (version 3), optional
-//! values, and what macros of two variables become.
+//! The functions of the cel-go extensions that Kubernetes enables: strings (version 2), sets, lists (version 3),
+//! optional values, and the functions that two-variable macros expand to.
 
 use super::Row;
 

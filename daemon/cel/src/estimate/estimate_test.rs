@@ -1,4 +1,4 @@
-//! What expressions are said to cost.
+//! Tests of the cost estimates of expressions.
 
 use super::costs_test::COSTS;
 use super::size::SizeEstimate;

@@ -1,4 +1,4 @@
-//! What calls cost: cel-go's own functions and its extensions for lists and sets.
+//! Cost estimates of calls to cel-go's own functions and its extensions for lists and sets.
 
 use super::scope::EntrySize;
 use super::size::{CostEstimate, SizeEstimate};
@@ -14,11 +14,11 @@ pub(super) struct Called<'c, 'a> {
     pub(super) args: &'c [Argument<'a>],
 }
 
-/// What a call costs without its arguments, and the size of its result where that is known.
+/// The cost of a call without its arguments, and the size of its result if known.
 pub(super) type CallEstimate = (CostEstimate, Option<SizeEstimate>);
 
 impl<'a> Estimator<'a> {
-    /// What a call costs with its arguments, and the size of its result where that is known.
+    /// Estimates the cost of a call including its arguments, and the size of its result if known.
     pub(super) fn function(&mut self, called: &Called<'_, 'a>, costs: &[CostEstimate]) -> CallEstimate {
         let args = costs.iter().fold(CostEstimate::default(), |sum, cost| sum.plus(*cost));
         let own = match extension(called) {
@@ -39,12 +39,12 @@ impl<'a> Estimator<'a> {
                 }
                 (condition.plus(yes.union(*no)), Some(size))
             }
-            // cel-go takes the time of all other functions for one unit, give or take half.
+            // cel-go assumes that every other function costs one unit, give or take half.
             _ => (CostEstimate::fixed(1).plus(args), None),
         }
     }
 
-    /// Functions that go through texts or lists.
+    /// Estimates the functions that traverse strings or lists.
     fn text(&mut self, called: &Called<'_, 'a>) -> Option<CallEstimate> {
         let once = |argument| size(argument).cost(TRAVERSAL);
         let estimate = match (called.overload, called.target, called.args) {
@@ -89,13 +89,14 @@ pub(super) fn size(argument: &Argument<'_>) -> SizeEstimate {
     argument.size.unwrap_or(SizeEstimate::UNKNOWN)
 }
 
-/// A pattern is taken to have a state for each four characters, and an empty text to have one.
+/// The cost of a regex match. Assumes one state for every four characters of the pattern, and adds one to the length of
+/// the text, so that an empty text is not free.
 pub(super) fn matched(text: &Argument<'_>, pattern: &Argument<'_>) -> CostEstimate {
     let text = size(text).plus(SizeEstimate::fixed(1)).cost(TRAVERSAL);
     text.times(size(pattern).cost(PATTERN))
 }
 
-/// Comparisons, which end where the shorter side ends.
+/// Estimates comparisons, whose cost depends on the shorter operand.
 fn compared(called: &Called<'_, '_>) -> Option<CallEstimate> {
     let compares = matches!(
         called.overload,
@@ -153,7 +154,7 @@ fn allocating(factor: f64, list: SizeEstimate) -> CallEstimate {
     (list.cost(factor).plus(CostEstimate::fixed(1 + LIST_COST)), Some(list))
 }
 
-/// The number that an argument is, if it is written out.
+/// The value of an integer literal argument, or else `otherwise`.
 fn whole_number(argument: &Argument<'_>, otherwise: u64) -> u64 {
     match &argument.expr.node {
         Node::Literal(Literal::Int(number)) => u64::try_from(*number).unwrap_or(0),
@@ -166,7 +167,7 @@ fn factor(number: u64) -> f64 {
     number as f64
 }
 
-/// What going through a text costs for each of its characters.
+/// The cost of traversing one character of a string.
 pub(super) const TRAVERSAL: f64 = 0.1;
-/// What a character of a pattern adds to the cost of each character of a text.
+/// The cost that each character of a pattern adds for each character of the matched string.
 const PATTERN: f64 = 0.25;

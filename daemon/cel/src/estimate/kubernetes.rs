@@ -1,4 +1,4 @@
-//! What calls of Kubernetes' libraries cost: k8s.io/apiserver/pkg/cel/library/cost.go.
+//! Cost estimates of calls to Kubernetes' libraries: k8s.io/apiserver/pkg/cel/library/cost.go.
 
 use super::function::{CallEstimate, Called, TRAVERSAL, matched, size};
 use super::scope::Step;
@@ -68,7 +68,7 @@ impl<'a> Estimator<'a> {
         }
     }
 
-    /// Functions that look at each element of a list, or each character of a text.
+    /// Estimates the functions that visit each element of a list, or each character of a string.
     fn traversed(&self, called: &Called<'_, 'a>) -> Option<CallEstimate> {
         let target = called.target?;
         let Some((element, element_size)) = self.element(target) else {
@@ -106,7 +106,7 @@ impl<'a> Estimator<'a> {
     }
 }
 
-/// Functions whose cost is that of reading their argument.
+/// Estimates the functions whose cost is that of parsing their argument.
 fn parsed(called: &Called<'_, '_>) -> Option<CallEstimate> {
     let [first, ..] = called.args else { return None };
     let read = size(first);
@@ -118,7 +118,7 @@ fn parsed(called: &Called<'_, '_>) -> Option<CallEstimate> {
         "cidr" | "isIP" | "isCIDR" | "ip" | "quantity" | "isQuantity" | "semver" | "isSemver" => (once, None),
         "ip.isCanonical" => (read.cost(2.0 * TRAVERSAL), None),
         "fieldSelector" | "labelSelector" => {
-            // Each requirement of a selector is an object and a list, and two characters long at least.
+            // Each requirement of a selector allocates an object and a list, and takes at least two characters.
             let requirements = read.cost(0.5).scaled(50.0);
             (CostEstimate::fixed(10).plus(once).plus(requirements), None)
         }
@@ -140,7 +140,7 @@ fn replaced(called: &Called<'_, '_>) -> Option<CallEstimate> {
     let (text, from, to) = (size(target), size(from), size(to));
     let none = SizeEstimate::fixed(0);
     let (mut count, mut kept) = (none, none);
-    // The longest result: where the text to replace can be empty, the other goes around each character.
+    // The longest result: if the search string can be empty, the replacement is inserted around every character.
     if from.min == 0 {
         count.max = text.max.saturating_add(1);
         kept.max = text.max;
@@ -190,9 +190,9 @@ fn equal(called: &Called<'_, '_>) -> Option<CallEstimate> {
     Some((range, None))
 }
 
-/// What asking the authorizer costs: two questions fit in an expression.
+/// The cost of one authorization check. Two fit into an expression's budget.
 const AUTHORIZATION_COST: u64 = 350_000;
-/// The length that a named format's pattern is taken to have.
+/// The assumed length of a named format's pattern.
 const FORMAT_PATTERN_SIZE: u32 = 128;
 /// The longest name of a format.
 const FORMAT_SIZE_MAX: u64 = 64;

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use super::size::SizeEstimate;
 use crate::ty::Type;
 
-/// One step from a value to a part of it.
+/// One step of a path: from a value to a field, element, key or index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Field(Box<str>),
@@ -17,12 +17,12 @@ pub(crate) enum Step {
     Indices,
 }
 
-/// The way from a variable to a value. Its first step is the variable.
+/// The path from a variable to a value. Its first step is the variable.
 ///
-/// It is kept as Go keeps a slice, because cel-go appends to slices that share their memory: where there is room for one
-/// more step, two ways on from the same value have the step in one place, and the later one is what both say. So the size of
-/// `item.tags` is read off `item.name` when `item.name` was looked at in between. Which rules a custom resource definition may
-/// have depends on it.
+/// It emulates a Go slice, because cel-go appends to slices that share their backing array. If the array has spare
+/// capacity, two paths that extend the same prefix write their last step to the same slot, and both see the later one.
+/// So the size of `item.tags` is taken from `item.name` if `item.name` was visited in between. This affects which
+/// validation rules a CRD may have.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Path {
     memory: Rc<Memory>,
@@ -40,7 +40,7 @@ impl Path {
         Self::default().then(Step::Field(name.into()))
     }
 
-    /// The way one step on. A way that is longer than any schema is deep ends.
+    /// Appends a step, as Go's `append` does. A path stops growing at `LENGTH_MAX`, which is deeper than any schema.
     pub(crate) fn then(&self, step: Step) -> Self {
         if self.length >= LENGTH_MAX {
             return self.clone();
@@ -76,7 +76,7 @@ impl Path {
     }
 }
 
-/// What holds elements.
+/// The kind of container that a type is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Container {
     List,
@@ -94,7 +94,7 @@ impl Container {
     }
 }
 
-/// Sizes of the keys and values of a list or map that an expression makes.
+/// Sizes of the keys and values of a list or map that an expression builds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EntrySize {
     pub(crate) container: Container,
@@ -116,7 +116,7 @@ pub(crate) struct Local {
     pub(crate) entry: Option<EntrySize>,
 }
 
-/// The variables of the comprehensions around, innermost last.
+/// The variables of the enclosing comprehensions, innermost last.
 #[derive(Debug, Default)]
 pub(crate) struct Scopes(HashMap<Box<str>, Vec<Local>>);
 
@@ -136,5 +136,5 @@ impl Scopes {
     }
 }
 
-/// How many steps are kept.
+/// Limit of steps in a path.
 const LENGTH_MAX: usize = 300;

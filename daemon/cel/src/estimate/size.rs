@@ -1,18 +1,18 @@
-//! Ranges of sizes and costs. All arithmetic stops at the largest number instead of overflowing.
+//! Ranges of sizes and costs. All arithmetic saturates.
 
-/// How large a string, bytes, list or map is at least and at most.
+/// The minimum and maximum size of a string, bytes, list or map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SizeEstimate {
     pub(crate) min: u64,
     pub(crate) max: u64,
 }
 
-/// What an evaluation costs at least and at most, in Kubernetes' units (about 50 ns each).
+/// The minimum and maximum cost of an evaluation, in Kubernetes' units (about 50 ns each).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CostEstimate {
-    /// At least.
+    /// The lower bound.
     pub min: u64,
-    /// At most; `u64::MAX` where nothing bounds it.
+    /// The upper bound; `u64::MAX` if unbounded.
     pub max: u64,
 }
 

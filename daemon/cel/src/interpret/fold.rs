@@ -1,4 +1,4 @@
-//! Folds.
+//! Evaluates folds (comprehensions).
 
 use super::{Local, Outcome, Run};
 use crate::budget::EvalError;
@@ -53,7 +53,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         result
     }
 
-    /// One step of a fold; whether there may be another. A condition that is an error does not end it.
+    /// Runs one iteration of a fold, and returns whether to continue. An error in the condition does not end the fold.
     fn turn(&mut self, fold: &'r Fold) -> Result<bool, EvalError> {
         self.meter.work(1)?;
         if matches!(self.attempt(&fold.condition)?, Ok(Value::Bool(false))) {
@@ -87,7 +87,7 @@ impl<'a> Local<'_, 'a> {
     }
 }
 
-/// The name that messages of cel-go have for what is not a list or a map.
+/// The Go type name that cel-go's message uses for a value that is not iterable.
 fn go_name(value: &Value<'_>) -> String {
     match value {
         Value::Null => "types.Null".into(),

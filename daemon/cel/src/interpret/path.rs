@@ -1,4 +1,4 @@
-//! Paths: variables, and what is selected from values.
+//! Evaluates paths: variables, field selections and indexing.
 
 use std::sync::Arc;
 
@@ -8,15 +8,15 @@ use crate::plan::{Attribute, Head, Index, Qualifier};
 use crate::value::print::brief;
 use crate::value::{Value, map::Map};
 
-/// What is at the end of a path so far.
+/// The value that a path has reached so far.
 struct Place<'a> {
     value: Value<'a>,
-    /// Whether a part of the path was optional, so that the whole is.
+    /// Whether any qualifier so far was optional, which makes the result optional.
     optional: bool,
 }
 
 impl<'r, 'a> Run<'r, '_, 'a> {
-    /// The value of a path. Its parts are paid for; its head is not.
+    /// Evaluates a path. Charges for its qualifiers, but not for its head.
     pub(super) fn path(&mut self, attribute: &'r Attribute) -> Outcome<'a> {
         let head = self.head(&attribute.head)?;
         if attribute.qualifiers.is_empty() {
@@ -26,7 +26,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         Ok(if place.optional { Value::some(place.value) } else { place.value })
     }
 
-    /// Whether the last part of a path is there.
+    /// Evaluates `has()`: whether the last qualifier of a path selects anything.
     pub(super) fn has(&mut self, attribute: &'r Attribute) -> Outcome<'a> {
         let Some((last, before)) = attribute.qualifiers.split_last() else {
             return Err(EvalError::no_such_overload());
@@ -68,7 +68,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         found
     }
 
-    /// Selects one part after the other. None when an optional part is missing.
+    /// Applies the qualifiers in order. Returns `None` if an optional one selects nothing.
     fn walk(&mut self, head: Value<'a>, qualifiers: &'r [Qualifier]) -> Result<Option<Place<'a>>, EvalError> {
         let mut place = match head {
             Value::Optional(None) => return Ok(None),
@@ -82,7 +82,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
                 Ok(index) => self.look(&place.value, index),
                 Err(error) => Err(error.clone()),
             };
-            // Looking costs even where nothing is found, but for optional paths.
+            // A lookup is charged even if it finds nothing, except in optional paths.
             if !place.optional || matches!(found, Ok(Some(_))) {
                 self.meter.charge(1)?;
             }
@@ -103,7 +103,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         }
     }
 
-    /// What `index` selects from a value, if it is there.
+    /// The element or field that `index` selects from a value, if it exists.
     fn look(&mut self, value: &Value<'a>, index: &Value<'a>) -> Result<Option<Value<'a>>, EvalError> {
         match value {
             Value::Map(map) => map.find(index),
@@ -119,7 +119,7 @@ impl<'r, 'a> Run<'r, '_, 'a> {
         }
     }
 
-    /// A variable below a scope.
+    /// Looks up a field of a scope, and caches the result.
     fn scoped(&mut self, scope: &str, field: &str) -> Result<Option<Value<'a>>, EvalError> {
         let name = format!("{scope}.{field}");
         if let Some(known) = self.scoped.get(&name) {
@@ -135,7 +135,7 @@ fn unshare(value: Arc<Value<'_>>) -> Value<'_> {
     Arc::try_unwrap(value).unwrap_or_else(|shared| (*shared).clone())
 }
 
-/// The place in a list that a number names, if there could be one.
+/// Converts a number to a list index; `None` if it is negative or too large.
 fn position(index: &Value<'_>) -> Result<Option<usize>, EvalError> {
     match index {
         Value::Int(index) => Ok(usize::try_from(*index).ok()),

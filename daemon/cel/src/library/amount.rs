@@ -1,4 +1,4 @@
-//! Amounts with units: Kubernetes' `quantity` library; and comparison, which versions have too.
+//! Kubernetes' `quantity` library, and the comparison functions that it shares with `semver`.
 
 use std::cmp::Ordering;
 

@@ -1,4 +1,4 @@
-//! Questions to the authorizer: Kubernetes' `authz` libraries.
+//! Authorization checks in expressions: Kubernetes' `authz` libraries.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,33 +9,33 @@ use crate::name::{dns_label, dns_subdomain};
 use crate::value::Value;
 use crate::value::opaque::Opaque;
 
-/// Answers whether somebody may do something. Given by whoever evaluates.
+/// Decides whether a user may perform an action. The caller of the evaluation supplies it.
 pub trait Authorizer: Send + Sync {
-    /// Whether it may be done.
+    /// Decides one authorization check.
     fn authorize(&self, question: &Question) -> Decision;
 }
 
-/// What is asked.
+/// The attributes of one authorization check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// Who wants to do it: namespace and name of a service account; none is the user of the request.
+    /// The subject: namespace and name of a service account, or `None` for the user of the request.
     pub service_account: Option<(Box<str>, Box<str>)>,
     /// The verb.
     pub verb: Box<str>,
-    /// To what.
+    /// The resource or path that the verb applies to.
     pub target: Target,
 }
 
-/// To what something is done.
+/// The target of an authorization check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// A path that is no resource.
+    /// A non-resource path.
     Path(Box<str>),
-    /// Resources. The version is any.
+    /// Resources, in any version.
     Resource(ResourceTarget),
 }
 
-/// Resources. What is empty is not asked for: all names, all namespaces.
+/// The resource attributes of a check. An empty field does not restrict: all names, all namespaces.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResourceTarget {
     /// API group.
@@ -48,45 +48,45 @@ pub struct ResourceTarget {
     pub namespace: Box<str>,
     /// Name of the object.
     pub name: Box<str>,
-    /// As the expression has it; not checked.
+    /// The field selector as the expression gives it; not validated.
     pub field_selector: Box<str>,
-    /// As the expression has it; not checked.
+    /// The label selector as the expression gives it; not validated.
     pub label_selector: Box<str>,
 }
 
-/// The answer.
+/// The result of an authorization check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Whether it is allowed.
+    /// Whether the action is allowed.
     pub allowed: bool,
-    /// Why.
+    /// The authorizer's reason.
     pub reason: Box<str>,
-    /// What went wrong while it was decided.
+    /// The error that occurred during the decision, if any.
     pub error: Option<Box<str>>,
 }
 
-/// Somebody, and who answers what he may do.
+/// The request's user or a service account, with the authorizer that decides for it.
 #[derive(Clone)]
 pub struct Subject {
     authorizer: Arc<dyn Authorizer>,
     service_account: Option<(Box<str>, Box<str>)>,
 }
 
-/// A path that somebody may want to reach.
+/// An authorization check of a non-resource path, before its verb is given.
 #[derive(Debug)]
 pub struct PathCheck {
     subject: Arc<Subject>,
     path: Box<str>,
 }
 
-/// An API group that somebody may want to reach.
+/// An authorization check in an API group, before its resource is given.
 #[derive(Debug)]
 pub struct GroupCheck {
     subject: Arc<Subject>,
     group: Box<str>,
 }
 
-/// Resources that somebody may want to reach.
+/// An authorization check of resources, before its verb is given.
 #[derive(Clone, Debug)]
 pub struct ResourceCheck {
     subject: Arc<Subject>,
@@ -104,7 +104,7 @@ pub fn variable(authorizer: Arc<dyn Authorizer>) -> Value<'static> {
     Value::Opaque(Opaque::Authorizer(Arc::new(Subject { authorizer, service_account: None })))
 }
 
-/// The variable `authorizer.requestResource`: a question about the resource of a request.
+/// The variable `authorizer.requestResource`: a check that is preset to the request's resource.
 pub fn request_resource(authorizer: Arc<dyn Authorizer>, target: ResourceTarget) -> Value<'static> {
     let subject = Arc::new(Subject { authorizer, service_account: None });
     Value::Opaque(Opaque::ResourceCheck(Arc::new(ResourceCheck { subject, target })))

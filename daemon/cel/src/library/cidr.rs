@@ -9,7 +9,7 @@ use crate::interpret::Outcome;
 use crate::value::Value;
 use crate::value::opaque::Opaque;
 
-/// An address, and how many of its first bits all addresses of the range share.
+/// An IP address with a prefix length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cidr {
     /// An address of the range.
@@ -19,7 +19,7 @@ pub struct Cidr {
 }
 
 impl Cidr {
-    /// Reads a range.
+    /// Parses CIDR notation.
     pub(crate) fn parse(text: &str) -> Result<Self, EvalError> {
         let refuse = |why: String| {
             EvalError::other(format!(
@@ -54,7 +54,7 @@ impl Cidr {
         Ok(Self { address, bits })
     }
 
-    /// Bytes of the shared bits, which is how its cost is counted.
+    /// The prefix length in bytes, which is the size that costs are based on.
     pub(crate) const fn size(&self) -> u64 {
         self.bits.div_ceil(8) as u64
     }

@@ -1,4 +1,4 @@
-//! What calendars and clocks show at a timestamp, and the units of durations.
+//! Accessors for the date and time fields of timestamps, and for the units of durations.
 
 use jiff::tz::TimeZone;
 
@@ -15,7 +15,7 @@ fn offset(time: &Timestamp, zone: &str) -> Result<i32, EvalError> {
         let minutes_east = atoi(minutes)?;
         let minutes =
             if zone.starts_with('-') { hours_east * 60 - minutes_east } else { hours_east * 60 + minutes_east };
-        // No clock is that far off; what is further would leave the calendar.
+        // The clamp is far beyond any real offset, and keeps the result within the calendar's range.
         return i32::try_from(minutes.clamp(-10_000_000, 10_000_000) * 60)
             .map_err(|_too_far| EvalError::other("invalid time zone"));
     }
@@ -23,7 +23,7 @@ fn offset(time: &Timestamp, zone: &str) -> Result<i32, EvalError> {
         return Ok(0);
     }
     let unknown = || EvalError::other(format!("unknown time zone {zone}"));
-    // Names are written as the database has them.
+    // The name must be spelt exactly as in the IANA database.
     let zone = TimeZone::get(zone).ok().filter(|found| found.iana_name() == Some(zone)).ok_or_else(unknown)?;
     let nanoseconds = i32::try_from(time.nanoseconds()).unwrap_or(0);
     let instant = jiff::Timestamp::new(time.seconds(), nanoseconds).unwrap_or(if time.seconds() < 0 {
@@ -34,7 +34,7 @@ fn offset(time: &Timestamp, zone: &str) -> Result<i32, EvalError> {
     Ok(zone.to_offset(instant).seconds())
 }
 
-/// A number as Go's `Atoi` takes it.
+/// Parses a number as Go's `Atoi` does, and clamps it to ±1,000,000.
 fn atoi(text: &str) -> Result<i64, EvalError> {
     let refuse = |why| EvalError::other(format!("strconv.Atoi: parsing {text:?}: {why}"));
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);

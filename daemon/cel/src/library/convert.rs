@@ -14,7 +14,7 @@ fn refuse(value: &Value<'_>, to: &str) -> EvalError {
     EvalError::other(format!("type conversion error from '{}' to '{to}'", value.type_name()))
 }
 
-/// What a conversion says to values that it has nothing for.
+/// The error for a value that a conversion does not accept.
 fn unknown(function: &str, value: &Value<'_>) -> EvalError {
     EvalError::other(format!("no such overload: {function}({})", value.type_name()))
 }
@@ -75,7 +75,7 @@ pub(crate) fn uint<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {
     }
 }
 
-/// A number as Go's `ParseInt` takes it, in Rust's spelling: both allow one sign.
+/// Returns the text if Go's `ParseInt` accepts its syntax. Like Rust's parser, that allows one sign.
 fn decimal(text: &str) -> Option<&str> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     (!digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit())).then_some(text)
@@ -93,7 +93,7 @@ pub(crate) fn double<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {
     }
 }
 
-/// A number as Go's `ParseFloat` takes it, but for hexadecimal ones; too large is an error.
+/// Parses a number as Go's `ParseFloat` does, except for hexadecimal numbers. Overflow is an error.
 fn parse_double(text: &str) -> Option<f64> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let word = unsigned.eq_ignore_ascii_case("inf")

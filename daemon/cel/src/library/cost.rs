@@ -1,4 +1,4 @@
-//! What calls cost at run time: cel-go's `interpreter/runtimecost.go`, its extension libraries, and Kubernetes'
+//! Runtime costs of calls: cel-go's `interpreter/runtimecost.go`, its extension libraries, and Kubernetes'
 //! `apiserver/pkg/cel/library/cost.go` together.
 
 use super::format::NamedFormat;
@@ -19,46 +19,46 @@ pub(crate) const STRUCT: u64 = 40;
 /// A call to the authorizer: two of them fit into an expression.
 const AUTHORIZE: u64 = 350_000;
 
-/// How the cost of a call follows from its arguments and its result.
+/// The rule that computes a call's cost from its arguments and its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rule {
-    /// The same for all.
+    /// A constant cost.
     Fixed(u64),
-    /// The first argument is read so many times.
+    /// The first argument is traversed this many times.
     Read(u64),
-    /// The first argument is read if it is bytes that become a string, or a string that becomes bytes.
+    /// The first argument is traversed if it is converted from bytes to a string, or from a string to bytes.
     Convert(Converted),
-    /// The result is written twice.
+    /// The result is traversed twice.
     WriteTwice,
-    /// Both arguments are written.
+    /// Both arguments are traversed.
     Sum,
-    /// The shorter one is read; 1 for what has no length.
+    /// The shorter argument is traversed; 1 for values without a length.
     Shorter,
     /// A pattern is matched.
     Match,
-    /// A text is searched.
+    /// A string is searched.
     Contains,
     /// A list is searched.
     In,
-    /// All of the first argument is visited.
+    /// The first argument is traversed recursively.
     Traverse,
-    /// As long as the result.
+    /// Linear in the size of the result.
     Output,
-    /// As long as the first argument, times the second.
+    /// The size of the first argument times the depth, which is the second.
     Flatten,
     /// Every element of this argument is compared with every other.
     SelfCompare(usize),
-    /// Every element of one with every element of the other, so many times.
+    /// Every element of one list is compared with every element of the other, this many times.
     Product(u64),
-    /// Of a CIDR, with an address or another CIDR that may have to be read.
+    /// A CIDR is compared with an address or another CIDR, which may have to be parsed first.
     Cidr { other_is_cidr: bool, read: bool },
-    /// A selector is read.
+    /// A selector is parsed.
     Selector,
     /// A named format is checked.
     Validate,
 }
 
-/// What a conversion makes.
+/// The target type of a conversion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Converted {
     ToBytes,
@@ -66,8 +66,8 @@ pub(crate) enum Converted {
 }
 
 impl Rule {
-    /// The rule for a call, by the function's name and what the checker knows of its arguments (none where there was no
-    /// checker). Where it knows too little to choose one overload, costs are those of no overload.
+    /// Selects the rule for a call, by the function's name and the checked types of its arguments (`None` for an
+    /// unchecked expression). If the types do not determine one overload, the call gets the default cost.
     pub(crate) fn of(name: &str, member: bool, args: &[Option<Type>]) -> Self {
         let arg = |place: usize| args.get(place).and_then(Option::as_ref);
         let is_dyn = |place: usize| matches!(arg(place), Some(Type::Dyn));
@@ -105,10 +105,10 @@ impl Rule {
         }
     }
 
-    /// The cost, where the arguments alone decide it.
+    /// The cost of a call, if the arguments alone determine it.
     ///
     /// # Errors
-    /// When it is so high that it cannot be found out within the budget.
+    /// The budget is exhausted while the cost is being computed.
     pub(crate) fn before(self, args: &[Outcome<'_>], meter: &mut Meter<'_>) -> Result<Option<u64>, EvalError> {
         let arg = |place: usize| args.get(place).map_or(1, size);
         Ok(Some(match self {
@@ -162,7 +162,7 @@ impl Rule {
         }))
     }
 
-    /// The cost of a call whose result decides it.
+    /// The cost of a call whose result determines it.
     pub(crate) fn after(self, result: &Outcome<'_>) -> u64 {
         match self {
             Self::WriteTwice => traverse(size(result), 2),
@@ -181,7 +181,7 @@ pub(crate) fn size(outcome: &Outcome<'_>) -> u64 {
     }
 }
 
-/// The cost to read so many characters so many times: a tenth each.
+/// The cost of traversing `size` characters `times` times: a tenth per character.
 pub(crate) const fn traverse(size: u64, times: u64) -> u64 {
     size.saturating_mul(times).div_ceil(10)
 }
@@ -195,8 +195,8 @@ fn known_elements(ty: Option<&Type>) -> bool {
     }
 }
 
-/// A tenth for each character of the text, a quarter for each of the pattern, and one more character of text so that
-/// patterns cost on empty texts too.
+/// The cost of a regex match: a tenth per character of the text, times a quarter per character of the pattern. The text
+/// counts one extra character, so that a match on an empty text is not free.
 fn pattern(text: u64, pattern: u64) -> u64 {
     traverse(text.saturating_add(1), 1).saturating_mul(pattern.div_ceil(4))
 }
@@ -206,12 +206,13 @@ fn cidr(cidr: u64, other: u64, other_is_cidr: bool, read: bool) -> u64 {
     compared + if read { traverse(other, 1) } else { 0 }
 }
 
-/// A list for the selector, reading it, and a list and an object for every two characters, which make a requirement.
+/// The cost of parsing a selector: one list, one traversal, and a list and an object per requirement, of which there
+/// can be one for every two characters.
 const fn selector(size: u64) -> u64 {
     LIST.saturating_add(traverse(size, 1)).saturating_add(size.div_ceil(2).saturating_mul(LIST + STRUCT))
 }
 
-/// All elements of a list are compared with each other; reading them makes it dearer.
+/// The cost of comparing all elements of a list with each other. Strings and bytes cost more.
 fn self_compare(outcome: &Outcome<'_>) -> u64 {
     let Ok(Value::List(list)) = outcome else { return 1 + LIST };
     let pairs = u128::from(list.len() as u64).pow(2);
@@ -222,7 +223,7 @@ fn self_compare(outcome: &Outcome<'_>) -> u64 {
     u64::try_from(pairs.saturating_mul(tenths) / 10).unwrap_or(u64::MAX).saturating_add(1 + LIST)
 }
 
-/// A tenth for each byte of text, 1 for all else, everywhere inside of a value.
+/// The recursive traversal cost of a value: a tenth per byte of strings and bytes, 1 for every other scalar.
 fn traversal(value: &Value<'_>, meter: &mut Meter<'_>) -> Result<u64, EvalError> {
     let mut total = 0;
     visit(value, &mut total, meter)?;
@@ -243,7 +244,7 @@ fn visit(value: &Value<'_>, total: &mut u64, meter: &mut Meter<'_>) -> Result<()
 
 fn visit_list(list: &List<'_>, total: &mut u64, meter: &mut Meter<'_>) -> Result<(), EvalError> {
     for element in list.iter() {
-        // What is not of its shape is one thing to look at.
+        // An element that does not match its schema counts as 1.
         match element {
             Ok(element) => visit(&element, total, meter)?,
             Err(_) => *total += 1,

@@ -9,14 +9,14 @@ use crate::value::json::decodes_base64;
 use crate::value::opaque::Opaque;
 use crate::value::time::Timestamp;
 
-/// A format that texts can have.
+/// A named string format.
 #[derive(Debug)]
 pub struct NamedFormat {
     /// Its name in Kubernetes.
     pub name: &'static str,
     /// Its name after `format.`.
     pub function: &'static str,
-    /// How long the pattern is that checks it, or would: the cost of a check.
+    /// The length of the format's actual or notional regex, which determines the cost of a check.
     pub pattern_size: u64,
     check: fn(&str) -> Vec<Complaint>,
 }
@@ -72,7 +72,7 @@ pub(crate) fn by_name<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> 
     }
 }
 
-/// `validate`: what is wrong with a text, if something is.
+/// `validate`: returns the violations of the format, or `optional.none()`.
 pub(crate) fn validate<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<'a> {
     let [Value::Opaque(Opaque::Format(format)), Value::String(text)] = args else {
         return Err(EvalError::no_such_overload());
@@ -115,7 +115,8 @@ fn date_time(text: &str) -> Vec<Complaint> {
     if is_date_time(text) { Vec::new() } else { vec!["invalid datetime".into()] }
 }
 
-/// As strfmt checks it: letters in either case, any character before the fraction, and anything after a second `T`.
+/// Checks a date-time as strfmt does: letters in either case, any character before the fraction, and anything after a
+/// second `T`.
 fn is_date_time(text: &str) -> bool {
     let lower = text.to_ascii_lowercase();
     let mut parts = lower.split('t');

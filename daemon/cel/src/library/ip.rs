@@ -7,8 +7,8 @@ use crate::interpret::Outcome;
 use crate::value::Value;
 use crate::value::opaque::Opaque;
 
-/// Reads an address. IPv4 addresses inside of IPv6 ones and zones are refused, as two spellings of one address would get
-/// around rules.
+/// Parses an address. Rejects IPv4-mapped IPv6 addresses and zones, because a second spelling of an address could
+/// bypass rules.
 pub(crate) fn parse(text: &str) -> Result<IpAddr, EvalError> {
     if let Some((address, zone)) = text.split_once('%')
         && let Ok(IpAddr::V6(_)) = address.parse()
@@ -28,7 +28,7 @@ pub(crate) fn parse(text: &str) -> Result<IpAddr, EvalError> {
     }
 }
 
-/// Why a text is no address, as Go's `netip` says it.
+/// Returns the error message of Go's `netip` for an invalid address.
 pub(super) fn explain(text: &str) -> String {
     let separator = text.bytes().find(|byte| matches!(byte, b'.' | b':' | b'%'));
     let (why, at) = match separator {

@@ -27,12 +27,12 @@ pub(crate) fn is_sorted<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcom
     Ok(Value::Bool(true))
 }
 
-/// `sum` of what is no number with another zero.
+/// `sum`, with the int 0 for an empty list.
 pub(crate) fn sum<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<'a> {
     sum_from(Value::Int(0), args, meter)
 }
 
-/// `sum` of a list whose elements have a type; only the checker knows that of an empty list.
+/// Returns the `sum` for an element type. Only the checker knows the element type of an empty list, and thus its zero.
 pub(crate) fn sum_of(element: &Type) -> Function {
     match element {
         Type::Uint => |args, meter| sum_from(Value::Uint(0), args, meter),
@@ -137,7 +137,7 @@ pub(crate) fn flatten<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<
         _ => return Err(EvalError::no_such_overload()),
     };
     let mut flat = Vec::new();
-    // Lists of which a part is done: what is left, and how much deeper lists may be opened.
+    // A stack of partly flattened lists: each with its next index and its remaining depth.
     let mut open = vec![(list.clone(), 0, depth)];
     while let Some((list, place, depth)) = open.pop() {
         let Some(element) = list.get(place) else { continue };

@@ -15,7 +15,8 @@ fn unsigned_overflow() -> EvalError {
     EvalError::other("unsigned integer overflow")
 }
 
-/// What an operator says to values that it does not take. It names itself where values like the first never have it.
+/// The error for operands that an operator does not accept. It names the operator if the first operand's type never
+/// supports it.
 fn refuse(operator: &str, args: &[Value<'_>]) -> EvalError {
     let first = args.first();
     let number = matches!(first, Some(Value::Int(_) | Value::Uint(_) | Value::Double(_)));
@@ -29,7 +30,7 @@ fn refuse(operator: &str, args: &[Value<'_>]) -> EvalError {
         "-_" => matches!(first, Some(Value::Int(_) | Value::Double(_) | Value::Duration(_))),
         _ => number || time || text || matches!(first, Some(Value::Bool(_))),
     };
-    // What has methods is asked for one, and does not say which.
+    // cel-go dispatches to a value that has methods, and the error of that dispatch does not name the operator.
     let has = has || time || matches!(first, Some(Value::String(_)));
     if has { EvalError::no_such_overload() } else { EvalError::other(format!("no such overload: {operator}")) }
 }

@@ -8,30 +8,30 @@ use crate::interpret::Outcome;
 use crate::value::Value;
 use crate::value::opaque::Opaque;
 
-/// A version. Two versions that differ only in their build are the same.
+/// A semantic version. Versions that differ only in their build metadata are equal.
 #[derive(Clone, Debug)]
 pub struct Semver {
-    /// Incompatible changes.
+    /// The major version.
     pub major: u64,
-    /// Additions.
+    /// The minor version.
     pub minor: u64,
-    /// Corrections.
+    /// The patch version.
     pub patch: u64,
-    /// What it comes before: `alpha.1`.
+    /// The pre-release identifiers: `alpha.1`.
     pub pre: Box<[Part]>,
 }
 
-/// A part of what a version comes before.
+/// One dot-separated pre-release identifier.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
-    /// Digits only, compared as a number, and less than every word.
+    /// A numeric identifier: compared as a number, and less than every alphanumeric one.
     Number(u64),
-    /// Anything else.
+    /// An alphanumeric identifier.
     Word(Box<str>),
 }
 
 impl Semver {
-    /// Reads a version, `1.2.3-alpha.1+build`.
+    /// Parses a version such as `1.2.3-alpha.1+build`.
     pub(crate) fn parse(text: &str) -> Result<Self, EvalError> {
         if text.is_empty() {
             return Err(EvalError::other("Version string empty"));
@@ -59,7 +59,7 @@ impl Semver {
         Ok(version)
     }
 
-    /// Reads a version that is written less strictly: with a `v`, without minor or patch, with leading zeros.
+    /// Parses a version leniently: allows a `v` prefix, a missing minor or patch, and leading zeros.
     fn parse_tolerant(text: &str) -> Result<Self, EvalError> {
         let text = text.strip_prefix('v').unwrap_or(text);
         let mut parts: Vec<String> = text.splitn(3, '.').map(without_zeros).collect();
@@ -123,7 +123,7 @@ impl Part {
 impl Ord for Semver {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.major, self.minor, self.patch).cmp(&(other.major, other.minor, other.patch)).then_with(|| {
-            // A version comes after all that come before it.
+            // A release sorts after its pre-releases.
             match (self.pre.is_empty(), other.pre.is_empty()) {
                 (true, true) => Ordering::Equal,
                 (true, false) => Ordering::Greater,

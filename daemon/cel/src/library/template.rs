@@ -1,4 +1,4 @@
-//! `format`: values in a text, as cel-go's strings extension writes them.
+//! `format`: string formatting as in cel-go's strings extension.
 
 use std::fmt::Write;
 
@@ -9,11 +9,11 @@ use crate::value::list::List;
 use crate::value::map::Map;
 use crate::value::print;
 
-/// Digits after the point where none are asked for.
+/// The default number of digits after the decimal point.
 const PRECISION: usize = 6;
 /// More digits than this are refused.
 const PRECISION_MAX: usize = 1000;
-/// How deep lists and maps may lie in each other.
+/// Limit of the nesting depth of lists and maps.
 const DEPTH_MAX: usize = 100;
 
 /// `format`
@@ -47,7 +47,7 @@ fn argument<'a>(values: &List<'a>, place: usize) -> Outcome<'a> {
     values.get(place).unwrap_or_else(|| Err(EvalError::other(format!("index {place} out of range"))))
 }
 
-/// A verb, its precision, and what follows.
+/// Parses a formatting clause. Returns its verb, its precision, and the rest of the text.
 fn clause(text: &str) -> Result<(char, Option<usize>, &str), EvalError> {
     let mut rest = text;
     let mut precision = None;
@@ -145,7 +145,7 @@ fn hex(bytes: &[u8], meter: &mut Meter<'_>) -> Result<String, EvalError> {
     Ok(text)
 }
 
-/// A double, or the name of one that has no digits.
+/// Accepts a double, or one of the strings `NaN`, `Infinity` and `-Infinity`.
 fn float(value: &Value<'_>) -> Option<f64> {
     match value {
         Value::Double(number) => Some(*number),
@@ -159,7 +159,7 @@ fn float(value: &Value<'_>) -> Option<f64> {
     }
 }
 
-/// As American English writes it.
+/// Formats a number in fixed-point notation for the en-US locale, with thousands separators.
 fn fixed(number: f64, precision: usize) -> String {
     if let Some(name) = nameless(number) {
         return name.into();
@@ -181,8 +181,8 @@ fn fixed(number: f64, precision: usize) -> String {
     grouped
 }
 
-/// As American English writes it: a product with a power of ten, always with six digits. What is asked for as precision
-/// is the width, as in cel-go.
+/// Formats a number in scientific notation for the en-US locale, always with six decimals. The clause's precision acts
+/// as the width, as in cel-go.
 fn scientific(number: f64, width: usize) -> String {
     if let Some(name) = nameless(number) {
         return format!("{name:>width$}");
@@ -220,7 +220,7 @@ fn nameless(number: f64) -> Option<&'static str> {
     }
 }
 
-/// A value as a text.
+/// Formats a value for `%s`.
 fn plain(written: &mut String, value: &Value<'_>, depth: usize, meter: &mut Meter<'_>) -> Result<(), EvalError> {
     meter.work(1)?;
     match value {
@@ -261,7 +261,7 @@ fn plain(written: &mut String, value: &Value<'_>, depth: usize, meter: &mut Mete
     Ok(())
 }
 
-/// A value inside of a list or map, as the expression that gives it.
+/// Formats an element of a list or map as a CEL literal.
 fn nested(written: &mut String, value: &Value<'_>, depth: usize, meter: &mut Meter<'_>) -> Result<(), EvalError> {
     let depth = depth.checked_sub(1).ok_or(EvalError::Cost)?;
     match value {
@@ -331,7 +331,7 @@ fn field<'a>(map: &Map<'a>, key: &Value<'a>) -> Result<Option<Value<'a>>, EvalEr
     map.find(key)
 }
 
-/// As Go's `%q` quotes.
+/// Quotes a string as Go's `%q` does.
 fn quote(written: &mut String, text: &str) {
     written.push('"');
     for character in text.chars() {

@@ -8,7 +8,7 @@ fn out_of_range(index: i64) -> EvalError {
     EvalError::other(format!("index out of range: {index}"))
 }
 
-/// The byte at which a character begins; the end of the text for the one after the last.
+/// The byte offset of the character at `index`. The index after the last character gives the length of the text.
 fn byte_of(text: &str, index: i64) -> Option<usize> {
     let index = usize::try_from(index).ok()?;
     text.char_indices().map(|(place, _)| place).chain([text.len()]).nth(index)
@@ -87,7 +87,7 @@ pub(super) fn last_index_of<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Ou
         Some(from) => from,
         None => length,
     };
-    // The part may begin at `from` at the latest.
+    // A match must begin at or before `from`.
     let end = byte_of(text, from.saturating_add(count(part)).min(length)).unwrap_or(text.len());
     Ok(Value::Int(text[..end].rfind(&**part).map_or(-1, |place| count(&text[..place]))))
 }
@@ -157,7 +157,7 @@ pub(crate) fn split<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<'a
             break;
         }
     }
-    // Without a separator, an empty text has no characters.
+    // Splitting an empty string at an empty separator gives no elements.
     if parts > 0 && !(separator.is_empty() && text.is_empty()) {
         push(&mut list, rest, meter)?;
     }

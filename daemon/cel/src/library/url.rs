@@ -1,4 +1,4 @@
-//! URLs: Kubernetes' `url` library, with Go's `net/url` as its parser.
+//! URLs: Kubernetes' `url` library, with a parser that behaves like Go's `net/url`.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter, Write};
@@ -16,7 +16,7 @@ use crate::value::{Text, Value};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url {
     scheme: String,
-    /// What follows the scheme when it is no hierarchy: `mailto:x`.
+    /// The text after the scheme of a non-hierarchical URL, such as `mailto:x`.
     opaque: String,
     user: Option<String>,
     host: String,
@@ -28,10 +28,10 @@ pub struct Url {
 }
 
 impl Url {
-    /// Reads what Go's `ParseRequestURI` takes, as Go's `Parse` reads it.
+    /// Accepts the URLs that Go's `ParseRequestURI` accepts, and parses them as Go's `Parse` does.
     ///
     /// # Errors
-    /// Go's message.
+    /// The URL is invalid. The message is Go's.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         Self::parse_request(text)?;
         let (before, fragment) = text.split_once('#').unwrap_or((text, ""));
@@ -43,7 +43,7 @@ impl Url {
         Ok(url)
     }
 
-    /// Reads a URL as Go's `ParseRequestURI` does: without looking for a fragment.
+    /// Parses a URL as Go's `ParseRequestURI` does: without splitting off a fragment.
     pub(super) fn parse_request(text: &str) -> Result<Self, String> {
         if text.is_empty() {
             return Err(failed(text, "empty url"));
@@ -108,7 +108,7 @@ impl Url {
         Ok(())
     }
 
-    /// Host and port apart, and the host without brackets.
+    /// Splits host and port, and removes the host's brackets.
     fn host_and_port(&self) -> (&str, &str) {
         let (host, port) = match self.host.rsplit_once(':') {
             Some((host, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => (host, port),
@@ -142,7 +142,7 @@ impl Display for Url {
     }
 }
 
-/// A character of a host, escaped where it must be.
+/// Writes a character of a host, percent-encoded if necessary.
 fn write_host(formatter: &mut Formatter<'_>, character: char) -> fmt::Result {
     let mut bytes = [0; 4];
     for byte in character.encode_utf8(&mut bytes).bytes() {
@@ -155,7 +155,7 @@ fn write_host(formatter: &mut Formatter<'_>, character: char) -> fmt::Result {
     Ok(())
 }
 
-/// Which of Go's two functions reads.
+/// The Go function to emulate: `Parse` or `ParseRequestURI`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reader {
     Parse,
@@ -201,7 +201,7 @@ fn read_host(scheme: &str, host: &str) -> Result<String, String> {
         }
         Some(_) => Err("invalid IP-literal".into()),
         None => {
-            // Lists of hosts with ports are let through for other protocols.
+            // Schemes other than HTTP may have a list of hosts with ports.
             let colon = if matches!(scheme, "http" | "https") { host.find(':') } else { host.rfind(':') };
             check_port(&host[colon.unwrap_or(host.len())..])?;
             unescape(host, Part::Host)
@@ -220,7 +220,7 @@ enum Part {
     Fragment,
 }
 
-/// Replaces `%xx` by what it stands for, and `+` by a space in queries.
+/// Decodes `%xx`, and in queries `+` as a space.
 fn unescape(text: &str, part: Part) -> Result<String, String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text;
@@ -260,7 +260,7 @@ fn is_host_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-_.~!$&'()*+,;=:[]<>\"".contains(&byte)
 }
 
-/// A path as Go writes it: what is valid stays as it is; if something is not, all is escaped again.
+/// Escapes a path as Go does: a validly encoded path stays unchanged; any other is decoded and encoded again.
 fn escape_path(path: &str) -> String {
     let valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~!$&'()*+,;=:@/[]%".contains(&byte);
     if path.bytes().all(valid) {
@@ -331,7 +331,7 @@ pub(crate) fn escaped_path<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Out
     part(args, meter, |url| &url.path)
 }
 
-/// `getQuery`: all values of every key. What cannot be unescaped is left out.
+/// `getQuery`: all values of every key. Skips pairs that cannot be unescaped.
 pub(crate) fn query<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<'a> {
     let [Value::Opaque(Opaque::Url(url))] = args else { return Err(EvalError::no_such_overload()) };
     let mut found: BTreeMap<String, Vec<Value<'a>>> = BTreeMap::new();

@@ -1,11 +1,11 @@
-//! What string and bytes literals stand for.
+//! Unescapes string and bytes literals.
 
-/// The bytes that a string or bytes literal stands for, its quotes and prefix `r` included in `text` but not a prefix `b`. In
-/// string literals they are UTF-8.
+/// Decodes a string or bytes literal. `text` includes the quotes and a prefix `r`, but not a prefix `b`. For a string
+/// literal the result is UTF-8.
 ///
 /// # Errors
 ///
-/// What cel-go says of an escape sequence that the lexer lets through and that means nothing.
+/// An escape sequence that the lexer accepts is invalid. The message is cel-go's.
 pub(crate) fn unescape(text: &str, bytes: bool) -> Result<Vec<u8>, &'static str> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let (raw, quoted) = match text.strip_prefix(['r', 'R']) {
@@ -27,7 +27,7 @@ pub(crate) fn unescape(text: &str, bytes: bool) -> Result<Vec<u8>, &'static str>
     Ok(result)
 }
 
-/// Appends what the escape sequence after a backslash stands for; the result is the text after it.
+/// Decodes the escape sequence after a backslash into `result`. Returns the rest of the text.
 fn sequence<'a>(rest: &'a str, bytes: bool, result: &mut Vec<u8>) -> Result<&'a str, &'static str> {
     let kind = *rest.as_bytes().first().ok_or("unable to unescape string, found '\\' as last character")?;
     let simple = match kind {
@@ -49,7 +49,7 @@ fn sequence<'a>(rest: &'a str, bytes: bool, result: &mut Vec<u8>) -> Result<&'a 
     Ok(&rest[1..])
 }
 
-/// A number of digits to a base: a byte in bytes literals, a code point in strings.
+/// Decodes a numeric escape of `digits` digits in `base`: a byte in bytes literals, a code point in strings.
 fn coded<'a>(
     rest: &'a str,
     digits: usize,

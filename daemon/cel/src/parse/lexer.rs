@@ -1,17 +1,17 @@
-//! Text to tokens: the longest match wins, and what matches nothing is told and skipped, as a generated lexer does.
+//! The lexer. As in a generated lexer, the longest match wins, and input that matches no token is reported and skipped.
 
 use super::token::{Kind, Token};
 use crate::problem::Problem;
 
-/// The tokens of `source`, an [`Kind::Eof`] at their end, and what was not a token.
+/// The tokens of `source`, ending with [`Kind::Eof`], and the lexer's errors.
 pub(crate) struct Lexed {
     pub(crate) tokens: Vec<Token>,
     pub(crate) problems: Vec<Problem>,
-    /// The bytes that were skipped because they are in no token.
+    /// The byte ranges that were skipped because they match no token.
     pub(crate) holes: Vec<(u32, u32)>,
 }
 
-/// Splits `source`, which has less than 4 GiB.
+/// Tokenizes `source`, which must be shorter than 4 GiB.
 pub(crate) fn lex(source: &str) -> Lexed {
     let mut lexed = Lexed { tokens: Vec::new(), problems: Vec::new(), holes: Vec::new() };
     let mut at = 0;
@@ -41,12 +41,12 @@ pub(crate) fn lex(source: &str) -> Lexed {
     lexed
 }
 
-/// The parser refuses longer texts before.
+/// Never saturates: the parser has already rejected longer sources.
 fn offset(at: usize) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }
 
-/// How many bytes of white space or comment begin here.
+/// The length in bytes of the whitespace or comment at the start of `rest`.
 fn hidden(rest: &str) -> usize {
     if rest.starts_with("//") {
         return rest.find('\n').unwrap_or(rest.len());
@@ -54,7 +54,7 @@ fn hidden(rest: &str) -> usize {
     rest.bytes().take_while(|b| matches!(b, b'\t' | b' ' | b'\r' | b'\n' | 0x0c)).count()
 }
 
-/// The token at the beginning of `rest`, or how many bytes are none.
+/// Returns the token at the start of `rest`, or as an error the number of bytes to skip.
 fn token(rest: &str) -> Result<(Kind, usize), usize> {
     let bytes = rest.as_bytes();
     let second = bytes.get(1).copied();
@@ -95,7 +95,7 @@ fn token(rest: &str) -> Result<(Kind, usize), usize> {
     }
 }
 
-/// The bytes up to and with the character at `failed`, the first that fits no token.
+/// The length up to and including the character at `failed`, the first that fits no token.
 fn through(rest: &str, failed: usize) -> usize {
     rest[failed..].chars().next().map_or(rest.len(), |c| failed + c.len_utf8())
 }
@@ -152,13 +152,13 @@ fn word(rest: &str) -> (Kind, usize) {
     (kind, length)
 }
 
-/// The length of the string literal that begins with a quote, or of what is not one.
+/// Returns the length of the string literal at an opening quote, or as an error the number of bytes to skip.
 fn string(rest: &str, raw: bool) -> Result<usize, usize> {
     let bytes = rest.as_bytes();
     let quote = bytes[0];
     let empty = bytes.get(1) == Some(&quote);
     if empty && bytes.get(2) == Some(&quote) {
-        // Three quotes open a long string, but where it does not end there is an empty one.
+        // Three quotes open a long string. If it is unterminated, the first two are an empty string.
         return Ok(long_string(bytes, quote, raw).unwrap_or(2));
     }
     let mut at = 1;
@@ -184,7 +184,7 @@ fn long_string(bytes: &[u8], quote: u8, raw: bool) -> Option<usize> {
     }
 }
 
-/// Where the escape sequence at `at` ends, or where it goes wrong.
+/// Returns the end of the escape sequence at `at`, or as an error the offset at which it is invalid.
 fn escape(bytes: &[u8], at: usize) -> Result<usize, usize> {
     let digits = |count: usize, good: fn(&u8) -> bool| {
         let from = at + 2;

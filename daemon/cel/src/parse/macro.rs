@@ -6,7 +6,7 @@
 use super::recover::{Abort, Parser};
 use crate::ast::{Comprehension, Element, Expr, Literal, Node, Select};
 
-/// A macro with its name and number of arguments, as it is looked up.
+/// The kind of a macro, looked up by name and number of arguments.
 enum Macro {
     Has,
     Quantifier(Quantifier),
@@ -17,7 +17,7 @@ enum Macro {
     SortBy,
 }
 
-/// The macros that ask whether elements meet a condition.
+/// The macros that test elements against a predicate.
 #[derive(Clone, Copy)]
 enum Quantifier {
     All,
@@ -25,13 +25,13 @@ enum Quantifier {
     ExistsOne,
 }
 
-/// What is wrong with the arguments, and where.
+/// An error in a macro's arguments, and its position.
 struct Refused {
     at: u32,
     message: String,
 }
 
-/// Why there is no expansion.
+/// The reason why an expansion failed.
 enum Stop {
     Refused(Refused),
     Abort(Abort),
@@ -45,8 +45,8 @@ impl From<Abort> for Stop {
 
 type Expanded = Result<Expr, Stop>;
 
-/// The call of `function`, or what it becomes if it is a macro. `at` is where its parenthesis opens: messages about the
-/// expansion point there.
+/// Builds the call of `function`, or its expansion if it is a macro. `at` is the offset of the opening parenthesis, at
+/// which messages about the expansion point.
 pub(crate) fn expand(
     parser: &mut Parser<'_>,
     at: u32,
@@ -104,7 +104,7 @@ struct Variables {
     second: Option<Box<str>>,
 }
 
-/// Makes nodes of an expansion.
+/// Builds the nodes of an expansion.
 struct Maker<'a, 'b> {
     parser: &'a mut Parser<'b>,
     at: u32,
@@ -232,7 +232,7 @@ impl Maker<'_, '_> {
         })
     }
 
-    /// The result so far, and one more element.
+    /// Builds `accumulator + [element]`.
     fn append(&mut self, element: Expr) -> Expanded {
         let list = self.node(Node::List(vec![Element { value: element, optional: false }]))?;
         let so_far = self.accumulator()?;
@@ -271,7 +271,7 @@ impl Maker<'_, '_> {
         self.bind(SORT_INPUT, target, sorted)
     }
 
-    /// `name` stands for `value` in `body`: a comprehension over nothing.
+    /// Binds `name` to `value` in `body`, by a comprehension over an empty list.
     fn bind(&mut self, name: &str, value: Expr, body: Expr) -> Expanded {
         let range = self.node(Node::List(Vec::new()))?;
         let condition = self.literal(Literal::Bool(false))?;
@@ -356,9 +356,9 @@ fn is_accumulator(name: &str) -> bool {
     name == ACCUMULATOR || name == "__result__"
 }
 
-/// The variable that holds the result so far.
+/// The name of the accumulator variable.
 pub(crate) const ACCUMULATOR: &str = "@result";
-/// The variable of a comprehension over nothing.
+/// The iteration variable of a comprehension over an empty list.
 pub(crate) const UNUSED: &str = "#unused";
 /// The variable that holds the list to sort.
 const SORT_INPUT: &str = "@__sortBy_input__";

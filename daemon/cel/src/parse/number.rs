@@ -1,10 +1,10 @@
-//! New numbers for copied trees.
+//! Assigns fresh node ids to copied subtrees.
 
 use super::recover::{Abort, Parser};
 use crate::ast::{Expr, Node};
 
 impl Parser<'_> {
-    /// Gives every node of `expr` a number that no other node has.
+    /// Gives every node of `expr` a fresh id.
     pub(crate) fn renumber(&mut self, expr: &mut Expr) -> Result<(), Abort> {
         expr.id = self.node(expr.at, Node::List(Vec::new()))?.id;
         match &mut expr.node {

@@ -1,4 +1,4 @@
-//! What is an expression, and what is said of a text that is none.
+//! Tests of the accepted syntax, and of the messages for syntax errors.
 
 use proptest::prelude::{Strategy, any, prop, proptest};
 

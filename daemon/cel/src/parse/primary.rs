@@ -1,4 +1,4 @@
-//! What operators work on: names, calls, literals, and everything in brackets.
+//! Parses primary expressions: names, calls, literals, and everything in brackets.
 
 use super::escape::unescape;
 use super::recover::{Abort, Parser};
@@ -6,7 +6,7 @@ use super::token::{FIRST, Kind, Set};
 use super::{Built, Rule};
 use crate::ast::{Element, Entry, Expr, FieldValue, Literal, Node, Struct};
 
-/// The bodies of a list, map or object: their parts and how deeply they nest. None after an error that ends the rule.
+/// The elements of a list, map or object literal, and their nesting depth. `None` after an error that ends the rule.
 type Body<T> = Result<Option<(Vec<T>, u16)>, Abort>;
 
 impl Parser<'_> {
@@ -177,7 +177,7 @@ impl Parser<'_> {
             }
             let value = self.within(Set::of(Kind::Comma).or_end(), Self::expr)?;
             depth = depth.max(value.depth);
-            // The entry has a number of its own, as any node.
+            // The entry gets its own id, like any node.
             let id = self.node(at, Node::List(Vec::new()))?.id;
             fields.push(FieldValue { id, at, name: name.unwrap_or_default(), value: value.expr, optional });
             if !(self.kind() == Kind::Comma && FIELD.has(self.peek(1))) {
@@ -223,7 +223,8 @@ impl Parser<'_> {
         Ok((optional, self.within(Set::END, Self::field_name)?))
     }
 
-    /// `IDENTIFIER | ESC_IDENTIFIER`. Kubernetes does not switch on the second, so it is refused as the API server does.
+    /// `IDENTIFIER | ESC_IDENTIFIER`. Kubernetes does not enable the second, so it is rejected with the API server's
+    /// message.
     pub(crate) fn field_name(&mut self) -> Result<Option<Box<str>>, Abort> {
         if !self.sync(FIELD_NAME, Set::of(Kind::Identifier).and(Kind::EscapedIdentifier))? {
             return Ok(None);
@@ -285,7 +286,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Deep copy of a tree under numbers of its own.
+    /// Deep copy of a tree, with fresh node ids.
     pub(crate) fn copy(&mut self, expr: &Expr) -> Result<Expr, Abort> {
         let mut copy = expr.clone();
         self.renumber(&mut copy)?;
@@ -315,7 +316,7 @@ const LITERALS: Set = Set::of(Kind::True)
     .and(Kind::String)
     .and(Kind::Bytes);
 
-/// Numbers of places in the grammar.
+/// State numbers: positions in the grammar, for error recovery.
 const COLON: u8 = 201;
 const FIELD_COLON: u8 = 202;
 const OPTIONAL_EXPR: u8 = 203;
@@ -323,7 +324,7 @@ const OPTIONAL_FIELD: u8 = 204;
 const FIELD_NAME: u8 = 205;
 const LITERAL: u8 = 206;
 
-/// Words that are no names of variables or functions, though of fields.
+/// Reserved words: not allowed as names of variables or functions, but allowed as field names.
 const RESERVED: [&str; 21] = [
     "as",
     "break",

@@ -1,15 +1,15 @@
-//! The state of a parse, and what the parser does after an error.
+//! The parser's state and its error recovery.
 //!
-//! The strategy is ANTLR's default one, as the grammar's generated parser has it: one token too many is dropped, one that is
-//! missing is imagined, and else tokens are skipped until one can follow. It decides which errors are told and how, so it is
-//! kept to the letter. `state` is the number of a place in the grammar.
+//! The strategy is ANTLR's default, as in the grammar's generated parser: delete one extraneous token, or insert one
+//! missing token, or else skip tokens until one is in the follow set. It determines which errors are reported and how,
+//! so it is reproduced exactly. `state` is the number of a position in the grammar.
 
 use super::lexer::{self, Lexed};
 use super::token::{Kind, Set, Token};
 use super::{Built, DEPTH_MAX};
 use crate::problem::Problem;
 
-/// Why parsing ends before the end of the text.
+/// The reason why parsing stops before the end of the text.
 #[derive(Debug)]
 pub(crate) enum Abort {
     /// Rules nest too deeply.
@@ -20,12 +20,12 @@ pub(crate) enum Abort {
     Nodes,
     /// Too many tokens were skipped.
     Lookahead,
-    /// Told already.
+    /// The error is already reported.
     Told,
 }
 
 impl Abort {
-    /// What is told about it.
+    /// The error message, unless one was already reported.
     pub(crate) fn message(&self) -> Option<String> {
         match self {
             Self::Rules => Some(format!("expression recursion limit exceeded: {DEPTH_MAX}")),
@@ -44,19 +44,19 @@ pub(crate) enum Nesting {
     Calc,
 }
 
-/// A parse under way.
+/// The state of one parse.
 pub(crate) struct Parser<'a> {
     source: &'a str,
     tokens: Vec<Token>,
     holes: Vec<(u32, u32)>,
     next: usize,
-    /// Errors of the grammar.
+    /// Syntax errors.
     pub(crate) syntax: Vec<Problem>,
-    /// Errors in what fits the grammar: literals, reserved words, macros.
+    /// Errors in syntactically valid input: literals, reserved words, macros.
     pub(crate) meaning: Vec<Problem>,
-    /// The number of the next node.
+    /// The id of the next node.
     pub(crate) nodes: u32,
-    /// For each rule under way, what can follow it where it was called.
+    /// The follow set of each active rule at its call site.
     follow: Vec<Set>,
     nesting: [u16; 2],
     recovering: bool,
@@ -85,7 +85,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// All that was told. After a hundred errors of the grammar cel-go tells that there are more, and no others.
+    /// Returns all reported errors. Like cel-go, after a hundred syntax errors it keeps only one more, which signals
+    /// truncation, and no other errors.
     pub(crate) fn into_problems(self) -> Vec<Problem> {
         let mut problems = self.syntax;
         if problems.len() > SYNTAX_MAX {
@@ -96,7 +97,7 @@ impl<'a> Parser<'a> {
         problems
     }
 
-    /// Drops what is wrong with text that was not reached: cel-go splits the text as it parses.
+    /// Drops the lexer errors beyond the current position: cel-go tokenizes lazily, so it never sees them.
     pub(crate) fn forget_ahead(&mut self) {
         let here = self.here();
         self.syntax.retain(|problem| problem.at.is_none_or(|at| at <= here));
@@ -112,7 +113,7 @@ impl<'a> Parser<'a> {
         self.nesting[rule as usize] -= 1;
     }
 
-    /// Runs a rule that `follow` can follow.
+    /// Runs a rule with the follow set `follow`.
     pub(crate) fn within<T>(
         &mut self,
         follow: Set,
@@ -134,7 +135,7 @@ impl<'a> Parser<'a> {
         self.token(ahead).kind
     }
 
-    /// Where the next token begins.
+    /// The offset of the next token.
     pub(crate) fn here(&self) -> u32 {
         self.token(0).start
     }
@@ -153,7 +154,7 @@ impl<'a> Parser<'a> {
         self.broken(at)
     }
 
-    /// Takes the next token, which is known to fit.
+    /// Consumes the next token, which is known to match.
     pub(crate) fn advance(&mut self) -> Token {
         self.recovered();
         self.consume()
@@ -165,7 +166,8 @@ impl<'a> Parser<'a> {
         token
     }
 
-    /// Takes a token of `kind`, after which `next` can stand. False after an error that ends the rule.
+    /// Consumes a token of `kind`; `next` is the set of tokens that may follow it. Returns false after an error that
+    /// ends the rule.
     pub(crate) fn expect(&mut self, state: u8, kind: Kind, next: Set) -> Result<bool, Abort> {
         if self.kind() == kind {
             self.advance();
@@ -191,8 +193,8 @@ impl<'a> Parser<'a> {
         Ok(false)
     }
 
-    /// Looks whether the next token is one of `set`, at the beginning of a part of a rule. False after an error that ends the
-    /// rule.
+    /// ANTLR's `sync`: checks at the start of a subrule that the next token is in `set`. Returns false after an error
+    /// that ends the rule.
     pub(crate) fn sync(&mut self, state: u8, set: Set) -> Result<bool, Abort> {
         if self.recovering || set.ends() || set.has(self.kind()) {
             return Ok(true);
@@ -207,7 +209,7 @@ impl<'a> Parser<'a> {
         Ok(false)
     }
 
-    /// The same in a loop, which goes on after an error.
+    /// Like `sync`, for a loop, which continues after an error.
     pub(crate) fn sync_loop(&mut self, set: Set) -> Result<(), Abort> {
         if self.recovering || set.has(self.kind()) {
             return Ok(());
@@ -220,13 +222,13 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// No alternative of the rule begins with the next two tokens.
+    /// Reports that no alternative of the rule begins with the next two tokens, and recovers.
     pub(crate) fn no_viable(&mut self, state: u8) -> Result<(), Abort> {
         if !self.recovering {
             self.recovering = true;
             let (first, last) = (self.token(0), self.token(1));
             let input = self.between(first.start, last.end);
-            // Reserved words after a dot are told as they were before the grammar was generated.
+            // A reserved word after a dot gets the message of an earlier version of the generated parser.
             let message = match input.strip_prefix('.') {
                 Some(word @ ("true" | "false" | "null")) => format!("mismatched input '{word}' expecting IDENTIFIER"),
                 _ => format!("no viable alternative at input {}", quote(&input)),
@@ -253,7 +255,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Skips to a token that can follow one of the rules under way.
+    /// Skips to a token that can follow one of the active rules.
     fn recover(&mut self, state: u8) -> Result<(), Abort> {
         self.count_recovery()?;
         let mut skipped = 0;
@@ -290,12 +292,12 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// All that can follow the rules under way.
+    /// The union of the follow sets of the active rules.
     fn recovery(&self) -> Set {
         self.follow.iter().fold(Set::EMPTY, |all, set| all.union(set.inner()))
     }
 
-    /// `set`, and where the rule can end there, what can follow it.
+    /// Extends `set` by the enclosing follow sets, for as long as the rule can end there.
     fn resolve(&self, set: Set) -> Set {
         let mut all = set;
         for follow in self.follow.iter().rev() {
@@ -316,7 +318,7 @@ impl<'a> Parser<'a> {
         if token.kind == Kind::Eof { "'<EOF>'".into() } else { quote(self.text(token)) }
     }
 
-    /// The source between two offsets, without what is in no token.
+    /// The source between two offsets, without the bytes that the lexer skipped.
     fn between(&self, start: u32, end: u32) -> String {
         let mut text = String::new();
         let mut at = start;
@@ -333,9 +335,9 @@ fn quote(text: &str) -> String {
     format!("'{}'", text.replace('\t', "\\t").replace('\n', "\\n").replace('\r', "\\r"))
 }
 
-/// How many errors of the grammar are told.
+/// Limit of reported syntax errors.
 const SYNTAX_MAX: usize = 100;
-/// How many tokens are skipped after one error at most.
+/// Limit of tokens skipped after one error.
 const SKIPPED_MAX: u32 = 256;
-/// How often the parser tries to go on after an error.
+/// Limit of recovery attempts.
 const RECOVERIES_MAX: u32 = 30;

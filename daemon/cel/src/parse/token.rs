@@ -1,4 +1,4 @@
-//! The words of the language, and sets of them.
+//! Tokens, and sets of token kinds.
 
 use std::fmt;
 
@@ -70,7 +70,7 @@ impl Kind {
         }
     }
 
-    /// The function of an arithmetic operator, and how tightly it binds.
+    /// The function of an arithmetic operator, and its precedence.
     pub(crate) const fn calc(self) -> Option<(&'static str, u8)> {
         match self {
             Self::Star => Some(("_*_", 2)),
@@ -163,7 +163,7 @@ impl Kind {
     ];
 }
 
-/// A set of kinds, which may also say that the rule can end here.
+/// A set of token kinds, with a flag that the rule can end here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Set(u64);
 
@@ -215,7 +215,7 @@ impl Set {
     }
 }
 
-/// As messages list what was expected.
+/// Formats the set as error messages list expected tokens.
 impl fmt::Display for Set {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kinds: Vec<&str> = Kind::ALL.iter().filter(|kind| self.has(**kind)).map(|kind| kind.display()).collect();
@@ -226,7 +226,7 @@ impl fmt::Display for Set {
     }
 }
 
-/// What an expression begins with.
+/// The tokens that can start an expression.
 pub(crate) const FIRST: Set = Set::of(Kind::OpenBracket)
     .and(Kind::OpenBrace)
     .and(Kind::OpenParenthesis)

@@ -1,4 +1,4 @@
-//! Paths: a variable or a value, and what is selected from it.
+//! Paths: a variable or a value, followed by field selections and indexes.
 
 use super::Step;
 use crate::value::Value;
@@ -10,20 +10,20 @@ pub(crate) struct Attribute {
     pub(crate) qualifiers: Vec<Qualifier>,
 }
 
-/// Where a path begins.
+/// The start of a path.
 #[derive(Debug)]
 pub(crate) enum Head {
     /// A variable of a fold.
     Local(usize),
-    /// A variable from outside.
+    /// A variable that the caller supplies.
     Global(usize),
-    /// A value that was calculated.
+    /// A computed value.
     Value(Step),
-    /// `condition ? attribute : attribute`. The branches cost only what their parts cost.
+    /// `condition ? attribute : attribute`. The branches cost only their qualifiers.
     Conditional(Step, Box<Attribute>, Box<Attribute>),
 }
 
-/// What is selected.
+/// One selection step of a path.
 #[derive(Debug)]
 pub(crate) struct Qualifier {
     pub(crate) index: Index,
@@ -31,14 +31,14 @@ pub(crate) struct Qualifier {
     pub(crate) optional: bool,
 }
 
-/// By what it is selected.
+/// The field name or index of a qualifier.
 #[derive(Debug)]
 pub(crate) enum Index {
     /// A field, or a constant index.
     Constant(Value<'static>),
     /// Another path, whose head costs nothing.
     Attribute(Attribute),
-    /// A calculated value.
+    /// A computed value.
     Value(Step),
 }
 
@@ -47,7 +47,7 @@ impl Attribute {
         Self { head, qualifiers: Vec::new() }
     }
 
-    /// What the path costs besides its parts.
+    /// The cost of the path itself, without its parts.
     pub(crate) const fn cost(&self) -> u64 {
         if matches!(self.head, Head::Conditional(..)) { 0 } else { 1 }
     }

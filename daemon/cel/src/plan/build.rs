@@ -1,4 +1,4 @@
-//! From the tree of an expression to its plan.
+//! Builds the plan of an expression from its syntax tree.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -133,7 +133,7 @@ impl<'e> Builder<'e> {
         Ok(if select.test_only { Step::Has(attribute) } else { Step::Attribute(attribute) })
     }
 
-    /// The path that an expression is, or that begins with its value.
+    /// Plans an expression as a path. Any other kind of step becomes the head of a new path.
     fn attribute(&mut self, expr: &'e Expr) -> Result<Attribute, EvalError> {
         Ok(match self.step(expr)? {
             Step::Attribute(attribute) => *attribute,
@@ -166,12 +166,12 @@ impl<'e> Builder<'e> {
         }
     }
 
-    /// A branch of `?:`. A test for a field becomes a value that is calculated.
+    /// Plans a branch of `?:`. A `has()` test becomes a computed value.
     fn branch(&mut self, expr: &'e Expr) -> Result<Attribute, EvalError> {
         self.attribute(expr)
     }
 
-    /// `a && b && c`, however it is nested.
+    /// Flattens a chain such as `a && b && c`, however it is nested.
     fn chain(&mut self, expr: &'e Expr, operator: &str) -> Result<Vec<Step>, EvalError> {
         let mut terms = Vec::new();
         let mut waiting = vec![expr];
@@ -245,7 +245,7 @@ impl<'e> Builder<'e> {
         if constant { calculate(step) } else { Ok(step) }
     }
 
-    /// A step of a macro that adds to its accumulator.
+    /// Plans the step of a macro that appends to its accumulator; `None` for any other call.
     fn append(&mut self, call: &'e ast::Call) -> Result<Option<Step>, EvalError> {
         let Some(Node::Ident(name)) = call.args.first().map(|arg| &arg.node) else { return Ok(None) };
         if !name.starts_with('@') || call.target.is_some() {
@@ -303,11 +303,11 @@ impl<'e> Builder<'e> {
         let slot = self.next_slot;
         self.next_slot += 3;
         self.slots = self.slots.max(self.next_slot);
-        // The first result is calculated when it is first asked for, that is while the variables are in use: so its own
-        // variables come after them. It does not see them.
+        // The initial value is computed lazily, while the fold's variables are live. So its own variables get the slots
+        // after theirs. The fold's variables are not in its scope.
         let init = self.step(&fold.init)?;
         let depth = self.scopes.len();
-        // The accumulator hides variables of the same name.
+        // The accumulator shadows variables of the same name.
         self.scopes.extend(fold.second.as_deref().map(|name| (name, slot + 2)));
         self.scopes.push((&fold.variable, slot + 1));
         self.scopes.push((&fold.accumulator, slot));
@@ -323,7 +323,7 @@ impl<'e> Builder<'e> {
     }
 }
 
-/// The value of a step that needs no variables.
+/// Constant folding: evaluates a step that needs no variables.
 fn calculate(step: Step) -> Result<Step, EvalError> {
     let plan = Plan { root: step, slots: 0, globals: Vec::new() };
     let mut budget = Budget::new(u64::MAX);

@@ -1,4 +1,4 @@
-//! `element in [constants]` without a search.
+//! `element in [constants]` as a set lookup instead of a linear search.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,12 @@ use crate::value::map::Key;
 #[derive(Debug)]
 pub(crate) struct Constants {
     keys: BTreeSet<Key<'static>>,
-    /// Numbers that are not whole.
+    /// Doubles that are not whole numbers.
     fractions: Vec<f64>,
 }
 
 impl Constants {
-    /// Of a list whose elements can all be looked up.
+    /// Builds the set; `None` if an element is neither a valid map key nor a double.
     pub(super) fn of(list: &List<'static>) -> Option<Self> {
         let mut constants = Self { keys: BTreeSet::new(), fractions: Vec::new() };
         for element in list.iter() {
@@ -32,7 +32,7 @@ impl Constants {
     }
 
     pub(crate) fn contains<'a>(&self, element: &Value<'a>) -> bool {
-        // The life of the set is as short as that of the element's key.
+        // Shortens the lifetime of the set's keys to that of the element's key.
         fn has<'k>(keys: &BTreeSet<Key<'k>>, key: &Key<'k>) -> bool {
             keys.contains(key)
         }

@@ -1,6 +1,6 @@
 //! Names of types, which expressions can use as values.
 
-/// The types that stand for themselves, by the name that an expression uses and the name that the type has.
+/// The types that can be used as values: the spelling in an expression, and the type's name.
 const TYPES: [(&str, &str); 24] = [
     ("bool", "bool"),
     ("bytes", "bytes"),

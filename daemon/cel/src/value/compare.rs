@@ -1,4 +1,5 @@
-//! Equality and order. Both are metered: what lists and maps share is compared again wherever it occurs.
+//! Equality and ordering. Equality is metered, because a value that lists and maps share is compared again at each
+//! occurrence.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,11 +10,10 @@ use super::map::{Key, Map};
 use super::shape::ListFlavour;
 use crate::budget::{EvalError, Meter};
 
-/// How deep values are compared.
+/// Limit of the nesting depth of a comparison.
 const DEPTH_MAX: usize = 200;
 
-/// Whether two values are equal. Numbers are compared by what they stand for, whatever their types; values of
-/// different kinds are not equal.
+/// Whether two values are equal. Numbers are compared by value across types; values of different kinds are not equal.
 pub(crate) fn equal(left: &Value<'_>, right: &Value<'_>, meter: &mut Meter<'_>) -> Result<bool, EvalError> {
     equal_at(left, right, DEPTH_MAX, meter)
 }
@@ -105,7 +105,7 @@ fn equal_maps(left: &Map<'_>, right: &Map<'_>, depth: usize, meter: &mut Meter<'
         return Ok(false);
     }
     for key in keys {
-        // Of objects of one type, fields that are declared and null count as missing.
+        // In objects of one type, a declared field that is null counts as missing.
         match (find(left, &key)?, find(right, &key)?) {
             (Some(left), Some(right)) if equal_at(&left, &right, depth, meter)? => {}
             (None, None) => {}
@@ -113,7 +113,7 @@ fn equal_maps(left: &Map<'_>, right: &Map<'_>, depth: usize, meter: &mut Meter<'
         }
     }
     if let (Map::Object(left, shape), Map::Object(right, _)) = (left, right) {
-        // What has no declared field is compared as plain JSON.
+        // Undeclared fields are compared as plain JSON.
         for (key, value) in *left {
             meter.work(1 + shape.fields.len())?;
             let declared = shape.fields.values().any(|field| *field.key == **key);
@@ -128,7 +128,7 @@ fn equal_maps(left: &Map<'_>, right: &Map<'_>, depth: usize, meter: &mut Meter<'
     Ok(true)
 }
 
-/// A look-up with the key of another map, of which it is not known how long it lives.
+/// Looks up another map's key, whose lifetime may differ. A non-string key that the map rejects counts as missing.
 fn find<'v>(map: &'v Map<'v>, key: &'v Value<'v>) -> Result<Option<Value<'v>>, EvalError> {
     match map.find(key) {
         Err(EvalError::Other(_)) if !matches!(key, Value::String(_)) => Ok(None),
@@ -140,7 +140,7 @@ fn set_of<'a>(list: &List<'a>) -> Result<BTreeSet<Option<Key<'a>>>, EvalError> {
     list.iter().map(|element| element.map(|element| Key::of(&element))).collect()
 }
 
-/// What makes an element of a map list the same as another.
+/// The key values that identify an element of a list of type `map`.
 fn entry_key<'a>(element: &Value<'a>, keys: &[Box<str>]) -> Result<Vec<Option<Key<'a>>>, EvalError> {
     let Value::Map(map) = element else {
         return Err(EvalError::other("unexpected data format for element of array with x-kubernetes-list-type=map"));

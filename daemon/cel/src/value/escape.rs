@@ -1,7 +1,7 @@
-//! Names of fields as expressions spell them: CEL's identifiers cannot hold `-`, `.` or `/`, nor be its keywords.
+//! Escaping of field names in expressions: a CEL identifier cannot contain `-`, `.` or `/`, or be a reserved word.
 //! (`k8s.io/apiserver/pkg/cel/escaping.go` has the same rules.)
 
-/// Words that the grammar of CEL keeps for itself.
+/// CEL's reserved words.
 const RESERVED: [&str; 21] = [
     "true",
     "false",
@@ -26,7 +26,7 @@ const RESERVED: [&str; 21] = [
     "while",
 ];
 
-/// The identifier by which expressions reach the property `name`; none when there is no way to spell it.
+/// Escapes the property `name` as an identifier; `None` if it cannot be escaped.
 pub fn escape(name: &str) -> Option<String> {
     if name.is_empty() || name.starts_with(|first: char| first.is_ascii_digit()) {
         return None;
@@ -51,12 +51,12 @@ pub fn escape(name: &str) -> Option<String> {
     Some(escaped)
 }
 
-/// How a word that the grammar keeps for itself is escaped.
+/// Escapes a reserved word; `None` for any other name.
 pub(crate) fn reserved(name: &str) -> Option<String> {
     RESERVED.contains(&name).then(|| format!("__{name}__"))
 }
 
-/// The property that the identifier `escaped` stands for; none when it holds an escape sequence that no name gives.
+/// Unescapes an identifier to its property name; `None` if it contains an invalid escape sequence.
 pub fn unescape(escaped: &str) -> Option<String> {
     let mut name = String::with_capacity(escaped.len());
     let mut rest = escaped;

@@ -1,4 +1,4 @@
-//! Between JSON and values.
+//! Conversion between JSON and values.
 
 use base64::Engine;
 use base64::alphabet::STANDARD as ALPHABET;
@@ -12,11 +12,11 @@ use super::time::{Duration, Timestamp};
 use super::{Text, Value};
 use crate::budget::EvalError;
 
-/// Nodes that `to_json` makes at most: values share what JSON must repeat.
+/// Limit of nodes that `to_json` creates: values can share subtrees that JSON must repeat.
 const NODES_MAX: usize = 1_000_000;
-/// Bytes of strings that `to_json` copies at most.
+/// Limit of string bytes that `to_json` copies.
 const BYTES_MAX: usize = 32 << 20;
-/// How deep the JSON may be that `to_json` makes.
+/// Limit of the nesting depth of the output of `to_json`.
 const DEPTH_MAX: usize = 256;
 
 /// Base64 as Go reads it: the standard alphabet, with padding.
@@ -26,16 +26,16 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 impl<'a> Value<'a> {
-    /// The value that a piece of JSON is, by its shape. Lists and objects are not looked into: their parts are read
-    /// when an expression reaches them.
+    /// Converts JSON to a value according to its shape. The contents of lists and objects are converted lazily, when an
+    /// expression accesses them.
     ///
     /// # Errors
-    /// When the JSON is not of its shape.
+    /// The JSON does not match its shape.
     pub fn from_json(json: &'a Json, shape: &'a Shape) -> Result<Self, EvalError> {
         Self::read(json, shape)
     }
 
-    /// The value that JSON without a schema is.
+    /// Converts JSON without a schema to a value.
     pub fn from_dyn(json: &'a Json) -> Self {
         match json {
             Json::Null => Self::Null,
@@ -93,12 +93,11 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The JSON of this value: times and durations as strings, bytes in base64, optional values as what they hold or
+    /// Converts this value to JSON: timestamps and durations as strings, bytes in base64, optionals as their value or
     /// null.
     ///
     /// # Errors
-    /// When a value of a library or a type is inside, a number that JSON has no way to write, or when the JSON would
-    /// be too large.
+    /// The value contains an opaque value, a type or a non-finite number, or the JSON would be too large.
     pub fn to_json(&self) -> Result<Json, EvalError> {
         Writer { nodes_left: NODES_MAX, bytes_left: BYTES_MAX }.write(self, DEPTH_MAX)
     }
@@ -192,7 +191,7 @@ impl Writer {
     }
 }
 
-/// Whole numbers that fit are `int`, all others `double`: so Kubernetes decodes JSON.
+/// Decodes a number as Kubernetes does: `int` if it is an integer that fits, otherwise `double`.
 fn read_number<'a>(number: &Number) -> Value<'a> {
     number.as_i64().map_or_else(|| Value::Double(number.as_f64().unwrap_or(f64::NAN)), Value::Int)
 }

@@ -1,4 +1,4 @@
-//! Lists: made by expressions, read from JSON, or two lists after one another.
+//! Lists: created by expressions, read from JSON, or concatenated lazily.
 
 use std::sync::Arc;
 
@@ -8,25 +8,25 @@ use super::Value;
 use super::shape::{DYN_LIST, ListFlavour, ListShape, Shape};
 use crate::budget::{EvalError, Meter};
 
-/// Lists up to this length are copied when they are joined.
+/// A concatenation up to this length is copied.
 const COPIED_LENGTH_MAX: usize = 16;
-/// How deep joined lists may lie in each other before they are copied into one.
+/// Limit of the nesting depth of lazy concatenations. A deeper one is copied into a flat list.
 const JOIN_DEPTH_MAX: u8 = 64;
 
 /// A list. Cheap to clone.
 #[derive(Clone, Debug)]
 pub enum List<'a> {
-    /// Made by an expression.
+    /// Created by an expression.
     Owned(Arc<Vec<Value<'a>>>),
-    /// Made from a list that is a set or a map, which it still is.
+    /// Derived from a list of type `set` or `map`, whose list type it keeps.
     Flavoured(Arc<Vec<Value<'a>>>, &'a ListFlavour),
     /// From JSON.
     Json(&'a [Json], &'a ListShape),
-    /// Two lists after one another: `+` neither copies lists nor costs by their length.
+    /// A lazy concatenation: `+` neither copies the lists nor costs by their length.
     Joined(Arc<Joined<'a>>),
 }
 
-/// Two lists after one another.
+/// The lazy concatenation of two lists.
 #[derive(Debug)]
 pub struct Joined<'a> {
     first: List<'a>,
@@ -36,7 +36,7 @@ pub struct Joined<'a> {
 }
 
 impl<'a> List<'a> {
-    /// How many elements it has.
+    /// The number of elements.
     pub fn len(&self) -> usize {
         match self {
             Self::Owned(elements) | Self::Flavoured(elements, _) => elements.len(),
@@ -50,10 +50,10 @@ impl<'a> List<'a> {
         self.len() == 0
     }
 
-    /// An element.
+    /// The element at `index`; `None` if that is out of bounds.
     ///
     /// # Errors
-    /// When JSON is not of its shape. `None` when the list is shorter.
+    /// The element's JSON does not match its shape.
     pub fn get(&self, index: usize) -> Option<Result<Value<'a>, EvalError>> {
         match self {
             Self::Owned(elements) | Self::Flavoured(elements, _) => elements.get(index).cloned().map(Ok),
@@ -70,7 +70,7 @@ impl<'a> List<'a> {
         Iter { list: self, index: 0, rest: Vec::new() }
     }
 
-    /// What makes its elements the same.
+    /// The list type, which defines the identity of its elements.
     pub(crate) fn flavour(&self) -> &'a ListFlavour {
         match self {
             Self::Owned(_) | Self::Joined(_) => &ListFlavour::Atomic,
@@ -79,7 +79,7 @@ impl<'a> List<'a> {
         }
     }
 
-    /// Whether it was read by a schema; such lists are only compared with lists.
+    /// Whether the list was read with a schema. Such a list can be compared only with lists and null.
     pub(crate) fn has_schema(&self) -> bool {
         match self {
             Self::Owned(_) | Self::Joined(_) => false,
@@ -88,7 +88,7 @@ impl<'a> List<'a> {
         }
     }
 
-    /// This list and then `other`. O(1), but for short lists.
+    /// Concatenates two lists. O(1), except that short or deeply nested results are copied.
     pub(crate) fn join(self, other: Self, meter: &mut Meter<'_>) -> Result<Self, EvalError> {
         if self.is_empty() {
             return Ok(other);
@@ -109,7 +109,7 @@ impl<'a> List<'a> {
         Ok(Self::Owned(Arc::new(elements)))
     }
 
-    /// This list with one more element; in place where nobody else holds the list.
+    /// Appends an element; in place if the list has no other reference.
     pub(crate) fn push(self, element: Value<'a>, meter: &mut Meter<'_>) -> Result<Self, EvalError> {
         let mut elements = match self {
             Self::Owned(elements) => elements,

@@ -14,17 +14,17 @@ use crate::budget::{EvalError, Meter};
 /// A map or an object. Cheap to clone.
 #[derive(Clone, Debug)]
 pub enum Map<'a> {
-    /// Made by an expression.
+    /// Created by an expression.
     Owned(Arc<BTreeMap<Key<'a>, Value<'a>>>),
     /// From JSON, with values of one shape.
     Json(&'a JsonMap<String, Json>, &'a Shape),
     /// From JSON, with declared fields.
     Object(&'a JsonMap<String, Json>, &'a ObjectShape),
-    /// Made by an expression from a type's literal: `Object.spec{replicas: 1}`.
+    /// Created by an object literal: `Object.spec{replicas: 1}`.
     Struct(Arc<Struct<'a>>),
 }
 
-/// An object that an expression made.
+/// An object that an expression created.
 #[derive(Debug)]
 pub struct Struct<'a> {
     /// Name of its type.
@@ -47,12 +47,12 @@ pub enum Key<'a> {
 }
 
 impl<'a> Map<'a> {
-    /// A map of these entries; of entries with equal keys the last stays.
+    /// A map of these entries; the last of equal keys wins.
     pub fn new(entries: impl IntoIterator<Item = (Key<'a>, Value<'a>)>) -> Self {
         Self::Owned(Arc::new(entries.into_iter().collect()))
     }
 
-    /// How many entries it has, as `size()` and costs count them. An object that an expression made has no size.
+    /// The number of entries, as `size()` and costs count them. An object that an expression created has no size.
     pub fn size(&self) -> Option<usize> {
         match self {
             Self::Owned(entries) => Some(entries.len()),
@@ -64,7 +64,7 @@ impl<'a> Map<'a> {
     /// The value of a key, if there is one.
     ///
     /// # Errors
-    /// When the key is not of a type that the map's keys have, or JSON is not of its shape.
+    /// The key has the wrong type for this map, or the JSON does not match its shape.
     pub fn find(&self, key: &Value<'a>) -> Result<Option<Value<'a>>, EvalError> {
         match (self, key) {
             (Self::Owned(entries), _) => Ok(Key::of(key).and_then(|key| entries.get(&key).cloned())),
@@ -73,10 +73,10 @@ impl<'a> Map<'a> {
         }
     }
 
-    /// The value of a field, or of the key that is this string.
+    /// The value of a field, or of a string key.
     ///
     /// # Errors
-    /// When JSON is not of its shape.
+    /// The JSON does not match its shape.
     pub fn field(&self, name: &str) -> Result<Option<Value<'a>>, EvalError> {
         match self {
             Self::Owned(entries) => Ok(entries.get(&Key::String(Text::Shared(name.into()))).cloned()),
@@ -85,9 +85,9 @@ impl<'a> Map<'a> {
             }
             Self::Json(object, shape) => object.get(name).map(|json| Value::read(json, shape)).transpose(),
             Self::Object(object, shape) => {
-                // Words that the grammar keeps for itself can be selected as they are, too.
+                // Reserved words can also be selected without escaping.
                 let field = shape.fields.get(name).or_else(|| shape.fields.get(&*reserved(name)?));
-                // Null where a field is declared is as good as no field.
+                // A declared field that is null counts as missing.
                 match field.and_then(|field| Some((field, object.get(&*field.key)?))) {
                     None | Some((_, Json::Null)) => Ok(None),
                     Some((field, json)) => Value::read(json, &field.shape).map(Some),
@@ -97,7 +97,7 @@ impl<'a> Map<'a> {
         }
     }
 
-    /// Whether it was read by a schema; such maps are only compared with maps.
+    /// Whether the map was read with a schema. Such a map can be compared only with maps and null.
     pub(crate) fn has_schema(&self) -> bool {
         match self {
             Self::Owned(_) | Self::Struct(_) | Self::Json(_, Shape::Claim) => false,
@@ -106,7 +106,7 @@ impl<'a> Map<'a> {
         }
     }
 
-    /// The keys: those of a map that an expression made in their order, those of JSON as it has them.
+    /// The keys: in the JSON's order for a JSON map, otherwise sorted.
     pub(crate) fn keys(&self, meter: &mut Meter<'_>) -> Result<Vec<Value<'a>>, EvalError> {
         meter.allocate_values(self.size().unwrap_or(0))?;
         Ok(match self {
@@ -122,7 +122,7 @@ impl<'a> Map<'a> {
         })
     }
 
-    /// This map with one more entry; in place where nobody else holds the map.
+    /// Inserts an entry; in place if the map has no other reference.
     pub(crate) fn insert(self, key: Key<'a>, value: Value<'a>, meter: &mut Meter<'_>) -> Result<Self, EvalError> {
         let mut entries = match self {
             Self::Owned(entries) => entries,
@@ -153,7 +153,7 @@ impl<'a> Map<'a> {
 }
 
 impl<'a> Key<'a> {
-    /// The key that a value is; none where values of its type, or this number, cannot be keys.
+    /// Converts a value to a key; `None` if its type cannot be a key, or if it is a double that equals no integer.
     pub fn of(value: &Value<'a>) -> Option<Self> {
         match value {
             Value::Bool(value) => Some(Self::Bool(*value)),

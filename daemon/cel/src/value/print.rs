@@ -1,11 +1,10 @@
-//! How values look in messages and where `string()` writes them, as Go prints them.
+//! Formats values for messages and for `string()`, as Go prints them.
 
 use std::fmt::Write;
 
 use super::Value;
 
-/// A number as Go's `%g` writes it: the shortest digits that give the number back, with an exponent when it is small
-/// or large.
+/// Formats a number as Go's `%g` does: the shortest digits that round-trip, with an exponent if it is small or large.
 pub fn number(value: f64) -> String {
     if value.is_nan() {
         return "NaN".into();
@@ -25,7 +24,7 @@ pub(crate) fn with_exponent(mantissa: &str, exponent: i32) -> String {
     format!("{mantissa}e{sign}{:02}", exponent.abs())
 }
 
-/// A key or an index in a message.
+/// Formats a key or an index for a message.
 pub fn brief(value: &Value<'_>) -> String {
     match value {
         Value::Null => "null".into(),

@@ -1,4 +1,4 @@
-//! How JSON is read as values: what a schema says beyond the types that the checker knows.
+//! Shapes: the schema information, beyond the checker's types, that converts JSON to values.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,15 +6,15 @@ use std::sync::Arc;
 use super::escape::unescape;
 use crate::ty::Type;
 
-/// How one piece of JSON is read. Where the JSON is not of its shape, reading it is an error of the expression.
+/// The schema by which one JSON value is converted. JSON that does not match it is an evaluation error.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Shape {
-    /// By what the JSON is: whole numbers are `int`, other numbers `double`. Also for `x-kubernetes-int-or-string` and
-    /// unknown fields.
+    /// Converted by its JSON type: whole numbers are `int`, other numbers `double`. Also for
+    /// `x-kubernetes-int-or-string` and unknown fields.
     #[default]
     Dyn,
-    /// As Kubernetes reads a claim of a token: by what the JSON is, but every number is a `double`, and a key is looked up by the
-    /// name that its escaped form stands for.
+    /// A token's claim, as Kubernetes reads it: converted by its JSON type, but every number is a `double`, and keys
+    /// are unescaped before lookup.
     Claim,
     /// `bool`
     Bool,
@@ -42,16 +42,16 @@ pub enum Shape {
     Object(Arc<ObjectShape>),
 }
 
-/// How an array is read.
+/// The shape of an array.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListShape {
     /// Its elements.
     pub element: Shape,
-    /// What makes two of its elements the same.
+    /// The list type, which defines the identity of its elements.
     pub flavour: ListFlavour,
 }
 
-/// What `==` and `+` take a list for (`x-kubernetes-list-type`).
+/// The list type (`x-kubernetes-list-type`), which determines the semantics of `==` and `+`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ListFlavour {
     /// A sequence.
@@ -59,19 +59,19 @@ pub enum ListFlavour {
     Atomic,
     /// A set of scalars: order does not matter to `==`, and `+` is the union.
     Set,
-    /// A map: order does not matter to `==`, and with `+` elements of the right replace those of the left that have
-    /// the same values under these keys (as the JSON spells them).
+    /// A map: order does not matter to `==`, and `+` replaces elements of the left operand by those of the right with
+    /// the same values in these key fields (named as in the JSON).
     Map(Box<[Box<str>]>),
 }
 
-/// How an object with declared fields is read.
+/// The shape of an object with declared fields.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ObjectShape {
     /// Fields by the name that expressions use.
     pub fields: BTreeMap<Box<str>, FieldShape>,
 }
 
-/// How a field is read.
+/// The shape of a declared field.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FieldShape {
     /// Its key in the JSON.
@@ -81,7 +81,7 @@ pub struct FieldShape {
 }
 
 impl Shape {
-    /// The shape that a type alone gives: all lists are atomic, and fields have the keys that their names escape.
+    /// Derives a shape from a type alone: all lists are atomic, and a field's JSON key is its unescaped name.
     pub fn of(ty: &Type) -> Self {
         match ty {
             Type::Bool => Self::Bool,

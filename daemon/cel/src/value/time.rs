@@ -1,4 +1,4 @@
-//! Points in time and spans of time, as Go's `time` package reads, writes and calculates them.
+//! Timestamps and durations, parsed, formatted and computed as Go's `time` package does.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Display, Formatter};
@@ -24,7 +24,7 @@ pub struct Timestamp {
     offset: i32,
 }
 
-/// A span of time, within about 292 years.
+/// A duration of at most about 292 years.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Duration(i64);
 
@@ -39,7 +39,7 @@ impl Timestamp {
         Self::parse_zoned(text).ok().flatten()
     }
 
-    /// Reads RFC 3339; `Err` when it is well written, but beyond the years 1 to 9999.
+    /// Parses RFC 3339. Returns `Ok(None)` for malformed text, and `Err` for a time outside the years 1 to 9999.
     pub(crate) fn parse_zoned(text: &str) -> Result<Option<Self>, EvalError> {
         let Some((seconds, nanoseconds, rest)) = parse_civil(text) else { return Ok(None) };
         let Some(offset) = parse_offset(rest) else { return Ok(None) };
@@ -50,7 +50,7 @@ impl Timestamp {
         Ok(Some(Self { seconds, nanoseconds, offset }))
     }
 
-    /// Reads what the format `date-time` of schemas allows: also without a zone, then UTC.
+    /// Parses the schema format `date-time`. A missing time zone means UTC.
     pub fn parse_lenient(text: &str) -> Option<Self> {
         if text.is_empty() {
             return Self::from_seconds(0);
@@ -72,20 +72,20 @@ impl Timestamp {
         self.seconds
     }
 
-    /// The part of a second, 0 to 999,999,999.
+    /// The fraction of the second in nanoseconds, 0 to 999,999,999.
     pub const fn nanoseconds(&self) -> u32 {
         self.nanoseconds
     }
 
-    /// Whether it is the first moment of the year 1, which is Go's zero.
+    /// Whether this is Go's zero time, the start of the year 1.
     pub const fn is_zero(&self) -> bool {
         self.seconds == SECONDS_MIN && self.nanoseconds == 0
     }
 
-    /// The later point in time.
+    /// Adds a duration.
     ///
     /// # Errors
-    /// When it is beyond the years 1 to 9999.
+    /// The result is outside the years 1 to 9999.
     pub fn after(&self, duration: Duration) -> Result<Self, EvalError> {
         let total =
             i128::from(self.seconds) * i128::from(NANOSECONDS) + i128::from(self.nanoseconds) + i128::from(duration.0);
@@ -98,10 +98,10 @@ impl Timestamp {
         }
     }
 
-    /// The earlier point in time.
+    /// Subtracts a duration.
     ///
     /// # Errors
-    /// When it is beyond the years 1 to 9999.
+    /// The result is outside the years 1 to 9999.
     pub fn before(&self, duration: Duration) -> Result<Self, EvalError> {
         self.after(duration.opposite()?)
     }
@@ -109,7 +109,7 @@ impl Timestamp {
     /// The time since `earlier`.
     ///
     /// # Errors
-    /// When it is longer than a duration can be.
+    /// The difference overflows a duration.
     pub fn since(&self, earlier: &Self) -> Result<Duration, EvalError> {
         let total = (i128::from(self.seconds) - i128::from(earlier.seconds)) * i128::from(NANOSECONDS)
             + i128::from(self.nanoseconds)
@@ -203,20 +203,20 @@ impl Duration {
         i64::try_from(total).ok().map(Self)
     }
 
-    /// Reads what the format `duration` of schemas allows: also days, weeks, and words.
+    /// Parses the schema format `duration`, which also allows days, weeks, and units as words.
     pub fn parse_lenient(text: &str) -> Option<Self> {
         Self::parse(text).or_else(|| parse_words(text))
     }
 
-    /// Both together.
+    /// The sum of two durations.
     ///
     /// # Errors
-    /// When the sum is too long.
+    /// The sum overflows.
     pub fn plus(self, other: Self) -> Result<Self, EvalError> {
         self.0.checked_add(other.0).map(Self).ok_or_else(overflow)
     }
 
-    /// What is left of this without the other.
+    /// Subtracts `other`.
     ///
     /// # Errors
     /// When the difference is too long.
@@ -224,10 +224,10 @@ impl Duration {
         self.0.checked_sub(other.0).map(Self).ok_or_else(overflow)
     }
 
-    /// As long, the other way.
+    /// The negated duration.
     ///
     /// # Errors
-    /// When it has no opposite.
+    /// The negation overflows.
     pub fn opposite(self) -> Result<Self, EvalError> {
         self.0.checked_neg().map(Self).ok_or_else(overflow)
     }
@@ -244,7 +244,7 @@ fn overflow() -> EvalError {
     EvalError::other("integer overflow")
 }
 
-/// One number and its unit, in nanoseconds, and what follows.
+/// Parses one number with its unit. Returns the nanoseconds and the rest of the text.
 #[expect(clippy::cast_possible_truncation, reason = "the fraction is below 1 and the unit below an hour")]
 #[expect(clippy::cast_sign_loss, reason = "the fraction is not negative")]
 #[expect(clippy::cast_precision_loss, reason = "as Go calculates it")]
@@ -289,7 +289,7 @@ fn parse_part(text: &str) -> Option<(u64, &str)> {
     Some((whole, &rest[unit_length..]))
 }
 
-/// Numbers followed by words that begin as units do, anywhere in the text.
+/// Sums the numbers, anywhere in the text, that are followed by a unit or by a word that begins with a unit's name.
 fn parse_words(text: &str) -> Option<Duration> {
     let mut total: Option<i64> = None;
     let mut rest = text;
@@ -341,11 +341,11 @@ fn parse_day(text: &str) -> Option<(i64, &str)> {
     Some((calendar::midnight(year, month, day)?, rest))
 }
 
-/// Seconds since 1970 as if in UTC, the part of a second, and the rest of the text.
+/// Parses a date and time. Returns the seconds since 1970 as if in UTC, the nanoseconds, and the rest of the text.
 fn parse_civil(text: &str) -> Option<(i64, u32, &str)> {
     let (midnight, rest) = parse_day(text)?;
     let clock = rest.strip_prefix('T')?;
-    // Go takes hours of one digit, too.
+    // Go also accepts one-digit hours.
     let (hour, rest) = number(clock, 2).or_else(|| number(clock, 1))?;
     let (minute, rest) = number(rest.strip_prefix(':')?, 2)?;
     let (second, mut rest) = number(rest.strip_prefix(':')?, 2)?;

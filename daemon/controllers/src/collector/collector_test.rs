@@ -1,4 +1,4 @@
-//! What the garbage collector takes and what it leaves.
+//! Tests of which objects the garbage collector deletes and which it keeps.
 
 use hanse_schema::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_store::key::Key;
@@ -41,7 +41,7 @@ fn owned(name: &str, owners: &[Value]) -> Value {
     value
 }
 
-/// What the API server writes for a deletion with a policy that keeps the object.
+/// The object as the API server writes it for a deletion whose propagation policy adds a finalizer.
 fn ending(mut value: Value, finalizer: &str) -> Value {
     let mut finalizers = value["metadata"]["finalizers"].as_array().cloned().unwrap_or_default();
     finalizers.push(finalizer.into());

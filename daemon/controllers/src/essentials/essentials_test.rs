@@ -1,4 +1,4 @@
-//! What a namespace cannot be without.
+//! Tests of the default objects of a namespace.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What the status of a quota says.
+//! Tests of the status of ResourceQuotas.
 
 use std::time::Duration;
 

@@ -1,12 +1,12 @@
-//! How many managers an object may have that do not apply.
+//! Caps the number of an object's `Update` managers.
 
 use std::collections::BTreeMap;
 
 use super::manager::{Identity, Manager, Operation};
 use super::set::Set;
 
-/// Puts the oldest managers that do not apply together, those of each version into one, until at most
-/// [`UPDATE_MANAGERS_MAX`] are left or each version has one.
+/// Merges the oldest `Update` managers into one for each API version, until at most [`UPDATE_MANAGERS_MAX`] are left or
+/// each version has one.
 pub(crate) fn cap(managers: Vec<Manager>) -> Vec<Manager> {
     let is_update = |manager: &Manager| manager.identity.operation == Operation::Update;
     let mut count = managers.iter().filter(|manager| is_update(manager)).count();
@@ -31,7 +31,7 @@ pub(crate) fn cap(managers: Vec<Manager>) -> Vec<Manager> {
     kept
 }
 
-/// One manager with the fields of all, and the time of the newest. A single one stays what it is.
+/// Merges managers into one that has all their fields and the newest time. Returns a single manager unchanged.
 fn together(version: &str, mut bucket: Vec<Manager>) -> Option<Manager> {
     if bucket.len() > 1 {
         let set = Set::union_all(bucket.iter().map(|manager| &manager.set));
@@ -42,7 +42,7 @@ fn together(version: &str, mut bucket: Vec<Manager>) -> Option<Manager> {
     bucket.pop()
 }
 
-/// How many managers that do not apply are told apart. The oldest of more are put together.
+/// Maximum number of separate `Update` managers. Beyond it, the oldest are merged.
 const UPDATE_MANAGERS_MAX: usize = 10;
 
 const ANCIENT_CHANGES: &str = "ancient-changes";

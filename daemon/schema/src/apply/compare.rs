@@ -1,4 +1,4 @@
-//! What differs between two objects of one shape, as sets of fields.
+//! Computes the difference between two objects of one shape, as field sets.
 
 use serde_json::{Map, Value};
 
@@ -9,19 +9,19 @@ use super::shape::{Atom, Form, ListShape, MapShape, Shape};
 use super::typed::{check_scalar, item_element};
 use super::value;
 
-/// What differs between two objects. No field is in two of the sets.
+/// The difference between two objects. The sets are disjoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Comparison {
-    /// What only the new object has.
+    /// Fields that only the new object has.
     pub added: Set,
-    /// What both have, with different values.
+    /// Fields that both have, with different values.
     pub modified: Set,
-    /// What only the old object had.
+    /// Fields that only the old object had.
     pub removed: Set,
 }
 
 impl Comparison {
-    /// Leaves these fields out, and everything below them.
+    /// Excludes these fields and their descendants.
     #[must_use]
     pub fn without(self, ignored: &Set) -> Self {
         if ignored.is_empty() {
@@ -38,7 +38,7 @@ impl Comparison {
 /// Compares two objects. Both have passed [`super::typed::validate`].
 ///
 /// # Errors
-/// What does not fit the shape.
+/// An object does not match the shape.
 pub fn compare(shape: Shape<'_>, old: &Value, new: &Value) -> Result<Comparison, Problems> {
     let mut walk = Walk { problems: Problems::default() };
     let marks = walk.node(shape, Pair { old: Some(old), new: Some(new) }, &Trail::Root);
@@ -56,7 +56,7 @@ struct Pair<'a> {
     new: Option<&'a Value>,
 }
 
-/// What differs at a field and below it.
+/// The differences at a field and below it.
 #[derive(Default)]
 struct Marks {
     added: Mark,
@@ -94,7 +94,7 @@ struct Level {
 }
 
 impl Level {
-    /// Makes the element only where something differs.
+    /// Calls `element` only if there is a difference.
     fn push(&mut self, element: impl Fn() -> PathElement, marks: Marks) {
         for (nodes, mark) in
             [(&mut self.added, marks.added), (&mut self.modified, marks.modified), (&mut self.removed, marks.removed)]
@@ -120,7 +120,8 @@ impl Walk {
         let atom = shape.atom();
         let old = atom.deduce(pair.old);
         let new = atom.deduce(pair.new);
-        // An absent value takes any form, so the other one decides. Two forms are looked at both ways.
+        // An absent value matches any form, so the other value decides. Values of different forms are compared as each
+        // form.
         let (marks, leaf) = match (pair.old, pair.new) {
             (_, None) => self.form(&old, pair, at),
             (Some(_), Some(_)) if !old.same(&new) => {
@@ -138,13 +139,13 @@ impl Walk {
         marks
     }
 
-    /// What differs, and whether the values are one piece.
+    /// Compares two values. Returns the differences, and whether the values were compared atomically.
     fn form(&mut self, atom: &Atom<'_>, pair: Pair<'_>, at: &Trail<'_>) -> (Marks, bool) {
         match atom.form() {
             Form::Map(map) => {
                 let old = pair.old.and_then(Value::as_object).filter(|map| !map.is_empty());
                 let new = pair.new.and_then(Value::as_object).filter(|map| !map.is_empty());
-                // Empty and null are told apart as one piece.
+                // Comparing as a leaf distinguishes empty from null.
                 if map.atomic || old.is_none() && new.is_none() {
                     return (Marks::leaf(pair), true);
                 }
@@ -214,7 +215,7 @@ impl Walk {
         level.marks()
     }
 
-    /// Compares the items with one key. Items that are there twice are one piece.
+    /// Compares the items that share one key. Duplicate items are compared as one atomic value.
     fn group(&mut self, shape: &ListShape<'_>, sides: (&[Item<'_>], &[Item<'_>]), at: &Trail<'_>) -> Marks {
         let (old, new) = sides;
         let mut marks = Marks::default();

@@ -1,4 +1,4 @@
-//! Apply configurations of mutating admission policies: laid over an object without regard to who owns what
+//! Merges the apply configuration of a mutating admission policy into an object, ignoring field ownership
 //! (k8s.io/apiserver/pkg/admission/plugin/policy/mutating/patch/smd.go).
 
 use serde_json::Value;
@@ -7,11 +7,11 @@ use super::merge::merge;
 use super::shape::{Form, Shape};
 use super::typed::{Duplicates, validate};
 
-/// Lays a configuration over an object.
+/// Merges a configuration into an object.
 ///
 /// # Errors
-/// The configuration does not fit the shape; it has a part that is one piece, and would take away what it does not name; the
-/// object does not fit.
+/// The configuration or the object does not match the shape. Or the configuration contains an atomic list, map or
+/// struct, which would remove the entries that it omits.
 pub fn lay(shape: Shape<'_>, object: &Value, configuration: &Value) -> Result<Value, String> {
     validate(shape, configuration, Duplicates::Refused)
         .map_err(|why| format!("failed to convert patch object to typed object: {why}"))?;
@@ -28,8 +28,7 @@ pub fn lay(shape: Shape<'_>, object: &Value, configuration: &Value) -> Result<Va
     merge(shape, object, configuration).map_err(|why| format!("failed to merge patch: {why}"))
 }
 
-/// The paths of all lists, maps and objects that are one piece. As upstream, what stands under keys that are data is not
-/// looked into.
+/// Collects the paths of all atomic lists, maps and structs. Like upstream, it does not descend into map values.
 fn find_pieces(shape: Shape<'_>, value: &Value, path: &str, found: &mut Vec<String>) {
     match (shape.atom().deduce(Some(value)).form(), value) {
         (Form::Map(map), Value::Object(entries)) => {

@@ -1,4 +1,4 @@
-//! What an applier is told when its object is not taken.
+//! The errors of server-side apply, including field conflicts.
 
 use std::fmt;
 
@@ -7,10 +7,10 @@ use super::path::{self, PathElement};
 use super::update::Conflict;
 use crate::cause::quote;
 
-/// Why an applied object is refused.
+/// The reason that an applied object is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApplyError {
-    /// 409, reason `Conflict`: others own what it wants to be different. `message` is the status' message.
+    /// 409, reason `Conflict`: the apply changes fields that other managers own. `message` is the `Status` message.
     Conflict {
         /// `Apply failed with 1 conflict: …`
         message: String,
@@ -19,7 +19,7 @@ pub enum ApplyError {
     },
     /// 400, reason `BadRequest`.
     BadRequest(String),
-    /// 500, without a reason, as upstream answers for objects that do not fit their type.
+    /// 500 without a reason, which upstream returns for objects that do not match their type.
     Internal(String),
 }
 
@@ -32,7 +32,7 @@ pub struct ConflictCause {
     pub field: String,
 }
 
-/// The reason of causes of conflicts.
+/// The `reason` of a conflict's causes.
 pub const FIELD_MANAGER_CONFLICT: &str = "FieldManagerConflict";
 
 impl fmt::Display for ApplyError {
@@ -47,7 +47,7 @@ impl fmt::Display for ApplyError {
 
 impl std::error::Error for ApplyError {}
 
-/// Refuses for these conflicts, which are in the order of managers.
+/// Builds the error for these conflicts, which must be sorted by manager.
 pub(crate) fn refuse(conflicts: &[Conflict]) -> ApplyError {
     let causes = conflicts.iter().map(|conflict| ConflictCause {
         message: format!("conflict with {}", show_manager(&conflict.manager)),

@@ -1,4 +1,4 @@
-//! `metadata.managedFields`: managers as they are stored.
+//! Encodes and decodes the entries of `metadata.managedFields`.
 //!
 //! Source: `util/managedfields` of apimachinery.
 
@@ -10,10 +10,10 @@ use super::fields;
 use super::manager::{Identity, Manager, Operation};
 use crate::time::{Moment, Precision};
 
-/// Reads all entries. Of two with one identity the later one counts. What is no list of objects is read as no entries.
+/// Decodes all entries. Of two with the same identity, the later one wins. A value that is not a list has no entries.
 ///
 /// # Errors
-/// An entry is not what a server writes, in upstream's words.
+/// An entry is malformed. The message is upstream's.
 pub fn decode(entries: Option<&Value>) -> Result<Vec<Manager>, String> {
     let entries = entries.and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let mut managers: Vec<Manager> = Vec::with_capacity(entries.len());
@@ -61,14 +61,14 @@ fn decode_entry(index: usize, entry: &Value) -> Result<Manager, String> {
     Ok(Manager { identity, api_version: api_version.to_owned(), set, time })
 }
 
-/// Writes all entries in the order in which they are stored: appliers first, then the oldest first.
+/// Encodes all entries in their stored order: `Apply` managers first, then oldest first.
 #[must_use]
 pub fn encode(mut managers: Vec<Manager>) -> Value {
     managers.sort_by(|a, b| order(a).cmp(&order(b)));
     Value::Array(managers.into_iter().map(encode_entry).collect())
 }
 
-/// Times are all of one form, so their texts have their order; an entry without one is older than any.
+/// All times have the same format, so they sort as strings. An entry without a time sorts first.
 fn order(manager: &Manager) -> (Operation, Option<&str>, &str, &str, &str) {
     let Identity { manager: name, operation, subresource, .. } = &manager.identity;
     (*operation, manager.time.as_deref(), name, &manager.api_version, subresource)
@@ -95,7 +95,7 @@ fn encode_entry(manager: Manager) -> Value {
     Value::Object(entry)
 }
 
-/// Whether a client asks to forget all managers: with an empty list, or with one empty entry.
+/// Whether the client asks to reset all managers, with an empty list or with one empty entry.
 #[must_use]
 pub(crate) fn is_reset(entries: Option<&Value>) -> bool {
     match entries.and_then(Value::as_array).map(Vec::as_slice) {

@@ -1,4 +1,4 @@
-//! The set of fields that a value has.
+//! Computes the field set of a value.
 
 use serde_json::{Map, Value};
 
@@ -7,10 +7,9 @@ use super::set::{Mark, Node, Set};
 use super::shape::{Form, ListShape, MapShape, Shape};
 use super::typed::item_element;
 
-/// Every single value, every item of a list with keys, every key of a map, and every piece. Objects with known fields are
-/// only members where they are empty.
+/// Returns every scalar, associative list item, map key and atomic value. A struct is a member only if it is empty.
 ///
-/// The value has passed [`super::typed::validate`]; what does not fit the shape is left out.
+/// The value has passed [`super::typed::validate`]. Anything that does not match the shape is omitted.
 #[must_use]
 pub fn field_set(shape: Shape<'_>, value: &Value) -> Set {
     mark(shape, value).below
@@ -50,7 +49,7 @@ fn of_map(shape: &MapShape<'_>, object: &Map<String, Value>) -> Set {
     Set::of_nodes(nodes)
 }
 
-/// An item that is there twice is a member, and has no members below it.
+/// A duplicate item is a member without children.
 fn of_list(shape: &ListShape<'_>, items: &[Value]) -> Set {
     let mut keyed: Vec<_> = items.iter().filter_map(|item| Some((item_element(shape, item).ok()?, item))).collect();
     keyed.sort_by(|(a, _), (b, _)| a.cmp(b));

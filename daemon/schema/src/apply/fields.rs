@@ -1,7 +1,7 @@
-//! `fieldsV1`: a set of fields as JSON.
+//! `fieldsV1`: the JSON encoding of a field set.
 //!
-//! An entry stands for a path element; `{}` says that it is a member and that nothing is below it, `"."` inside says that it
-//! is a member too. Entries are written in the order of the set, so equal sets are equal bytes.
+//! Each entry is a path element. `{}` marks a member without children, and a `"."` key marks a member with children.
+//! Entries are written in the set's order, so equal sets encode to equal bytes.
 
 use serde_json::{Map, Value};
 
@@ -39,7 +39,7 @@ pub fn decode(value: &Value) -> Result<Set, String> {
     decode_below(value, DEPTH_MAX).map(|(set, _)| set)
 }
 
-/// What stands below an element, and whether the element is a member.
+/// Decodes the set below a path element. Also returns whether the element itself is a member.
 fn decode_below(value: &Value, depth_left: usize) -> Result<(Set, bool), String> {
     let map = match value {
         Value::Object(map) => map,
@@ -67,5 +67,5 @@ fn decode_below(value: &Value, depth_left: usize) -> Result<(Set, bool), String>
     Ok((set, member))
 }
 
-/// How deep a set may be; objects are never as deep, so no set of theirs is refused.
+/// Maximum depth of a set. It exceeds the maximum depth of objects, so no object's set is rejected.
 pub const DEPTH_MAX: usize = 256;

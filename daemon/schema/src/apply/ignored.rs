@@ -1,12 +1,12 @@
-//! Which fields a write through one door of a kind does not touch, and so does not own.
+//! Reset fields: the fields that a write to a resource or subresource cannot change, and so does not own.
 //!
 //! Source: `GetResetFields` of upstream's strategies.
 
 use super::set::Set;
 use crate::kind::{Kind, Part};
 
-/// The fields for [`super::Writer::ignored`]: those that the part keeps as they were, but for a few kinds for which
-/// upstream says otherwise.
+/// Returns the fields for [`super::Writer::ignored`]: those that a write to `part` preserves, except for a few kinds
+/// where upstream differs.
 #[must_use]
 pub fn ignored(kind: &Kind, part: Part) -> Set {
     let exception =
@@ -20,7 +20,7 @@ pub fn ignored(kind: &Kind, part: Part) -> Set {
     Set::of_names(&paths)
 }
 
-/// Group, kind, part, and the paths that the part does not own.
+/// Group, kind, subresource, and the paths that a write to it does not own.
 type Exception = (&'static str, &'static str, Part, &'static [&'static [&'static str]]);
 
 const EXCEPTIONS: &[Exception] = &[

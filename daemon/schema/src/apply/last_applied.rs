@@ -1,4 +1,4 @@
-//! From applying on the client's side to server-side apply and back: the annotation in which kubectl keeps what it applied.
+//! Migration between client-side and server-side apply, through kubectl's `last-applied-configuration` annotation.
 
 use serde_json::{Map, Value};
 
@@ -9,8 +9,8 @@ use super::shape::Shape;
 use super::typed::{Duplicates, validate};
 use super::value;
 
-/// What kubectl has written by applying on its own side, and nobody has changed since: it may take that over. Nothing
-/// when there is no annotation, or one that cannot be used.
+/// The fields that kubectl set by client-side apply and that are unchanged since. kubectl may take them over without a
+/// conflict. `None` if the annotation is missing or unusable.
 pub(crate) fn owned(shape: Shape<'_>, api_version: &str, live: &Value) -> Option<Set> {
     let text = annotation(live)?;
     validate(shape, live, Duplicates::Refused).ok()?;
@@ -25,7 +25,7 @@ pub(crate) fn owned(shape: Shape<'_>, api_version: &str, live: &Value) -> Option
     Some(owned.difference(&changed.modified).difference(&changed.added).difference(&changed.removed))
 }
 
-/// Brings the annotation up to date, where there is one, so that kubectl can go back to applying on its own side.
+/// Updates the annotation, if present, so that kubectl can return to client-side apply.
 pub(crate) fn renew(object: &mut Value, applied: &Value) {
     if annotation(object).is_none() {
         return;
@@ -59,10 +59,10 @@ fn bytes(annotations: &Map<String, Value>) -> usize {
     annotations.iter().map(|(key, value)| key.len() + value.as_str().map_or(0, str::len)).sum()
 }
 
-/// The name under which kubectl applies on the server's side.
+/// kubectl's field manager name for server-side apply.
 pub(crate) const MANAGER: &str = "kubectl";
 
 const ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// How much all annotations of an object may hold; with more, the annotation is left out.
+/// Maximum total size of an object's annotations. Beyond it, the annotation is dropped.
 const ANNOTATIONS_BYTES_MAX: usize = 256 << 10;

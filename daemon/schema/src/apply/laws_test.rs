@@ -1,4 +1,4 @@
-//! What holds for any set of fields, and for any stored form that anybody may send.
+//! Property tests of field sets and of their encoding, including untrusted input.
 
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};

@@ -1,7 +1,7 @@
-//! Managers of fields over all writes: the one door of this module.
+//! The field manager: this module's entry point for all writes.
 //!
-//! [`Writer::update`] belongs to every create, update and patch, [`Writer::apply`] to server-side apply, [`keep_times`] to the
-//! end of every update and patch. Source: KEP-555 and `util/managedfields` of apimachinery.
+//! Every create, update and patch calls [`Writer::update`], and server-side apply calls [`Writer::apply`]. Every update
+//! and patch ends with [`keep_times`]. Source: KEP-555 and `util/managedfields` of apimachinery.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -18,7 +18,7 @@ use super::typed::{Duplicates, validate};
 use super::update::{Applied, Conflict, Failure, Force, Updater, Versions};
 use super::value;
 
-/// One who writes an object.
+/// The field manager of one write, with the request's context.
 #[derive(Clone, Copy)]
 pub struct Writer<'a> {
     /// Shape of the objects, in the version of the request.
@@ -29,22 +29,23 @@ pub struct Writer<'a> {
     pub kind: &'a str,
     /// Name of the manager: see [`super::name::manager`].
     pub manager: &'a str,
-    /// What is written apart from the object itself, `status`; empty for the object.
+    /// The subresource that is written, such as `status`; empty for the object itself.
     pub subresource: &'a str,
-    /// When: RFC 3339 in UTC, with seconds.
+    /// Time of the write: RFC 3339 in UTC, with seconds.
     pub now: &'a str,
-    /// Fields that this write leaves as they were (`spec` for `status`), which it does not own either.
+    /// Fields that this write neither changes nor owns, such as `spec` in a write to `status`.
     pub ignored: &'a Set,
     /// The other versions of the kind.
     pub versions: &'a dyn Versions,
 }
 
 impl Writer<'_> {
-    /// Sets `metadata.managedFields` of an object that is to be stored: `live` is the stored one, nothing on creation. What
-    /// `new` brings as `managedFields` counts where it is right, so that clients can correct them.
+    /// Sets `metadata.managedFields` of an object before it is stored. `live` is the stored object, or `None` on
+    /// create. Valid `managedFields` in `new` take precedence, so that clients can correct them.
     ///
     /// # Errors
-    /// Managers could not be computed, in words for the log. The object then has no `managedFields`, and can be stored.
+    /// The managers could not be computed; the message is for the log. The object then has no `managedFields` and can
+    /// still be stored.
     pub fn update(&self, live: Option<&Value>, new: &mut Value) -> Result<(), String> {
         let given = take_entries(new);
         let managers = self.managers(live, given.as_ref());
@@ -53,11 +54,11 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// The stored object with the applied one laid over it, and its `managedFields`. What the caller does next: defaults,
-    /// admission, validation, and storing it unless [`keep_times`] has made it the same as `live`.
+    /// Merges the applied object into the stored one and sets its `managedFields`. The caller then runs defaulting,
+    /// admission and validation, and stores the result unless it equals `live` after [`keep_times`].
     ///
     /// # Errors
-    /// The applied object is refused, in upstream's words.
+    /// The applied object is rejected, with upstream's message.
     pub fn apply(&self, live: Option<&Value>, applied: &Value, force: Force) -> Result<Value, ApplyError> {
         self.check_kind(applied)?;
         let live = live.map_or_else(|| Cow::Owned(self.empty()), Cow::Borrowed);
@@ -90,7 +91,7 @@ impl Writer<'_> {
         self.shape.empty_object(self.api_version, self.kind)
     }
 
-    /// The managers to start from. A subresource takes none from the request.
+    /// The initial managers. A write to a subresource ignores those in the request.
     fn managers(&self, live: Option<&Value>, given: Option<&Value>) -> Vec<Manager> {
         let stored = || entry::decode(live.and_then(entries)).unwrap_or_default();
         if !self.subresource.is_empty() {
@@ -99,12 +100,12 @@ impl Writer<'_> {
         if entry::is_reset(given) {
             return Vec::new();
         }
-        // Clients that know nothing of managers must not take them away.
+        // Clients that are unaware of `managedFields` must not clear them.
         entry::decode(given).ok().filter(|managers| !managers.is_empty()).unwrap_or_else(stored)
     }
 
     fn updated(&self, live: Option<&Value>, new: &Value, managers: Vec<Manager>) -> Result<Vec<Manager>, String> {
-        // Nobody is written down before the first apply when nobody was on creation.
+        // An existing object without managers is not tracked until its first apply.
         if managers.is_empty() && live.is_some_and(has_uid) {
             return Ok(managers);
         }
@@ -112,7 +113,7 @@ impl Writer<'_> {
         self.take_down(&live, new, managers, self.manager)
     }
 
-    /// Writes down who has changed what.
+    /// Records the manager `name` as the owner of the changed fields.
     fn take_down(
         &self,
         live: &Value,
@@ -147,7 +148,7 @@ impl Writer<'_> {
         Ok(super::cap::cap(managers))
     }
 
-    /// Everything that is there before the first apply belongs to one manager of its own.
+    /// Assigns all fields that exist before the first apply to a dedicated manager.
     fn before_first_apply(&self, live: &Value) -> Result<Vec<Manager>, ApplyError> {
         let managers = self.take_down(&self.empty(), &without_entries(live), Vec::new(), BEFORE_FIRST_APPLY);
         managers.map_err(|why| ApplyError::Internal(format!("failed to create manager for existing fields: {why}")))
@@ -166,7 +167,7 @@ impl Writer<'_> {
         let Applied { object, own } = self.updater().apply(live, applied, last.as_ref(), &mut managers, force)?;
         let own = own.difference(&NEVER_OWNED);
         if !own.is_empty() {
-            // An apply that changes nothing does not count as a new one.
+            // A no-op apply keeps the previous timestamp.
             let kept = last.and_then(|last| last.time);
             let time = if object.is_some() { Some(self.now.to_owned()) } else { kept };
             managers.push(Manager { identity, api_version: self.api_version.to_owned(), set: own, time });
@@ -174,7 +175,7 @@ impl Writer<'_> {
         Ok((object.unwrap_or_else(|| live.clone()), managers))
     }
 
-    /// kubectl takes over what it has written itself, by applying on its own side, before.
+    /// Resolves conflicts: kubectl may take over the fields that it wrote earlier with client-side apply.
     fn settle(
         &self,
         live: &Value,
@@ -222,8 +223,8 @@ impl Writer<'_> {
     }
 }
 
-/// Takes back new times in `managedFields` when nothing else is new: then the write changes nothing. Belongs to the end of an
-/// update or a patch, after defaults and admission.
+/// Restores the old timestamps in `managedFields` if nothing else changed, so that the write is a no-op. Call it at the
+/// end of an update or patch, after defaulting and admission.
 pub fn keep_times(live: &Value, new: &mut Value) {
     let (Some(Value::Array(old)), Some(Value::Array(given))) = (entries(live), entries(new)) else { return };
     let same_but_times =
@@ -251,7 +252,7 @@ fn same_without_entries(live: &Value, new: &Value) -> bool {
     })
 }
 
-/// Whether two objects are the same but for one key, which another rule compares where both have it.
+/// Whether two objects are equal apart from `key`. If both have that key, `rule` compares its values.
 fn same_without(
     a: &Map<String, Value>,
     b: &Map<String, Value>,
@@ -268,7 +269,7 @@ fn same_without(
         && a.iter().filter(|(name, _)| *name != key).all(|(name, a)| b.get(name).is_some_and(|b| value::equal(a, b)))
 }
 
-/// Fields that say what the object is, and those that the server sets.
+/// Fields that identify the object, and those that the server sets.
 static NEVER_OWNED: LazyLock<Set> = LazyLock::new(|| {
     Set::of_names(&[
         &["apiVersion"],
@@ -297,7 +298,7 @@ fn check_entries(applied: &Value) -> Result<(), ApplyError> {
 fn kind_of(object: &Value) -> (&str, &str) {
     let text = |name: &str| object.get(name).and_then(Value::as_str).unwrap_or_default();
     let (api_version, kind) = (text("apiVersion"), text("kind"));
-    // More than one slash is no version at all.
+    // An `apiVersion` with more than one slash counts as empty.
     if api_version.matches('/').count() > 1 { ("", "") } else { (api_version, kind) }
 }
 
@@ -340,5 +341,5 @@ fn set_entries(object: &mut Value, managers: Vec<Manager>) {
 
 const MANAGED_FIELDS: &str = "managedFields";
 
-/// The manager of what was there before the first apply.
+/// The manager of the fields that existed before the first apply.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";

@@ -1,19 +1,19 @@
-//! Managers: who owns which fields, in which version the fields are named, and since when.
+//! Field managers: their identity, owned fields, API version and time of last change.
 
 use super::set::Set;
 use super::value::{self, Html};
 
-/// How a manager writes.
+/// The kind of write that a manager performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
-    /// By server-side apply.
+    /// Server-side apply.
     Apply,
-    /// By any other write.
+    /// Any other write.
     Update,
 }
 
 impl Operation {
-    /// The word in `managedFields`.
+    /// The value of `operation` in `managedFields`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -23,21 +23,21 @@ impl Operation {
     }
 }
 
-/// What tells managers apart.
+/// The key that distinguishes field managers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// Name given by the client.
     pub manager: String,
-    /// How it writes.
+    /// The kind of write.
     pub operation: Operation,
-    /// Version in which it writes; empty for appliers, which are one over all versions.
+    /// API version of the writes. Empty for `Apply` managers, whose identity spans all versions.
     pub api_version: String,
     /// Subresource through which it writes; empty for the object itself.
     pub subresource: String,
 }
 
 impl Identity {
-    /// The identity of a writer. A nameless one is called `unknown`.
+    /// Creates an identity. An empty name becomes `unknown`.
     #[must_use]
     pub fn new(manager: &str, operation: Operation, api_version: &str, subresource: &str) -> Self {
         let manager = if manager.is_empty() { "unknown" } else { manager };
@@ -49,7 +49,7 @@ impl Identity {
         }
     }
 
-    /// Upstream's text for the identity, by which it puts managers in order.
+    /// Upstream's string encoding of the identity, by which it sorts managers.
     pub(crate) fn sort_key(&self) -> String {
         let mut key = String::from("{");
         let fields = [
@@ -76,12 +76,12 @@ impl Identity {
 /// An entry of `managedFields`.
 #[derive(Clone, Debug)]
 pub struct Manager {
-    /// Who.
+    /// The manager's identity.
     pub identity: Identity,
-    /// In which version the fields are named.
+    /// The API version that the field paths refer to.
     pub api_version: String,
-    /// What it owns.
+    /// The fields that it owns.
     pub set: Set,
-    /// When it last changed something, RFC 3339 in UTC with seconds.
+    /// Time of the last change: RFC 3339 in UTC, with seconds.
     pub time: Option<String>,
 }

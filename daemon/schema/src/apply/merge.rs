@@ -1,4 +1,4 @@
-//! Laying what is applied over what is stored. Nothing is taken away here.
+//! Merges an applied object into a stored one. Pruning is a separate step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use super::problem::{Problems, Trail};
 use super::shape::{Atom, Form, ListShape, MapShape, Shape};
 use super::typed::{check_scalar, item_element};
 
-/// Lays `over` over `base`. Where both have a single value or a piece, that of `over` is taken. Items of lists stand in the
-/// order of `over` where it has a say, those of `base` alone keep their neighbours.
+/// Merges `over` into `base`. For scalars and atomic values, `over` wins. List items that are in `over` follow its
+/// order; items that are only in `base` keep their neighbours.
 ///
 /// # Errors
-/// What does not fit the shape. `base` may have items twice, `over` may not.
+/// A value does not match the shape. `base` may have duplicate items, `over` may not.
 pub fn merge(shape: Shape<'_>, base: &Value, over: &Value) -> Result<Value, Problems> {
     let mut walk = Walk { problems: Problems::default() };
     let merged = walk.node(shape, Pair { base: Some(base), over: Some(over) }, &Trail::Root);
@@ -40,7 +40,7 @@ struct Walk {
 impl Walk {
     fn node(&mut self, shape: Shape<'_>, pair: Pair<'_>, at: &Trail<'_>) -> Option<Value> {
         let atom = shape.atom();
-        // Where the two have different forms, that of `over` counts; an absent one takes any form.
+        // If the forms differ, that of `over` wins. An absent value matches any form.
         let atom = if pair.over.is_none() { atom.deduce(pair.base) } else { atom.deduce(pair.over) };
         self.form(&atom, pair, at)
     }
@@ -50,7 +50,7 @@ impl Walk {
             Form::Map(map) => {
                 let base = pair.base.and_then(Value::as_object).filter(|map| !map.is_empty());
                 let over = pair.over.and_then(Value::as_object).filter(|map| !map.is_empty());
-                // Empty and null are told apart as one piece.
+                // Merging as a leaf distinguishes empty from null.
                 if map.atomic || base.is_none() && over.is_none() {
                     return pair.keep();
                 }
@@ -118,8 +118,8 @@ impl Walk {
         (!merged.is_empty()).then_some(Value::Array(merged))
     }
 
-    /// Walks both lists at once. `shared` runs over the items of both lists in the order of `over`: an item of `base` that
-    /// is shared but not next is passed over and taken when `over` comes to it.
+    /// Traverses both lists at once. `shared` iterates over their common items in the order of `over`. An item of
+    /// `base` that is shared but not next is skipped, and is emitted when `over` reaches it.
     fn weave(&mut self, shape: &ListShape<'_>, base: &Index<'_>, over: &Index<'_>, at: &Trail<'_>) -> Vec<Value> {
         let mut merged = Vec::with_capacity(base.order.len().max(over.order.len()));
         let mut shared =
@@ -193,7 +193,7 @@ impl Walk {
                     self.problems.add(at, format!("duplicate entries for key {element}"));
                     continue;
                 }
-                // What is there twice is not merged: what is applied takes the place of all.
+                // Duplicate items are not merged: the applied item replaces all of them.
                 (true, Twice::Allowed) => index.by_key.insert(element.clone(), &NOTHING),
                 (false, _) => index.by_key.insert(element.clone(), value),
             };

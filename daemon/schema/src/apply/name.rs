@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::cause::{Cause, is_printable};
 
-/// The name of the manager of a request: the `fieldManager` parameter, or else what the client calls itself before the first
-/// slash, without characters that cannot be printed and cut at [`NAME_BYTES_MAX`].
+/// Returns a request's manager name: the `fieldManager` parameter, or else the `User-Agent` up to the first slash,
+/// without unprintable characters and truncated to [`NAME_BYTES_MAX`].
 #[must_use]
 pub fn manager(parameter: &str, user_agent: &str) -> String {
     if !parameter.is_empty() {
@@ -21,7 +21,7 @@ pub fn manager(parameter: &str, user_agent: &str) -> String {
     name
 }
 
-/// Finds what is wrong with the name of a manager that stands at this field.
+/// Validates the manager name at path `field`.
 pub fn validate(name: &str, field: &str, causes: &mut Vec<Cause>) {
     if name.len() > NAME_BYTES_MAX {
         causes.push(Cause::too_long(field, NAME_BYTES_MAX));
@@ -38,7 +38,7 @@ pub fn validate(name: &str, field: &str, causes: &mut Vec<Cause>) {
     }
 }
 
-/// Finds what is wrong with `metadata.managedFields` of an object that is to be stored.
+/// Validates `metadata.managedFields` of an object before it is stored.
 pub fn validate_entries(object: &Value, causes: &mut Vec<Cause>) {
     let entries = object.get("metadata").and_then(|metadata| metadata.get("managedFields")).and_then(Value::as_array);
     for (index, entry) in entries.into_iter().flatten().enumerate() {
@@ -62,11 +62,11 @@ pub fn validate_entries(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// How long the name of a manager may be.
+/// Maximum length of a manager name.
 pub const NAME_BYTES_MAX: usize = 128;
 
-/// How long the name of a subresource may be.
+/// Maximum length of a subresource name.
 const SUBRESOURCE_BYTES_MAX: usize = 256;
 
-/// No more is said of one object than this.
+/// Validation of one object stops at this many causes.
 const CAUSES_MAX: usize = 100;

@@ -1,10 +1,10 @@
-//! Two ways in which a set of fields follows its shape: known fields become members, and pieces become one.
+//! Adjusts a field set to its shape: adds struct fields as members, and collapses atomic values.
 
 use super::path::PathElement;
 use super::set::{Mark, Node, Set};
 use super::shape::{Form, Shape};
 
-/// The set with every known field in it that leads to a member. Keys of maps are left as they are.
+/// Returns the set plus every struct field that leads to a member. Map keys are not added.
 #[must_use]
 pub(crate) fn with_known_fields(shape: Option<Shape<'_>>, set: &Set) -> Set {
     let atom = shape.map(|shape| shape.atom()).unwrap_or_default();
@@ -28,8 +28,8 @@ pub(crate) fn with_known_fields(shape: Option<Shape<'_>>, set: &Set) -> Set {
     Set::of_nodes(nodes.collect())
 }
 
-/// The set as it is when something that had parts when the set was written is one piece by its shape: who owned a part owns
-/// the piece. Nothing when nothing changes.
+/// Reconciles the set with a schema in which a granular value has become atomic: the owner of any child then owns the
+/// whole value. Returns `None` if nothing changes.
 #[must_use]
 pub(crate) fn reconciled(shape: Shape<'_>, set: &Set) -> Option<Set> {
     let form = shape.atom().form();

@@ -1,4 +1,4 @@
-//! Path elements: how a set of fields names one field of an object, one entry of a map, one item of a list.
+//! Path elements, which identify a struct field, a map entry or a list item in a field set.
 //!
 //! Source: the `fieldpath` package of structured-merge-diff, version 6, and KEP-555 ("fieldsV1").
 
@@ -15,7 +15,7 @@ use crate::json::{Duplicates, Reader};
 pub enum PathElement {
     /// A field of an object or an entry of a map: `f:name`.
     Field(Box<str>),
-    /// An item of a list of objects, told apart by these fields, which are in order: `k:{"name":"a"}`.
+    /// An item of an associative list, identified by these key fields, sorted by name: `k:{"name":"a"}`.
     Key(Box<[(Box<str>, Value)]>),
     /// An item of a set: `v:"a"`.
     Value(Box<Value>),
@@ -30,7 +30,7 @@ impl PathElement {
         Self::Field(name.into())
     }
 
-    /// An item of a list of objects. The fields are put in order.
+    /// An item of an associative list. Sorts the key fields.
     #[must_use]
     pub fn key(mut fields: Vec<(Box<str>, Value)>) -> Self {
         fields.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -43,10 +43,10 @@ impl PathElement {
         Self::Value(Box::new(value))
     }
 
-    /// Reads what [`PathElement::write`] writes.
+    /// Parses the output of [`PathElement::write`].
     ///
     /// # Errors
-    /// The text is no path element. [`BadElement::Unknown`] stands for kinds that a later version may know.
+    /// The text is not a path element. [`BadElement::Unknown`] means a prefix that a later version may define.
     pub fn parse(text: &str) -> Result<Self, BadElement> {
         let bytes = text.as_bytes();
         if bytes.len() < 2 {
@@ -140,7 +140,7 @@ impl PartialEq for PathElement {
 
 impl Eq for PathElement {}
 
-/// How messages show the element: `.name`, `[name="a"]`, `[="a"]`, `[0]`.
+/// Formats the element for messages: `.name`, `[name="a"]`, `[="a"]`, `[0]`.
 impl fmt::Display for PathElement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -159,12 +159,12 @@ impl fmt::Display for PathElement {
     }
 }
 
-/// Why a text is no path element.
+/// An error in parsing a path element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BadElement {
-    /// It is of a kind that is not known; sets leave such elements out.
+    /// The prefix is unknown. Sets skip such elements.
     Unknown,
-    /// It is broken.
+    /// The element is malformed.
     Malformed(String),
 }
 

@@ -1,14 +1,14 @@
-//! What is wrong with an object for server-side apply, in upstream's words.
+//! Errors that make an object unusable for server-side apply, with upstream's messages.
 
 use std::fmt;
 
 use super::path::PathElement;
 
-/// All that is wrong with one object.
+/// All errors of one object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Problems(Vec<Problem>);
 
-/// One thing that is wrong.
+/// One error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
     /// Path as upstream shows it, `.spec.ports[port=80]`; empty for the whole object.
@@ -21,7 +21,7 @@ impl Problems {
         self.0.push(Problem { path: at.to_string(), message: message.into() });
     }
 
-    /// Nothing when nothing is wrong.
+    /// Returns `value` if there are no errors.
     pub(crate) fn done<T>(self, value: T) -> Result<T, Self> {
         if self.0.is_empty() { Ok(value) } else { Err(self) }
     }
@@ -48,7 +48,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// The way from the root to the value that is looked at.
+/// The path from the root to the current value.
 #[derive(Clone, Copy)]
 pub(crate) enum Trail<'a> {
     Root,

@@ -1,4 +1,4 @@
-//! Taking fields out of an object.
+//! Removes fields from an object.
 
 use serde_json::{Map, Value};
 
@@ -7,8 +7,8 @@ use super::set::Set;
 use super::shape::{Form, ListShape, MapShape, Shape};
 use super::typed::item_element;
 
-/// The object without these fields, items and keys. An object, map or list out of which something was taken stays, empty if
-/// need be. Pieces are not looked into.
+/// Returns the object without these fields, items and keys. A nested object, map or list stays even if it becomes
+/// empty. Does not descend into atomic values.
 #[must_use]
 pub fn remove(shape: Shape<'_>, value: &Value, fields: &Set) -> Value {
     match shape.atom().deduce(Some(value)).form() {
@@ -58,7 +58,7 @@ fn from_list(shape: &ListShape<'_>, items: &[Value], fields: &Set) -> Value {
     if kept.is_empty() { Value::Null } else { Value::Array(kept) }
 }
 
-/// Keeps the empty shell of what has lost everything.
+/// Keeps an empty object or list when all its children are removed.
 fn inside(shape: Shape<'_>, value: &Value, fields: &Set) -> Value {
     match (remove(shape, value, fields), value) {
         (Value::Null, Value::Object(_)) => Value::Object(Map::new()),

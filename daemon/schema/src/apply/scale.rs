@@ -1,4 +1,5 @@
-//! Managers of the `scale` subresource: who owns the count of replicas of an object owns `spec.replicas` of its scale.
+//! Field managers of the `scale` subresource: the owner of an object's replica count also owns `spec.replicas` of its
+//! `Scale`.
 //!
 //! Source: `util/managedfields/scalehandler.go` of apimachinery.
 
@@ -11,22 +12,22 @@ use super::manager::Manager;
 use super::path::PathElement;
 use super::set::Set;
 
-/// An object with a scale.
+/// An object that has a `scale` subresource.
 #[derive(Clone, Copy, Debug)]
 pub struct Scaled<'a> {
     /// `managedFields` of the object.
     pub entries: Option<&'a Value>,
     /// Version in which the object is written.
     pub api_version: &'a str,
-    /// For each version of the kind, where the count of replicas is; an empty path where it has no scale.
+    /// The path of the replica count in each version of the kind. Empty for a version without `scale`.
     pub paths: &'a [(&'a str, &'a [&'a str])],
 }
 
 impl Scaled<'_> {
-    /// `managedFields` of the scale; nothing when nobody owns the count.
+    /// Returns `managedFields` of the `Scale`, or `None` if no manager owns the replica count.
     ///
     /// # Errors
-    /// The object's own are broken.
+    /// The object's `managedFields` are malformed.
     pub fn to_scale(&self) -> Result<Option<Value>, String> {
         let mut managers = entry::decode(self.entries)?;
         managers.retain(|manager| {
@@ -40,10 +41,10 @@ impl Scaled<'_> {
         Ok(encode(managers))
     }
 
-    /// `managedFields` of the object after its scale was written with these.
+    /// Returns `managedFields` of the object after a write of a `Scale` with the entries `scale`.
     ///
     /// # Errors
-    /// Either is broken.
+    /// The entries of the object or of the `Scale` are malformed.
     pub fn to_object(&self, scale: Option<&Value>) -> Result<Option<Value>, String> {
         let in_scale: Vec<_> = IN_SCALE.iter().map(|name| PathElement::field(name)).collect();
         let own = entry::decode(self.entries)?;
@@ -56,7 +57,7 @@ impl Scaled<'_> {
         for mut manager in own {
             let key = manager.identity.sort_key();
             let Some(path) = self.path(&manager.api_version) else { continue };
-            // Who does not own the count through the scale any longer has lost it.
+            // A manager that is no longer in the `Scale` has lost the replica count.
             if manager.set.has(&path) && scale.remove(&key).is_none() {
                 let mut lost = Set::new();
                 lost.insert(&path);

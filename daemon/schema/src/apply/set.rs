@@ -1,7 +1,7 @@
-//! Sets of fields: a trie of path elements, each of which may be a member of the set or only lead to members.
+//! Field sets: a trie of path elements. A node is a member of the set, or only leads to members.
 //!
-//! Source: the `fieldpath` package of structured-merge-diff, version 6. In any set: elements are in order and each is there
-//! once; a node is a member or leads to one. [`Set::check`] states it.
+//! Source: the `fieldpath` package of structured-merge-diff, version 6. [`Set::check`] tests the invariants: elements
+//! are sorted and unique, and every node is a member or leads to one.
 
 use super::path::PathElement;
 
@@ -11,19 +11,19 @@ pub struct Set {
     nodes: Vec<Node>,
 }
 
-/// An element of a set, and what is below it.
+/// An element of a set, with its children.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) element: PathElement,
     pub(crate) mark: Mark,
 }
 
-/// What a set says of one field.
+/// The entry of a set for one field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     /// Whether the field itself is in the set.
     pub(crate) member: bool,
-    /// What is in the set below it.
+    /// The members below the field.
     pub(crate) below: Set,
 }
 
@@ -55,7 +55,7 @@ impl Set {
         set
     }
 
-    /// Makes a set of nodes in any order. Nodes with the same element become one with the members of all; empty ones go.
+    /// Builds a set from nodes in any order. Merges nodes with the same element and drops empty ones.
     pub(crate) fn of_nodes(mut nodes: Vec<Node>) -> Self {
         nodes.retain(|node| !node.mark.is_empty());
         if nodes.is_sorted_by(|a, b| a.element < b.element) {
@@ -63,7 +63,7 @@ impl Set {
         }
         nodes.sort_by(|a, b| a.element.cmp(&b.element));
         let mut joined: Vec<Node> = Vec::with_capacity(nodes.len());
-        // What is below equal elements is joined at once, so that the cost stays that of sorting.
+        // The children of equal elements are merged in one pass, so that the cost stays that of sorting.
         let mut below: Vec<Node> = Vec::new();
         for node in nodes {
             match joined.last_mut() {
@@ -87,7 +87,7 @@ impl Set {
         Self::of_nodes(sets.into_iter().flat_map(|set| set.nodes.iter().cloned()).collect())
     }
 
-    /// Puts a path in. The empty path stands for the whole object, which nobody owns.
+    /// Inserts a path. Ignores the empty path: no manager owns the whole object.
     pub fn insert(&mut self, path: &[PathElement]) {
         let Some((first, rest)) = path.split_first() else { return };
         let at = match self.find(first) {
@@ -114,7 +114,7 @@ impl Set {
         self.nodes.is_empty()
     }
 
-    /// How many members the set has.
+    /// The number of members.
     #[must_use]
     pub fn len(&self) -> usize {
         self.nodes.iter().map(|node| usize::from(node.mark.member) + node.mark.below.len()).sum()
@@ -134,7 +134,7 @@ impl Set {
         self.find(element).is_ok_and(|at| self.nodes[at].mark.member)
     }
 
-    /// What is in the set below this element.
+    /// The members below this element, if there are any.
     #[must_use]
     pub fn below(&self, element: &PathElement) -> Option<&Self> {
         let below = self.find(element).ok().map(|at| &self.nodes[at].mark.below);
@@ -181,7 +181,7 @@ impl Set {
         })
     }
 
-    /// Members of this set that are not members of the other. A member of the other takes nothing away that is below it.
+    /// Members of this set that are not members of the other. A member of the other does not remove its descendants.
     #[must_use]
     pub fn difference(&self, other: &Self) -> Self {
         self.minus(other, |left, right| {
@@ -212,12 +212,12 @@ impl Set {
         Self { nodes: nodes.collect() }
     }
 
-    /// Calls `found` with every member: those of a level first, then what is below each.
+    /// Calls `found` with every member: first those of a level, then the descendants of each.
     pub fn for_each(&self, found: &mut impl FnMut(&[&PathElement])) {
         self.visit(&mut Vec::new(), found);
     }
 
-    /// Whether elements are in order, once, and lead somewhere.
+    /// Whether elements are sorted and unique, and each node is a member or leads to one.
     #[must_use]
     pub fn check(&self) -> bool {
         self.nodes.is_sorted_by(|a, b| a.element < b.element)
@@ -244,7 +244,7 @@ impl Set {
         self.with_other(other, |left, right| right.map_or_else(|| left.clone(), |right| both(left, right)))
     }
 
-    /// Looks at each node together with that of the other set. A small set does not walk through a large one.
+    /// Combines each node with its counterpart in the other set. Uses binary search if the other set is much larger.
     fn with_other(&self, other: &Self, combine: impl Fn(&Mark, Option<&Mark>) -> Mark) -> Self {
         let node = |left: &Node, right: Option<&Mark>| {
             let mark = combine(&left.mark, right);
@@ -305,5 +305,5 @@ fn join_below(into: Option<&mut Node>, below: &mut Vec<Node>) {
     }
 }
 
-/// From how many times its size on a set is searched rather than walked through.
+/// The size ratio above which the larger set is searched instead of scanned.
 const SEARCH_FROM: usize = 8;

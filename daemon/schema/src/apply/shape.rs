@@ -1,7 +1,8 @@
-//! Shapes: what server-side apply must know of a type, the same for built-in types, custom resources and unknown content.
+//! Shapes: the type information that server-side apply needs, in one model for built-in types, custom resources and
+//! untyped content.
 //!
-//! A shape says of a value whether it is one piece or has parts with owners of their own, and how the items of a list are
-//! told apart. Source: kube-openapi's `schemaconv`, which makes upstream's schemas from OpenAPI v3 documents.
+//! A shape defines whether a value is atomic or granular (its children have their own owners), and how list items are
+//! identified. Source: kube-openapi's `schemaconv`, which derives upstream's schemas from OpenAPI v3 documents.
 
 use serde_json::{Map, Value};
 
@@ -18,21 +19,21 @@ pub enum Shape<'a> {
     Field(&'a FieldKind),
     /// A node of a schema of custom resources: see [`Shape::custom`].
     Custom(CustomNode<'a>),
-    /// Unknown content: maps have parts, lists are one piece.
+    /// Untyped content: maps are granular, lists are atomic.
     Deduced,
-    /// Unknown content that is one piece.
+    /// Untyped content that is atomic.
     Atomic,
-    /// A single value.
+    /// A scalar.
     Scalar(Scalar),
 }
 
-/// A node of a schema of custom resources, and what the nodes above it say of it.
+/// A node of a CRD schema, with the properties that it inherits from its ancestors.
 #[derive(Clone, Copy, Debug)]
 pub struct CustomNode<'a> {
     schema: &'a Schema,
     /// Whether unknown fields are kept, here and in everything below.
     keeps_unknown: bool,
-    /// Whether it is an object of the API, with `apiVersion`, `kind` and `metadata`.
+    /// Whether it is an API object, with `apiVersion`, `kind` and `metadata`.
     is_object: bool,
 }
 
@@ -45,12 +46,12 @@ impl<'a> From<&'a crate::kind::Shape> for Shape<'a> {
     }
 }
 
-/// What a single value may be. Null is always good.
+/// The type of a scalar. Null is always valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scalar {
     /// A number.
     Numeric,
-    /// A text.
+    /// A string.
     String,
     /// true or false.
     Boolean,
@@ -66,7 +67,7 @@ impl<'a> Shape<'a> {
         Self::Custom(CustomNode { schema, keeps_unknown, is_object: true })
     }
 
-    /// An object of this shape in which nothing is set, as a decoder of the type makes it.
+    /// Returns an object of this shape with no field set, as the type's decoder would produce it.
     #[must_use]
     pub fn empty_object(&self, api_version: &str, kind: &str) -> Value {
         if let Self::Type(descriptor) = self {
@@ -78,7 +79,7 @@ impl<'a> Shape<'a> {
         Value::Object(map)
     }
 
-    /// What values of the shape may be, and what they are made of.
+    /// The permitted forms of this shape's values, and the shapes of their parts.
     pub(crate) fn atom(&self) -> Atom<'a> {
         match *self {
             Self::Type(descriptor) => Atom::map(of_type(descriptor)),
@@ -90,7 +91,7 @@ impl<'a> Shape<'a> {
         }
     }
 
-    /// Whether a map with such values under unknown keys, and without known ones, counts as unknown content.
+    /// Whether a map that has no declared fields and values of this shape counts as untyped content.
     fn is_unknown(&self) -> bool {
         match self {
             Self::Deduced => true,
@@ -121,7 +122,7 @@ impl<'a> CustomNode<'a> {
         }
     }
 
-    /// Texts with a format may be something else on the way, but for bytes in base64.
+    /// A string with a format other than `byte` accepts any scalar.
     fn text(self) -> Scalar {
         let format = self.schema.validation.as_ref().and_then(|validation| validation.format.as_ref());
         if format.is_none_or(|format| &*format.name == "byte") { Scalar::String } else { Scalar::Untyped }
@@ -156,7 +157,7 @@ impl<'a> CustomNode<'a> {
     }
 }
 
-/// What a value may be. Where it may be several things, the value itself decides.
+/// The permitted forms of a value. If several are permitted, the value itself selects one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Atom<'a> {
     pub(crate) map: Option<MapShape<'a>>,
@@ -178,7 +179,7 @@ impl<'a> Atom<'a> {
         }
     }
 
-    /// Narrows to what the value is, if that is allowed. An absent value and null decide nothing.
+    /// Narrows the atom to the value's form, if the atom allows that form. An absent value or null leaves it unchanged.
     pub(crate) fn deduce(&self, value: Option<&Value>) -> Self {
         let none = Self::default();
         match value {
@@ -198,7 +199,7 @@ impl<'a> Atom<'a> {
             && self.list.is_some() == other.list.is_some()
     }
 
-    /// What it is taken for: a map before a single value before a list.
+    /// The form that applies. A map takes precedence over a scalar, and a scalar over a list.
     pub(crate) fn form(&self) -> Form<'a> {
         match (self.map, self.scalar, self.list) {
             (Some(map), _, _) => Form::Map(map),
@@ -209,22 +210,22 @@ impl<'a> Atom<'a> {
     }
 }
 
-/// What an atom is taken for.
+/// The one form that an atom resolves to.
 pub(crate) enum Form<'a> {
     Map(MapShape<'a>),
     Scalar(Scalar),
     List(ListShape<'a>),
-    /// No value is good.
+    /// No value is valid.
     Nothing,
 }
 
 /// The shape of an object or a map.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MapShape<'a> {
-    /// Whether it is one piece.
+    /// Whether the map is owned and replaced as a whole.
     pub(crate) atomic: bool,
     fields: Fields<'a>,
-    /// What stands under keys that are no known field; nothing when there must be none.
+    /// The shape of values under keys that are not known fields. `None` if such keys are not allowed.
     element: Option<Shape<'a>>,
 }
 
@@ -255,17 +256,17 @@ impl<'a> MapShape<'a> {
         }
     }
 
-    /// The shape of what stands under a key; nothing when it must not be there.
+    /// The shape of the value under a key, or `None` if the key is not allowed.
     pub(crate) fn child(&self, name: &str) -> Option<Shape<'a>> {
         self.field(name).or(self.element)
     }
 
-    /// The shape of what stands under keys that are no known field.
+    /// The shape of values under keys that are not declared fields.
     pub(crate) const fn element(&self) -> Option<Shape<'a>> {
         self.element
     }
 
-    /// Whether nothing is known of the content.
+    /// Whether the content is untyped.
     pub(crate) fn is_unknown(&self) -> bool {
         self.fields.is_empty() && self.element.is_some_and(|element| element.is_unknown())
     }
@@ -279,12 +280,12 @@ pub(crate) struct ListShape<'a> {
 }
 
 impl ListShape<'_> {
-    /// Whether it is one piece.
+    /// Whether the list is owned and replaced as a whole.
     pub(crate) const fn is_atomic(&self) -> bool {
         matches!(self.kind, ListKind::Atomic)
     }
 
-    /// What a key field is when an item does not give it.
+    /// The default of a key field, for an item that omits it.
     pub(crate) fn key_default(&self, name: &str) -> Option<Value> {
         match self.items {
             Shape::Field(FieldKind::Object(descriptor)) => type_key_default(descriptor, name),
@@ -294,10 +295,10 @@ impl ListShape<'_> {
     }
 }
 
-/// How the items of a list are told apart.
+/// The way that list items are identified (`x-kubernetes-list-type`).
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ListKind<'a> {
-    /// Not at all.
+    /// Items have no identity.
     Atomic,
     /// By their values.
     Set,
@@ -342,7 +343,7 @@ fn of_field(kind: &FieldKind) -> Atom<'_> {
         FieldKind::List(list) => Atom { list: Some(of_list(list)), ..Atom::default() },
         FieldKind::Object(descriptor) => Atom::map(of_type(descriptor)),
         FieldKind::Any => Atom::map(of_map(Shape::Deduced)),
-        // Published without a type, so that nothing is known of the content.
+        // Published without a type, so the content is untyped.
         FieldKind::Json(JsonType::Schema) | FieldKind::ObjectOr(..) => Atom::any(false),
         FieldKind::Json(JsonType::Extension) => Atom::any(true),
     }
@@ -352,7 +353,7 @@ const fn of_map(element: Shape<'_>) -> MapShape<'_> {
     MapShape { atomic: false, fields: Fields::None, element: Some(element) }
 }
 
-/// Old fields publish only how patches merge them, and are merged so here too.
+/// Older fields publish only a patch strategy, so their list type is derived from it.
 fn of_list(list: &List) -> ListShape<'_> {
     let kind = match (list.list_type, list.patch) {
         (Some(ListType::Atomic), _) | (None, PatchStrategy::Replace) => ListKind::Atomic,

@@ -1,4 +1,4 @@
-//! Values with a shape: what is wrong with them, and how the items of their lists are told apart.
+//! Validates values against a shape, and computes the path elements of list items.
 
 use std::collections::BTreeSet;
 
@@ -9,19 +9,19 @@ use super::problem::{Problems, Trail};
 use super::shape::{Form, Keys, ListKind, ListShape, MapShape, Scalar, Shape};
 use super::value;
 
-/// Whether a set or a list with keys may have an item twice.
+/// Whether a set or an associative list may have duplicate items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Duplicates {
-    /// Stored objects may: their writers are not all held to the type of the list.
+    /// For stored objects: not every write enforces the list type.
     Allowed,
-    /// What is applied may not.
+    /// An applied object may not.
     Refused,
 }
 
-/// Finds what is wrong with a value for server-side apply. Nothing else is checked.
+/// Validates a value against its shape for server-side apply. Checks nothing else.
 ///
 /// # Errors
-/// What is wrong, in upstream's words.
+/// All mismatches, with upstream's messages.
 pub fn validate(shape: Shape<'_>, value: &Value, duplicates: Duplicates) -> Result<(), Problems> {
     let mut validation = Validation { duplicates, problems: Problems::default() };
     validation.node(shape, value, &Trail::Root);
@@ -91,7 +91,7 @@ impl Validation {
     }
 }
 
-/// Says what is wrong with a single value.
+/// Checks the type of a scalar.
 pub(crate) fn check_scalar(scalar: Scalar, value: &Value) -> Result<(), String> {
     let good = match (scalar, value) {
         (_, Value::Null)
@@ -112,10 +112,10 @@ pub(crate) fn check_scalar(scalar: Scalar, value: &Value) -> Result<(), String> 
     })
 }
 
-/// The path element that tells this item from others of its list.
+/// Returns the path element that identifies this item in its list.
 ///
 /// # Errors
-/// The item has none, in upstream's words.
+/// The item has no identity. The message is upstream's.
 pub(crate) fn item_element(list: &ListShape<'_>, item: &Value) -> Result<PathElement, String> {
     match list.kind {
         ListKind::Atomic => Err("invalid indexing of non-associative list".to_owned()),

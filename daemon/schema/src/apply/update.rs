@@ -1,7 +1,8 @@
-//! Who owns what after a write.
+//! Computes field ownership after a write.
 //!
-//! Source: the `merge` package of structured-merge-diff, version 6. A manager's fields are named in the version in which it
-//! wrote, so objects are compared in each of these versions; a manager whose version is no longer there is forgotten.
+//! Source: the `merge` package of structured-merge-diff, version 6. A manager's fields are named in the version in
+//! which it wrote, so objects are compared in each of these versions. A manager whose version no longer exists is
+//! dropped.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -22,13 +23,13 @@ use super::value;
 
 /// The versions of a kind.
 pub trait Versions {
-    /// The shape of objects in this version (`v1`, `group/v1`); nothing when there is no such version, or no longer.
+    /// The shape of objects in this version (`v1`, `group/v1`), or `None` if the version does not exist.
     fn shape(&self, api_version: &str) -> Option<Shape<'_>>;
 
-    /// The object in another version. Only asked for versions that have a shape.
+    /// Converts the object to another version. Called only for versions that have a shape.
     ///
     /// # Errors
-    /// The object cannot be converted, in words for the client.
+    /// The object cannot be converted. The message is for the client.
     fn convert(&self, object: &Value, api_version: &str) -> Result<Value, String>;
 }
 
@@ -51,30 +52,30 @@ impl Versions for OneVersion<'_> {
     }
 }
 
-/// A field that another manager owns and the applied object wants to be different.
+/// A field that another manager owns and that the applied object changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// Who owns it.
+    /// The manager that owns the field.
     pub manager: Identity,
     /// The field.
     pub path: Vec<PathElement>,
 }
 
-/// Why an applied object is not taken.
+/// The reason that an apply fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// Others own fields that it wants to be different. Never empty; by manager.
+    /// The apply changes fields that other managers own. Never empty; sorted by manager.
     Conflicts(Vec<Conflict>),
-    /// Something does not work out, in upstream's words.
+    /// Any other error, with upstream's message.
     Broken(String),
 }
 
-/// Whether an applier takes what others own.
+/// Whether an apply takes over fields that other managers own (`force`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Force {
-    /// It does; the others lose it.
+    /// The other managers lose the fields.
     Yes,
-    /// It does not; that is a conflict.
+    /// The apply fails with a conflict.
     No,
 }
 
@@ -83,15 +84,15 @@ pub(crate) struct Updater<'a> {
     pub(crate) versions: &'a dyn Versions,
     pub(crate) api_version: &'a str,
     pub(crate) shape: Shape<'a>,
-    /// Fields that the written part of the object does not have: a write to `status` leaves `spec` as it is.
+    /// Fields that the write cannot change, such as `spec` in a write to `status`.
     pub(crate) ignored: &'a Set,
 }
 
-/// What an apply makes.
+/// The result of a server-side apply.
 pub(crate) struct Applied {
-    /// The new object; nothing when it is as it was.
+    /// The new object, or `None` if it is unchanged.
     pub(crate) object: Option<Value>,
-    /// What the applier owns; may be empty.
+    /// The fields that the applier owns; may be empty.
     pub(crate) own: Set,
 }
 
@@ -103,8 +104,8 @@ struct Versioned<'v> {
 }
 
 impl<'a> Updater<'a> {
-    /// What a writer has changed, which is what it owns from now on; the other managers lose it. Nothing when nothing that
-    /// can be owned has changed.
+    /// Returns the fields that a write has changed. The writer now owns them, and the other managers lose them. `None`
+    /// if no field that can be owned has changed.
     ///
     /// Both objects have passed [`validate`].
     pub(crate) fn update(&self, old: &Value, new: &Value, others: &mut Vec<Manager>) -> Result<Option<Set>, String> {
@@ -118,8 +119,8 @@ impl<'a> Updater<'a> {
         Ok((!set.is_empty()).then_some(set))
     }
 
-    /// Lays the applied object over the stored one, and takes away what this applier owned and no longer wants, where nobody
-    /// else owns it. `others` are all managers but this one, `last` is what this one owned.
+    /// Merges the applied object into the stored one. Then prunes the fields that this manager owned and now omits,
+    /// unless another manager owns them. `others` are all other managers, and `last` is this manager's previous entry.
     pub(crate) fn apply(
         &self,
         live: &Value,
@@ -146,7 +147,7 @@ impl<'a> Updater<'a> {
         Ok(Applied { object, own })
     }
 
-    /// Follows changes of the shape, and forgets managers whose version is gone.
+    /// Reconciles field sets with schema changes, and drops managers whose version no longer exists.
     fn reconcile(&self, managers: &mut Vec<Manager>) {
         managers.retain_mut(|manager| {
             let Some(shape) = self.shape_of(&manager.api_version) else { return false };
@@ -162,7 +163,7 @@ impl<'a> Updater<'a> {
         Some(reconciled(shape, &manager.set).unwrap_or_else(|| manager.set.clone()))
     }
 
-    /// What differs, in the version of the write. Other managers lose what was changed or removed.
+    /// Compares the objects in the version of the write. Other managers lose the fields that were changed or removed.
     fn take_over(
         &self,
         old: &Value,
@@ -217,9 +218,9 @@ impl<'a> Updater<'a> {
         if api_version == self.api_version { Some(self.shape) } else { self.versions.shape(api_version) }
     }
 
-    /// The object in a version that has a shape. What comes out of a conversion has no item twice.
+    /// Converts the object to a version that has a shape. The result of a conversion must have no duplicate items.
     fn convert<'v>(&self, object: &Versioned<'v>, api_version: &'v str) -> Result<Versioned<'v>, String> {
-        // An object that is one piece loses everything when a part is taken away.
+        // Removing a field from an atomic object leaves null.
         if !object.object.is_object() {
             let what = value::type_name(&object.object);
             return Err(format!("failed to convert value to unstructured for type {what}"));
@@ -235,7 +236,7 @@ impl<'a> Updater<'a> {
     }
 }
 
-/// What differs in one version: what was changed or added, and what was removed.
+/// The difference in one version: the changed or added fields, and the removed ones.
 struct Difference {
     touched: Set,
     removed: Set,
@@ -260,13 +261,13 @@ fn conflicts(others: &[Manager], contested: &[Set]) -> Vec<Conflict> {
     conflicts
 }
 
-/// Takes away what an applier owned and no longer wants.
+/// Prunes the fields that a manager owned and no longer applies.
 struct Prune<'a> {
     updater: &'a Updater<'a>,
     own: &'a Set,
     others: &'a [Manager],
     last: &'a Set,
-    /// The version in which the fields of `last` are named.
+    /// The API version that the paths in `last` refer to.
     version: &'a str,
 }
 
@@ -285,8 +286,8 @@ impl<'a> Prune<'a> {
         Ok(self.updater.convert(&pruned, self.updater.api_version)?.object.into_owned())
     }
 
-    /// Puts back what other managers own, or what the applier wants now, in whatever version they name it. The version of
-    /// the pruned object comes first, since conversions may need fields that were taken away.
+    /// Restores the fields that other managers own or that this manager now applies, in each manager's version. The
+    /// pruned object's version comes first, because conversions may need pruned fields.
     fn add_back_owned<'s>(&'s self, merged: &Versioned<'s>, pruned: Versioned<'s>) -> Result<Versioned<'s>, String> {
         let mut owned: BTreeMap<&'s str, Vec<&Set>> = BTreeMap::new();
         owned.insert(self.updater.api_version, vec![self.own]);
@@ -323,7 +324,7 @@ impl<'a> Prune<'a> {
         Ok((merged, pruned))
     }
 
-    /// Puts back what the applier did not own: what nobody owns stays.
+    /// Restores the fields that this manager did not own, so that unowned fields survive.
     fn add_back_dangling<'s>(
         &'s self,
         shape: Shape<'_>,

@@ -1,7 +1,7 @@
-//! JSON values as structured merge sees them: equality, a total order, and the texts in which messages and keys show them.
+//! Equality, total order and formatting of JSON values for structured merge.
 //!
-//! Source: the `value` package of structured-merge-diff, version 6. Numbers are equal when their magnitudes are, whether
-//! written as integers or not. What does not fit into a signed 64-bit integer is a floating point number.
+//! Source: the `value` package of structured-merge-diff, version 6. Numbers compare by value, whether or not they are
+//! written as integers. A number that does not fit an `i64` is a float.
 
 use std::cmp::Ordering;
 
@@ -12,7 +12,7 @@ use crate::cause::quote;
 /// A number, read as upstream's decoders read it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Numeral {
-    /// A whole number of 64 bits.
+    /// A 64-bit integer.
     Int(i64),
     /// Any other.
     Float(f64),
@@ -54,7 +54,7 @@ pub(crate) fn equal(a: &Value, b: &Value) -> bool {
     }
 }
 
-/// The order of values inside path elements: numbers, texts, truth values, lists, maps, null.
+/// The order of values in path elements: numbers, strings, booleans, lists, maps, null.
 pub(crate) fn compare(a: &Value, b: &Value) -> Ordering {
     match (a, b) {
         (Value::Number(a), Value::Number(b)) => Numeral::of(a).compare(Numeral::of(b)),
@@ -82,8 +82,8 @@ fn compare_lists(a: &[Value], b: &[Value]) -> Ordering {
     differing.unwrap_or_else(|| a.len().cmp(&b.len()))
 }
 
-/// Walks the keys of both maps in order. At the first key that only one map has, that map is the smaller one unless the
-/// other is used up.
+/// Compares the keys of both maps in order. At the first key that only one map has, that map is the smaller one, unless
+/// the other is exhausted.
 fn compare_maps(a: &Map<String, Value>, b: &Map<String, Value>) -> Ordering {
     let mut keys: Vec<&str> = a.keys().chain(b.keys()).map(String::as_str).collect();
     keys.sort_unstable();
@@ -103,7 +103,7 @@ fn compare_maps(a: &Map<String, Value>, b: &Map<String, Value>) -> Ordering {
     Ordering::Equal
 }
 
-/// How paths show a value: texts in double quotes, lists in brackets.
+/// Formats a value for a path: strings in double quotes, lists in brackets.
 pub(crate) fn show(value: &Value) -> String {
     match value {
         Value::Null => "null".to_owned(),
@@ -123,7 +123,7 @@ pub(crate) fn show_number(number: &Number) -> String {
     }
 }
 
-/// The shortest text that reads back as the number, with an exponent below 0.0001 and from a million.
+/// The shortest string that parses back to the number. Uses an exponent below 0.0001 and from a million up.
 fn show_float(float: f64) -> String {
     let scientific = format!("{float:e}");
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
@@ -134,7 +134,7 @@ fn show_float(float: f64) -> String {
     format!("{mantissa}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.abs())
 }
 
-/// A value as Go's `%#v` writes it inside upstream's wrapper, for messages on texts.
+/// Formats a value like Go's `%#v` in upstream's wrapper type, for "expected string" messages.
 pub(crate) fn debug(value: &Value) -> String {
     let mut out = String::from("&value.valueUnstructured{Value:");
     push_debug(&mut out, value);
@@ -169,7 +169,7 @@ fn push_debug(out: &mut String, value: &Value) {
     }
 }
 
-/// A value as Go's `%v` writes it inside upstream's wrapper, for messages on lists, maps and truth values.
+/// Formats a value like Go's `%v` in upstream's wrapper type, for messages about lists, maps and booleans.
 pub(crate) fn plain(value: &Value) -> String {
     let mut out = String::from("&{");
     push_plain(&mut out, value);
@@ -204,7 +204,7 @@ fn push_plain(out: &mut String, value: &Value) {
     }
 }
 
-/// The decoder of apply bodies makes a floating point number of every number.
+/// The decoder of apply bodies reads every number as a float.
 fn as_decoded(number: &Number) -> String {
     show_float(Numeral::of(number).as_float())
 }
@@ -256,7 +256,7 @@ pub(crate) enum Html {
     Plain,
 }
 
-/// Writes a text in JSON. Controls but line feed, carriage return and tab have the long escape.
+/// Writes a JSON string. Control characters other than line feed, carriage return and tab use the `\u` escape.
 pub(crate) fn push_text(out: &mut String, text: &str, html: Html) {
     out.push('"');
     let mut rest = text;

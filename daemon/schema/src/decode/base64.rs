@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-/// The one way to write these bytes, or the position that Go names for the first byte that it cannot take.
+/// Returns the canonical encoding of the same bytes, or the offset that Go reports for the first invalid byte.
 pub(super) fn canonical(text: &str) -> Result<Cow<'_, str>, usize> {
     let bytes = text.as_bytes();
     if is_canonical(bytes) {
@@ -32,13 +32,13 @@ pub(super) fn canonical(text: &str) -> Result<Cow<'_, str>, usize> {
     if count == 0 { Ok(Cow::Owned(out)) } else { Err(at - count) }
 }
 
-/// How many bytes a canonical text stands for.
+/// The decoded length of a canonical base64 string.
 pub(crate) fn decoded_len(text: &str) -> usize {
     let padding = text.bytes().rev().take_while(|byte| *byte == b'=').count();
     (text.len() / 4 * 3).saturating_sub(padding)
 }
 
-/// Reads the padding that begins before `at`, and gives the last four letters without spare bits.
+/// Reads the padding that begins before `at`. Returns the last four characters with their spare bits cleared.
 fn finish(bytes: &[u8], at: usize, quantum: [u8; 4], count: usize) -> Result<String, usize> {
     let skip = |from: usize| {
         let rest = bytes.get(from..).unwrap_or_default();

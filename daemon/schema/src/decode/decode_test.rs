@@ -10,7 +10,8 @@ fn kind(group: &str, name: &str) -> &'static Kind {
     by_kind(group, if group.ends_with("kcp.io") { "v1alpha1" } else { "v1" }, name).unwrap()
 }
 
-/// What Go's decoder and encoder make of these, but for null times behind a pointer, which are left out here.
+/// The expected values are the output of Go's decoder and encoder, except that null times behind a pointer are omitted
+/// here.
 #[test]
 fn objects_come_out_in_canonical_form() {
     for &(group, name, body, want) in CANONICAL {

@@ -1,4 +1,4 @@
-//! The pass over the text.
+//! The single-pass JSON decoder for built-in types.
 
 use serde_json::{Map, Value};
 
@@ -12,22 +12,22 @@ use crate::json::{Duplicates, Malformed, Reader, Token, VALUES_MAX};
 use crate::quantity;
 use crate::time::{Moment, Precision};
 
-/// Reads one object. Values of the wrong type do not stop it, since malformed text further on has precedence, as in Go.
+/// Decodes one object. It continues after a type error, because a later syntax error takes precedence, as in Go.
 pub(super) struct Decoder<'a> {
     reader: Reader<'a>,
     validation: FieldValidation,
     complaints: Vec<String>,
     mistyped: Option<String>,
-    /// What is wrong with `kind` or `apiVersion` themselves: then nobody knows what the object is.
+    /// An error in `kind` or `apiVersion` themselves, which leaves the object's type unknown.
     unidentified: Option<String>,
-    /// Values that may still come.
+    /// The remaining budget of values.
     values_left: usize,
 }
 
 /// The values of an object's fields, in the order of its descriptor.
 pub(super) type Slots = Vec<Option<Value>>;
 
-/// Where the decoder stands. Lives on the stack and is only turned into text for a message.
+/// The decoder's current path. It lives on the stack and is rendered only for a message.
 pub(super) struct Place<'p> {
     parent: Option<&'p Self>,
     step: Step<'p>,
@@ -47,7 +47,7 @@ impl<'a> Decoder<'a> {
         Self { reader, validation, complaints: Vec::new(), mistyped: None, unidentified: None, values_left: VALUES_MAX }
     }
 
-    /// Reads the whole text; nothing when it is neither an object nor null.
+    /// Decodes the whole text. Returns `None` if it is neither an object nor null.
     pub(super) fn root(&mut self, descriptor: &'static TypeDescriptor) -> Result<Option<Slots>, Malformed> {
         let place = Place { parent: None, step: Step::Root, type_name: descriptor.name };
         let slots = match self.reader.peek()? {
@@ -66,12 +66,12 @@ impl<'a> Decoder<'a> {
         Ok(slots)
     }
 
-    /// The first value of a wrong type.
+    /// The message for the first type error.
     pub(super) fn mistyped(&mut self) -> Option<String> {
         self.mistyped.take()
     }
 
-    /// What is wrong with `kind` or `apiVersion`.
+    /// Takes the error in `kind` or `apiVersion`, if there is one.
     pub(super) fn unidentified(&mut self) -> Option<String> {
         self.unidentified.take()
     }
@@ -100,7 +100,7 @@ impl<'a> Decoder<'a> {
                 self.reader.skip()?;
                 continue;
             };
-            // No type has more than 64 fields; a test holds that.
+            // No type has more than 64 fields; a test checks that.
             let bit = 1_u64 << (index % 64);
             if seen & bit != 0 {
                 self.complain("duplicate", &key, place);
@@ -118,7 +118,8 @@ impl<'a> Decoder<'a> {
         Ok(slots)
     }
 
-    /// Reads a field that was given before. Go decodes into what is there: objects and maps grow, and null leaves a plain value.
+    /// Decodes a repeated field. Go decodes into the existing value: objects and maps are merged, and null leaves a
+    /// non-pointer value unchanged.
     fn again(&mut self, field: &Field, first: Value, place: &Place<'_>) -> Result<Option<Value>, Malformed> {
         match (&field.kind, self.reader.peek()?, first) {
             (FieldKind::Object(descriptor), Token::Object, Value::Object(mut first)) => {
@@ -142,7 +143,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Reads a value of this kind; nothing for null and for a value of another type.
+    /// Decodes a value of this kind. Returns `None` for null and for a value of another type.
     fn value(&mut self, kind: &FieldKind, go: Option<&str>, place: &Place<'_>) -> Result<Option<Value>, Malformed> {
         let token = self.reader.peek()?;
         match (kind, token) {
@@ -213,7 +214,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn quantity(&mut self, token: Token) -> Result<Option<Value>, Malformed> {
-        // Upstream reads any value as the text of an amount, and null is nothing.
+        // Upstream parses the text of any non-null value as a quantity.
         let text = if token == Token::String { self.reader.string()? } else { self.reader.raw()?.into() };
         match quantity::canonical(&text) {
             Ok(text) => Ok(Some(Value::String(text))),
@@ -230,8 +231,7 @@ impl<'a> Decoder<'a> {
         Ok(value)
     }
 
-    /// As upstream reads such values apart from the object that they are in, unknown fields in them are dropped without a
-    /// word.
+    /// Upstream decodes these values separately from the enclosing object, so it drops their unknown fields silently.
     fn object_or(
         &mut self,
         descriptor: &'static TypeDescriptor,

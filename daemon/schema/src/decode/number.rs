@@ -1,11 +1,11 @@
-//! Numbers and JSON values of no known type, as upstream's Go programs write them again.
+//! Canonical forms of numbers and untyped JSON values, as Go re-encodes them.
 
 use serde_json::{Number, Value};
 
-/// A number as Go writes it: without a fraction when it is whole. Nothing when it is infinite.
+/// Returns the number as Go writes it: without a fraction if it is whole. Returns `None` if it is not finite.
 #[must_use]
 pub fn canonical_number(number: f64) -> Option<Number> {
-    // The shortest digits that mean this float, not its exact value.
+    // Uses the shortest digits that round-trip, not the float's exact value.
     if number.fract() == 0.0 && number.abs() < WHOLE_MAX {
         return number.to_string().parse::<i64>().ok().map(Number::from);
     }

@@ -1,4 +1,4 @@
-//! What reading custom resources shares with reading built-in kinds.
+//! Decoding code that custom resources share with built-in kinds.
 
 use std::borrow::Cow;
 
@@ -9,11 +9,11 @@ use super::{DecodeError, FieldValidation, build};
 use crate::field::TypeDescriptor;
 use crate::json::{Malformed, Reader};
 
-/// An object of a known type inside of an object of an unknown one.
+/// An object of a built-in type that is embedded in an untyped object.
 pub(crate) struct Fields {
     /// The object in canonical form.
     pub(crate) map: Map<String, Value>,
-    /// What is said about unknown fields: `unknown field "x"`.
+    /// Messages about unknown fields: `unknown field "x"`.
     pub(crate) complaints: Vec<String>,
 }
 
@@ -50,17 +50,17 @@ pub(crate) fn text(body: &[u8]) -> Cow<'_, str> {
     super::lossy(body)
 }
 
-/// A body that is no JSON, or too large.
+/// The error for a body that is not JSON, or is too large.
 pub(crate) fn malformed(kind: &str, text: &str, malformed: Malformed) -> DecodeError {
     super::malformed_json(kind, text, malformed)
 }
 
-/// A body that is JSON, but no object.
+/// The error for a body that is JSON but not an object.
 pub(crate) fn not_an_object(kind: &str, text: &str) -> DecodeError {
     super::not_an_object(kind, text)
 }
 
-/// A body whose `kind` or `apiVersion` is no text.
+/// The error for a body whose `kind` or `apiVersion` is not a string.
 pub(crate) fn unidentified(kind: &str, text: &str, why: &str) -> DecodeError {
     DecodeError::Malformed(super::unidentified(kind, text, why))
 }

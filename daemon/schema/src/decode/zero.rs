@@ -1,10 +1,10 @@
-//! Zero values: which are left out of an object, and how the others are written.
+//! Zero values: omits them from an object or writes them, as Go does.
 
 use serde_json::{Map, Value};
 
 use crate::field::{Field, FieldKind, Presence, TypeDescriptor};
 
-/// Makes the object, in the order of the table. The slots are empty afterwards.
+/// Builds the object, with its fields in descriptor order. Empties the slots.
 pub(crate) fn build(descriptor: &TypeDescriptor, slots: &mut [Option<Value>]) -> Map<String, Value> {
     let filled = slots.iter().filter(|slot| slot.is_some()).count();
     let mut map = Map::with_capacity(filled);
@@ -16,7 +16,7 @@ pub(crate) fn build(descriptor: &TypeDescriptor, slots: &mut [Option<Value>]) ->
     map
 }
 
-/// What stands in an object for this value of a field; nothing when the field is left out.
+/// The value to write for a field, or `None` if the field is omitted.
 pub(crate) fn written_field(field: &Field, value: Option<Value>) -> Option<Value> {
     match (value, field.presence) {
         (Some(value), Presence::OmitEmpty) if is_zero(&value) => None,
@@ -27,7 +27,7 @@ pub(crate) fn written_field(field: &Field, value: Option<Value>) -> Option<Value
     }
 }
 
-/// What stands for null inside a list or a map.
+/// The value that replaces null inside a list or a map.
 pub(crate) fn zero(kind: &FieldKind) -> Value {
     match kind {
         FieldKind::Bytes => Value::String(String::new()),
@@ -35,7 +35,7 @@ pub(crate) fn zero(kind: &FieldKind) -> Value {
     }
 }
 
-/// How a zero value is written where it must be.
+/// The encoding of a zero value that cannot be omitted.
 fn written(kind: &FieldKind) -> Value {
     match kind {
         FieldKind::String => Value::String(String::new()),
@@ -54,7 +54,7 @@ fn written(kind: &FieldKind) -> Value {
     }
 }
 
-/// An object in which nothing is given.
+/// An object with no field set.
 pub(crate) fn empty(descriptor: &TypeDescriptor) -> Map<String, Value> {
     let zero = |field: &Field| Some((field.name.to_owned(), written_field(field, None)?));
     descriptor.fields.iter().filter_map(zero).collect()

@@ -8,7 +8,7 @@ use super::{BASE64, child, reorder, set_sorted};
 use crate::kind::Part;
 use crate::metadata;
 
-/// Annotation with the account's name, which the client gives.
+/// Annotation with the ServiceAccount's name, set by the client.
 pub const ACCOUNT: &str = "kubernetes.io/service-account.name";
 /// Annotation with the account's uid.
 pub const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
@@ -24,9 +24,9 @@ pub fn is_account_token(secret: &Value) -> bool {
     secret["type"] == TYPE
 }
 
-/// Fills a new Secret. A token that it has already is another Secret's, which it was copied from, and ended with that. The
-/// account becomes the owner, so that the garbage collector lets the Secret go with it. `root_ca` are the certificates with which
-/// clients verify the API, PEM; may be empty.
+/// Populates a new Secret. Replaces any existing token, which was copied from another Secret and is valid only as long
+/// as that one. Makes the ServiceAccount the owner, so that the garbage collector deletes the Secret with it. `root_ca`
+/// holds the PEM certificates with which clients verify the API server, and may be empty.
 pub fn fill(secret: &mut Value, account_uid: &str, token: &str, root_ca: &str) {
     if let Some(data) = secret.get_mut("data").and_then(Value::as_object_mut) {
         KEYS.iter().for_each(|key| drop(data.shift_remove(*key)));
@@ -39,7 +39,8 @@ pub fn fill(secret: &mut Value, account_uid: &str, token: &str, root_ca: &str) {
     complete(secret, account_uid, Some(owner), data);
 }
 
-/// Clients write what they have made the Secret from: what the server has put into it stays.
+/// Preserves the server-populated fields on update, because clients resend the manifest that they created the Secret
+/// from.
 pub(crate) fn keep(secret: &mut Value, old: &Value, _: Part) {
     let Some(uid) = metadata::annotation(old, ACCOUNT_UID).filter(|_| is_account_token(old)) else { return };
     let owner = metadata::owner_references(old).iter().find(|owner| owner["uid"] == uid).cloned();
@@ -47,7 +48,7 @@ pub(crate) fn keep(secret: &mut Value, old: &Value, _: Part) {
     complete(secret, uid, owner, KEYS.into_iter().filter_map(stored).collect());
 }
 
-/// Puts in what is missing.
+/// Adds the annotation, owner reference and data keys that are missing.
 fn complete(secret: &mut Value, account_uid: &str, owner: Option<Value>, values: Vec<(&str, Value)>) {
     let Some(metadata) = metadata::of_mut(secret) else { return };
     if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut)

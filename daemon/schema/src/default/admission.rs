@@ -1,4 +1,4 @@
-//! Defaults of webhooks and policies of admission.
+//! Defaults of admission webhooks and admission policies.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,4 @@
-//! What the server sets in requests for certificates and tokens.
+//! Fields that the server sets in requests for certificates and tokens.
 
 use serde_json::{Map, Value};
 
@@ -10,7 +10,7 @@ use crate::types::certificates::{
     CERTIFICATE_SIGNING_REQUEST_STATUS,
 };
 
-/// Who asks for a certificate, as the request was authenticated.
+/// The authenticated user who requests a certificate.
 #[derive(Clone, Copy, Debug)]
 pub struct Requester<'a> {
     /// Name of the user.
@@ -19,11 +19,11 @@ pub struct Requester<'a> {
     pub uid: &'a str,
     /// Groups of the user.
     pub groups: &'a [String],
-    /// More about the user: lists of texts by key.
+    /// Extra attributes of the user: lists of strings by key.
     pub extra: Option<&'a Map<String, Value>>,
 }
 
-/// Says in a new CertificateSigningRequest who asks, whatever the client said.
+/// Records the requester in a new CertificateSigningRequest, overwriting any values from the client.
 pub fn set_requester(object: &mut Value, requester: Requester<'_>) {
     let Some(spec) = object.as_object_mut().and_then(|object| child(object, "spec")) else { return };
     forget_requester(spec);
@@ -43,9 +43,9 @@ pub fn set_requester(object: &mut Value, requester: Requester<'_>) {
     reorder(spec, &CERTIFICATE_SIGNING_REQUEST_SPEC);
 }
 
-/// Sets the times of conditions that come without: the last update is now, and the last change is that of the stored
-/// condition of the same type and status, else now. `now` is a time as decoded objects have it. To be called for writes of
-/// `status` and `approval`, after [`super::for_update`].
+/// Fills in the missing timestamps of conditions. `lastUpdateTime` becomes `now`. `lastTransitionTime` becomes that of
+/// the stored condition with the same type and status, or else `now`. `now` must be in canonical form. Call it for
+/// writes to `status` and `approval`, after [`super::for_update`].
 pub fn stamp_conditions(object: &mut Value, old: &Value, now: &str) {
     let Some(conditions) = object.pointer_mut("/status/conditions").and_then(Value::as_array_mut) else { return };
     for condition in conditions.iter_mut().filter_map(Value::as_object_mut) {
@@ -62,14 +62,15 @@ pub fn stamp_conditions(object: &mut Value, old: &Value, now: &str) {
     }
 }
 
-/// A new request says nothing of who asks, which [`set_requester`] then sets, and has no decisions.
+/// Clears the requester of a new request; [`set_requester`] then sets it.
 pub(crate) fn signing_request_create(object: &mut Value) {
     if let Some(spec) = object.as_object_mut().and_then(|object| child(object, "spec")) {
         forget_requester(spec);
     }
 }
 
-/// A write of the status leaves decisions as they are, and one of the approval leaves all else.
+/// A write to `status` preserves the `Approved` and `Denied` conditions. A write to `approval` changes only the
+/// conditions.
 pub(crate) fn signing_request_update(object: &mut Value, old: &Value, part: Part) {
     match part {
         Part::Status => {
@@ -94,7 +95,7 @@ pub(crate) fn signing_request_update(object: &mut Value, old: &Value, part: Part
     }
 }
 
-/// A token is asked for for an hour where nothing else is said.
+/// `expirationSeconds` defaults to one hour.
 pub(crate) fn token_request(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|object| child(object, "spec")) else { return };
     if is_absent(spec, "expirationSeconds") {
@@ -106,7 +107,7 @@ pub(crate) fn token_request(object: &mut Value) {
     reorder(spec, &TOKEN_REQUEST_SPEC);
 }
 
-/// Puts the stored conditions of a type back, if there are as many of them.
+/// Restores the stored conditions of a type, if the new object has the same number of them.
 fn keep_conditions(object: &mut Value, old: &Value, kind: &str) {
     let is_kind = |condition: &&Value| condition.get("type").is_some_and(|own| own == kind);
     let stored: Vec<Value> = stored_conditions(old).iter().filter(is_kind).cloned().collect();

@@ -6,12 +6,12 @@ use super::reorder;
 use crate::quantity::Quantity;
 use crate::types::core::quota::LIMIT_RANGE_ITEM;
 
-/// What a container gets where only its bounds are given. Amounts are rounded up to thousandths.
+/// Derives a container's default limits and requests from its bounds. Quantities are rounded up to thousandths.
 pub(crate) fn limit_range(object: &mut Value) {
     let limits = object.pointer_mut("/spec/limits").and_then(Value::as_array_mut);
     for limit in limits.into_iter().flatten().filter_map(Value::as_object_mut) {
         if limit.get("type").is_some_and(|kind| kind == "Container") {
-            // A default limit is the largest one; a default request is the default limit, or else the smallest request.
+            // The default limit defaults to `max`. The default request defaults to the default limit, or else to `min`.
             for (from, into) in [("max", "default"), ("default", "defaultRequest"), ("min", "defaultRequest")] {
                 fill(limit, from, into);
             }
@@ -24,7 +24,7 @@ pub(crate) fn limit_range(object: &mut Value) {
     }
 }
 
-/// Amounts of quotas are rounded up to thousandths.
+/// Rounds the quantities of a ResourceQuota up to thousandths.
 pub(crate) fn resource_quota(object: &mut Value) {
     for path in ["/spec/hard", "/status/hard", "/status/used"] {
         let amounts = object.pointer_mut(path).and_then(Value::as_object_mut);

@@ -1,4 +1,4 @@
-//! Defaults of bindings of roles.
+//! Defaults of RoleBindings and ClusterRoleBindings.
 
 use serde_json::Value;
 
@@ -6,7 +6,7 @@ use super::reorder;
 use crate::field::TypeDescriptor;
 use crate::types::rbac::{ROLE_REF, SUBJECT};
 
-/// A role, a user and a group are RBAC's own where nothing else is said.
+/// The `apiGroup` of `roleRef`, and of User and Group subjects, defaults to `rbac.authorization.k8s.io`.
 pub(crate) fn binding(object: &mut Value) {
     if let Some(role) = object.get_mut("roleRef") {
         fill_group(role, &ROLE_REF);

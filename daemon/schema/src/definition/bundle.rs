@@ -1,11 +1,11 @@
-//! Bundles of certificates, by which webhooks are trusted.
+//! Validates the CA bundles of webhooks.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::validate::pem;
 
-/// What is wrong with a bundle in base64; an empty one is fine.
+/// Validates a base64-encoded CA bundle, and returns the error message. An empty bundle is valid.
 pub(crate) fn bundle_complaint(bundle: &str) -> Option<&'static str> {
     if bundle.is_empty() {
         return None;
@@ -26,5 +26,5 @@ pub(crate) fn bundle_complaint(bundle: &str) -> Option<&'static str> {
     Some(complaint)
 }
 
-/// Blocks beyond this many are not looked at.
+/// Maximum number of PEM blocks that are examined.
 const CERTIFICATES_MAX: usize = 1000;

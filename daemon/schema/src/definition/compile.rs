@@ -1,4 +1,4 @@
-//! A stored definition, ready to serve objects.
+//! Compiles a stored CRD for serving its objects.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::structural::rule;
 use crate::structural::schema::Schema;
 use crate::types::meta::OBJECT_META;
 
-/// What a definition defines. Immutable, to be shared.
+/// A compiled CRD. Immutable, so that it can be shared.
 #[derive(Debug)]
 pub struct Definition {
     /// API group.
@@ -22,15 +22,15 @@ pub struct Definition {
     pub names: Names,
     /// Whether objects live in namespaces.
     pub namespaced: bool,
-    /// The versions, in the definition's order.
+    /// The versions, in the CRD's order.
     pub versions: Vec<Version>,
     /// How objects are converted between versions.
     pub conversion: Conversion,
-    /// `conversions`, which only the definitions of exports have.
+    /// `conversions`. Only the CRDs of APIExports have it.
     pub rules: Arc<Rules>,
-    /// `boundAs`, likewise.
+    /// `boundAs`. Only the CRDs of APIExports have it.
     pub bound_as: Option<String>,
-    /// `nameValidation`, likewise.
+    /// `nameValidation`. Only the CRDs of APIExports have it.
     pub name_rule: NameRule,
 }
 
@@ -60,34 +60,34 @@ pub struct Version {
     pub served: bool,
     /// Whether objects are stored in it.
     pub storage: bool,
-    /// What clients of a deprecated version are told; nothing for a version that is not deprecated.
+    /// The warning for clients of a deprecated version; `None` for other versions.
     pub deprecation: Option<String>,
     /// The schema, with its rules.
     pub schema: Arc<Schema>,
-    /// The schema as the definition has it, for OpenAPI documents.
+    /// The schema as written in the CRD, for OpenAPI documents.
     pub document: Value,
     /// Whether `…/status` is served.
     pub has_status: bool,
-    /// Where `…/scale` finds its numbers.
+    /// The field paths of the `scale` subresource.
     pub scale: Option<ScalePaths>,
-    /// Columns of tables, in addition to the name; where the definition gives none, the age.
+    /// Printer columns in addition to the name. Defaults to the age.
     pub columns: Vec<Column>,
-    /// What field selectors can ask for, in addition to the name and namespace.
+    /// The fields that field selectors can use, in addition to name and namespace.
     pub selectable: Vec<SelectableField>,
 }
 
-/// Where `…/scale` finds its numbers: names of fields.
+/// The field paths of the `scale` subresource, each a list of field names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScalePaths {
-    /// The wanted number of replicas.
+    /// The desired number of replicas.
     pub spec_replicas: Vec<String>,
-    /// The number of replicas there are.
+    /// The observed number of replicas.
     pub status_replicas: Vec<String>,
     /// The label selector of the replicas, as text; empty when there is none.
     pub label_selector: Vec<String>,
 }
 
-/// A column of tables.
+/// A printer column.
 #[derive(Clone, Debug)]
 pub struct Column {
     /// Heading.
@@ -96,20 +96,20 @@ pub struct Column {
     pub cell_type: String,
     /// OpenAPI format of the cells; empty for none.
     pub format: String,
-    /// One line for people.
+    /// Human-readable description.
     pub description: String,
     /// 0 for a column that is always shown; greater for one that is shown with `-o wide`.
     pub priority: i32,
-    /// Where the cells are: [`JsonPath::cell`] makes them.
+    /// The path of the cell's value: [`JsonPath::cell`] evaluates it.
     pub path: JsonPath,
 }
 
-/// A field that selectors can ask for.
+/// A field that field selectors can use.
 #[derive(Clone, Debug)]
 pub struct SelectableField {
     /// Name in selectors, `spec.color`.
     pub label: String,
-    /// Names of the fields on the way.
+    /// The field names along the path.
     pub path: Vec<String>,
 }
 
@@ -122,12 +122,12 @@ pub enum Conversion {
     Webhook {
         /// `clientConfig` as the definition has it.
         client: Value,
-        /// The versions of reviews that it reads, the preferred one first.
+        /// The ConversionReview versions that it accepts, in order of preference.
         review_versions: Vec<String>,
     },
 }
 
-/// Why a definition cannot be served. Definitions that were validated can.
+/// The reason that a CRD cannot be served. A validated CRD always compiles.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CompileError {
     /// The rules of an APIConversion do not compile.
@@ -141,16 +141,16 @@ pub enum CompileError {
     Schema {
         /// Name of the version.
         version: String,
-        /// Why.
+        /// The cause.
         error: BuildError,
     },
 }
 
 impl Definition {
-    /// Compiles the spec of a definition.
+    /// Compiles the `spec` of a CRD.
     ///
     /// # Errors
-    /// See [`CompileError`].
+    /// A version has no schema, or a schema or conversion rule does not compile.
     pub fn compile(spec: &Value) -> Result<Self, CompileError> {
         let spec = Props::of(spec);
         let versions =
@@ -255,7 +255,7 @@ impl Conversion {
     }
 }
 
-/// What clients of a deprecated version are told: what the definition says, or which version takes its place.
+/// The warning for a deprecated version: the CRD's own text, or a default that names the replacing version.
 fn deprecation(version: Props<'_>, spec: Props<'_>) -> Option<String> {
     if !version.flag("deprecated") {
         return None;
@@ -278,7 +278,7 @@ fn deprecation(version: Props<'_>, spec: Props<'_>) -> Option<String> {
     })
 }
 
-/// How Kubernetes orders versions: general availability before beta before alpha, then by number; others last.
+/// Kubernetes' version priority: GA before beta before alpha, then by number; other names last.
 fn priority(name: &str) -> (u8, u64, u64) {
     let other = (0, 0, 0);
     let Some(rest) = name.strip_prefix('v') else { return other };

@@ -1,12 +1,12 @@
-//! What a definition may leave out.
+//! Defaults of a CRD.
 
 use serde_json::{Map, Value};
 
 use super::validate::view::versions;
 use crate::structural::props::Props;
 
-/// Fills in names, the conversion and its port, and the stored version where there is none. The definition is in canonical
-/// form.
+/// Defaults the names, the conversion strategy, the webhook port and `status.storedVersions`. The CRD must be in
+/// canonical form.
 pub fn apply(definition: &mut Value) {
     apply_spec(definition);
     let stored = definition.get("status").and_then(|status| status.get("storedVersions")).and_then(Value::as_array);
@@ -48,7 +48,7 @@ fn names(spec: &mut Map<String, Value>) {
     }
 }
 
-/// The version in which objects are stored is a stored version. Earlier ones stay until somebody takes them away.
+/// Adds the storage version to `status.storedVersions`. Earlier entries stay until a client removes them.
 pub fn stored_versions(definition: &mut Value) {
     let storage =
         versions(definition).find(|version| version.flag("storage")).map(|version| version.text("name").to_owned());

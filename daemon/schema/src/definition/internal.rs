@@ -1,5 +1,5 @@
-//! Values in messages, in upstream's internal form: the structs of its package `apiextensions` as Go's `encoding/json` writes
-//! them, every field, by the names that they have in Go.
+//! Formats values for messages in upstream's internal version: the structs of its package `apiextensions` as Go's
+//! `encoding/json` writes them, with every field under its Go name.
 
 use serde_json::Value;
 
@@ -87,7 +87,7 @@ fn write_subresources(props: Props<'_>, out: &mut String) {
     out.push('}');
 }
 
-/// Fields by their names in Go and in JSON, and what stands for an absent one.
+/// For each field: its Go name, its JSON name, and the output if it is absent.
 type Fields = [(&'static str, &'static str, &'static str)];
 
 const COLUMN: [(&str, &str, &str); 6] = [
@@ -314,8 +314,8 @@ const SCHEMA: [(&str, &str, FieldKind); 44] = [
     ("XValidations", "x-kubernetes-validations", FieldKind::Rules),
 ];
 
-/// The fields of a schema, by their names in Go and in JSON, in upstream's order. What is a pointer in Go counts as given even
-/// when it is zero.
+/// Returns the Go names of the schema's fields that are set, in upstream's order. A field that is a pointer in Go
+/// counts as set even if it is zero.
 pub(crate) fn given_fields<'v>(props: Props<'v>) -> impl Iterator<Item = &'static str> + use<'v> {
     SCHEMA.into_iter().filter_map(move |(go, name, kind)| {
         let value = props.value(name)?;

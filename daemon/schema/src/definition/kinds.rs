@@ -1,4 +1,4 @@
-//! The kinds that a definition adds: one for each version that is served.
+//! The kinds that a CRD adds: one for each served version.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::kind::{
 use crate::kinds::{ALL_VERBS, NO_RULES};
 
 impl Definition {
-    /// The kinds of the versions that are served, in the definition's order.
+    /// Returns the kinds of the served versions, in the CRD's order.
     #[must_use]
     pub fn kinds(&self) -> Vec<Arc<Kind>> {
         let storage = self.storage().map_or("", |version| &version.name);

@@ -1,5 +1,5 @@
-//! The status of a definition, as a function of the definition and of the names that others in the same logical cluster hold:
-//! whoever writes a definition writes its status with it.
+//! Computes the status of a CRD from the CRD itself and the accepted names of the other CRDs in its logical cluster.
+//! Every write of a CRD also writes its status.
 
 use std::collections::BTreeSet;
 
@@ -11,37 +11,37 @@ use crate::cause::quote;
 use crate::metadata;
 use crate::structural::props::Props;
 
-/// Condition: all wanted names are accepted.
+/// Condition: all requested names are accepted.
 pub const NAMES_ACCEPTED: &str = "NamesAccepted";
 /// Condition: the kind is served.
 pub const ESTABLISHED: &str = "Established";
-/// Condition: the definition is being deleted, and its instances with it.
+/// Condition: the CRD and its instances are being deleted.
 pub const TERMINATING: &str = "Terminating";
-/// Condition: definitions in Kubernetes' own groups say where they were approved.
+/// Condition: a CRD in one of Kubernetes' own groups has a valid approval annotation.
 pub const APPROVED: &str = "KubernetesAPIApprovalPolicyConformant";
 
-/// A condition, without the time at which it came to be.
+/// A condition without its `lastTransitionTime`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// What is observed, [`ESTABLISHED`] for instance.
+    /// The condition's type, such as [`ESTABLISHED`].
     pub kind: &'static str,
     /// `True`, `False` or `Unknown`.
     pub status: &'static str,
-    /// One word for the last change.
+    /// Machine-readable reason for the last transition.
     pub reason: &'static str,
-    /// Sentence about the last change.
+    /// Human-readable message about the last transition.
     pub message: String,
 }
 
-/// Whether a condition of a definition is true.
+/// Whether a condition of a CRD is `True`.
 #[must_use]
 pub fn is_true(definition: &Value, kind: &str) -> bool {
     let conditions = definition.get("status").and_then(|status| status.get("conditions")).and_then(Value::as_array);
     conditions.into_iter().flatten().any(|condition| condition["type"] == kind && condition["status"] == "True")
 }
 
-/// Sets a condition in a definition's status. The time changes only when the condition's status does. `now` is a time in
-/// RFC 3339.
+/// Sets a condition in a CRD's status. The transition time changes only if the condition's status does. `now` is an RFC
+/// 3339 time.
 pub fn set(definition: &mut Value, condition: &Condition, now: &str) {
     let Some(conditions) = conditions_mut(definition) else { return };
     let known = conditions.iter().position(|known| known["type"] == condition.kind);
@@ -60,7 +60,7 @@ pub fn set(definition: &mut Value, condition: &Condition, now: &str) {
     }
 }
 
-/// Begins the status of a new definition: nothing is kept of what the client sent.
+/// Initializes the status of a new CRD, discarding any status from the client.
 pub fn begin(definition: &mut Value) {
     if let Some(map) = definition.as_object_mut() {
         map.insert(
@@ -71,10 +71,11 @@ pub fn begin(definition: &mut Value) {
     super::default::stored_versions(definition);
 }
 
-/// Brings the status of a definition up to date: stored versions, accepted names, and the conditions about names, approval and
-/// service. `others` are the other definitions of the same logical cluster, with their status. `now` is a time in RFC 3339.
+/// Updates the status of a CRD: stored versions, accepted names, and the conditions for names, approval and
+/// `Established`. `others` are the other CRDs of the logical cluster, with their status. `now` is an RFC 3339 time.
 ///
-/// A definition that gives a name up, or is deleted, lets others have it: those of the same group want another look then.
+/// When a CRD releases a name or is deleted, the caller must update the other CRDs of its group, which may now get that
+/// name.
 pub fn update<'v>(definition: &mut Value, others: impl IntoIterator<Item = &'v Value>, now: &str) {
     super::default::stored_versions(definition);
     if let Some(condition) = approval(definition) {
@@ -97,10 +98,11 @@ pub fn update<'v>(definition: &mut Value, others: impl IntoIterator<Item = &'v V
     set(definition, &condition, now);
 }
 
-/// The finalizer by which a definition waits until its instances are gone.
+/// The finalizer that keeps a CRD until its instances are deleted.
 pub const CLEANUP: &str = "customresourcecleanup.apiextensions.k8s.io";
 
-/// Has a definition whose deletion begins wait for its instances. `now` is a time in RFC 3339.
+/// Adds the cleanup finalizer and the `Terminating` condition to a CRD whose deletion starts. `now` is an RFC 3339
+/// time.
 pub fn begin_deletion(definition: &mut Value, now: &str) {
     let mut finalizers: Vec<&str> = metadata::finalizers(definition).collect();
     if !finalizers.contains(&CLEANUP) {
@@ -133,7 +135,7 @@ fn approval(definition: &Value) -> Option<Condition> {
     Some(condition(APPROVED, status, reason, &message))
 }
 
-/// The names that are accepted, and whether all are that are wanted.
+/// The accepted names, and the `NamesAccepted` condition.
 struct Names {
     accepted: Map<String, Value>,
     condition: Condition,
@@ -143,7 +145,7 @@ fn names<'v>(definition: &Value, others: impl IntoIterator<Item = &'v Value>) ->
     let group = spec(definition).text("group");
     let (mut resources, mut kinds) = (BTreeSet::new(), BTreeSet::new());
     let others: Vec<&Value> = others.into_iter().collect();
-    // What it holds itself counts, too: a name cannot be taken for a second purpose.
+    // The CRD's own accepted names count too: a name cannot serve two purposes.
     for holder in others.iter().copied().chain([definition]).filter(|holder| spec(holder).text("group") == group) {
         let held = accepted(holder);
         resources.extend([held.text("plural"), held.text("singular")]);

@@ -1,6 +1,6 @@
-//! What is wrong with a definition, in upstream's words (`ValidateCustomResourceDefinition` of apiextensions-apiserver).
+//! Validates a CRD, with upstream's messages (`ValidateCustomResourceDefinition` of apiextensions-apiserver).
 //!
-//! Metadata are checked as those of any object; here is what is more.
+//! Metadata is validated as for any object. This module checks the rest.
 
 mod approval;
 mod conversion;
@@ -23,19 +23,19 @@ use crate::structural::words::{Findings, about, json};
 pub(crate) use approval::{Approval, is_protected};
 use view::View;
 
-/// What an update may leave as it was although it would be refused in a new definition.
+/// Exemptions for an update: values that a new CRD may not have, but that an update may leave unchanged.
 pub(crate) struct Leave {
-    /// Whether one of the review versions must be known.
+    /// Whether at least one of the ConversionReview versions must be recognized.
     recognized_review: bool,
-    /// Whether a bad bundle of certificates is permitted.
+    /// Whether an invalid CA bundle is permitted.
     bad_bundle: bool,
-    /// Versions whose schemas have not changed: single rules may be too costly.
+    /// Versions with an unchanged schema, whose individual rules may exceed the cost limit.
     unchanged: BTreeSet<String>,
-    /// Versions that have as many selectable fields as before; empty text for all.
+    /// Versions whose selectable fields exceed the limit but are unchanged. The empty string stands for all versions.
     many_selectable: BTreeSet<String>,
 }
 
-/// Finds what is wrong with a new definition.
+/// Validates a new CRD.
 pub fn create(definition: &Value, causes: &mut Vec<Cause>) {
     let leave = Leave {
         recognized_review: true,
@@ -54,7 +54,7 @@ pub fn create(definition: &Value, causes: &mut Vec<Cause>) {
     causes.extend(findings.into_causes());
 }
 
-/// Finds what is wrong with a change of a definition, or of its status.
+/// Validates an update of a CRD or of its status.
 pub fn update(definition: &Value, old: &Value, part: Part, causes: &mut Vec<Cause>) {
     let mut findings = Findings::default();
     if part == Part::Status {
@@ -78,7 +78,7 @@ pub fn update(definition: &Value, old: &Value, part: Part, causes: &mut Vec<Caus
     causes.extend(findings.into_causes());
 }
 
-/// Texts for `Warning` headers: formats that are not checked, when they are new.
+/// Returns `Warning` header texts for newly added formats that the server does not recognize.
 #[must_use]
 pub fn warnings(definition: &Value, old: Option<&Value>) -> Vec<String> {
     let before = old.map(|old| schema::unknown_formats(&View::of(old))).unwrap_or_default();
@@ -117,7 +117,7 @@ impl Leave {
     }
 }
 
-/// A definition is named after what it defines.
+/// A CRD's name must be `<plural>.<group>`.
 fn name(definition: &Value, view: &View<'_>, findings: &mut Findings) {
     let names = Props::of(view.spec.value("names").unwrap_or(&Value::Null));
     let wanted = format!("{}.{}", names.text("plural"), view.spec.text("group"));
@@ -148,7 +148,7 @@ fn status(definition: &Value, findings: &mut Findings) {
     spec::names(Props::of(accepted), &root.child("acceptedNames"), findings);
 }
 
-/// A version that objects may be stored in cannot go.
+/// A version that may still have stored objects cannot be removed.
 fn stored_versions(definition: &Value, view: &View<'_>, findings: &mut Findings) {
     const FIELD: &str = "status.storedVersions";
     let status = Props::of(definition.get("status").unwrap_or(&Value::Null));
@@ -181,7 +181,7 @@ fn stored_versions(definition: &Value, view: &View<'_>, findings: &mut Findings)
     }
 }
 
-/// Pruning cannot be switched off for a whole definition any more.
+/// `spec.preserveUnknownFields` cannot be newly set to true.
 fn preserve(view: &View<'_>, old: Option<&View<'_>>, findings: &mut Findings) {
     let is_on = |view: &View<'_>| view.spec.flag("preserveUnknownFields");
     if is_on(view) && !old.is_some_and(is_on) {

@@ -1,4 +1,4 @@
-//! Whether a stored object survives a change of the schema that its export names.
+//! Checks that a stored object is compatible with a new schema of its APIExport.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::kind::Kind;
 use crate::structural::{decode, object};
 use crate::value::text;
 
-/// Why the object would be broken under a new definition, which is given by the kinds that it serves.
+/// Returns the reason that a new CRD would break the object, if any. `kinds` are the kinds that the CRD serves.
 #[must_use]
 pub fn breaks(kinds: &[Arc<Kind>], stored: &Value) -> Option<String> {
     let Some((kind, custom)) = kinds.first().and_then(|kind| Some((kind, kind.custom()?))) else {
@@ -35,7 +35,7 @@ pub fn breaks(kinds: &[Arc<Kind>], stored: &Value) -> Option<String> {
         return None;
     }
     let unreadable = kinds.iter().find_map(|kind| custom.rules.convert(&mut read.clone(), &kind.api_version()).err());
-    // Its next write takes it to the storage version, and a read brings it back.
+    // Simulates a round trip: the next write converts the object to the storage version, and a read converts it back.
     for version in [custom.version(&custom.storage_version)?, version] {
         if let Err(why) = custom.rules.convert(&mut read, &version.api_version) {
             return Some(why);

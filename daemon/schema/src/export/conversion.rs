@@ -1,4 +1,4 @@
-//! The rules of an APIConversion: fields move between versions, through CEL where they change.
+//! APIConversion rules, which move fields between versions and optionally transform them with CEL.
 
 use hanse_cel::budget::Budget;
 use hanse_cel::environment::Environment;
@@ -10,14 +10,15 @@ use crate::cause::Cause;
 use crate::metadata;
 use crate::value::{items, text};
 
-/// With `/<version>`: the annotation that keeps that version's preserved fields while the object is in another.
+/// Prefix of the annotation `<prefix>/<version>`, which holds that version's preserved fields while the object is in
+/// another version.
 pub const PRESERVED: &str = "preserve.conversion.apis.kcp.io";
-/// Rules and preserved fields of one APIConversion. Above it: 422.
+/// Maximum number of directions, rules and preserved fields in one APIConversion. More are rejected with 422.
 const RULES_MAX: usize = 1_000;
 const DEPTH_MAX: usize = 32;
-/// CEL's cost of converting one object, as for one validation rule.
+/// CEL cost limit for converting one object, the same as for one validation rule.
 const COST_MAX: u64 = 1_000_000;
-/// What the rules may write into one object.
+/// Maximum number of bytes that the rules may write into one object.
 const WRITTEN_BYTES_MAX: usize = 3 << 20;
 
 /// `spec.conversions`, compiled.
@@ -34,16 +35,16 @@ struct Direction {
 }
 
 impl Rules {
-    /// Whether versions differ in name only.
+    /// Whether there are no rules, so that versions differ only in name.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Compiles them.
+    /// Compiles `spec.conversions`.
     ///
     /// # Errors
-    /// The first that is wrong.
+    /// There are too many rules, or a direction, path or transformation is invalid. Returns the first error.
     pub fn compile(conversions: &Value) -> Result<Self, Cause> {
         let count =
             items(conversions).iter().map(|one| 1 + items(&one["rules"]).len() + items(&one["preserve"]).len()).sum();
@@ -71,10 +72,11 @@ impl Rules {
         Ok(rules)
     }
 
-    /// Brings an object into a version, `group/version`. Fields without a rule stay; the version's schema prunes them afterwards.
+    /// Converts an object to a version, `group/version`. Fields without a rule stay; the version's schema prunes them
+    /// afterwards.
     ///
     /// # Errors
-    /// A transformation fails.
+    /// A transformation fails, or the rules write too many bytes.
     pub fn convert(&self, object: &mut Value, api_version: &str) -> Result<(), String> {
         let [from, to] = [text(&object["apiVersion"]), api_version]
             .map(|version| version.rsplit('/').next().unwrap_or_default().to_owned());

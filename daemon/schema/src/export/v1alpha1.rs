@@ -1,4 +1,5 @@
-//! APIExports and APIBindings between v1alpha1 and the stored v1alpha2. What one version cannot say travels in an annotation.
+//! Converts APIExports and APIBindings between v1alpha1 and the storage version v1alpha2. Annotations preserve the
+//! fields that a version cannot represent.
 
 use serde_json::{Value, json};
 
@@ -7,9 +8,9 @@ use crate::cause::Cause;
 use crate::metadata::{self, annotate};
 use crate::value::{items, text};
 
-/// Resources or claims of one export or binding. Above it: 422.
+/// Maximum number of resources or claims in one export or binding. More are rejected with 422.
 pub(super) const ITEMS_MAX: usize = 2_000;
-/// In v1alpha1: the claims that say more than that version can, by the list that they stand in.
+/// For each list of claims, the v1alpha1 annotation that preserves the claims that v1alpha1 cannot represent.
 const CLAIM_LISTS: [(&str, &str); 3] = [
     ("/spec/permissionClaims", "apis.v1alpha2.kcp.io/permission-claims"),
     ("/status/appliedPermissionClaims", "apis.v1alpha2.kcp.io/status-applied-permission-claims"),
@@ -18,10 +19,12 @@ const CLAIM_LISTS: [(&str, &str); 3] = [
 const DELETION_POLICY: &str = "apis.v1alpha2.kcp.io/deletion-policy";
 /// On a binding, written by the server: the claims of its export that have a `resourceSelector`.
 const SELECTING_EXPORT_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-export-permission-claims";
-/// In v1alpha2: `<field>: <why>` of a claim that does not say which objects it means. Validation refuses the object, so it is never stored.
+/// Annotation in v1alpha2, `<field>: <why>`, for a claim that does not specify its objects. Validation rejects such an
+/// object, so the annotation is never stored.
 const UNCLEAR_CLAIM: &str = "apis.v1alpha2.kcp.io/v1alpha1-unclear-claim";
 
-/// To v1alpha2. Also takes what somebody applies: fields that are absent or of a wrong type stay so.
+/// Converts to v1alpha2. Also accepts a partial object from server-side apply: absent and mistyped fields stay as they
+/// are.
 pub(crate) fn up(mut object: Value) -> Value {
     let claims = items(&object["spec"]["permissionClaims"]).iter();
     let selecting: Vec<Value> = claims.filter(|claim| !items(&claim["resourceSelector"]).is_empty()).cloned().collect();
@@ -55,7 +58,7 @@ pub(crate) fn up(mut object: Value) -> Value {
     object
 }
 
-/// To v1alpha1.
+/// Converts to v1alpha1.
 pub(crate) fn down(mut object: Value) -> Value {
     let (selecting, of_export) = (carried(&object, SELECTING_CLAIMS), carried(&object, SELECTING_EXPORT_CLAIMS));
     for (list, key) in CLAIM_LISTS {
@@ -102,7 +105,7 @@ pub(super) fn copy_selectors(export: &Value, binding: &mut Value) {
     carry(binding, SELECTING_EXPORT_CLAIMS, items(&carried(export, SELECTING_CLAIMS)).to_vec());
 }
 
-/// What was wrong with the claims before [`up`] made them claims on all objects.
+/// The validation error that the claims had before [`up`] turned them into claims on all objects.
 pub(super) fn refusal(object: &Value) -> Option<Cause> {
     let (field, why) = metadata::annotation(object, UNCLEAR_CLAIM)?.split_once(": ")?;
     Some(Cause::required(field, why))

@@ -1,4 +1,4 @@
-//! Rules of exports, bindings and the kinds around them.
+//! Validates APIExports, APIBindings and related kinds.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub(crate) fn schema(object: &Value, causes: &mut Vec<Cause>) {
     match definition(object) {
         Err(error) => causes.push(Cause::forbidden("spec.versions", format!("invalid schema: {}", error.why()))),
         Ok(mut definition) => {
-            // Unlike a definition, a schema may be in the core group, or in one without a dot.
+            // Unlike a CRD, an APIResourceSchema may be in the core group, or in a group without a dot.
             if group.is_empty() || dns_1035_label(group).is_empty() {
                 definition["spec"]["group"] = "example.com".into();
             }
@@ -97,8 +97,8 @@ pub(crate) fn binding_update(object: &Value, old: &Value, _: Part, causes: &mut 
     ));
 }
 
-/// Checks the resources and groups that an export or a binding names: consumers read and type them. A name that the stored object
-/// has may stay, so that the object can still be changed. `old` is null for a creation.
+/// Validates the resource and group names in an export or binding, which consumers read and type. Names that the stored
+/// object already has are exempt, so that it can still be updated. `old` is null on create.
 pub(crate) fn resource_names(object: &Value, old: &Value, causes: &mut Vec<Cause>) {
     for (list, field) in [("permissionClaims", "resource"), ("resources", "name")] {
         let stored = [&old["spec"][list], &old["status"]["exportPermissionClaims"]].into_iter().flat_map(items);
@@ -124,7 +124,7 @@ pub(crate) fn resource_names(object: &Value, old: &Value, causes: &mut Vec<Cause
     }
 }
 
-/// Warns of verbs in claims that no request has.
+/// Warns about unknown verbs in claims.
 pub(crate) fn claim_warnings(object: &Value, _: Option<&Value>) -> Vec<String> {
     const VERBS: [&str; 9] = ["*", "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
     let unknown = |(index, claim): (usize, &Value)| {
@@ -206,7 +206,7 @@ fn one_of(field: &str, value: &Value, known: &[&str]) -> Option<Cause> {
         .map(|value| Cause::not_supported(field, value, known))
 }
 
-/// Checks the items of a list, which differ in their keys.
+/// Validates each item of a list, and rejects duplicate keys.
 fn each(
     spec: &Value,
     list: &str,

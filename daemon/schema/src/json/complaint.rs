@@ -1,6 +1,6 @@
-//! What is wrong with a text that is not JSON, in the words of Go's `encoding/json`.
+//! JSON syntax errors, with the messages of Go's `encoding/json`.
 
-/// The first complaint that Go's scanner has about this text.
+/// Returns the first error that Go's scanner reports for this text.
 pub(crate) fn complaint(text: &[u8]) -> String {
     let mut scanner = Scanner { text, at: 0, open: Vec::new() };
     match scanner.document() {
@@ -12,7 +12,7 @@ pub(crate) fn complaint(text: &[u8]) -> String {
 enum Trouble {
     /// The text ends too early.
     End,
-    /// This byte cannot stand there.
+    /// This byte is not allowed in this context.
     Byte(u8, &'static str),
 }
 
@@ -87,7 +87,7 @@ impl Scanner<'_> {
         }
     }
 
-    /// Closes an object or list in which nothing stands.
+    /// Closes the object or list if it is empty.
     fn closes(&mut self, bracket: u8) -> bool {
         let before = self.at;
         if matches!(self.visible(), Ok(byte) if byte == bracket) {

@@ -6,14 +6,15 @@ use serde_json::{Map, Number, Value};
 
 use super::DEPTH_MAX;
 
-/// Reads one JSON text from front to back. Every method leaves the position behind what it has read.
+/// Reads one JSON text from front to back. Every method advances past the input that it consumes.
 pub(crate) struct Reader<'a> {
     text: &'a str,
     at: usize,
     depth: usize,
 }
 
-/// Why reading stopped. The caller asks [`super::complaint`] for the words: that costs a second pass, on the failure path only.
+/// The reason that reading stopped. The caller gets the message from [`super::complaint`], which costs a second pass,
+/// but only on failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Malformed {
     /// Not JSON.
@@ -24,12 +25,12 @@ pub(crate) enum Malformed {
     Large,
 }
 
-/// Paths of keys that occur again in one object.
+/// Paths of duplicate keys.
 #[derive(Debug, Default)]
 pub(crate) struct Duplicates {
     /// Each once, at most [`Self::MAX`].
     pub(crate) paths: Vec<String>,
-    /// Where the reader stands.
+    /// The reader's current path.
     path: String,
 }
 
@@ -44,7 +45,7 @@ impl Duplicates {
     }
 }
 
-/// What comes next.
+/// The type of the next value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Token {
     Null,
@@ -60,7 +61,7 @@ impl<'a> Reader<'a> {
         Self { text, at: 0, depth: 0 }
     }
 
-    /// What the next value is, without reading it.
+    /// Returns the type of the next value without consuming it.
     pub(crate) fn peek(&mut self) -> Result<Token, Malformed> {
         Ok(match self.next_byte() {
             Some(b'{') => Token::Object,
@@ -132,17 +133,17 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Goes into an object. [`Self::key`] then gives its keys until there is none.
+    /// Enters an object. [`Self::key`] then returns its keys.
     pub(crate) fn open_object(&mut self) -> Result<(), Malformed> {
         self.open(b'{')
     }
 
-    /// Goes into a list. [`Self::item`] then says whether there is a further item.
+    /// Enters a list. [`Self::item`] then reports whether another item follows.
     pub(crate) fn open_array(&mut self) -> Result<(), Malformed> {
         self.open(b'[')
     }
 
-    /// The next key of the object that is open, with its colon read; nothing at the end, with the object closed.
+    /// Reads the next key of the open object and its colon. At the end, closes the object and returns `None`.
     pub(crate) fn key(&mut self, first: &mut bool) -> Result<Option<Cow<'a, str>>, Malformed> {
         if !self.another(first, b'}')? {
             return Ok(None);
@@ -160,7 +161,7 @@ impl<'a> Reader<'a> {
         self.another(first, b']')
     }
 
-    /// Reads a value and forgets it.
+    /// Reads and discards a value.
     pub(crate) fn skip(&mut self) -> Result<(), Malformed> {
         match self.peek()? {
             Token::Null => self.null(),
@@ -194,7 +195,7 @@ impl<'a> Reader<'a> {
         self.text.get(start..self.at).ok_or(Malformed::Syntax)
     }
 
-    /// Reads a value as it is. Of a key that occurs again in one object the last value is kept.
+    /// Reads an untyped value. For a duplicate key, the last value wins.
     pub(crate) fn value(&mut self, duplicates: &mut Duplicates) -> Result<Value, Malformed> {
         Ok(match self.peek()? {
             Token::Null => self.null().map(|()| Value::Null)?,
@@ -233,7 +234,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// As [`Self::value`], without a look for keys that occur again.
+    /// Like [`Self::value`], but does not record duplicate keys.
     pub(crate) fn plain_value(&mut self) -> Result<Value, Malformed> {
         let mut first = true;
         match self.peek()? {
@@ -257,7 +258,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Nothing but space may follow.
+    /// Checks that only whitespace follows.
     pub(crate) fn end(&mut self) -> Result<(), Malformed> {
         if self.next_byte().is_none() { Ok(()) } else { Err(Malformed::Syntax) }
     }
@@ -284,7 +285,7 @@ impl<'a> Reader<'a> {
             }
             Some(b',') if !was_first => {
                 self.at += 1;
-                // A bracket after a comma is refused by whoever reads the item: no value starts with it.
+                // A trailing comma fails when the caller reads the item: no value or key starts with a closing bracket.
                 Ok(true)
             }
             Some(_) if was_first => Ok(true),
@@ -325,7 +326,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Skips what needs no escape.
+    /// Skips the characters that need no escape.
     fn plain(&mut self) {
         let rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
         let ends = |byte: &u8| (*byte == b'"') | (*byte == b'\\') | (*byte < 0x20);

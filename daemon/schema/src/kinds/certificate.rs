@@ -1,4 +1,4 @@
-//! The kind of requests for certificates.
+//! The CertificateSigningRequest kind.
 
 use super::{NO_RULES, age, column, core_kind, name, names, object_name, selectable};
 use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable};

@@ -1,4 +1,4 @@
-//! Kinds of the core group, but events.
+//! Kinds of the core group, except Event.
 
 use super::{
     NO_RULES, age, column, core_kind, created, name, names, no_warnings, object_name, object_namespace, selectable,

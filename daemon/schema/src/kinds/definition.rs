@@ -1,4 +1,4 @@
-//! The kind that defines kinds.
+//! The CustomResourceDefinition kind.
 
 use super::{core_kind, created, name, names};
 use crate::definition::{default, status, validate};

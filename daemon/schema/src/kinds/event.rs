@@ -1,4 +1,4 @@
-//! The two forms of events.
+//! The Event kind, in `v1` and `events.k8s.io/v1`.
 
 use super::{NO_RULES, column, core_kind, names, object_name, object_namespace, selectable, wide};
 use crate::kind::{Cell, Column, Kind, NameRule, Rules, Selectable, SelectableField};

@@ -1,4 +1,4 @@
-//! kcp's kinds for offering and binding APIs.
+//! kcp's kinds for exporting and binding APIs.
 
 use super::kcp::plain_kind;
 use super::{NO_RULES, column, date, name};
@@ -9,7 +9,7 @@ use crate::types::{api_binding, api_export, api_schema, apis_v1alpha1, topology}
 
 const TOPOLOGY: &str = "topology.kcp.io";
 
-/// All of them. Of two versions, the stored one is first.
+/// Returns all these kinds. For a kind with two versions, the storage version comes first.
 pub(super) fn all() -> [Kind; 9] {
     let text = |name, about, path| column(name, about, Cell::OptionalText(path));
     let owner = Cell::Made(|partition, _| partition["metadata"]["ownerReferences"][0]["name"].clone());

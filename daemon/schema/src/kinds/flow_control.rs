@@ -1,4 +1,4 @@
-//! Kinds of `flowcontrol.apiserver.k8s.io`. They show what the daemon's configuration enforces, so nobody writes them.
+//! Kinds of `flowcontrol.apiserver.k8s.io`. They are read-only, because they reflect the daemon's configuration.
 
 use super::{age, column, core_kind, name};
 use crate::field::TypeDescriptor;

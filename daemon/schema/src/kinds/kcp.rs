@@ -116,7 +116,7 @@ pub(super) fn workspace_type() -> Kind {
     }
 }
 
-/// What the kinds of kcp have in common: cluster scoped, with a status that is written apart.
+/// The settings that kcp's kinds share: cluster-scoped, with a `status` subresource.
 pub(super) fn kcp_kind(kind: &'static str, object: &'static TypeDescriptor) -> Kind {
     Kind {
         version: "v1alpha1".into(),

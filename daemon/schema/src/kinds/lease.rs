@@ -1,4 +1,4 @@
-//! The kind of leader election.
+//! The Lease kind, used for leader election.
 
 use super::{NO_RULES, age, column, core_kind, name};
 use crate::kind::{Cell, Kind, Rules};

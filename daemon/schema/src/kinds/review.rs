@@ -1,4 +1,4 @@
-//! Kinds of questions, which the server answers at once: nothing is stored.
+//! Review kinds and TokenRequest. The server responds to them immediately and stores nothing.
 
 use super::{NO_RULES, core_kind, created, name};
 use crate::field::TypeDescriptor;

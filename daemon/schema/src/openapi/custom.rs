@@ -1,5 +1,5 @@
-//! Schemas of custom resources as upstream publishes them (k8s.io/apiextensions-apiserver/pkg/controller/openapi): what the
-//! definition says, with the fields that every object has. For OpenAPI v2, without what its readers cannot read.
+//! Schemas of custom resources as upstream publishes them (k8s.io/apiextensions-apiserver/pkg/controller/openapi): the
+//! CRD's schema plus the fields that every object has. The v2 schema omits the constructs that v2 clients cannot read.
 
 use serde_json::{Map, Value, json};
 
@@ -8,19 +8,19 @@ use super::standard::{METADATA, TYPE_META};
 use crate::kind::{Custom, Kind, Selectable};
 use crate::types::meta;
 
-/// Which OpenAPI a schema is for.
+/// The OpenAPI version that a schema is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Edition {
-    /// The older one, in which kubectl reads what fields there are.
+    /// OpenAPI v2, from which kubectl learns the known fields.
     V2,
-    /// The newer one, which can say all that a definition says.
+    /// OpenAPI v3, which can express every CRD schema.
     V3,
 }
 
-/// The schema of a custom resource. In v2, references have the form of v3: whoever makes the document writes them anew.
+/// Returns the schema of a custom resource. References use the v3 syntax even for v2; the caller rewrites them.
 pub(super) fn schema(kind: &Kind, custom: &Custom, edition: Edition) -> Value {
     let mut schema = match custom.document.value() {
-        // With any property at all kubectl would take all others for unknown ones.
+        // If the schema listed any property, kubectl would treat all others as unknown.
         Value::Object(node) if edition == Edition::V2 && is(&node, PRESERVE) => open(),
         Value::Object(node) => complete(node, edition),
         _ => open(),
@@ -32,7 +32,7 @@ pub(super) fn schema(kind: &Kind, custom: &Custom, edition: Edition) -> Value {
     Value::Object(schema)
 }
 
-/// `x-kubernetes-selectable-fields`: the fields of the definition, not those that can be selected in every kind.
+/// `x-kubernetes-selectable-fields`: the CRD's own selectable fields, without those that every kind has.
 pub(super) fn selectable_fields(kind: &Kind) -> Option<Value> {
     let Selectable::Listed(fields) = &kind.selectable else { return None };
     let own = fields.iter().map(|field| &*field.label).filter(|label| !label.starts_with("metadata."));
@@ -73,7 +73,7 @@ fn properties_of(node: &mut Map<String, Value>) -> &mut Map<String, Value> {
     }
 }
 
-/// Says in plain words of JSON schema what `x-kubernetes-int-or-string` means, unless the definition does.
+/// Expands `x-kubernetes-int-or-string` to a standard `anyOf`, unless the CRD already has that.
 fn unfold(node: &mut Map<String, Value>) {
     if is(node, INT_OR_STRING) {
         let either = json!([{"type": "integer"}, {"type": "string"}]);
@@ -98,14 +98,14 @@ fn unfold(node: &mut Map<String, Value>) {
     }
 }
 
-/// Leaves out what v2 cannot say, and what its readers stumble over.
+/// Removes the constructs that v2 cannot express or that break its clients.
 fn reduce(node: &mut Map<String, Value>) {
     for absent in ["allOf", "oneOf", "anyOf", "not"] {
         node.shift_remove(absent);
     }
     let preserves = is(node, PRESERVE);
     if is(node, "nullable") {
-        // Without a type readers take any value, null too, but only when no fields are given either.
+        // Without a type, clients accept any value, including null, but only if no fields are declared either.
         node.shift_remove("type");
     }
     if is(node, "nullable") || preserves {
@@ -139,12 +139,12 @@ fn reduce(node: &mut Map<String, Value>) {
     }
 }
 
-/// Adds the fields of every object to the objects inside the object.
+/// Adds `apiVersion`, `kind` and `metadata` to embedded resources.
 fn embed(node: &mut Map<String, Value>, edition: Edition) {
     for child in children(node) {
         embed(child, edition);
     }
-    // As at the top: v2 readers would take all other fields for unknown ones.
+    // As at the root: v2 clients would treat all other fields as unknown.
     if !is(node, EMBEDDED) || (edition == Edition::V2 && is(node, PRESERVE)) {
         return;
     }

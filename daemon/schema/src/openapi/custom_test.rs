@@ -1,5 +1,5 @@
-//! Holds the documents of custom resources to what upstream publishes of the same definitions. The cases are those of
-//! k8s.io/apiextensions-apiserver/pkg/controller/openapi, in our own data.
+//! Compares the documents of custom resources with those that upstream publishes for the same CRDs. The cases are those
+//! of k8s.io/apiextensions-apiserver/pkg/controller/openapi, with our own data.
 
 use std::sync::Arc;
 
@@ -140,7 +140,7 @@ fn v3_says_what_the_definition_says() {
     }
 }
 
-/// What a definition says, and what is left of it in v2.
+/// Pairs of a CRD's schema and its reduced form in v2.
 fn reduced() -> Vec<(Value, Value)> {
     let fields = |fields: Value| json!({"type": "object", "properties": fields});
     vec![

@@ -1,4 +1,4 @@
-//! Holds the tables to the published OpenAPI of Kubernetes, and the documents to what clients look for.
+//! Checks the descriptors against the published OpenAPI of Kubernetes, and the documents against the needs of clients.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,7 @@ fn published(group: &str, version: &str) -> Value {
     serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap()
 }
 
-/// What of a property is a fact, without words and defaults.
+/// The structural attributes of a property, without descriptions and defaults.
 fn facts(property: &Value) -> String {
     let mut facts = Vec::new();
     for key in [

@@ -1,4 +1,4 @@
-//! Operations: what can be done at a path.
+//! OpenAPI operations: one for each verb at a path.
 
 use serde_json::{Map, Value, json};
 
@@ -9,7 +9,7 @@ use crate::patch::PatchType;
 use crate::protobuf;
 use crate::types::meta;
 
-/// What a path leads to.
+/// The target of a path.
 #[derive(Clone, Copy)]
 pub(super) enum Target {
     /// The objects of one namespace, or all where there are no namespaces.
@@ -18,7 +18,7 @@ pub(super) enum Target {
     AllNamespaces,
     /// One object.
     Object,
-    /// A subresource of one object, and what it speaks where that is not the kind.
+    /// A subresource of one object, and its kind if that differs from the resource's.
     Part(&'static str, Option<Other>),
 }
 
@@ -61,7 +61,7 @@ impl Operation<'_> {
         set("description", json!(format!("{} {}", self.verb.as_str(), self.kind.plural)));
         set("operationId", json!(self.id()));
         set("tags", json!([self.tag()]));
-        // Go leaves an empty list out when it writes the document again.
+        // Go omits an empty list when it re-encodes the document.
         if !self.parameters().is_empty() {
             set("parameters", self.parameters().iter().map(|name| parameter(name)).collect());
         }
@@ -74,7 +74,8 @@ impl Operation<'_> {
         Value::Object(operation)
     }
 
-    /// The kind that clients find the operation by. As upstream, a custom resource's scale is found by the custom resource.
+    /// The group, version and kind by which clients find the operation. As upstream, the scale of a custom resource
+    /// uses the custom resource's.
     fn speaks(&self) -> Value {
         match (self.target, &self.kind.shape) {
             (Target::Part(_, Some(other)), Shape::Typed(_)) => {
@@ -84,7 +85,7 @@ impl Operation<'_> {
         }
     }
 
-    /// Name of the schema of what is sent and answered.
+    /// Name of the schema of the request and response bodies.
     fn object_name(&self) -> String {
         match self.target {
             Target::Part(_, Some(other)) => other.descriptor.schema_name(),
@@ -187,7 +188,7 @@ impl Operation<'_> {
         }
     }
 
-    /// As upstream: types that are compiled in are taken in every form, custom resources in the forms without a scheme.
+    /// The accepted request media types, as upstream: any for built-in types, JSON and YAML for custom resources.
     fn taken(&self, schema: &Value) -> Value {
         match self.kind.shape {
             Shape::Typed(_) => json!({"*/*": schema}),
@@ -219,9 +220,9 @@ impl Operation<'_> {
         Value::Object(responses)
     }
 
-    /// The forms of an answer, in alphabetical order.
+    /// The media types of a response, in alphabetical order.
     fn media_types(&self) -> Vec<&'static str> {
-        // Upstream does not list the forms of a watch of custom resources.
+        // Upstream does not list the watch media types for custom resources.
         let stream = self.verb == Verb::List && matches!(self.kind.shape, Shape::Typed(_));
         let mut types = vec!["application/json"];
         if stream {
@@ -272,7 +273,7 @@ fn group_word(group: &str) -> String {
     if group.is_empty() { "Core".to_owned() } else { word(group.strip_suffix(".k8s.io").unwrap_or(group)) }
 }
 
-/// A name as one word: what is no letter and no digit is left out, and what follows begins with a capital letter.
+/// Converts a name to CamelCase: drops separators and capitalizes the character after each.
 fn word(name: &str) -> String {
     let mut word = String::with_capacity(name.len());
     let mut capital = true;

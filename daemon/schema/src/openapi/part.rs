@@ -1,15 +1,15 @@
-//! What the subresources of a kind are, for discovery and for OpenAPI documents.
+//! Describes the subresources of a kind, for discovery and for OpenAPI documents.
 
 use crate::field::TypeDescriptor;
 use crate::kind::{Part, Verb};
 use crate::types::{authentication, autoscaling};
 
-/// What can be done with a subresource, and what is sent and answered.
+/// The verbs of a subresource, and the kind of its requests and responses.
 #[derive(Clone, Copy, Debug)]
 pub struct Face {
-    /// What can be done, in alphabetical order of the words.
+    /// The supported verbs, in alphabetical order.
     pub verbs: &'static [Verb],
-    /// What is sent and answered where that is another kind than the resource's.
+    /// The kind of requests and responses, if it differs from the resource's.
     pub other: Option<Other>,
 }
 
@@ -24,7 +24,7 @@ pub struct Other {
     pub descriptor: &'static TypeDescriptor,
 }
 
-/// What clients see of a part; nothing for the object itself.
+/// The description of a subresource; `None` for the object itself.
 #[must_use]
 pub fn face(part: Part) -> Option<Face> {
     let (verbs, other) = match part.segment()? {

@@ -98,7 +98,7 @@ pub(super) fn add_type(descriptor: &'static TypeDescriptor, schemas: &mut Map<St
     if schemas.contains_key(&name) {
         return;
     }
-    // Set first, so that a type that uses itself ends.
+    // Insert a placeholder first, so that recursive types terminate.
     schemas.insert(name.clone(), Value::Null);
     let mut properties = Map::new();
     for field in descriptor.fields {
@@ -108,7 +108,7 @@ pub(super) fn add_type(descriptor: &'static TypeDescriptor, schemas: &mut Map<St
         add_used(&field.kind, schemas);
     }
     let mut schema = json!({"type": "object", "description": descriptor.doc});
-    // Go leaves an empty map out when it writes the document again.
+    // Go omits an empty map when it re-encodes the document.
     if !properties.is_empty() {
         schema["properties"] = properties.into();
     }

@@ -1,4 +1,4 @@
-//! What upstream's generator adds to the schemas of fields: zero values as defaults, and the values that a text may have.
+//! The additions that upstream's generator makes to field schemas: zero values as defaults, and enums of strings.
 //!
 //! The conformance tests search `kubectl explain` for the first words of the descriptions here
 //! (k8s.io/kubernetes/test/e2e/apimachinery/crd_publish_openapi.go).

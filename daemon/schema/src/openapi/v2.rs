@@ -1,5 +1,5 @@
-//! OpenAPI v2, the older words for the same definitions and operations: what clients read that know nothing else, and what
-//! client-go asks for by `OpenAPISchema()`.
+//! Translates the v3 schemas and operations to OpenAPI v2, for clients that know only v2 and for client-go's
+//! `OpenAPISchema()`.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::custom::{self, Edition};
 use super::schema::schema_name;
 use crate::kind::{Kind, Shape};
 
-/// What a group and version add to the one document of v2.
+/// The contribution of one group version to the single v2 document.
 #[derive(Debug)]
 pub struct Share {
     /// Operations by path.
@@ -18,7 +18,7 @@ pub struct Share {
     pub definitions: Map<String, Value>,
 }
 
-/// What a group and version add to the document of v2; nothing when none of the kinds is of it.
+/// Builds the contribution of a group version to the v2 document. `None` if none of the kinds belongs to it.
 #[must_use]
 pub fn share(kinds: &[Arc<Kind>], group: &str, version: &str) -> Option<Share> {
     let mut document = super::document(kinds, group, version)?;
@@ -28,7 +28,7 @@ pub fn share(kinds: &[Arc<Kind>], group: &str, version: &str) -> Option<Share> {
     }
     for kind in kinds.iter().filter(|kind| kind.group == group && kind.version == version) {
         if let Shape::Structural(custom) = &kind.shape {
-            // v3's words cannot be translated: what is left out depends on what stands around it.
+            // The v3 schema cannot be translated keyword by keyword: the keywords to omit depend on their context.
             definitions.insert(schema_name(kind), definition(custom::schema(kind, custom, Edition::V2)));
         }
     }
@@ -39,21 +39,21 @@ pub fn share(kinds: &[Arc<Kind>], group: &str, version: &str) -> Option<Share> {
     Some(Share { paths, definitions })
 }
 
-/// A schema in the words of v2: other references, nothing about null, no alternatives, no defaults (as upstream, whose
-/// clients would send them).
+/// Translates a schema to v2: rewrites references, and drops `nullable`, alternatives and defaults. Upstream drops
+/// defaults too, because its clients would send them.
 fn definition(schema: Value) -> Value {
     let Value::Object(mut map) = schema else { return schema };
     if let Some(Value::Array(mut all)) = map.shift_remove("allOf")
         && all.len() == 1
         && let Some(Value::Object(only)) = all.pop()
     {
-        // A reference that v3 wraps, to stand beside a description.
+        // v3 wraps a reference in `allOf` so that it can have a description.
         map.extend(only);
     }
     if let Some(Value::Array(one_of)) = map.get("oneOf")
         && let Some(first) = one_of.first().and_then(|first| first.get("type")).cloned()
     {
-        // Amounts may be texts or numbers. v2 knows one type only, and text is what is stored.
+        // A quantity may be a string or a number. v2 allows only one type, and quantities are stored as strings.
         map.insert("type".to_owned(), first);
     }
     for absent in ["nullable", "oneOf", "anyOf", "not", "default"] {
@@ -63,7 +63,7 @@ fn definition(schema: Value) -> Value {
         *reference = reference.replace("#/components/schemas/", "#/definitions/");
     }
     let inner = map.into_iter().map(|(key, value)| match (key.as_str(), value) {
-        // Names of fields, which may be any word, and not words of the schema.
+        // These keys are arbitrary field names, not schema keywords.
         ("properties", Value::Object(fields)) => {
             let fields = fields.into_iter().map(|(name, field)| (name, definition(field)));
             (key, Value::Object(fields.collect()))

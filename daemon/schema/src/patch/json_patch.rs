@@ -12,8 +12,8 @@ pub const OPERATIONS_MAX: usize = 10_000;
 /// All `copy` operations of a patch together may add this many bytes of JSON.
 pub const COPY_BYTES_MAX: usize = 3 * 1024 * 1024;
 
-/// Operations times the items of the longest list: what moving items about may cost. Upstream has no such limit; with none,
-/// one request within the other limits could keep a core busy for a minute.
+/// Limit on the number of operations times the length of the longest list, which bounds the cost of shifting items.
+/// Upstream has no such limit. Without it, one request within the other limits could occupy a core for a minute.
 pub const MOVES_MAX: usize = 200_000_000;
 
 /// Runs the operations of a patch on an object.
@@ -48,7 +48,8 @@ pub fn apply(object: &Value, patch: &Value) -> Result<Value, PatchError> {
     Ok(document.root)
 }
 
-/// Each copy of an object into itself doubles its depth, and every walk of it needs stack for each level.
+/// Maximum depth during a patch. Copying an object into itself doubles its depth, and every traversal uses stack for
+/// each level.
 const LEVELS_MAX: usize = 1_024;
 
 /// An upper bound for the depth of the object while the operations run.
@@ -308,7 +309,7 @@ fn out_of_range(key: &str) -> String {
     format!("Unable to access invalid index: {}: invalid index referenced", key.parse::<i64>().unwrap_or(0))
 }
 
-/// Numbers are compared by value, objects without regard to order, and null is as good as absence.
+/// Deep equality that ignores the order of keys. The caller treats an absent target as null.
 fn equal(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Array(a), Value::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| equal(a, b)),
@@ -329,7 +330,7 @@ fn from(operation: &Map<String, Value>) -> Result<&str, String> {
         .map_err(|missing| missing.unwrap_or_else(|| "operation, missing from field: missing value".to_owned()))
 }
 
-/// A field that must be a text; the error is empty when it is missing.
+/// Reads a field that must be a string. The error is `None` if the field is missing.
 fn text<'a>(operation: &'a Map<String, Value>, field: &str) -> Result<&'a str, Option<String>> {
     match operation.get(field) {
         Some(Value::String(text)) => Ok(text),

@@ -7,7 +7,7 @@ use super::PatchError;
 /// Merges a patch into an object.
 ///
 /// # Errors
-/// A patch that is no object, which would replace the whole object.
+/// The patch is not an object, and so would replace the whole object.
 pub fn apply(object: &Value, patch: &Value) -> Result<Value, PatchError> {
     if !patch.is_object() {
         return Err(PatchError::Malformed(format!("error decoding patch: {}", super::not_an_object(patch))));

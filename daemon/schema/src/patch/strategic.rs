@@ -11,13 +11,15 @@ use super::PatchError;
 use crate::field::{FieldKind, PatchStrategy, TypeDescriptor};
 use order::{in_order, split};
 
-/// Items that are merged in one list, stored and patched together. Upstream has no such limit; merging compares all with all.
+/// Maximum number of items in one list merge, stored and patch items together. Merging is quadratic. Upstream has no
+/// such limit.
 pub const MERGED_ITEMS_MAX: usize = 5_000;
 
 /// Applies a patch to an object of this type.
 ///
 /// # Errors
-/// [`PatchError::Malformed`] for a patch whose directives make no sense, [`PatchError::Inapplicable`] for one that does not fit.
+/// [`PatchError::Malformed`] if a directive is malformed, [`PatchError::Inapplicable`] if the patch does not fit the
+/// object, and `PatchError::TooLarge` if a list exceeds the item limit.
 pub fn apply(descriptor: &'static TypeDescriptor, object: &Value, patch: &Value) -> Result<Value, PatchError> {
     let Value::Object(patch) = patch else {
         return Err(PatchError::Malformed(super::not_an_object(patch)));
@@ -27,19 +29,19 @@ pub fn apply(descriptor: &'static TypeDescriptor, object: &Value, patch: &Value)
     Ok(Value::Object(merged))
 }
 
-/// What is known about an object whose fields are merged.
+/// The type information about an object whose fields are merged.
 #[derive(Clone, Copy)]
 enum Shape {
-    /// Its fields.
+    /// A struct with these fields.
     Type(&'static TypeDescriptor),
-    /// The kind of all its values.
+    /// A map with values of this kind.
     Map(&'static FieldKind),
-    /// Nothing: everything is replaced but objects, as in a merge patch.
+    /// Untyped: objects are merged and everything else is replaced, as in a merge patch.
     Unknown,
 }
 
 impl Shape {
-    /// What is known about a value.
+    /// The shape of a value of this field kind.
     fn of(kind: &'static FieldKind) -> Self {
         match kind {
             FieldKind::Object(descriptor) => Self::Type(descriptor),
@@ -48,7 +50,7 @@ impl Shape {
         }
     }
 
-    /// The kind of a field; nothing when any value is allowed there.
+    /// The kind of a field, or `None` if any value is allowed.
     fn field(self, name: &str) -> Result<Option<&'static FieldKind>, PatchError> {
         match self {
             Self::Type(descriptor) => match descriptor.field(name) {
@@ -64,7 +66,7 @@ impl Shape {
         }
     }
 
-    /// How a list is merged, and what is known about its items.
+    /// The patch strategy of a list, and the shape of its items.
     fn list(self, name: &str) -> Result<(PatchStrategy, Self), PatchError> {
         Ok(match self.field(name)? {
             Some(FieldKind::List(list)) => (list.patch, Self::of(list.of)),
@@ -122,7 +124,7 @@ fn merge_field(target: &mut Map<String, Value>, key: String, value: Value, shape
     }
 }
 
-/// `$retainKeys`: what the list does not name goes, and the patch may not name anything else.
+/// `$retainKeys`: removes the keys that the list omits. The patch may set only listed keys.
 fn retain_keys(target: &mut Map<String, Value>, patch: &mut Map<String, Value>) -> Result<(), PatchError> {
     let Some(directive) = patch.shift_remove(RETAIN_KEYS) else { return Ok(()) };
     let bad = || PatchError::Malformed("invalid patch format of retainKeys".to_owned());
@@ -137,7 +139,8 @@ fn retain_keys(target: &mut Map<String, Value>, patch: &mut Map<String, Value>) 
     Ok(())
 }
 
-/// `$setElementOrder`: merges the list that it names and brings the result into its order. The list is then done.
+/// `$setElementOrder`: merges the named list, sorts the result into the given order, and removes the list from the
+/// patch.
 fn set_orders(target: &mut Map<String, Value>, patch: &mut Map<String, Value>, shape: Shape) -> Result<(), PatchError> {
     let keys: Vec<String> = patch.keys().filter(|key| key.starts_with(SET_ORDER)).cloned().collect();
     for key in keys {
@@ -240,7 +243,7 @@ fn within_limit(items: usize) -> Result<(), PatchError> {
     )))
 }
 
-/// `$deleteFromPrimitiveList`: takes scalars out of a list.
+/// `$deleteFromPrimitiveList`: removes scalars from a list.
 fn delete_from_list(target: &mut Map<String, Value>, list: &str, values: Value) -> Result<(), PatchError> {
     if let (Some(Value::Array(stored)), Value::Array(values)) = (target.get_mut(list), values) {
         within_limit(stored.len() + values.len())?;
@@ -249,7 +252,7 @@ fn delete_from_list(target: &mut Map<String, Value>, list: &str, values: Value) 
     Ok(())
 }
 
-/// Whether the items are objects rather than scalars. They must all be of one type, and no lists.
+/// Whether the items are objects rather than scalars. They must all have one type, and must not be lists.
 fn is_list_of_objects(stored: &[Value], patch: &[Value]) -> Result<bool, PatchError> {
     let mut all = stored.iter().chain(patch);
     let Some(first) = all.next() else { return Ok(false) };
@@ -263,7 +266,7 @@ fn is_list_of_objects(stored: &[Value], patch: &[Value]) -> Result<bool, PatchEr
     Ok(first.is_object())
 }
 
-/// A value that the object does not have yet, without nulls and directives; nothing when it is a directive itself.
+/// Strips nulls and directives from a newly added value. Returns `None` if the value is itself a directive.
 fn cleaned(mut value: Value) -> Option<Value> {
     discard_nulls(&mut value);
     without_directives(value)

@@ -1,4 +1,4 @@
-//! From an object's stored JSON text to its message, in one pass and without a value in between.
+//! Transcodes an object's stored JSON to protobuf in one pass, without building a `Value`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,8 +8,8 @@ use crate::field::{Alternative, Field, FieldKind, TypeDescriptor};
 use crate::json::{Malformed, Reader, Token};
 use crate::time::{Moment, Precision};
 
-/// Writes the message of the object in this JSON text; what its type does not have is left out. Fields of the outermost
-/// object that have no number, `kind` and `apiVersion`, stand in the envelope.
+/// Writes the message for the object in this JSON text, and skips fields that its type lacks. The top-level `kind` and
+/// `apiVersion` have no field number; they belong in the envelope.
 pub(super) fn message(descriptor: &TypeDescriptor, json: &str, out: &mut Writer) -> Result<(), Malformed> {
     let mut encoder = Encoder { reader: Reader::new(json) };
     encoder.object(descriptor, out)?;
@@ -21,7 +21,8 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    /// The fields of an object. Stored objects have them in the order of the table, so each is found where the last one was.
+    /// Writes the fields of an object. Stored objects are in descriptor order, so each lookup starts after the previous
+    /// field.
     fn object(&mut self, descriptor: &TypeDescriptor, out: &mut Writer) -> Result<(), Malformed> {
         self.reader.open_object()?;
         let (mut first, mut next) = (true, 0);
@@ -42,7 +43,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// A field of the object, inside the messages that lead to it.
+    /// Writes one field, inside the embedded messages that contain it.
     fn field(&mut self, kind: &FieldKind, embedded: &[u32], number: u32, out: &mut Writer) -> Result<(), Malformed> {
         match embedded {
             [] => self.values(kind, number, out),
@@ -55,7 +56,7 @@ impl Encoder<'_> {
         }
     }
 
-    /// A list is a field for each item, a map a field for each entry.
+    /// Writes a list as one field for each item, and a map as one field for each entry.
     fn values(&mut self, kind: &FieldKind, number: u32, out: &mut Writer) -> Result<(), Malformed> {
         match (kind, self.reader.peek()?) {
             (_, Token::Null) => self.reader.null(),
@@ -131,7 +132,7 @@ impl Encoder<'_> {
                 self.items(list.of, 1, out)?;
                 out.close(open);
             }
-            // Null is what upstream makes of nothing; anything else is not in canonical form.
+            // Null means unset, as upstream. Any other value is not in canonical form.
             (_, Token::Null) => self.reader.null()?,
             _ => return Err(Malformed::Syntax),
         }
@@ -146,7 +147,7 @@ impl Encoder<'_> {
     ) -> Result<(), Malformed> {
         match (alternative, self.reader.peek()?) {
             (Alternative::Bool, Token::Object) => {
-                // A schema allows what it matches.
+                // A schema implies `allows = true`.
                 out.number(1, 1);
                 let open = out.open(2);
                 self.object(descriptor, out)?;

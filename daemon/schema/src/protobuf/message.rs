@@ -1,4 +1,4 @@
-//! From a message to the fields of an object.
+//! Decodes a protobuf message into the fields of an object.
 
 use std::borrow::Cow;
 
@@ -18,12 +18,12 @@ pub(super) struct Slots {
     descriptor: &'static TypeDescriptor,
     values: Vec<Option<Value>>,
     depth: usize,
-    /// Values that may still come, in this object and those that are read after it.
+    /// The remaining budget of values, shared with the objects that are decoded after this one.
     left: usize,
 }
 
 impl Slots {
-    /// An object that stands in no other.
+    /// Slots for a top-level object.
     pub(super) fn new(descriptor: &'static TypeDescriptor) -> Self {
         Self::at(descriptor, 0, VALUES_MAX.saturating_sub(descriptor.fields_always()))
     }
@@ -34,11 +34,11 @@ impl Slots {
         Self { descriptor, values, depth, left }
     }
 
-    /// Reads the fields of a message. Lists grow, entries of maps take the place of those with the same key, messages that
-    /// come in parts are joined, and of anything else the last counts.
+    /// Decodes the fields of a message with protobuf's merge rules: lists append, map entries replace those with the
+    /// same key, repeated occurrences of a message are merged, and otherwise the last value wins.
     ///
     /// # Errors
-    /// The first thing that is wrong; what was read until then stays.
+    /// The first decoding error. Fields that were decoded before it stay.
     pub(super) fn merge(&mut self, bytes: &[u8]) -> Result<(), WireError> {
         if self.depth == DEPTH_MAX {
             return Err(WireError::Deep);
@@ -46,7 +46,7 @@ impl Slots {
         self.merge_at(bytes, &[])
     }
 
-    /// As [`Self::merge`], for a message inside the message that this path leads to. It ends, since paths do.
+    /// Like [`Self::merge`], for the embedded message at `path`. The recursion ends because field paths are finite.
     fn merge_at(&mut self, bytes: &[u8], path: &[u32]) -> Result<(), WireError> {
         let mut parts: Vec<(usize, Cow<'_, [u8]>)> = Vec::new();
         let mut reader = Reader::new(self.descriptor.name, bytes);
@@ -158,7 +158,7 @@ impl Slots {
         Ok((key, value.unwrap_or_else(|| zero(of))))
     }
 
-    /// A value of this kind; nothing for one that JSON writes as null.
+    /// Decodes a value of this kind. Returns `None` where JSON would have null.
     fn value(
         &mut self,
         field: &'static Field,
@@ -245,9 +245,9 @@ impl Slots {
     }
 }
 
-/// What a number in a message stands for.
+/// The meaning of a field number in a message.
 enum Found {
-    /// A field, and its place in the descriptor.
+    /// A field and its index in the descriptor.
     Field(usize, &'static Field),
     /// A message whose fields belong to the same object.
     Embedded,
@@ -266,12 +266,13 @@ fn find(descriptor: &'static TypeDescriptor, path: &[u32], number: u32) -> Found
     found
 }
 
-/// Whether parts of a value are joined. Lists and entries of maps add up instead, and of anything else the last counts.
+/// Whether repeated occurrences of the field are merged as one message. Lists and maps accumulate instead; otherwise
+/// the last value wins.
 const fn is_message(kind: &FieldKind) -> bool {
     matches!(kind, FieldKind::Object(_) | FieldKind::ObjectOr(..))
 }
 
-/// A message may come in parts, and means what the parts mean when they stand one after the other.
+/// Concatenates the occurrences of a message field, which in protobuf is the same as merging them.
 fn join<'a>(parts: &mut Vec<(usize, Cow<'a, [u8]>)>, index: usize, bytes: &'a [u8]) {
     match parts.iter_mut().find(|(own, _)| *own == index) {
         Some((_, joined)) => joined.to_mut().extend_from_slice(bytes),
@@ -279,13 +280,13 @@ fn join<'a>(parts: &mut Vec<(usize, Cow<'a, [u8]>)>, index: usize, bytes: &'a [u
     }
 }
 
-/// Go takes text as it comes and replaces what is not UTF-8 when it writes JSON.
+/// Go accepts any bytes as a string, and replaces invalid UTF-8 when it writes JSON.
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// `Timestamp {seconds = 1, nanos = 2}`. As upstream, nothing and Go's zero time mean that no time is set, and what JSON
-/// would cut off is cut off here.
+/// `Timestamp {seconds = 1, nanos = 2}`. As upstream, an empty message and Go's zero time mean unset, and the time is
+/// truncated to the precision that JSON has.
 fn time(field: &'static Field, bytes: &[u8], precision: Precision) -> Result<Option<Value>, WireError> {
     if bytes.is_empty() {
         return Ok(None);
@@ -310,7 +311,7 @@ fn time(field: &'static Field, bytes: &[u8], precision: Precision) -> Result<Opt
     }
 }
 
-/// `Quantity {string = 1}`. Nothing is zero.
+/// `Quantity {string = 1}`. An empty message is zero.
 fn quantity(field: &'static Field, bytes: &[u8]) -> Result<Value, WireError> {
     let mut reader = Reader::new("Quantity", bytes);
     let mut amount = "0".to_owned();
@@ -324,7 +325,7 @@ fn quantity(field: &'static Field, bytes: &[u8]) -> Result<Value, WireError> {
     Ok(Value::String(amount))
 }
 
-/// `FieldsV1 {raw = 1}`: JSON as text. No text at all is null.
+/// `FieldsV1 {raw = 1}`, which holds JSON text. Empty text is null.
 fn json(field: &'static Field, bytes: &[u8]) -> Result<Option<Value>, WireError> {
     let mut reader = Reader::new("FieldsV1", bytes);
     let mut raw = &[][..];

@@ -1,9 +1,9 @@
-//! The wire format: tags, numbers and pieces of bytes.
+//! The protobuf wire format: tags, varints and length-delimited fields.
 //!
-//! Nothing is copied or allocated, and every length is checked against what is left. What is refused, and in which words,
-//! is what gogo's generated readers do (k8s.io/apimachinery, `generated.pb.go`).
+//! The reader neither copies nor allocates, and checks every length against the remaining input. It rejects the same
+//! input as gogo's generated decoders, with the same messages (k8s.io/apimachinery, `generated.pb.go`).
 
-/// Why bytes are no message. The text is upstream's.
+/// An error in decoding a message. The text is upstream's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum WireError {
     #[error("empty data")]
@@ -26,13 +26,13 @@ pub(super) enum WireError {
     GroupEnd { message: &'static str },
     #[error("proto: illegal wireType {0}")]
     Unknown(u8),
-    /// Ours: upstream recurses as deep as the message is.
+    /// Hanse only: upstream has no depth limit.
     #[error("exceeded max depth")]
     Deep,
-    /// Ours: see [`crate::json::VALUES_MAX`].
+    /// Hanse only: see [`crate::json::VALUES_MAX`].
     #[error("{}", crate::decode::TOO_MANY_VALUES)]
     Large,
-    /// Ours: upstream would fail later, when it writes the object as JSON.
+    /// Hanse only: upstream would fail later, when it writes the object as JSON.
     #[error("{field}: {why}")]
     Value { field: &'static str, why: String },
 }
@@ -100,7 +100,7 @@ impl<'a> Reader<'a> {
         Self { message, left: bytes }
     }
 
-    /// The next field's number and value; nothing at the end.
+    /// The next field's number and value, or `None` at the end.
     pub(super) fn next(&mut self) -> Result<Option<(u32, Wire<'a>)>, WireError> {
         if self.left.is_empty() {
             return Ok(None);
@@ -132,7 +132,7 @@ impl<'a> Reader<'a> {
         Ok(Some((field, wire)))
     }
 
-    /// Skips to the end of a group that has begun. Groups may be nested as deep as they like: only their number is kept.
+    /// Skips to the end of the current group. Nesting needs no limit, because only a counter is kept.
     fn skip_group(&mut self) -> Result<(), WireError> {
         let mut open = 1_usize;
         while open > 0 {

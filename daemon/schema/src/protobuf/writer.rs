@@ -1,58 +1,58 @@
 //! Writes fields of messages.
 
-/// Bytes of a message that grows at its end.
+/// An append-only buffer for a message.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     bytes: Vec<u8>,
 }
 
 impl Writer {
-    /// With room for this many bytes.
+    /// Creates a writer with this capacity.
     pub(super) fn with_capacity(bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes) }
     }
 
-    /// What was written.
+    /// Returns the written bytes.
     pub(super) fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
 
-    /// Bytes that stand for themselves.
+    /// Appends raw bytes.
     pub(super) fn raw(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// A field with a number; negative ones in two's complement.
+    /// Writes a varint field. Negative numbers use two's complement.
     pub(super) fn number(&mut self, field: u32, number: i64) {
         self.tag(field, NUMBER);
         self.varint(number.cast_unsigned());
     }
 
-    /// A field with eight bytes.
+    /// Writes a fixed 64-bit field.
     pub(super) fn fixed(&mut self, field: u32, bits: u64) {
         self.tag(field, FIXED_64);
         self.raw(&bits.to_le_bytes());
     }
 
-    /// A field with bytes.
+    /// Writes a length-delimited field.
     pub(super) fn piece(&mut self, field: u32, bytes: &[u8]) {
         self.tag(field, BYTES);
         self.length(bytes.len());
         self.raw(bytes);
     }
 
-    /// Begins a field whose length is known only at its end; [`Self::close`] ends it.
+    /// Starts a field whose length is not known yet; [`Self::close`] ends it.
     pub(super) fn open(&mut self, field: u32) -> Open {
         self.tag(field, BYTES);
         Open { start: self.bytes.len() }
     }
 
-    /// Puts the length before what was written since the field began. That moves it, but most messages are small.
+    /// Inserts the length before the field's content. That shifts the content, but most messages are small.
     pub(super) fn close(&mut self, open: Open) {
         self.close_before(open, 0);
     }
 
-    /// As [`Self::close`], for a field of which so many bytes are still to come.
+    /// Like [`Self::close`], for a field with `rest` bytes still to come.
     pub(super) fn close_before(&mut self, open: Open, rest: usize) {
         let length = self.bytes.len().saturating_sub(open.start) + rest;
         if let (Ok(short @ 0..0x80), start) = (u8::try_from(length), open.start) {
@@ -86,7 +86,7 @@ impl Writer {
     }
 }
 
-/// A field that was begun.
+/// A field that is started and not yet closed.
 #[must_use]
 pub(super) struct Open {
     start: usize,

@@ -13,7 +13,8 @@ use std::sync::{Arc, LazyLock};
 #[derive(Clone, Debug, Default)]
 pub struct Selector {
     terms: Vec<Term>,
-    /// Of custom resources. One that is older than a default of its schema is shown with the default, and selected by it.
+    /// The schema of a custom resource. An object that predates a default is served with that default, so selectors
+    /// must see it too.
     schema: Option<Arc<Schema>>,
 }
 
@@ -53,19 +54,19 @@ impl Selector {
         self.terms.is_empty()
     }
 
-    /// Whether an object, in the stored form, is selected.
+    /// Whether an object, in the storage version, matches.
     #[must_use]
     pub fn matches(&self, object: &Value) -> bool {
         self.terms.iter().all(|term| (self.value_of(&term.field, object) == term.value) == term.equal)
     }
 
-    /// The one name that an object can have to be selected, so that a list need not look at others.
+    /// The exact name that the selector requires, if any, so that a list can skip other objects.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         self.exact("metadata.name")
     }
 
-    /// The one namespace that an object can have to be selected.
+    /// The exact namespace that the selector requires, if any.
     #[must_use]
     pub fn namespace(&self) -> Option<&str> {
         self.exact("metadata.namespace")
@@ -83,7 +84,7 @@ impl Selector {
     }
 }
 
-/// What defaulting would put at a path where the object has nothing.
+/// The value that defaulting would put at a path that the object lacks.
 fn default_at<'a>(object: &'a Value, schema: &'a Schema, path: &[Text]) -> Option<&'a Value> {
     let mut place = (object, schema);
     for name in path {

@@ -22,13 +22,13 @@ pub struct Selector {
 pub struct Requirement {
     /// The label's key.
     pub key: String,
-    /// How the values are meant.
+    /// The operator.
     pub operator: Operator,
     /// Values, sorted, each once.
     pub values: Vec<String>,
 }
 
-/// How the values of a [`Requirement`] are meant.
+/// The operator of a [`Requirement`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operator {
     /// `key=value`
@@ -62,10 +62,10 @@ impl Selector {
         Ok(Self { requirements })
     }
 
-    /// From a LabelSelector object (`matchLabels`, `matchExpressions`), whose path is `field`.
+    /// Converts a LabelSelector object (`matchLabels`, `matchExpressions`) at path `field`.
     ///
     /// # Errors
-    /// What is wrong with the object.
+    /// The object's validation errors.
     pub fn from_object(selector: &Value, field: &str) -> Result<Self, Vec<Cause>> {
         let mut causes = Vec::new();
         let match_labels = selector.get("matchLabels").and_then(Value::as_object);
@@ -102,7 +102,7 @@ impl Selector {
         self.matches_with(|key| labels?.get(key)?.as_str())
     }
 
-    /// Whether an object is selected whose labels are looked up by this function.
+    /// Whether an object matches, given a function that looks up its labels.
     pub fn matches_with<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
         self.requirements.iter().all(|requirement| requirement.matches(label(&requirement.key)))
     }
@@ -121,10 +121,10 @@ impl fmt::Display for Selector {
 }
 
 impl Requirement {
-    /// A condition, checked.
+    /// Creates a validated requirement.
     ///
     /// # Errors
-    /// What is wrong with it, as upstream's aggregate shows it.
+    /// The validation errors, in upstream's aggregate format.
     fn new(key: &str, operator: Operator, mut values: Vec<String>) -> Result<Self, String> {
         let mut causes = Vec::new();
         if let Err(message) = check_key(key, "key") {

@@ -1,4 +1,4 @@
-//! From a schema as a definition has it to its compiled form.
+//! Compiles the OpenAPI schema of a CRD into a `Schema`.
 
 use serde_json::Value;
 
@@ -14,16 +14,16 @@ use crate::decode::canonical_json;
 /// Why a schema cannot be compiled.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuildError {
-    /// It uses something that structural schemas cannot have.
+    /// It uses a keyword that structural schemas do not support.
     #[error("OpenAPIV3Schema '{0}' is not supported")]
     Unsupported(&'static str),
     /// It has a list of schemas for the items of a list.
     #[error("OpenAPIV3Schema 'items' must be a schema, but is an array")]
     ItemsList,
-    /// It switches pruning on, which is on anyway.
+    /// It sets `x-kubernetes-preserve-unknown-fields` to false.
     #[error("internal error: 'x-kubernetes-preserve-unknown-fields' must be true or undefined")]
     PreserveFalse,
-    /// A pattern is no regular expression, in Go's words.
+    /// A pattern is not a valid regular expression. The message is Go's.
     #[error("{0}")]
     Pattern(String),
     /// Its patterns would take too much memory together.
@@ -34,25 +34,25 @@ pub enum BuildError {
     TooDeep,
 }
 
-/// Compiles a schema, but for its rules, which [`super::rule`] adds. Defaults come out without unknown fields.
+/// Compiles a schema without its CEL rules, which [`super::rule`] adds. Prunes unknown fields from defaults.
 ///
 /// # Errors
-/// See [`BuildError`].
+/// The schema uses an unsupported construct, is nested too deeply, or has invalid or oversized patterns.
 pub fn build(raw: &Value) -> Result<Schema, BuildError> {
     let mut schema = build_unpruned(raw)?;
     prune_defaults(&mut schema);
     Ok(schema)
 }
 
-/// [`build`] with defaults as they are given.
+/// Like [`build`], but does not prune defaults.
 pub(crate) fn build_unpruned(raw: &Value) -> Result<Schema, BuildError> {
     Builder { weight_left: PATTERNS_WEIGHT_MAX }.node(Props::of(raw), 0)
 }
 
-/// Whether a schema uses only what structural schemas can have; patterns are not looked at.
+/// Checks that a schema uses only the constructs that structural schemas support. Ignores patterns.
 ///
 /// # Errors
-/// See [`BuildError`].
+/// The schema uses an unsupported construct, or is nested too deeply.
 pub(crate) fn supported(raw: &Value) -> Result<(), BuildError> {
     supported_node(Props::of(raw), 0)
 }
@@ -204,7 +204,7 @@ fn unsupported(props: Props<'_>) -> Result<(), BuildError> {
     Ok(())
 }
 
-/// Takes unknown fields away from defaults, as from objects.
+/// Prunes unknown fields from defaults, as from objects.
 fn prune_defaults(schema: &mut Schema) {
     if let Some(mut default) = schema.default.take() {
         let root = if schema.embedded_resource { Root::Resource } else { Root::Value };
@@ -243,7 +243,7 @@ const VALIDATIONS: [&str; 20] = [
     "oneOf",
     "not",
 ];
-/// Schemas come out of JSON that is not nested deeper either.
+/// Maximum nesting depth of schema nodes.
 const DEPTH_MAX: usize = 64;
-/// About 30 MiB when all patterns are as bad as can be.
+/// Limit on the total weight of a schema's patterns: about 30 MiB in the worst case.
 pub(crate) const PATTERNS_WEIGHT_MAX: usize = 250_000;

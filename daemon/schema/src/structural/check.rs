@@ -1,5 +1,5 @@
-//! Whether a schema is structural: every field is specified outside of value validations, and what it says of the metadata of
-//! objects is no more than the API server permits.
+//! Checks that a schema is structural: it specifies every field outside of value validations, and constrains object
+//! metadata no more than the API server permits.
 
 pub(crate) mod defaults;
 
@@ -12,8 +12,8 @@ use super::props::{Props, SchemaOrBool};
 use super::words::Findings;
 use crate::cause::Cause;
 
-/// Finds what makes a schema not structural, in alphabetical order. To be asked for a schema that [`super::build::supported`]
-/// has let pass.
+/// Reports, in alphabetical order, the violations that make a schema non-structural. The schema must have passed
+/// [`super::build::supported`].
 pub(crate) fn structural(raw: &Value, path: &Path<'_>, findings: &mut Findings) {
     let start = findings.len();
     let root = Props::of(raw);
@@ -23,7 +23,7 @@ pub(crate) fn structural(raw: &Value, path: &Path<'_>, findings: &mut Findings) 
     findings.sort_from(start);
 }
 
-/// Where a node stands.
+/// The position of a node in the schema.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Level {
     Root,
@@ -101,7 +101,7 @@ impl Check<'_> {
         }
     }
 
-    /// What is said of the fields of every object of the API.
+    /// Checks the schemas of the fields that every API object has: `kind`, `apiVersion` and `metadata`.
     fn resource(&mut self, props: Props<'_>, level: Level, path: &Path<'_>) {
         let is_resource = level == Level::Root || props.flag(EMBEDDED);
         let properties = path.child("properties");
@@ -160,7 +160,7 @@ impl Check<'_> {
                 }
             }
             Err(why) => {
-                // What is refused has cost time, too.
+                // An invalid pattern costs compile time too.
                 self.weight_left = self.weight_left.saturating_sub(source.len());
                 let detail = format!("must be a valid regular expression, but isn't: {why}");
                 self.findings.add(|| Cause::invalid(path.child("pattern").render(), source, detail));
@@ -208,7 +208,7 @@ impl Check<'_> {
         self.findings.add(|| Cause::forbidden(path.render(), detail));
     }
 
-    /// What value validations of the root name must be specified outside of them, too.
+    /// Checks that every field named in the root's value validations is also specified outside of them.
     fn completeness(&mut self, props: Props<'_>, spine: Option<Props<'_>>, place: &Path<'_>, path: &Path<'_>) {
         let Some(spine) = spine else {
             self.findings.add(|| Cause::required(place.render(), &defined_in(path)));
@@ -246,7 +246,7 @@ fn defined_in(path: &Path<'_>) -> String {
     format!("because it is defined in {}", path.render())
 }
 
-/// Whether a list of schemas is integer or string.
+/// Whether a list of schemas is exactly `[{type: integer}, {type: string}]`.
 fn is_int_or_string(props: Props<'_>, name: &str) -> bool {
     let mut list = props.list(name);
     let mut next_is = |kind: &str| list.next().is_some_and(|next| is_only_type(next, kind));
@@ -262,7 +262,7 @@ fn is_only_type(props: Props<'_>, kind: &str) -> bool {
     props.text("type") == kind && props.map().iter().all(|(name, value)| name == "type" || is_zero(value))
 }
 
-/// Whether the root's metadata says nothing but what name and generateName are.
+/// Whether the root's `metadata` schema constrains only `name` and `generateName`.
 fn is_plain_metadata(props: Props<'_>) -> bool {
     let properties = props.named("properties");
     properties.iter().all(|(name, _)| ["name", "generateName"].contains(name))
@@ -272,7 +272,7 @@ fn is_plain_metadata(props: Props<'_>) -> bool {
             .all(|(name, value)| ["type", "default", "properties"].contains(&name.as_str()) || is_zero(value))
 }
 
-/// Whether a field might as well be absent.
+/// Whether a value is equivalent to an absent field.
 pub(crate) fn is_zero(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => true,

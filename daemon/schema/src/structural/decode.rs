@@ -1,8 +1,8 @@
-//! From a request's body to a custom resource in canonical form.
+//! Decodes a request body into a custom resource in canonical form.
 //!
-//! As upstream: the JSON is read as it is, the metadata by its type, then unknown fields go, then nulls that are no values, then
-//! the metadata of embedded resources is read, then defaults come in. Keys are sorted, as Go writes maps, but for the metadata
-//! of the object itself, which is written as that of built-in kinds.
+//! The steps are upstream's: parse the JSON, decode the metadata as `ObjectMeta`, prune unknown fields, prune
+//! non-nullable nulls, coerce the metadata of embedded resources, and apply defaults. Keys are sorted, as Go writes
+//! maps. The exception is the object's own metadata, which has the field order of built-in kinds.
 
 use serde_json::{Map, Number, Value};
 
@@ -16,25 +16,26 @@ use crate::json::{Malformed, Reader, Token, VALUES_MAX};
 use crate::kind::Kind;
 use crate::types::meta::OBJECT_META;
 
-/// Reads an object that was sent to an endpoint of a kind with this schema.
+/// Decodes an object that was sent to an endpoint of a kind with this schema.
 ///
-/// An object of another kind is not refused here, as upstream: `validate` has the words for it.
+/// As upstream, an object of another kind passes here, and `validate` reports it.
 ///
 /// # Errors
-/// See [`DecodeError`].
+/// The body is malformed, lacks `kind`, has another API version or mistyped metadata, becomes too large by defaulting,
+/// or fails strict field validation.
 pub fn decode(kind: &Kind, schema: &Schema, body: &[u8], validation: FieldValidation) -> Result<Decoded, DecodeError> {
     let target = Target { group: &kind.group, kind: &kind.kind, api_version: kind.api_version() };
     read(&target, schema, body, validation)
 }
 
-/// What an endpoint serves.
+/// The group, kind and version that an endpoint serves.
 pub(crate) struct Target<'t> {
     pub(crate) group: &'t str,
     pub(crate) kind: &'t str,
     pub(crate) api_version: String,
 }
 
-/// [`decode`] for what an endpoint serves.
+/// Like [`decode`], for a `Target`.
 pub(crate) fn read(
     target: &Target<'_>,
     schema: &Schema,
@@ -77,15 +78,15 @@ pub(crate) fn read(
     Ok(Decoded { value, warnings: complaints })
 }
 
-/// Brings an object that is stored, or that a conversion has made, into the form of this schema: the schema may have changed
-/// since. Metadata of the wrong type is left out; a default that does not fit any more is not filled in. Keys come out as those of
-/// a decoded object, so that equal objects have equal bytes, whoever has made them.
+/// Prunes and defaults a stored or converted object with this schema, which may have changed since the object was
+/// written. Drops mistyped metadata, and stops defaulting at the size limit. Orders keys as decoding does, so that
+/// equal objects have equal bytes regardless of their origin.
 pub fn restore(value: &mut Value, schema: &Schema) {
     conform(value, schema);
     let _as_far_as_it_goes = default::apply(value, schema);
 }
 
-/// As [`restore`], without defaults: a converted object has those of the version that it is stored in.
+/// Like [`restore`], without defaulting: a converted object has the defaults of the version that it is stored in.
 pub fn conform(value: &mut Value, schema: &Schema) {
     sort_keys(value);
     if let Some(metadata) = value.get_mut("metadata")
@@ -135,10 +136,10 @@ fn read_metadata(map: &mut Map<String, Value>, validation: FieldValidation) -> R
     Ok(paths.map(|path| format!("metadata.{path}")).collect())
 }
 
-/// What a body says that it holds.
+/// The version and kind that a body declares.
 struct Identity {
     api_version: String,
-    /// How messages about the content begin.
+    /// The prefix of error messages about the content.
     prefix: String,
     /// Whether it is of the endpoint's group and kind.
     is_own: bool,
@@ -230,8 +231,8 @@ impl Untyped {
     }
 }
 
-/// An integer when it is written as one and fits, else a float, as Go reads numbers of no known type. A float that is whole
-/// becomes an integer: so Go writes it, and reads it from its storage.
+/// Parses a number as Go does for untyped values: an integer if it is written as one and fits, else a float. A whole
+/// float becomes an integer, as it does in a round trip through upstream's storage.
 fn number(literal: &str) -> Result<Number, Malformed> {
     if let Ok(integer) = literal.parse::<i64>() {
         return Ok(integer.into());

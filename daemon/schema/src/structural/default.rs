@@ -1,15 +1,15 @@
-//! Defaulting, and what is done about nulls before it.
+//! Defaulting of custom resources, and the pruning of nulls that precedes it.
 
 use serde_json::{Map, Value};
 
 use super::schema::Schema;
 
-/// Defaults would make an object larger than objects may be.
+/// Defaulting would exceed the size limit for objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("defaults make the object too large")]
 pub struct TooLarge;
 
-/// Takes away nulls where null is no value and there is no default to put in their place.
+/// Removes null fields that are not nullable and have no default.
 pub fn prune_nulls(value: &mut Value, schema: &Schema) {
     nulls(value, Some(schema));
 }
@@ -34,10 +34,10 @@ fn nulls(value: &mut Value, schema: Option<&Schema>) {
     }
 }
 
-/// Fills in what the value leaves out, and what is null where null is no value. Keys come out sorted where some were filled in.
+/// Applies defaults to absent fields and to non-nullable nulls. Sorts the keys of every map that gains a field.
 ///
 /// # Errors
-/// [`TooLarge`] when the defaults would be larger together than an object can be. The value is defaulted in part then.
+/// [`TooLarge`] if the defaults together exceed the size limit. The value is then partly defaulted.
 pub fn apply(value: &mut Value, schema: &Schema) -> Result<(), TooLarge> {
     fill(value, schema, &mut Budget { bytes: DEFAULTS_BYTES_MAX })
 }
@@ -93,7 +93,7 @@ fn replace_null(value: &mut Value, schema: &Schema, budget: &mut Budget) -> Resu
     Ok(())
 }
 
-/// What may still be filled in. A list of many small objects can ask for a large default in each.
+/// The remaining byte budget for defaults. A list of many small objects can need a large default in each.
 struct Budget {
     bytes: usize,
 }

@@ -1,4 +1,5 @@
-//! Paths of fields in rules and in selectable fields, `.spec.a['b.c']`: only fields and keys of maps that the schema has.
+//! Field paths in CEL rules and selectable fields, such as `.spec.a['b.c']`. They may name only fields and map keys
+//! that the schema declares.
 
 use super::props::{Props, SchemaOrBool};
 
@@ -15,14 +16,14 @@ pub(crate) struct FieldPath<'v> {
     pub(crate) text: String,
     /// Its first step.
     pub(crate) root: String,
-    /// The schema at its end; nothing where only the existence of the values is known.
+    /// The schema at the end of the path, or `None` if the value there has no schema.
     pub(crate) schema: Option<Props<'v>>,
 }
 
-/// Follows a path through a schema.
+/// Resolves a path in a schema.
 ///
 /// # Errors
-/// Upstream's words for what is wrong.
+/// The path is malformed or names no field. The message is upstream's.
 pub(crate) fn follow<'v>(path: &str, schema: Props<'v>, brackets: Brackets) -> Result<FieldPath<'v>, String> {
     let mut found = FieldPath { text: String::new(), root: String::new(), schema: Some(schema) };
     let mut rest = path;
@@ -78,7 +79,7 @@ impl FieldPath<'_> {
     }
 }
 
-/// Takes a delimiter, a text in single quotes, or what stands before a delimiter.
+/// Consumes the next token: a delimiter, a single-quoted string, or the text before a delimiter.
 fn next<'a>(rest: &mut &'a str) -> Option<&'a str> {
     let text: &'a str = rest;
     let end = if text.starts_with('\'') {

@@ -13,11 +13,11 @@ use crate::time::{Moment, Precision};
 pub struct Format {
     /// The name as the schema has it: some formats are known with and without dashes.
     pub name: Box<str>,
-    /// What is checked.
+    /// The check that values must pass.
     pub check: Check,
 }
 
-/// What a format asks of a value.
+/// The check that a format applies to a value.
 #[derive(Clone, Copy, Debug)]
 pub enum Check {
     /// A string that this function accepts.
@@ -111,7 +111,7 @@ fn is_date(text: &str) -> bool {
     text.len() == 10 && text.is_ascii() && Moment::parse(&format!("{text}T00:00:00Z"), Precision::Seconds).is_ok()
 }
 
-/// RFC 3339 with any number of digits behind the seconds. Whatever follows a second `t` is not looked at, as upstream.
+/// RFC 3339 with any number of fractional digits. As upstream, ignores anything after a second `t`.
 fn is_date_time(text: &str) -> bool {
     let lower = text.to_lowercase();
     let mut parts = lower.split('t');
@@ -131,7 +131,7 @@ fn is_date_time(text: &str) -> bool {
         && time.get(8..).is_some_and(is_fraction_and_zone)
 }
 
-/// An optional fraction behind any one character, then `z` or an offset.
+/// An optional fraction after any one character, then `z` or an offset.
 fn is_fraction_and_zone(rest: &str) -> bool {
     let is_zone = |zone: &str| {
         let bytes = zone.as_bytes();
@@ -155,7 +155,8 @@ fn is_fraction_and_zone(rest: &str) -> bool {
     c != '\n' && zone.len() < behind.len() && is_zone(zone)
 }
 
-/// What Go's `time.ParseDuration` reads, or Scala's form: numbers with units anywhere in the text.
+/// Whether the text is a duration for Go's `time.ParseDuration`, or in Scala's format: numbers with units anywhere in
+/// the text.
 fn is_duration(text: &str) -> bool {
     is_go_duration(text) || is_scala_duration(text)
 }

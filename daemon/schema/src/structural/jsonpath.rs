@@ -1,7 +1,7 @@
-//! JSONPath as kubectl and `additionalPrinterColumns` have it (client-go's `util/jsonpath`): fields, `['key']`, `[*]`, positions
-//! and slices, unions, filters `[?(@.a=="b")]` and `..`.
+//! The JSONPath dialect of kubectl and `additionalPrinterColumns` (client-go's `util/jsonpath`): fields, `['key']`,
+//! `[*]`, indexes and slices, unions, filters `[?(@.a=="b")]` and `..`.
 //!
-//! `range` and `end` make no sense in a column and are refused when a value is asked for.
+//! `range` and `end` make no sense in a column, and fail at evaluation.
 
 mod parse;
 
@@ -19,10 +19,10 @@ pub struct JsonPath {
     steps: Vec<Step>,
 }
 
-/// One step on the way to values.
+/// One step of a path.
 #[derive(Clone, Debug, PartialEq)]
 enum Step {
-    /// A text, number or bool that stands for itself.
+    /// A string, number or boolean literal.
     Constant(Value),
     Field(Box<str>),
     Wildcard,
@@ -30,7 +30,7 @@ enum Step {
     Slice(Slice),
     Union(Vec<Vec<Self>>),
     Filter(Box<Filter>),
-    /// A word that is no field.
+    /// An identifier that is not a field.
     Word(Box<str>),
 }
 
@@ -47,20 +47,20 @@ struct Slice {
 #[derive(Clone, Debug, PartialEq)]
 struct Filter {
     left: Vec<Step>,
-    /// Nothing to compare with: the left side must exist.
+    /// The operator and right operand. `None` tests that the left side exists.
     right: Option<(Box<str>, Vec<Step>)>,
 }
 
 /// Why a path gives no values.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JsonPathError {
-    /// The path is wrong, in client-go's words.
+    /// The path is malformed. The message is client-go's.
     #[error("{0}")]
     Syntax(String),
     /// The path does not fit the value.
     #[error("{0}")]
     Mismatch(&'static str),
-    /// The path and the value are too large together.
+    /// Evaluation would visit too many values.
     #[error("too many values")]
     TooMany,
 }
@@ -85,8 +85,8 @@ impl JsonPath {
         walk.steps(&self.steps, vec![Cow::Borrowed(value)])
     }
 
-    /// The cell of a table for this path in an object: of several values the first. `now_ms` is the time in milliseconds
-    /// since the epoch, for dates, which show as ages.
+    /// Returns the table cell for this path in an object, using the first match. Dates are shown as ages relative to
+    /// `now_ms`, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn cell(&self, cell_type: &str, object: &Value, now_ms: i64) -> Value {
         let Ok(found) = self.find(object) else { return Value::Null };
@@ -94,7 +94,7 @@ impl JsonPath {
     }
 }
 
-/// The names of the fields in a path that is nothing but fields, `.spec.replicas`.
+/// Splits a path that has only fields, such as `.spec.replicas`, into their names.
 #[must_use]
 pub fn fields(path: &str) -> Vec<&str> {
     path.strip_prefix('.').unwrap_or(path).split('.').collect()
@@ -181,7 +181,7 @@ impl Walk {
         })
     }
 
-    /// All values that have values inside, in depth.
+    /// Collects all non-empty objects and lists, depth first.
     fn descend<'v>(&mut self, current: Found<'v>, found: &mut Found<'v>) -> Result<(), JsonPathError> {
         for value in current {
             let inner = children(value.clone());
@@ -298,5 +298,5 @@ fn compare(left: &Value, operator: &str, right: &Value) -> Result<bool, JsonPath
     })
 }
 
-/// Values that may be looked at for one path.
+/// Maximum number of values that one evaluation visits.
 const VISITS_MAX: usize = 200_000;

@@ -1,4 +1,4 @@
-//! Lists whose items are unique: sets, and lists of objects that are told apart by keys.
+//! Validates that the items of `set` lists and the keys of `map` lists are unique.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::schema::{ListType, Schema};
 use super::words::{Findings, about};
 use crate::cause::CauseReason;
 
-/// Finds items that occur again.
+/// Reports duplicate items.
 pub(crate) fn validate(value: &Value, schema: &Schema, path: &Path<'_>, findings: &mut Findings) {
     match value {
         Value::Object(map) => {

@@ -1,5 +1,5 @@
-//! What is wrong with a custom resource: its kind, metadata, values, numbers of replicas, embedded resources, lists and rules, in
-//! the order in which the API server complains.
+//! Validates a custom resource: its kind, metadata, values, replica counts, embedded resources, lists and rules, in the
+//! order in which the API server reports errors.
 
 use serde_json::Value;
 
@@ -14,7 +14,7 @@ use crate::format::qualified_name;
 use crate::kind::{Kind, Scale, Text};
 use crate::metadata;
 
-/// What is wrong with a new object in canonical form.
+/// Validates a new object in canonical form.
 #[must_use]
 pub fn create(kind: &Kind, schema: &Schema, object: &Value) -> Vec<Cause> {
     let mut findings = Findings::default();
@@ -28,7 +28,7 @@ pub fn create(kind: &Kind, schema: &Schema, object: &Value) -> Vec<Cause> {
     findings.into_causes()
 }
 
-/// What is wrong with a changed object in canonical form.
+/// Validates an updated object in canonical form.
 #[must_use]
 pub fn update(kind: &Kind, schema: &Schema, object: &Value, old: &Value) -> Vec<Cause> {
     let mut findings = Findings::default();
@@ -42,7 +42,7 @@ pub fn update(kind: &Kind, schema: &Schema, object: &Value, old: &Value) -> Vec<
     findings.into_causes()
 }
 
-/// What is wrong beside the metadata.
+/// Validates everything but the metadata.
 pub(super) fn content(
     schema: &Schema,
     scale: Option<&Scale>,
@@ -64,7 +64,7 @@ pub(super) fn content(
     judge(schema, object, correlated.as_ref(), findings);
 }
 
-/// What is wrong with an object whose status has changed.
+/// Validates an update of the `status` subresource.
 #[must_use]
 pub fn update_status(kind: &Kind, schema: &Schema, object: &Value, old: &Value) -> Vec<Cause> {
     let mut findings = Findings::default();
@@ -87,7 +87,7 @@ pub fn update_status(kind: &Kind, schema: &Schema, object: &Value, old: &Value) 
     findings.into_causes()
 }
 
-/// What should not be as it is: the names of finalizers that were added.
+/// Warnings about the names of newly added finalizers.
 #[must_use]
 pub fn warnings(object: &Value, old: Option<&Value>) -> Vec<String> {
     const FIELD: &str = "metadata.finalizers";
@@ -120,7 +120,7 @@ fn has_identity(kind: &Kind, object: &Value, findings: &mut Findings) -> bool {
     findings.is_empty()
 }
 
-/// Duplicates are told when the old object had none.
+/// Reports duplicates only if the old object had none.
 fn lists(schema: &Schema, object: &Value, old: &Value, findings: &mut Findings) {
     let mut before = Findings::default();
     list::validate(old, schema, &Path::ROOT, &mut before);
@@ -129,7 +129,7 @@ fn lists(schema: &Schema, object: &Value, old: &Value, findings: &mut Findings) 
     }
 }
 
-/// Rules are asked when the object is whole enough for them.
+/// Evaluates the CEL rules, unless an earlier error blocks them.
 fn judge(schema: &Schema, object: &Value, correlated: Option<&Correlated<'_>>, findings: &mut Findings) {
     if !schema.rules_inside {
         return;
@@ -185,7 +185,7 @@ fn replicas(path: &[Text], object: &Value, findings: &mut Findings) {
     }
 }
 
-/// The value at a path; an error where something on the way is no object.
+/// The value at a path. Fails if an intermediate value is not an object.
 fn nested<'v>(object: &'v Value, path: &[Text]) -> Result<Option<&'v Value>, String> {
     let mut value = object;
     for (depth, field) in path.iter().enumerate() {

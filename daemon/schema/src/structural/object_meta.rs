@@ -13,19 +13,19 @@ use crate::format::dns_1035_label;
 use crate::metadata;
 use crate::types::meta::OBJECT_META;
 
-/// What is done about metadata of the wrong type.
+/// The handling of metadata of the wrong type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Malformed {
-    /// It is refused: it comes from a client.
+    /// Reject it, for input from a client.
     Refuse,
-    /// It is left out: it is stored, or part of a default.
+    /// Drop it, for stored objects and defaults.
     Drop,
 }
 
-/// Brings the metadata of embedded resources into canonical form and takes unknown fields of it away.
+/// Brings the metadata of embedded resources into canonical form, and prunes its unknown fields.
 ///
 /// # Errors
-/// The first thing that has the wrong type.
+/// The first value of the wrong type.
 pub(crate) fn coerce(
     value: &mut Value,
     schema: &Schema,
@@ -36,7 +36,7 @@ pub(crate) fn coerce(
     Coercer { malformed, unknown }.walk(value, schema, root, &Path::ROOT)
 }
 
-/// [`coerce`] for a value that has its place in a message.
+/// Like [`coerce`], with `path` as the value's location in error messages.
 pub(crate) fn coerce_at(value: &mut Value, schema: &Schema, root: Root, path: &Path<'_>) -> Result<(), Cause> {
     Coercer { malformed: Malformed::Refuse, unknown: &mut Unknown::unwanted() }.walk(value, schema, root, path)
 }
@@ -110,7 +110,7 @@ pub(crate) fn unknown_field(complaint: &str) -> Option<&str> {
     complaint.strip_prefix("unknown field \"")?.strip_suffix('"')
 }
 
-/// Keeps the fields that have the right type; what is no object at all stays as it is.
+/// Keeps only the fields that have the right type. Leaves a value that is not an object unchanged.
 pub(crate) fn drop_malformed(metadata: &mut Value) {
     let Value::Object(map) = metadata else { return };
     let mut good = Map::new();
@@ -125,7 +125,7 @@ pub(crate) fn drop_malformed(metadata: &mut Value) {
     *map = good;
 }
 
-/// What is wrong with embedded resources.
+/// Validates embedded resources.
 pub(crate) fn validate(value: &Value, schema: &Schema, root: Root, path: &Path<'_>, findings: &mut Findings) {
     match value {
         Value::Object(map) => {

@@ -1,8 +1,9 @@
-//! Where a walk stands, as a chain on the stack that is only turned into text for a message.
+//! The current path of a walk, as a chain on the stack that is rendered only for a message.
 //!
-//! Objects and schemas come from users, with keys of any length: text for every node would cost depth times size.
+//! Objects and schemas come from users, with keys of any length: rendering the path of every node would cost depth
+//! times size.
 
-/// A place: a step below another place.
+/// A field path: one step, linked to its parent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Path<'p> {
     parent: Option<&'p Self>,
@@ -12,7 +13,7 @@ pub(crate) struct Path<'p> {
 /// One step down.
 #[derive(Clone, Copy, Debug)]
 enum Step<'p> {
-    /// The beginning, with a text that may be empty.
+    /// The root, with a prefix that may be empty.
     Root(&'p str),
     /// A field: `.name`
     Field(&'p str),
@@ -23,42 +24,42 @@ enum Step<'p> {
 }
 
 impl<'p> Path<'p> {
-    /// Where a walk over a whole object begins.
+    /// The path of the whole object.
     pub(crate) const ROOT: Path<'static> = Path { parent: None, step: Step::Root("") };
 
-    /// A place whose text is known.
+    /// A root with this prefix.
     pub(crate) const fn at(text: &'p str) -> Self {
         Self { parent: None, step: Step::Root(text) }
     }
 
-    /// A field of what is here.
+    /// The path of a field.
     pub(crate) const fn child<'c>(&'c self, name: &'c str) -> Path<'c> {
         Path { parent: Some(self), step: Step::Field(name) }
     }
 
-    /// A key of the map that is here.
+    /// The path of a map key.
     pub(crate) const fn key<'c>(&'c self, name: &'c str) -> Path<'c> {
         Path { parent: Some(self), step: Step::Key(name) }
     }
 
-    /// An item of the list that is here.
+    /// The path of a list item.
     pub(crate) const fn index<'c>(&'c self, position: usize) -> Path<'c> {
         Path { parent: Some(self), step: Step::Index(position) }
     }
 
-    /// Whether this is the beginning, without a text.
+    /// Whether this is the root without a prefix.
     pub(crate) fn is_root(&self) -> bool {
         matches!(self.step, Step::Root(""))
     }
 
-    /// The path as apimachinery's `field.Path` shows it, `spec.properties[a].items[0]`; `<nil>` at the beginning.
+    /// Formats the path like apimachinery's `field.Path`: `spec.properties[a].items[0]`, or `<nil>` for the root.
     pub(crate) fn render(&self) -> String {
         let mut out = String::new();
         self.write(&mut out, Keys::InBrackets);
         if out.is_empty() { "<nil>".to_owned() } else { out }
     }
 
-    /// The path with keys of maps as if they were fields, `spec.labels.a.items[0]`; empty at the beginning.
+    /// Formats the path with map keys as fields: `spec.labels.a.items[0]`, or empty for the root.
     pub(crate) fn dotted(&self) -> String {
         let mut out = String::new();
         self.write(&mut out, Keys::AsFields);

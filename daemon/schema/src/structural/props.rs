@@ -1,11 +1,11 @@
-//! A schema as a definition has it (`JSONSchemaProps`), read field by field. What has the wrong type counts as absent: the
-//! definition's own decoding has refused it.
+//! Accessors for a schema as written in a CRD (`JSONSchemaProps`). A field of the wrong type counts as absent, because
+//! decoding the CRD has already rejected it.
 
 use std::sync::LazyLock;
 
 use serde_json::{Map, Value};
 
-/// One node of a schema as the definition has it, or a rule of it.
+/// One node of a schema as written in the CRD, or one of its rules.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Props<'v>(&'v Map<String, Value>);
 
@@ -40,12 +40,12 @@ impl<'v> Props<'v> {
         self.0.get(name).filter(|value| !value.is_null())
     }
 
-    /// A text; empty where there is none.
+    /// A string, or empty if absent.
     pub(crate) fn text(self, name: &str) -> &'v str {
         self.optional_text(name).unwrap_or_default()
     }
 
-    /// A text that may be absent.
+    /// An optional string.
     pub(crate) fn optional_text(self, name: &str) -> Option<&'v str> {
         self.0.get(name).and_then(Value::as_str)
     }
@@ -75,7 +75,7 @@ impl<'v> Props<'v> {
         self.0.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
     }
 
-    /// A list of texts.
+    /// A list of strings.
     pub(crate) fn texts(self, name: &str) -> impl Iterator<Item = &'v str> + Clone + use<'v> {
         self.values(name).iter().filter_map(Value::as_str)
     }
@@ -127,7 +127,7 @@ impl<'v> Props<'v> {
         }
     }
 
-    /// Whether this node, or one below it, is such.
+    /// Whether this node or a descendant satisfies `is_such`.
     pub(crate) fn any(self, is_such: &dyn Fn(Self) -> bool) -> bool {
         let below = |name: &str| self.list(name).any(|next| next.any(is_such));
         let named = |name: &str| self.named(name).into_iter().any(|(_, next)| next.any(is_such));

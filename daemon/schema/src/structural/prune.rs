@@ -1,27 +1,27 @@
-//! Pruning: taking away the fields that a schema does not know.
+//! Pruning: removes the fields that a schema does not declare.
 
 use serde_json::Value;
 
 use super::path::Path;
 use super::schema::Schema;
 
-/// Whether a value is a whole object of the API, with `apiVersion`, `kind` and `metadata` of its own.
+/// Whether a value is a whole API object, with its own `apiVersion`, `kind` and `metadata`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Root {
-    /// It is: these three are no business of the schema.
+    /// An API object. Pruning keeps these three fields.
     Resource,
-    /// It is not.
+    /// Any other value.
     Value,
 }
 
 impl Root {
-    /// Whether what a schema's node describes has the three fields of a resource.
+    /// Whether a schema node describes an embedded resource.
     fn below(schema: Option<&Schema>) -> Self {
         if schema.is_some_and(|schema| schema.embedded_resource) { Self::Resource } else { Self::Value }
     }
 }
 
-/// Paths of unknown fields, when somebody wants to hear of them.
+/// Collects the paths of unknown fields, if the caller needs them.
 #[derive(Debug)]
 pub(crate) struct Unknown {
     paths: Vec<String>,
@@ -61,19 +61,19 @@ impl Unknown {
     }
 }
 
-/// Takes away what the schema does not know.
+/// Removes the fields that the schema does not declare.
 pub fn prune(value: &mut Value, schema: &Schema, root: Root) {
     let root = if schema.embedded_resource { Root::Resource } else { root };
     walk(value, Some(schema), root, &Path::ROOT, &mut Unknown::unwanted());
 }
 
-/// Takes away what the schema does not know, and tells the paths of what went.
+/// Removes the fields that the schema does not declare, and records their paths.
 pub(crate) fn prune_telling(value: &mut Value, schema: &Schema, root: Root, unknown: &mut Unknown) {
     let root = if schema.embedded_resource { Root::Resource } else { root };
     walk(value, Some(schema), root, &Path::ROOT, unknown);
 }
 
-/// Prunes below a node. Where nothing is known of a value (no schema), all fields of objects go.
+/// Prunes below a node. Without a schema, removes all fields of objects.
 fn walk(value: &mut Value, schema: Option<&Schema>, root: Root, path: &Path<'_>, unknown: &mut Unknown) {
     if let Some(schema) = schema
         && schema.preserve_unknown_fields
@@ -110,7 +110,7 @@ fn walk(value: &mut Value, schema: Option<&Schema>, root: Root, path: &Path<'_>,
     }
 }
 
-/// Prunes below a node whose unknown fields are kept: what it specifies all the same is pruned again.
+/// Prunes below a node that preserves unknown fields. Its declared fields are still pruned.
 fn keep(value: &mut Value, schema: &Schema, root: Root, path: &Path<'_>, unknown: &mut Unknown) {
     match value {
         Value::Object(map) => {
@@ -133,7 +133,7 @@ fn keep(value: &mut Value, schema: &Schema, root: Root, path: &Path<'_>, unknown
     }
 }
 
-/// Whether a key is known, and what is known of its value.
+/// Returns `None` for an unknown key, else the schema of its value, if it has one.
 fn below<'s>(schema: &'s Schema, key: &str) -> Option<Option<&'s Schema>> {
     match schema.properties.get(key) {
         Some(property) => Some(Some(property)),
@@ -142,7 +142,7 @@ fn below<'s>(schema: &'s Schema, key: &str) -> Option<Option<&'s Schema>> {
     }
 }
 
-/// The fields of every object of the API that schemas need not name.
+/// The fields of every API object, which schemas need not declare.
 pub(crate) const META: [&str; 3] = ["apiVersion", "kind", "metadata"];
 const PATHS_MAX: usize = 1000;
 const PATHS_BYTES_MAX: usize = 1 << 18;

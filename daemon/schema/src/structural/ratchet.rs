@@ -1,4 +1,5 @@
-//! What of an object an update leaves as it was (KEP-4008): there, values that the schema has come to refuse are not refused.
+//! Validation ratcheting (KEP-4008): finds the values that an update leaves unchanged. They are accepted even if the
+//! current schema would reject them.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -7,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::schema::{ListType, Schema};
 
-/// A value of the new object with the value of the old one that it takes the place of.
+/// A value of the new object, paired with the old value that it replaces.
 pub(crate) struct Correlated<'a> {
     new: &'a Value,
     old: &'a Value,
@@ -27,19 +28,20 @@ impl<'a> Correlated<'a> {
         self.old
     }
 
-    /// The value of a field; nothing where one of the objects does not have it, or the schema does not know it.
+    /// Correlates a field. Returns `None` if either object or the schema lacks it.
     pub(crate) fn key(&self, name: &str) -> Option<Self> {
         Some(Self::new(self.new.get(name)?, self.old.get(name)?, self.schema.field(name)?))
     }
 
-    /// The item at this position of the new list, if items of the list can be told apart and the old list has it.
+    /// Correlates the new list's item at this position, if the list is a `map` list and the old list has an item with
+    /// the same keys.
     pub(crate) fn index(&self, position: usize) -> Option<Self> {
         let new = self.new.as_array()?.get(position)?;
         let keyed = self.items.get_or_init(|| Keyed::new(self.schema, self.old));
         Some(Self::new(new, keyed.get(new)?, self.schema.items.as_deref()?))
     }
 
-    /// Whether both are the same. The order of lists whose items can be told apart does not count.
+    /// Whether both values are equal. Ignores the order of `map` lists.
     pub(crate) fn is_equal(&self) -> bool {
         *self.equal.get_or_init(|| self.compare())
     }
@@ -56,7 +58,7 @@ impl<'a> Correlated<'a> {
                 (0..new.len()).all(|position| self.index(position).is_some_and(|item| item.is_equal()))
             }
             (Value::Object(new), Value::Object(old)) => {
-                // A field that the schema does not know cannot be correlated, so that nothing around it is equal.
+                // An undeclared field cannot be correlated, so its enclosing values count as changed.
                 new.len() == old.len() && new.keys().all(|key| self.key(key).is_some_and(|field| field.is_equal()))
             }
             (new, old) => new == old,
@@ -64,14 +66,14 @@ impl<'a> Correlated<'a> {
     }
 }
 
-/// The items of a list by the values of their keys; of items with the same keys the first.
+/// The items of a list, indexed by their keys. Of items with the same keys, the first wins.
 pub(crate) struct Keyed<'a> {
     keys: &'a [Box<str>],
     items: BTreeMap<String, &'a Value>,
 }
 
 impl<'a> Keyed<'a> {
-    /// Empty where the schema does not tell items apart, or the value is no list.
+    /// The index is empty unless the schema is a `map` list and the value is a list.
     pub(crate) fn new(schema: &'a Schema, list: &'a Value) -> Self {
         let (ListType::Map(keys), Value::Array(list)) = (&schema.list_type, list) else {
             return Self { keys: &[], items: BTreeMap::new() };
@@ -94,7 +96,7 @@ impl<'a> Keyed<'a> {
     }
 }
 
-/// The values of all keys in one text; nothing where one is missing or no scalar.
+/// Joins the values of all keys into one string. Returns `None` if one is missing or not a scalar.
 fn composite(keys: &[Box<str>], item: &Map<String, Value>) -> Option<String> {
     if keys.is_empty() {
         return None;

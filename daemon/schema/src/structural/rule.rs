@@ -1,6 +1,6 @@
-//! `x-kubernetes-validations`: rules in the Common Expression Language, what they may cost, and what they say.
+//! `x-kubernetes-validations`: compilation, cost limits and evaluation of CEL validation rules.
 //!
-//! A rule sees the value of its node as `self`, and as `oldSelf` the value that the update replaces, where the two can be
+//! A rule sees the value of its node as `self`. On update it sees the previous value as `oldSelf`, if the two can be
 //! correlated. Source: KEP-2876, KEP-4008, and apiextensions-apiserver's `apiserver/schema/cel`.
 
 mod check;
@@ -26,29 +26,29 @@ pub(crate) use judge::{Judge, Ratchet, Subject};
 pub struct Rule {
     /// The expression, as the schema gives it.
     pub rule: Box<str>,
-    /// What is told when the rule is broken; empty where the rule itself is shown.
+    /// The message when the rule fails. If it is empty, the rule itself is shown.
     pub message: Box<str>,
-    /// The expression that makes the message; empty where there is none.
+    /// The expression that computes the message; empty if there is none.
     pub message_expression: Box<str>,
-    /// The reason that a refusal gives.
+    /// The reason that a failure reports.
     pub reason: Reason,
-    /// The field that is complained about, below the node; empty for the node itself.
+    /// The field that a failure reports, relative to the node; empty for the node itself.
     pub field_path: Box<str>,
     /// Whether `oldSelf` is an optional value, so that the rule also runs when there is none.
     pub optional_old_self: bool,
-    /// Whether it compares with the old value.
+    /// Whether this is a transition rule, which uses `oldSelf`.
     pub uses_old_self: bool,
-    /// The expression compiled, or why it could not be; nothing for an empty one.
+    /// The compiled expression or its compile error. `None` for an empty expression.
     pub(crate) program: Result<Option<Program>, String>,
-    /// The message's expression.
+    /// The compiled `messageExpression`.
     pub(crate) message_program: Result<Option<Program>, String>,
-    /// How the value of the node is read.
+    /// The shape that converts the node's value to CEL.
     pub(crate) shape: Shape,
-    /// How often values of the node can be in one object at most, where nothing but the size of a request bounds it.
+    /// Maximum number of the node's values in one object, if only the request size bounds it.
     pub(crate) cardinality_max: u64,
 }
 
-/// The reason that a broken rule gives.
+/// The reason that a failed rule reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reason {
     /// `FieldValueInvalid`
@@ -63,21 +63,21 @@ pub enum Reason {
 }
 
 impl Rule {
-    /// What names the rule in messages.
+    /// The text that identifies the rule in messages.
     fn shown(&self) -> &str {
         if self.message.is_empty() { self.rule.trim() } else { self.message.trim() }
     }
 }
 
-/// Asks all rules about an object. Where it takes the place of an old one, what has not changed is not complained about,
-/// unless by rules that compare.
+/// Evaluates all rules on an object. On update, failures on unchanged values are ignored (ratcheting), except for
+/// transition rules.
 pub(crate) fn judge(schema: &Schema, object: &Value, correlated: Option<&Correlated<'_>>, findings: &mut Findings) {
     let mut judge = Judge::new(findings);
     let old = correlated.map(Correlated::old);
     judge.node(schema, Subject { value: object, old }, Ratchet::new(correlated), &Path::ROOT);
 }
 
-/// What all rules may cost for one object.
+/// Cost limit of all rules for one object.
 pub(crate) const OBJECT_COST_MAX: u64 = 10_000_000;
-/// What one evaluation may cost.
+/// Cost limit of one evaluation.
 const CALL_COST_MAX: u64 = 1_000_000;

@@ -1,7 +1,7 @@
-//! A structural schema: what a CustomResourceDefinition says of a version's objects, compiled.
+//! The compiled structural schema of one version of a CustomResourceDefinition.
 //!
-//! Source: the API conventions of CustomResourceDefinitions ("Specifying a structural schema") and KEP-1693. Descriptions are not
-//! kept here: documents are made from the definition itself.
+//! Source: the API conventions of CustomResourceDefinitions ("Specifying a structural schema") and KEP-1693. It omits
+//! descriptions, because OpenAPI documents are built from the CRD itself.
 
 use serde_json::Value;
 
@@ -9,12 +9,12 @@ use serde_json::Value;
 /// of their own but value validations, properties and items.
 #[derive(Debug, Default)]
 pub struct Schema {
-    /// `type`; nothing for int-or-string and for nodes whose unknown fields are kept.
+    /// `type`. `None` for int-or-string, and for untyped nodes that preserve unknown fields.
     pub kind: Option<JsonType>,
-    /// Whether null is a value (`nullable`).
+    /// Whether null is allowed (`nullable`).
     pub nullable: bool,
-    /// `default`, without unknown fields. Defaults of nodes below it are not filled in: defaulting descends into what it
-    /// has set.
+    /// `default`, with unknown fields pruned. It does not include the defaults of child nodes, because defaulting
+    /// descends into the values that it sets.
     pub default: Option<Value>,
     /// `properties`
     pub properties: Properties,
@@ -75,7 +75,7 @@ impl Properties {
     }
 }
 
-/// Of fields whose names differ, as the keys of a JSON object do.
+/// The field names must be unique, as the keys of a JSON object are.
 impl FromIterator<(Box<str>, Schema)> for Properties {
     fn from_iter<I: IntoIterator<Item = (Box<str>, Schema)>>(fields: I) -> Self {
         let mut fields: Box<[_]> = fields.into_iter().collect();
@@ -138,7 +138,7 @@ pub enum Additional {
     Absent,
     /// `false`: no key is permitted beside the properties.
     Nothing,
-    /// `true`: any key; of values that are objects nothing is known, so that their fields are pruned.
+    /// `true`: any key is permitted. The values have no schema, so the fields of object values are pruned.
     Anything,
     /// A schema for the values under all keys.
     Schema(Box<Schema>),
@@ -154,7 +154,7 @@ impl Additional {
         }
     }
 
-    /// Whether anything is given.
+    /// Whether `additionalProperties` is set.
     #[must_use]
     pub const fn is_given(&self) -> bool {
         !matches!(self, Self::Absent)
@@ -164,11 +164,11 @@ impl Additional {
 /// `x-kubernetes-list-type`, with `x-kubernetes-list-map-keys`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ListType {
-    /// One piece.
+    /// Owned and replaced as a whole.
     #[default]
     Atomic,
     /// Scalars (or atomic objects), each once.
     Set,
-    /// Objects told apart by these fields.
+    /// Objects identified by these key fields.
     Map(Vec<Box<str>>),
 }

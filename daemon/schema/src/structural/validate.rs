@@ -1,9 +1,8 @@
-//! Value validation: whether a value is what its schema says, in the words of kube-openapi's validator as the API server shows
-//! them.
+//! Value validation: checks a value against its schema, with the messages of kube-openapi's validator as the API server
+//! reports them.
 //!
-//! The order of complaints, which alternative of an `anyOf` is complained about, and what repeats are left out follow upstream.
-//! The work is bounded: a schema with many alternatives and an object with many values are refused when the product is too
-//! large.
+//! The order of errors, the `anyOf` alternative that is reported, and deduplication follow upstream. The work is
+//! bounded: an object is rejected if the product of its values and the schema's alternatives is too large.
 
 mod scalar;
 
@@ -16,8 +15,8 @@ use super::validation::Validation;
 use super::words::{Findings, about, plain, too_many};
 use crate::cause::{Cause, CauseReason, quote};
 
-/// Finds what is wrong with a value. `path` is its place in messages. Where the value takes the place of an old one, what has
-/// not changed is not complained about.
+/// Validates a value. `path` is its location in messages. If `correlated` pairs it with an old value, errors in
+/// unchanged values are ignored (ratcheting).
 pub(crate) fn values(
     schema: &Schema,
     value: &Value,
@@ -28,7 +27,7 @@ pub(crate) fn values(
     Validator::new(path).run(schema, value, correlated, findings);
 }
 
-/// Finds what is wrong with a default. As upstream, what is int-or-string may be anything there.
+/// Validates a default. As upstream, the default of an int-or-string node may have any type.
 pub(crate) fn default_value(schema: &Schema, value: &Value, path: &Path<'_>, findings: &mut Findings) {
     let mut validator = Validator::new(path);
     validator.is_default = true;
@@ -36,34 +35,35 @@ pub(crate) fn default_value(schema: &Schema, value: &Value, path: &Path<'_>, fin
 }
 
 struct Validator<'p> {
-    /// The place of the whole value.
+    /// The path of the root value.
     prefix: &'p Path<'p>,
-    /// Visits of values that may still come.
+    /// The remaining budget of value visits.
     steps_left: usize,
-    /// Bytes of messages that may still be made.
+    /// The remaining budget of message bytes.
     bytes_left: usize,
     /// Whether the value is a default.
     is_default: bool,
 }
 
-/// A value's place, in the new object and in the old one.
+/// A value's path, and its correlation with the old object.
 #[derive(Clone, Copy)]
 struct Place<'s, 'a> {
     path: &'s Path<'s>,
     correlated: Option<&'s Correlated<'a>>,
 }
 
-/// What came out for one value.
+/// The validation result of one value.
 #[derive(Default)]
 struct Outcome {
     failures: Vec<Failure>,
-    /// Whether anything is wrong; failures may be missing when there are too many.
+    /// Whether validation failed. `failures` may be incomplete if there are too many.
     failed: bool,
-    /// How many checks went well: of alternatives that all fail, the one with the most is told.
+    /// The number of checks that passed. If all alternatives fail, the one with the most is reported.
     matches: usize,
 }
 
-/// One complaint. The validator's own sentence tells complaints apart; the API server shows another text for some.
+/// One error. The validator's own sentence deduplicates errors; for some errors the API server reports a different
+/// text.
 struct Failure {
     sentence: String,
     cause: Cause,
@@ -112,7 +112,7 @@ impl<'p> Validator<'p> {
         }
     }
 
-    /// A value in its own place: what has not changed is not complained about.
+    /// Validates a value against its own schema, and ignores the errors if the value is unchanged.
     fn value(&mut self, schema: &Schema, value: &Value, place: Place<'_, '_>) -> Outcome {
         let mut outcome = self.node(schema, value, place);
         if outcome.failed && place.correlated.is_some_and(Correlated::is_equal) {
@@ -122,7 +122,7 @@ impl<'p> Validator<'p> {
         outcome
     }
 
-    /// A value against one schema: that of its place, or an alternative of it.
+    /// Validates a value against one schema: its own, or an alternative.
     fn node(&mut self, schema: &Schema, value: &Value, place: Place<'_, '_>) -> Outcome {
         let path = place.path;
         let mut outcome = Outcome::default();
@@ -143,7 +143,7 @@ impl<'p> Validator<'p> {
         if let Some(validation) = validation {
             self.check_alternatives(validation, value, path, &mut outcome);
         }
-        // The count of the step for alternatives, and that of the step itself.
+        // One match for the alternatives check, and one for the step itself.
         outcome.matches += 2;
         match value {
             Value::String(text) => {
@@ -172,7 +172,7 @@ impl<'p> Validator<'p> {
         outcome
     }
 
-    /// What has not changed is complained about all the same inside of alternatives.
+    /// Checks `anyOf`, `oneOf` and `allOf`. Ratcheting does not apply inside them.
     fn check_alternatives(&mut self, validation: &Validation, value: &Value, path: &Path<'_>, outcome: &mut Outcome) {
         if !validation.any_of.is_empty() {
             self.check_any_of(&validation.any_of, value, path, outcome);
@@ -302,7 +302,8 @@ impl<'p> Validator<'p> {
         }
     }
 
-    /// The kind and version of the object itself cannot be taken for unchanged: the old object is shown in the new version.
+    /// The object's own `kind` and `apiVersion` never count as unchanged, because the old object is converted to the
+    /// new version.
     fn correlated_field<'a>(&self, place: Place<'_, 'a>, key: &str) -> Option<Correlated<'a>> {
         if place.path.is_root() && self.prefix.is_root() && matches!(key, "kind" | "apiVersion") {
             return None;
@@ -331,7 +332,7 @@ impl<'p> Validator<'p> {
         });
     }
 
-    /// A complaint about a combination of schemas: it has no place but in its words.
+    /// Adds an error about a combination of schemas. Its path appears only in the message.
     fn compose(&mut self, path: &Path<'_>, outcome: &mut Outcome, sentence: impl Fn(&str) -> String) {
         let prefix = self.prefix.render();
         self.fail(
@@ -346,7 +347,8 @@ impl<'p> Validator<'p> {
         self.fail(path, outcome, sentence, |field, sentence| about(CauseReason::Invalid, field, bad, sentence));
     }
 
-    /// Adds a complaint: its sentence from the value's name, its cause from the field's path and the sentence.
+    /// Adds an error. `sentence` builds the message from the value's name, and `cause` builds the cause from the field
+    /// path and that message.
     fn fail(
         &mut self,
         path: &Path<'_>,
@@ -373,8 +375,8 @@ impl<'p> Validator<'p> {
 }
 
 const TOO_COSTLY: &str = "the object and its schema are too large together to be validated";
-/// Complaints about one value beyond this many are not listed.
+/// Maximum number of errors listed for one value.
 const FAILURES_MAX: usize = 500;
-/// Bytes of all messages that are made, of alternatives that are not told too.
+/// Maximum total size of generated messages, including those of alternatives that are not reported.
 const MESSAGES_BYTES_MAX: usize = 8 << 20;
 const STEPS_MAX: usize = 20_000_000;

@@ -1,4 +1,4 @@
-//! Value validations of a schema's node: what a value of the right type must hold beside.
+//! The value validations of a schema node: constraints in addition to the type.
 
 use serde_json::Value;
 
@@ -6,7 +6,7 @@ use super::format::Format;
 use super::pattern::Pattern;
 use super::schema::Schema;
 
-/// The value validations of one node. A limit that is absent does not bind.
+/// The value validations of one node. An absent limit is not enforced.
 #[derive(Debug, Default)]
 pub struct Validation {
     /// `format`, if it is one that Kubernetes checks for values of the node's type.
@@ -31,7 +31,7 @@ pub struct Validation {
     pub properties_max: Option<i64>,
     /// `minProperties`
     pub properties_min: Option<i64>,
-    /// `enum`; empty where every value is good.
+    /// `enum`; empty if any value is allowed.
     pub values: Vec<Value>,
     /// `required`
     pub required: Vec<Box<str>>,

@@ -1,11 +1,11 @@
-//! Causes about values, with the values written as Go writes them, and a list of causes that does not grow without end.
+//! Builds causes with values formatted as Go does, and collects them in a bounded list.
 
 use serde_json::{Map, Number, Value};
 
 use crate::cause::{Cause, CauseReason, quote};
 
-/// Collects causes. When they have become many or long the rest is dropped: the object is refused anyway, and an answer lists
-/// a hundred at most.
+/// Collects causes, and drops those beyond a count or size limit: the object is rejected anyway, and a response lists
+/// at most 100.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     causes: Vec<Cause>,
@@ -14,7 +14,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// Adds a cause, which is not even made when there are too many.
+    /// Adds a cause. Does not call `cause` if the list is full.
     pub(crate) fn add(&mut self, cause: impl FnOnce() -> Cause) {
         if self.is_full() {
             self.dropped = true;
@@ -25,7 +25,7 @@ impl Findings {
         self.causes.push(cause);
     }
 
-    /// Adds causes that are made already.
+    /// Adds existing causes.
     pub(crate) fn extend(&mut self, causes: impl IntoIterator<Item = Cause>) {
         for cause in causes {
             self.add(|| cause);
@@ -42,24 +42,24 @@ impl Findings {
         self.causes.is_empty() && !self.dropped
     }
 
-    /// How many there are.
+    /// The number of causes.
     pub(crate) const fn len(&self) -> usize {
         self.causes.len()
     }
 
-    /// The causes in alphabetical order of their texts, from this position on.
+    /// Sorts the causes from `start` on by their text.
     pub(crate) fn sort_from(&mut self, start: usize) {
         if let Some(tail) = self.causes.get_mut(start..) {
             tail.sort_by_cached_key(Cause::to_string);
         }
     }
 
-    /// What was found so far.
+    /// The causes found so far.
     pub(crate) fn causes(&self) -> &[Cause] {
         &self.causes
     }
 
-    /// What was found.
+    /// Returns the causes found.
     pub(crate) fn into_causes(self) -> Vec<Cause> {
         self.causes
     }
@@ -238,5 +238,5 @@ pub(crate) fn write_text(text: &str, out: &mut String) {
 const CAUSES_MAX: usize = 1000;
 /// Causes are dropped when those before have this many bytes together.
 const CAUSES_BYTES_MAX: usize = 1 << 20;
-/// From this exponent on Go's `%v` shows it.
+/// Go's `%v` uses scientific notation from this exponent up.
 const LARGE_EXPONENT: i32 = 6;

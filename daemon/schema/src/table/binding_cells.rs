@@ -1,4 +1,4 @@
-//! Cells of bindings of roles.
+//! Table cells of RoleBindings and ClusterRoleBindings.
 
 use serde_json::Value;
 

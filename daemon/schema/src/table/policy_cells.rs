@@ -1,4 +1,4 @@
-//! Cells of webhooks and policies of admission.
+//! Table cells of admission webhook configurations and admission policies.
 
 use serde_json::Value;
 

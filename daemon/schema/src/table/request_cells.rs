@@ -1,4 +1,4 @@
-//! Cells of requests for certificates.
+//! Table cells of CertificateSigningRequests.
 
 use serde_json::Value;
 
@@ -16,7 +16,7 @@ pub(crate) fn requested_duration(object: &Value, _: i64) -> Value {
     Value::from(seconds.map_or_else(|| NONE.to_owned(), |seconds| human_duration(seconds.saturating_mul(1000))))
 }
 
-/// `Approved,Issued`: the decision, and what became of it.
+/// The approval state, followed by `Failed` and `Issued` if they apply: `Approved,Issued`.
 pub(crate) fn condition(object: &Value, _: i64) -> Value {
     let conditions = at(object, &["status", "conditions"]).and_then(Value::as_array);
     let has = |kind: &str| conditions.into_iter().flatten().any(|condition| text(condition, &["type"]) == kind);

@@ -1,9 +1,9 @@
-//! Types of `authentication.k8s.io/v1`: questions about users, and tokens.
+//! Types of `authentication.k8s.io/v1`: TokenReview, SelfSubjectReview and TokenRequest.
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::meta::OBJECT_META;
 
-/// The token to be looked at.
+/// The token to review.
 pub static TOKEN_REVIEW_SPEC: TypeDescriptor = TypeDescriptor {
     name: "TokenReviewSpec",
     package: "io.k8s.api.authentication.v1",
@@ -22,7 +22,7 @@ pub static TOKEN_REVIEW_SPEC: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Who a user is.
+/// The identity of a user.
 pub static USER_INFO: TypeDescriptor = TypeDescriptor {
     name: "UserInfo",
     package: "io.k8s.api.authentication.v1",
@@ -50,7 +50,7 @@ pub static USER_INFO: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// What the token says.
+/// The result of a TokenReview.
 pub static TOKEN_REVIEW_STATUS: TypeDescriptor = TypeDescriptor {
     name: "TokenReviewStatus",
     package: "io.k8s.api.authentication.v1",
@@ -71,7 +71,7 @@ pub static TOKEN_REVIEW_STATUS: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Asks whom a bearer token stands for.
+/// Authenticates a bearer token.
 pub static TOKEN_REVIEW: TypeDescriptor = TypeDescriptor {
     name: "TokenReview",
     package: "io.k8s.api.authentication.v1",
@@ -87,7 +87,7 @@ pub static TOKEN_REVIEW: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Who the asking user is.
+/// The identity of the requesting user.
 pub static SELF_SUBJECT_REVIEW_STATUS: TypeDescriptor = TypeDescriptor {
     name: "SelfSubjectReviewStatus",
     package: "io.k8s.api.authentication.v1",
@@ -98,7 +98,7 @@ pub static SELF_SUBJECT_REVIEW_STATUS: TypeDescriptor = TypeDescriptor {
         .wire(&[1])],
 };
 
-/// Asks the server who the asking user is.
+/// Returns the identity of the requesting user.
 pub static SELF_SUBJECT_REVIEW: TypeDescriptor = TypeDescriptor {
     name: "SelfSubjectReview",
     package: "io.k8s.api.authentication.v1",
@@ -113,7 +113,7 @@ pub static SELF_SUBJECT_REVIEW: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// The object without which a token is void.
+/// The object that a token is bound to. The token is invalid without it.
 pub static BOUND_OBJECT_REFERENCE: TypeDescriptor = TypeDescriptor {
     name: "BoundObjectReference",
     package: "io.k8s.api.authentication.v1",
@@ -128,7 +128,7 @@ pub static BOUND_OBJECT_REFERENCE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Wishes for a token.
+/// The parameters of a requested token.
 pub static TOKEN_REQUEST_SPEC: TypeDescriptor = TypeDescriptor {
     name: "TokenRequestSpec",
     package: "io.k8s.api.authentication.v1",

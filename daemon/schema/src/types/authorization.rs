@@ -1,4 +1,4 @@
-//! Types of `authorization.k8s.io/v1`: questions about access.
+//! Types of `authorization.k8s.io/v1`: access reviews and rules reviews.
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::meta::condition::FIELD_SELECTOR_REQUIREMENT;
@@ -236,7 +236,7 @@ pub static SELF_SUBJECT_ACCESS_REVIEW_SPEC: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Asks whether the asking user may do something.
+/// Checks whether the requesting user may perform an action.
 pub static SELF_SUBJECT_ACCESS_REVIEW: TypeDescriptor = TypeDescriptor {
     name: "SelfSubjectAccessReview",
     package: "io.k8s.api.authorization.v1",
@@ -254,7 +254,7 @@ pub static SELF_SUBJECT_ACCESS_REVIEW: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Where to look.
+/// The namespace whose rules are requested.
 pub static SELF_SUBJECT_RULES_REVIEW_SPEC: TypeDescriptor = TypeDescriptor {
     name: "SelfSubjectRulesReviewSpec",
     package: "io.k8s.api.authorization.v1",
@@ -330,7 +330,7 @@ pub static NON_RESOURCE_RULE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// What is allowed.
+/// The actions that the user may perform.
 pub static SUBJECT_RULES_REVIEW_STATUS: TypeDescriptor = TypeDescriptor {
     name: "SubjectRulesReviewStatus",
     package: "io.k8s.api.authorization.v1",
@@ -362,7 +362,7 @@ pub static SUBJECT_RULES_REVIEW_STATUS: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Asks what the asking user may do in a namespace.
+/// Lists the actions that the requesting user may perform in a namespace.
 pub static SELF_SUBJECT_RULES_REVIEW: TypeDescriptor = TypeDescriptor {
     name: "SelfSubjectRulesReview",
     package: "io.k8s.api.authorization.v1",

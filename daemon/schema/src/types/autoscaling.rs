@@ -1,9 +1,9 @@
-//! Types of `autoscaling/v1`: what the scale subresource speaks.
+//! Types of `autoscaling/v1` for the `scale` subresource.
 
 use crate::field::{FieldKind, Presence, TypeDescriptor, field};
 use crate::types::meta::OBJECT_META;
 
-/// Wanted size.
+/// The desired number of replicas.
 pub static SCALE_SPEC: TypeDescriptor = TypeDescriptor {
     name: "ScaleSpec",
     package: "io.k8s.api.autoscaling.v1",
@@ -13,7 +13,7 @@ pub static SCALE_SPEC: TypeDescriptor = TypeDescriptor {
     fields: &[field("replicas", FieldKind::Int32, Presence::OmitEmpty, "wanted number of replicas").wire(&[1])],
 };
 
-/// Observed size.
+/// The observed number of replicas.
 pub static SCALE_STATUS: TypeDescriptor = TypeDescriptor {
     name: "ScaleStatus",
     package: "io.k8s.api.autoscaling.v1",

@@ -3,7 +3,7 @@
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::meta::OBJECT_META;
 
-/// The certificate that is wanted, and who wants it.
+/// The requested certificate and the requester.
 pub static CERTIFICATE_SIGNING_REQUEST_SPEC: TypeDescriptor = TypeDescriptor {
     name: "CertificateSigningRequestSpec",
     package: "io.k8s.api.certificates.v1",

@@ -5,7 +5,7 @@ pub mod quota;
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::meta::OBJECT_META;
 
-/// Wanted state of a namespace.
+/// Desired state of a namespace.
 pub static NAMESPACE_SPEC: TypeDescriptor = TypeDescriptor {
     name: "NamespaceSpec",
     package: "io.k8s.api.core.v1",
@@ -196,7 +196,7 @@ pub static SERVICE_ACCOUNT: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Who reported an event.
+/// The component and host that reported an event.
 pub static EVENT_SOURCE: TypeDescriptor = TypeDescriptor {
     name: "EventSource",
     package: "io.k8s.api.core.v1",

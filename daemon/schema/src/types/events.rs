@@ -1,4 +1,4 @@
-//! Types of `events.k8s.io/v1`: the second form of the one stored event.
+//! Types of `events.k8s.io/v1`. These events are stored as core `v1` Events.
 
 use crate::field::{FieldKind, Presence, TypeDescriptor, field};
 use crate::types::core::{EVENT_SOURCE, OBJECT_REFERENCE};

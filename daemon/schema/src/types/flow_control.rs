@@ -3,7 +3,7 @@
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::meta::OBJECT_META;
 
-/// Which requests wait at which priority level; read-only.
+/// Assigns requests to a priority level; read-only.
 pub static FLOW_SCHEMA: TypeDescriptor = TypeDescriptor {
     name: "FlowSchema",
     package: "io.k8s.api.flowcontrol.v1",
@@ -146,7 +146,7 @@ static NON_RESOURCE_POLICY_RULE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// How many requests of one kind a daemon works on; read-only.
+/// The concurrency limit of a priority level in one daemon; read-only.
 pub static PRIORITY_LEVEL_CONFIGURATION: TypeDescriptor = TypeDescriptor {
     name: "PriorityLevelConfiguration",
     package: "io.k8s.api.flowcontrol.v1",

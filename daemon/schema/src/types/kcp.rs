@@ -1,4 +1,4 @@
-//! Types of `tenancy.kcp.io/v1alpha1` and `core.kcp.io/v1alpha1` (kcp contract §4).
+//! Types of `tenancy.kcp.io/v1alpha1` and `core.kcp.io/v1alpha1`.
 //!
 //! kcp defines them as CustomResourceDefinitions, so values that are given are kept even when they are zero.
 
@@ -35,7 +35,7 @@ pub static WORKSPACE_TYPE_REFERENCE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Where a workspace wants to live.
+/// The requested location of a workspace.
 pub static WORKSPACE_LOCATION: TypeDescriptor = TypeDescriptor {
     name: "WorkspaceLocation",
     package: "io.kcp.tenancy.v1alpha1",
@@ -50,7 +50,7 @@ pub static WORKSPACE_LOCATION: TypeDescriptor = TypeDescriptor {
     )],
 };
 
-/// The object that stands behind a mounted workspace.
+/// The object that backs a mounted workspace.
 pub static MOUNT_REFERENCE: TypeDescriptor = TypeDescriptor {
     name: "ObjectReference",
     package: "io.kcp.tenancy.v1alpha1",
@@ -65,7 +65,7 @@ pub static MOUNT_REFERENCE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// What a workspace shows instead of content of its own.
+/// The object that a workspace mounts instead of having content of its own.
 pub static MOUNT: TypeDescriptor = TypeDescriptor {
     name: "Mount",
     package: "io.kcp.tenancy.v1alpha1",
@@ -77,7 +77,7 @@ pub static MOUNT: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Wanted state of a workspace.
+/// Desired state of a workspace.
 pub static WORKSPACE_SPEC: TypeDescriptor = TypeDescriptor {
     name: "WorkspaceSpec",
     package: "io.kcp.tenancy.v1alpha1",
@@ -128,7 +128,7 @@ pub static WORKSPACE_STATUS: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// A named place in the tree.
+/// A named node of the workspace tree.
 pub static WORKSPACE: TypeDescriptor = TypeDescriptor {
     name: "Workspace",
     package: "io.kcp.tenancy.v1alpha1",
@@ -161,7 +161,7 @@ pub static LOGICAL_CLUSTER_OWNER: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Who asked for a logical cluster.
+/// The user who created a logical cluster.
 pub static USER_INFO: TypeDescriptor = TypeDescriptor {
     name: "UserInfo",
     package: "io.kcp.core.v1alpha1",
@@ -181,7 +181,7 @@ pub static USER_INFO: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Wanted state of a logical cluster.
+/// Desired state of a logical cluster.
 pub static LOGICAL_CLUSTER_SPEC: TypeDescriptor = TypeDescriptor {
     name: "LogicalClusterSpec",
     package: "io.kcp.core.v1alpha1",
@@ -243,7 +243,7 @@ pub static LOGICAL_CLUSTER_STATUS: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// What a tenant sees of its own logical cluster; there is exactly one in each, with the name `cluster`.
+/// The object that describes a logical cluster to its tenant. Each has exactly one, named `cluster`.
 pub static LOGICAL_CLUSTER: TypeDescriptor = TypeDescriptor {
     name: "LogicalCluster",
     package: "io.kcp.core.v1alpha1",

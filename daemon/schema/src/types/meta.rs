@@ -37,7 +37,7 @@ pub static OWNER_REFERENCE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Says which fields a manager has set, and how.
+/// Records the fields that a manager owns, and its operation.
 pub static MANAGED_FIELDS_ENTRY: TypeDescriptor = TypeDescriptor {
     name: "ManagedFieldsEntry",
     package: "io.k8s.apimachinery.pkg.apis.meta.v1",
@@ -64,7 +64,7 @@ pub static MANAGED_FIELDS_ENTRY: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// What every stored object carries beside its own content.
+/// The metadata of every stored object.
 pub static OBJECT_META: TypeDescriptor = TypeDescriptor {
     name: "ObjectMeta",
     package: "io.k8s.apimachinery.pkg.apis.meta.v1",
@@ -162,7 +162,7 @@ pub static OBJECT_META: TypeDescriptor = TypeDescriptor {
         field(
             "managedFields",
             FieldKind::List(List::of(&FieldKind::Object(&MANAGED_FIELDS_ENTRY)).atomic()),
-            // An empty list is kept: with it a client asks to forget all managers.
+            // An empty list is kept, because a client sends it to reset all managers.
             Presence::Optional,
             "who manages which fields",
         )
@@ -170,7 +170,7 @@ pub static OBJECT_META: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Says that a list covers a part of the objects only.
+/// Indicates that a list covers only a shard of the objects.
 pub static SHARD_INFO: TypeDescriptor = TypeDescriptor {
     name: "ShardInfo",
     package: "io.k8s.apimachinery.pkg.apis.meta.v1",
@@ -182,7 +182,7 @@ pub static SHARD_INFO: TypeDescriptor = TypeDescriptor {
         .wire(&[1])],
 };
 
-/// What every list carries.
+/// The metadata of every list.
 pub static LIST_META: TypeDescriptor = TypeDescriptor {
     name: "ListMeta",
     package: "io.k8s.apimachinery.pkg.apis.meta.v1",
@@ -223,7 +223,7 @@ pub static STATUS_CAUSE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// More about a failure.
+/// Details of a failure.
 pub static STATUS_DETAILS: TypeDescriptor = TypeDescriptor {
     name: "StatusDetails",
     package: "io.k8s.apimachinery.pkg.apis.meta.v1",
@@ -247,7 +247,7 @@ pub static STATUS_DETAILS: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Answer of a call that returns no other object.
+/// The response of a call that returns no other object.
 pub static STATUS: TypeDescriptor = TypeDescriptor {
     name: "Status",
     package: "io.k8s.apimachinery.pkg.apis.meta.v1",
@@ -268,7 +268,7 @@ pub static STATUS: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// What must hold before a deletion.
+/// The preconditions of a deletion.
 pub static PRECONDITIONS: TypeDescriptor = TypeDescriptor {
     name: "Preconditions",
     package: "io.k8s.apimachinery.pkg.apis.meta.v1",

@@ -1,4 +1,4 @@
-//! The type `Shard` of `core.kcp.io/v1alpha1` (kcp contract §4).
+//! The type `Shard` of `core.kcp.io/v1alpha1`.
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::kcp::CONDITION;

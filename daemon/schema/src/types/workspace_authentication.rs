@@ -1,9 +1,9 @@
-//! The type `WorkspaceAuthenticationConfiguration` of `tenancy.kcp.io/v1alpha1` (kcp contract §4).
+//! The type `WorkspaceAuthenticationConfiguration` of `tenancy.kcp.io/v1alpha1`.
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::meta::OBJECT_META;
 
-/// Issuers whose tokens count in the workspaces of the types that name this object.
+/// Token issuers that are trusted in workspaces whose type refers to this object.
 pub static WORKSPACE_AUTHENTICATION_CONFIGURATION: TypeDescriptor = TypeDescriptor {
     name: "WorkspaceAuthenticationConfiguration",
     package: "io.kcp.tenancy.v1alpha1",

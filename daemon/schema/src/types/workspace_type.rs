@@ -1,11 +1,11 @@
-//! The type `WorkspaceType` of `tenancy.kcp.io/v1alpha1` (kcp contract §4).
+//! The type `WorkspaceType` of `tenancy.kcp.io/v1alpha1`.
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::kcp::{CONDITION, WORKSPACE_TYPE_REFERENCE};
 use crate::types::meta::OBJECT_META;
 use crate::types::rbac::POLICY_RULE;
 
-/// What workspaces of one kind have in common.
+/// The settings that all workspaces of one type share.
 pub static WORKSPACE_TYPE: TypeDescriptor = TypeDescriptor {
     name: "WorkspaceType",
     package: "io.kcp.tenancy.v1alpha1",

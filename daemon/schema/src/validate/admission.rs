@@ -1,4 +1,4 @@
-//! Rules that webhooks and policies of admission share.
+//! Validation that admission webhooks and admission policies share.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +38,7 @@ pub(super) fn required_one_of(object: &Value, name: &str, field: &str, known: &[
     }
 }
 
-/// Operations on resources.
+/// Validates a `RuleWithOperations`.
 pub(super) fn check_rule(rule: &Value, field: &str, causes: &mut Vec<Cause>) {
     let operations = filled(rule, "operations", field, "operations", causes);
     for (index, operation) in operations.iter().enumerate() {
@@ -53,7 +53,7 @@ pub(super) fn check_rule(rule: &Value, field: &str, causes: &mut Vec<Cause>) {
     optional_one_of(rule, "scope", field, &SCOPES, causes);
 }
 
-/// Further conditions of the object at this path: their names, and that they say something.
+/// Validates the `matchConditions` of the object at this path: their number and names, and that no expression is empty.
 pub(super) fn check_match_conditions(object: &Value, path: &[&str], field: &str, causes: &mut Vec<Cause>) {
     let conditions = at(object, path).map_or(&[][..], |object| items(object, &["matchConditions"]));
     let field = format!("{field}.matchConditions");
@@ -78,7 +78,7 @@ pub(super) fn check_match_conditions(object: &Value, path: &[&str], field: &str,
     }
 }
 
-/// The texts of a list that must not be empty, and in which a star stands alone.
+/// Returns the strings of a list. Checks that it is not empty, and that `*` is the only item if present.
 fn filled<'a>(rule: &'a Value, name: &str, field: &str, what: &str, causes: &mut Vec<Cause>) -> Vec<&'a str> {
     let list: Vec<&str> = metadata::texts(at(rule, &[name])).collect();
     let field = format!("{field}.{name}");

@@ -1,5 +1,4 @@
-//! Holds the rules of built-in kinds to those of Kubernetes v1.36: objects, what its defaults make of them, and what its
-//! validation says.
+//! Checks the defaulting and validation of built-in kinds against those of Kubernetes v1.36.
 
 use super::{create, update};
 use crate::cause::Cause;
@@ -38,7 +37,7 @@ fn defaults_and_complaints_are_those_of_upstream() {
     }
 }
 
-/// What is said about a change of an object of the table's first group, or of the group in front of the kind.
+/// Checks the validation errors for an update of an object of this group and kind.
 fn check_update(group: &str, name: &str, part: Part, old: Value, new: Value, want: &[&str]) {
     let kind = by_kind(group, "v1", name).unwrap();
     let read = |mut body: Value| {

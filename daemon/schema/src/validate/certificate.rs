@@ -1,6 +1,6 @@
-//! Rules of CertificateSigningRequest.
+//! Validates CertificateSigningRequests.
 //!
-//! Whether the request's signature is that of its key is for the signer to find out, who reads the request anyway.
+//! The signer, which parses the request anyway, verifies the request's signature against its key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,7 +12,7 @@ use crate::cause::{Cause, quote};
 use crate::format::{dns_label, dns_subdomain};
 use crate::kind::Part;
 
-/// What is asked for, and of whom.
+/// Validates the spec of a signing request.
 pub(crate) fn signing_request(object: &Value, causes: &mut Vec<Cause>) {
     let request = text(object, &["spec", "request"]);
     if let Err(why) = check_request(request) {
@@ -49,7 +49,7 @@ pub(crate) fn signing_request(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// Decisions are only added, by way of `approval`, and a certificate is only set once, by way of `status`.
+/// Approvals and denials can only be added, through `approval`. The certificate can be set only once, through `status`.
 pub(crate) fn signing_request_update(object: &Value, old: &Value, part: Part, causes: &mut Vec<Cause>) {
     const CONDITIONS: &str = "status.conditions";
     if part != Part::Object {
@@ -84,7 +84,7 @@ pub(crate) fn signing_request_update(object: &Value, old: &Value, part: Part, ca
     }
 }
 
-/// The DER of the request in this base64 of PEM.
+/// Checks that the base64 string holds a PEM certificate request.
 fn check_request(request: &str) -> Result<(), &'static str> {
     let text = STANDARD.decode(request).unwrap_or_default();
     let block = pem::first(&text).filter(|block| block.label == "CERTIFICATE REQUEST");
@@ -189,7 +189,7 @@ const DOMAIN_BYTES_MAX: usize = 253;
 /// A domain, and a path of a name and a label.
 const SIGNER_BYTES_MAX: usize = DOMAIN_BYTES_MAX + 1 + 253 + 63 + 1;
 
-/// The usages that there are, sorted as messages list them.
+/// The supported key usages, in the order in which messages list them.
 pub(crate) const USAGES: [&str; 23] = [
     "any",
     "cert sign",

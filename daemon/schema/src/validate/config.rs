@@ -31,12 +31,12 @@ pub(crate) fn config_map(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// Nothing of an immutable ConfigMap changes.
+/// The data of an immutable ConfigMap cannot change.
 pub(crate) fn config_map_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
     check_immutable(object, old, &["data", "binaryData"], causes);
 }
 
-/// What an object with `immutable: true` cannot change.
+/// Rejects changes to these fields of an object with `immutable: true`.
 pub(super) fn check_immutable(object: &Value, old: &Value, fields: &[&str], causes: &mut Vec<Cause>) {
     const DETAIL: &str = "field is immutable when `immutable` is set";
     let is_immutable = |object: &Value| object.get("immutable") == Some(&Value::Bool(true));

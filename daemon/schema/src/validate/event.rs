@@ -1,5 +1,5 @@
-//! Rules of events. A request through `v1` is held to the old rules only, one through `events.k8s.io/v1` to both.
-//! Objects are in the stored form, and so are the names of fields in messages, but for one.
+//! Validates Events. A request through `v1` gets only the legacy rules; one through `events.k8s.io/v1` also gets the
+//! strict rules. Objects are in the storage version. Messages use its field names, except for `reportingController`.
 
 use serde_json::Value;
 
@@ -17,8 +17,8 @@ pub(crate) fn core_event(object: &Value, causes: &mut Vec<Cause>) {
 /// A change that comes through `v1`.
 pub(crate) fn core_event_update(_: &Value, _: &Value, _: Part, _: &mut Vec<Cause>) {}
 
-/// An event that comes through `events.k8s.io/v1`. The rules for new events are in [`new_rules`], since upstream does not
-/// hold a changed event to them.
+/// Validates an event from `events.k8s.io/v1`. [`new_rules`] runs only on create, because upstream does not apply it to
+/// updates.
 pub(crate) fn events_event(object: &Value, causes: &mut Vec<Cause>) {
     old_rules(object, "reportingController", causes);
     if metadata::resource_version(object).is_empty() {
@@ -82,7 +82,7 @@ fn check_series(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// What every event is held to. An event with a time is a new one and says who reported it.
+/// The rules for every event. An event with `eventTime` is of the new API and must name its reporter.
 fn old_rules(object: &Value, controller_field: &str, causes: &mut Vec<Cause>) {
     let namespace = metadata::namespace(object);
     let about = text(object, &["involvedObject", "namespace"]);

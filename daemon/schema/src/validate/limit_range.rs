@@ -10,7 +10,7 @@ use crate::cause::Cause;
 use crate::format::qualified_name;
 use crate::quantity::Quantity;
 
-/// Names, and amounts that fit together.
+/// Validates the resource names, and that the quantities are consistent.
 pub(crate) fn limit_range(object: &Value, causes: &mut Vec<Cause>) {
     let limits = items(object, &["spec", "limits"]);
     for ((index, limit), is_repeated) in limits.iter().enumerate().zip(repeats_of(limits, "type")) {
@@ -39,7 +39,7 @@ fn check_type(kind: &str, field: &str, causes: &mut Vec<Cause>) {
     causes.extend(complaints.iter().map(|text| Cause::invalid(field, kind, text)));
 }
 
-/// The fields that count for a type; what has no defaults is refused apart from that.
+/// The fields to compare for a limit type. `Pod` has no defaults; a separate check rejects them.
 fn considered(kind: &str) -> impl Iterator<Item = &'static str> {
     let is_pod = kind == "Pod";
     PARTS.into_iter().filter(move |part| !(is_pod && part.starts_with("default")))
@@ -73,7 +73,7 @@ fn check_names(limit: &Value, kind: &str, field: &str, causes: &mut Vec<Cause>) 
     }
 }
 
-/// What a limit says of one resource.
+/// The quantities that a limit sets for one resource.
 struct Amounts {
     max: Option<Amount>,
     min: Option<Amount>,
@@ -82,7 +82,7 @@ struct Amounts {
     ratio: Option<Amount>,
 }
 
-/// An amount, and how it is written.
+/// A quantity and its original text.
 #[derive(Clone)]
 struct Amount {
     amount: Quantity,

@@ -1,4 +1,4 @@
-//! Rules of LogicalCluster (kcp contract §4 and §5).
+//! Validation rules of LogicalCluster.
 
 use serde_json::Value;
 
@@ -7,7 +7,7 @@ use crate::cause::Cause;
 use crate::kind::Part;
 use crate::metadata::texts;
 
-/// An owner is named in full.
+/// All identifying fields of `spec.owner` are required.
 pub(crate) fn logical_cluster(object: &Value, causes: &mut Vec<Cause>) {
     if at(object, &["spec", "owner"]).is_some() {
         for field in ["apiVersion", "resource", "name", "cluster", "uid"] {
@@ -18,7 +18,8 @@ pub(crate) fn logical_cluster(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// What was decided at creation stays; initializers and terminators are only taken away; the phase does not go back.
+/// Validates an update: fields set at creation are immutable, initializers and terminators can only be removed, and the
+/// phase cannot go back.
 pub(crate) fn logical_cluster_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
     for field in ["createdBy", "initializers"] {
         let path = ["spec", field];
@@ -34,7 +35,7 @@ pub(crate) fn logical_cluster_update(object: &Value, old: &Value, _: Part, cause
         let detail = format!("cannot transition from \"{old_phase}\" to \"{phase}\"");
         causes.push(Cause::invalid("status.phase", phase, detail));
     }
-    // Initializing begins with the list of the spec; from then on it only gets shorter.
+    // `status.initializers` starts as the list in `spec` when the phase becomes Initializing, and can then only shrink.
     if rank(old_phase) < rank("Initializing") {
         return;
     }
@@ -44,7 +45,7 @@ pub(crate) fn logical_cluster_update(object: &Value, old: &Value, _: Part, cause
     }
 }
 
-/// The order of the phases of a life. Unavailable and Inactive may come and go.
+/// The position of a phase in the lifecycle. Unavailable and Inactive have none, because they can occur at any time.
 fn rank(phase: &str) -> Option<usize> {
     ["Scheduling", "Initializing", "Ready", "Terminating", "Deleting"].iter().position(|known| *known == phase)
 }

@@ -1,21 +1,21 @@
-//! PEM blocks (RFC 7468), and the outermost shape of what is in them.
+//! Parses PEM blocks (RFC 7468), and checks the outer ASN.1 structure of their content.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// A block, and the text behind it.
+/// A block, and the text after it.
 pub(crate) struct Pem<'a> {
     /// `CERTIFICATE`, for instance.
     pub(crate) label: String,
-    /// Whether lines like `Key: value` stand in front of the content.
+    /// Whether header lines such as `Key: value` precede the content.
     pub(crate) has_headers: bool,
     /// The content.
     pub(crate) der: Vec<u8>,
     pub(crate) rest: &'a [u8],
 }
 
-/// The first block that is well formed; what stands around blocks is passed over. Each beginning of a block that is none
-/// costs a search through the rest of the text, so only a few are borne.
+/// Returns the first well-formed block, skipping other text. Each malformed block costs a scan of the remaining text,
+/// so only a few are tolerated.
 pub(crate) fn first(text: &[u8]) -> Option<Pem<'_>> {
     let mut rest = text;
     for _ in 0..BROKEN_BLOCKS_MAX {
@@ -44,8 +44,9 @@ fn block(text: &[u8]) -> Option<Pem<'_>> {
     Some(Pem { label: label.to_owned(), has_headers: !headers.is_empty(), der, rest })
 }
 
-/// Whether the bytes are one ASN.1 sequence of what is signed (a sequence), the algorithm (a sequence) and the signature (a
-/// string of bits): the outermost shape of certificates and of requests for them (RFC 5280 §4.1, RFC 2986 §4.2).
+/// Whether the bytes are one ASN.1 sequence of the signed data (a sequence), the algorithm (a sequence) and the
+/// signature (a bit string). This is the outer structure of certificates and certificate requests (RFC 5280 §4.1, RFC
+/// 2986 §4.2).
 pub(crate) fn is_signed_structure(der: &[u8]) -> bool {
     let Some((SEQUENCE, content, [])) = element(der) else { return false };
     let Some((SEQUENCE, signed, content)) = element(content) else { return false };

@@ -1,4 +1,4 @@
-//! Rules of admission policies and their bindings. The expressions themselves are checked where CEL is known.
+//! Validates admission policies and their bindings. The API server compiles the CEL expressions separately.
 
 use serde_json::{Value, json};
 
@@ -44,7 +44,7 @@ pub(crate) fn validating(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// The status is held to rules when it is written.
+/// Validates a write to the status.
 pub(crate) fn validating_update(object: &Value, _: &Value, part: Part, causes: &mut Vec<Cause>) {
     if part != Part::Status {
         return;
@@ -104,7 +104,7 @@ pub(crate) fn mutating_binding(object: &Value, causes: &mut Vec<Cause>) {
     mutating_operations(object, "matchResources", causes);
 }
 
-/// What both kinds of policies have.
+/// The checks common to validating and mutating policies.
 fn common(object: &Value, causes: &mut Vec<Cause>) {
     let Some(spec) = at(object, &["spec"]) else { return };
     required_one_of(spec, "failurePolicy", "spec", &FAILURE_POLICIES, causes);
@@ -188,7 +188,7 @@ fn check_matches(matches: &Value, field: &str, causes: &mut Vec<Cause>) {
     }
 }
 
-/// What is deleted cannot be changed.
+/// Rejects the operation `DELETE`, which cannot be mutated.
 fn mutating_operations(object: &Value, name: &str, causes: &mut Vec<Cause>) {
     for rule in items(object, &["spec", name, "resourceRules"]) {
         for operation in metadata::texts(at(rule, &["operations"])) {
@@ -262,7 +262,7 @@ fn check_mutation(mutation: &Value, field: &str, causes: &mut Vec<Cause>) {
     }
 }
 
-/// What both kinds of bindings have.
+/// The checks common to the bindings of validating and mutating policies.
 fn binding(object: &Value, causes: &mut Vec<Cause>) {
     let Some(spec) = at(object, &["spec"]) else { return };
     let policy = text(spec, &["policyName"]);

@@ -18,7 +18,7 @@ pub(crate) fn resource_quota(object: &Value, causes: &mut Vec<Cause>) {
     amounts(object, &["status", "used"], "status.used", causes);
 }
 
-/// The scopes stay the same; a write of the status is held to its own rules.
+/// The scopes are immutable. A write to the status has its own rules.
 pub(crate) fn resource_quota_update(object: &Value, old: &Value, part: Part, causes: &mut Vec<Cause>) {
     if part == Part::Status {
         if metadata::resource_version(object).is_empty() {
@@ -39,7 +39,7 @@ pub(crate) fn resource_quota_update(object: &Value, old: &Value, part: Part, cau
     }
 }
 
-/// A request that is larger than its limit makes little sense.
+/// Warns on create if a request quota exceeds its limit quota.
 pub(crate) fn resource_quota_warnings(object: &Value, old: Option<&Value>) -> Vec<String> {
     let Some(hard) = hard(object).filter(|_| old.is_none()) else { return Vec::new() };
     let amount = |name: &str| Quantity::parse(hard.get(name)?.as_str()?).ok();
@@ -140,7 +140,7 @@ fn conflicts(all: &[&str], field: &str, bad: Option<&Value>, causes: &mut Vec<Ca
     }
 }
 
-/// Whether the quota has resources that this scope says nothing about.
+/// Whether the quota has resources that this scope does not support.
 fn is_unfit(object: &Value, scope: &str) -> bool {
     let mut names = hard(object).into_iter().flat_map(Map::keys);
     names.any(|name| is_quota_resource(name) && !fits(scope, name))

@@ -1,4 +1,4 @@
-//! Names of what quotas and limit ranges count (upstream's `core/helper`).
+//! Validates the resource names in quotas and limit ranges (upstream's `core/helper`).
 
 use crate::cause::Cause;
 use crate::format::qualified_name;
@@ -16,7 +16,7 @@ pub(super) fn check_name(name: &str, field: &str, causes: &mut Vec<Cause>) {
     causes.extend(complaints.iter().map(|text| Cause::invalid(field, name, text)));
 }
 
-/// A name must be that of something that a container may ask for.
+/// The name must be a resource that a container may request.
 pub(super) fn check_container_name(name: &str, field: &str, causes: &mut Vec<Cause>) {
     check_name(name, field, causes);
     if !name.contains('/') {
@@ -33,7 +33,7 @@ pub(super) fn may_overcommit(name: &str) -> bool {
     is_native(name) && !is_huge_page(name)
 }
 
-/// A resource of somebody else's, `example.com/gpu`.
+/// Whether this is an extended resource, such as `example.com/gpu`.
 pub(super) fn is_extended(name: &str) -> bool {
     !is_native(name) && !name.starts_with("requests.") && qualified_name(&format!("requests.{name}")).is_empty()
 }

@@ -1,4 +1,4 @@
-//! Rules of the questions that the server answers at once.
+//! Validates access reviews and TokenRequests.
 
 use serde_json::{Map, Value, json};
 
@@ -54,7 +54,7 @@ pub(crate) fn token_request(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// Either a resource or a path is asked about.
+/// Exactly one of `resourceAttributes` and `nonResourceAttributes` must be set.
 fn request(object: &Value, causes: &mut Vec<Cause>) {
     let path = path_attributes(object);
     match (at(object, &["spec", "resourceAttributes"]), &path) {

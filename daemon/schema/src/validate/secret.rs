@@ -12,7 +12,7 @@ use crate::default::account_token::{ACCOUNT, TYPE};
 use crate::kind::Part;
 use crate::metadata;
 
-/// Keys, size, and what the type asks for.
+/// Validates the keys, the size, and the requirements of the Secret's type.
 pub(crate) fn secret(object: &Value, causes: &mut Vec<Cause>) {
     let mut bytes = 0;
     for (key, value) in map(object, "data").into_iter().flatten() {
@@ -46,13 +46,13 @@ pub(crate) fn secret(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// The type never changes, and nothing of an immutable secret does.
+/// The type cannot change, nor can the data of an immutable Secret.
 pub(crate) fn secret_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
     immutable(object, old, "type", &["type"], causes);
     check_immutable(object, old, &["data"], causes);
 }
 
-/// Of a TLS Secret whose certificate or key is no PEM, in the words of Go's `tls.X509KeyPair`.
+/// Warns if the certificate or key of a TLS Secret is not PEM, with the message of Go's `tls.X509KeyPair`.
 pub(crate) fn warnings(object: &Value, _: Option<&Value>) -> Vec<String> {
     let lacks =
         |key| super::pem::first(&STANDARD.decode(value(object, key).unwrap_or_default()).unwrap_or_default()).is_none();

@@ -7,12 +7,12 @@ use crate::cause::Cause;
 use crate::format::{label_value, qualified_name};
 use crate::metadata::validate_labels;
 
-/// What may stand in for an operator.
+/// The operators that a requirement may use.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operators {
     /// The known ones.
     Known,
-    /// Any text: who asks about a request may speak a newer language.
+    /// Any string, because the client of an access review may use newer operators.
     Any,
 }
 

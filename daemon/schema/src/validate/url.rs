@@ -1,8 +1,8 @@
-//! Addresses of webhooks, as Go's `net/url` reads them and upstream's `util/webhook` checks them.
+//! Validates webhook URLs, as Go's `net/url` parses them and upstream's `util/webhook` checks them.
 
 use crate::cause::{Cause, quote};
 
-/// An address `https://host[/path]`.
+/// Checks that a URL has the form `https://host[/path]`.
 pub(crate) fn check_url(url: &str, field: &str, causes: &mut Vec<Cause>) {
     const FORM: &str = "; desired format: https://host[/path]";
     let parts = match parse(url) {
@@ -66,7 +66,7 @@ fn parse(url: &str) -> Result<Parts<'_>, String> {
     })
 }
 
-/// The scheme, and what stands behind its colon.
+/// Splits a URL into its scheme and the text after the colon.
 fn scheme(url: &str) -> Result<(&str, &str), String> {
     for (at, byte) in url.bytes().enumerate() {
         match byte {

@@ -1,4 +1,4 @@
-//! Rules of webhooks' configurations. The expressions of `matchConditions` are checked where CEL is known.
+//! Validates webhook configurations. The API server compiles the CEL expressions of `matchConditions` separately.
 
 use serde_json::Value;
 
@@ -20,7 +20,7 @@ pub(crate) fn mutating(object: &Value, causes: &mut Vec<Cause>) {
     configuration(object, causes);
 }
 
-/// Names that upstream keeps for itself.
+/// Warns about names that upstream reserves.
 pub(crate) fn name_warnings(object: &Value, _: Option<&Value>) -> Vec<String> {
     if !metadata::name(object).ends_with(".static.k8s.io") {
         return Vec::new();
@@ -30,7 +30,7 @@ pub(crate) fn name_warnings(object: &Value, _: Option<&Value>) -> Vec<String> {
     ]
 }
 
-/// The two kinds differ in one field, which the other does not have.
+/// Validates both kinds. They differ only in `reinvocationPolicy`, which validating webhooks lack.
 fn configuration(object: &Value, causes: &mut Vec<Cause>) {
     let webhooks = items(object, &["webhooks"]);
     for ((index, webhook), is_repeated) in webhooks.iter().enumerate().zip(repeats_of(webhooks, "name")) {
@@ -74,7 +74,7 @@ fn check_webhook(webhook: &Value, field: &str, causes: &mut Vec<Cause>) {
     admission::check_match_conditions(webhook, &[], field, causes);
 }
 
-/// A domain with three parts.
+/// The name must be a domain with at least three segments.
 fn check_name(name: &str, field: &str, causes: &mut Vec<Cause>) {
     if name.is_empty() {
         causes.push(Cause::required(field, ""));
@@ -89,7 +89,7 @@ fn check_name(name: &str, field: &str, causes: &mut Vec<Cause>) {
     }
 }
 
-/// Where a webhook is: at an address, or behind a service.
+/// Validates a webhook's `clientConfig`, which must have either a URL or a service.
 fn check_client(webhook: &Value, field: &str, causes: &mut Vec<Cause>) {
     let config = |name| at(webhook, &["clientConfig", name]);
     match (config("url").and_then(Value::as_str), config("service")) {
@@ -102,7 +102,7 @@ fn check_client(webhook: &Value, field: &str, causes: &mut Vec<Cause>) {
 pub(crate) fn check_service(service: &Value, field: &str, causes: &mut Vec<Cause>) {
     for name in ["namespace", "name"] {
         if text(service, &[name]).is_empty() {
-            // Upstream takes the one for the other.
+            // Upstream swaps the two field names in this message.
             let other = if name == "name" { "namespace" } else { "name" };
             causes.push(Cause::required(format!("{field}.{other}"), ""));
         }

@@ -1,4 +1,4 @@
-//! Rules of Workspace (kcp contract §4), with the messages of kcp's schema and admission.
+//! Validation rules of Workspace, with the messages of kcp's schema and admission.
 
 use serde_json::Value;
 
@@ -44,7 +44,7 @@ pub(super) fn type_reference(reference: &Value, field: &str, causes: &mut Vec<Ca
     }
 }
 
-/// What is set by the system stays set, and the logical cluster never changes.
+/// Validates an update: fields that the system has set cannot be unset, and the logical cluster is immutable.
 pub(crate) fn workspace_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
     let get = |object, field| at(object, &["spec", field]);
     for field in ["URL", "cluster"] {
@@ -81,8 +81,8 @@ pub(crate) fn workspace_update(object: &Value, old: &Value, _: Part, causes: &mu
     }
 }
 
-/// What users cannot do, while the system can; the text is the end of a 403 answer. To be asked for a new object (no `old`)
-/// and for a changed one, unless the user is privileged.
+/// Checks for changes that only the system may make, and returns the end of the 403 message. Call it on create (no
+/// `old`) and on update, unless the user is privileged.
 #[must_use]
 pub fn forbidden_to_users(object: &Value, old: Option<&Value>) -> Option<&'static str> {
     let get = |object, field| text(object, &["spec", field]);
@@ -106,7 +106,7 @@ pub fn forbidden_to_users(object: &Value, old: Option<&Value>) -> Option<&'stati
     }
 }
 
-/// kcp's pattern has no end, so only the first letter counts.
+/// kcp's pattern is not anchored at the end, so only the first letter matters.
 fn is_type_name(name: &str) -> bool {
     name.bytes().next().is_some_and(|byte| byte.is_ascii_lowercase())
 }

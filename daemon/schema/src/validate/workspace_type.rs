@@ -1,4 +1,4 @@
-//! Rules of WorkspaceType and WorkspaceAuthenticationConfiguration (kcp contract §4).
+//! Validation rules of WorkspaceType and WorkspaceAuthenticationConfiguration.
 
 use serde_json::Value;
 
@@ -7,7 +7,7 @@ use super::{at, items, text};
 use crate::cause::Cause;
 use crate::metadata;
 
-/// Items of each list of a type that names other objects: each costs a look-up when a workspace is made.
+/// Maximum length of each list of references in a type. Each item costs a lookup when a workspace is created.
 const REFERENCES_MAX: usize = 256;
 
 /// The name, and what the spec refers to.
@@ -37,7 +37,8 @@ pub(crate) fn workspace_type(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
-/// The shape of the issuers. As in kcp, one that has it can be stored even where it lets nobody in.
+/// Validates the structure of the issuers. As in kcp, a well-formed issuer can be stored even if it authenticates no
+/// user.
 pub(crate) fn authentication(object: &Value, causes: &mut Vec<Cause>) {
     causes.extend(at(object, &["spec", "jwt"]).is_none().then(|| Cause::required("spec.jwt", "")));
     let claim_or_expression = |source: &Value, field: String| {

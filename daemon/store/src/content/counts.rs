@@ -1,5 +1,5 @@
-//! What one place holds of each resource. Most places have few resources, and cost one allocation. A change in a place with
-//! thousands copies no more than a path of a map.
+//! Per-resource counts of one logical cluster or namespace. Most have few resources and cost one allocation. With
+//! thousands of resources, a change copies only one path of a persistent map.
 
 use std::sync::Arc;
 
@@ -8,25 +8,25 @@ use imbl::OrdMap;
 
 use super::Usage;
 
-/// A write copies as many counts.
+/// The maximum length of `Counts::Few`. A write copies up to this many counts.
 const FEW_MAX: usize = 16;
 
-/// What there is of one resource in one place.
+/// The count of one resource in one logical cluster or namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Count {
     pub(super) resource: Arc<str>,
     pub(super) number: u64,
-    /// Of the objects' JSON; kept for logical clusters only.
+    /// The size of the objects' JSON; tracked for logical clusters only.
     pub(super) bytes: u64,
     /// Revision of the last event of the resource; kept for logical clusters only.
     pub(super) changed: Revision,
 }
 
-/// Counts in the order of their resources. None is zero.
+/// Counts, sorted by resource. No count is zero.
 #[derive(Debug, Clone)]
 pub(super) enum Counts {
     Few(Arc<[Count]>),
-    /// With their sum.
+    /// The counts and their sum.
     Many(Arc<(OrdMap<Arc<str>, Count>, Usage)>),
 }
 
@@ -77,7 +77,7 @@ impl Counts {
         }
     }
 
-    /// Puts a count in the place of its resource's. One of no objects takes that away.
+    /// Replaces the count of its resource. A count of zero objects removes the entry.
     pub(super) fn set(&mut self, count: Count) {
         let usage = self.usage();
         match self {

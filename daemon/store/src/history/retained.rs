@@ -1,8 +1,8 @@
-//! Events that have left the group's window while they are young, by logical cluster and resource. A busy neighbour moves the
-//! group's window quickly; it does not take these.
+//! Retains recent events that have left the group's window, per logical cluster and resource. A busy tenant moves the
+//! group's window quickly, but cannot evict its neighbours' events from here.
 //!
-//! When they exceed their budget, the logical clusters that hold the most lose events, from their largest resources. Time is that
-//! of the transactions. No outcome of a transaction depends on what is retained.
+//! When the events exceed their budget, the logical clusters that retain the most lose events, from their largest
+//! resources. Time comes from the transactions' timestamps. No outcome of a transaction depends on the retained events.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use smol_str::SmolStr;
 
 use super::Event;
 
-/// Holds: a topic has each of its events that left the window after `horizon` and after its own `lost`.
+/// Invariant: a topic has all of its events that have left the window and are newer than both `horizon` and its own
+/// `lost`.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Retained {
     horizon: Revision,
@@ -38,7 +39,7 @@ impl Retained {
         Self { horizon, ..Self::default() }
     }
 
-    /// Takes the event that has just left the window.
+    /// Retains the event that has just left the window.
     pub(super) fn push(&mut self, event: Arc<Event>, bytes_max: usize) {
         if self.topics >= TOPICS_MAX {
             self.forget_up_to(event.revision);
@@ -58,17 +59,17 @@ impl Retained {
         topics[at].bytes += weight(&event);
         topics[at].events.push_back(event);
         if self.bytes > bytes_max {
-            // Trimming visits every logical cluster, so it makes room for many events.
+            // Trimming visits every logical cluster, so it frees space for many events at once.
             self.trim(bytes_max - bytes_max / 16);
         }
     }
 
-    /// Notes the time of the transaction after `revision`, and forgets events that are old.
+    /// Records the time of the transaction after `revision`, and drops expired events.
     pub(super) fn advance(&mut self, time_ms: u64, revision: Revision) {
         match self.marks.back() {
             // Some transactions carry no time.
             _ if time_ms == 0 => return,
-            // A clock that was far ahead must not stop time for good.
+            // A clock that was once far ahead must not stop expiry permanently.
             Some((last_ms, _)) if last_ms.saturating_sub(time_ms) > RETAINED_MS => self.marks.clear(),
             Some((last_ms, _)) if time_ms.saturating_sub(*last_ms) < MARK_INTERVAL_MS => return,
             _ => {}
@@ -86,7 +87,7 @@ impl Retained {
         }
     }
 
-    /// A topic's events after the revision; or, where some are missing, the oldest revision that can be asked for.
+    /// A topic's events after the revision. If some are missing, returns the oldest available revision as the error.
     pub(super) fn after(
         &self,
         cluster: &str,
@@ -180,7 +181,7 @@ fn weight(event: &Event) -> usize {
 
 /// Longer than the minute between two bookmarks of a watch.
 const RETAINED_MS: u64 = 75_000;
-/// Old events are forgotten in steps of this length.
+/// The interval at which expired events are dropped.
 const MARK_INTERVAL_MS: u64 = 5_000;
-/// Topics with retained or recently dropped events. At the limit everything is forgotten.
+/// The maximum number of topics with retained or recently dropped events. At the limit all retained events are dropped.
 const TOPICS_MAX: usize = 262_144;

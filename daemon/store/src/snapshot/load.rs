@@ -1,4 +1,4 @@
-//! Puts a state together from its records.
+//! Rebuilds a state from the records of a snapshot.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -81,24 +81,24 @@ pub(super) fn load(
     loading.finish(version)
 }
 
-/// A state that is being put together.
+/// A partly loaded state.
 struct Loading {
     state: State,
     stage: Stage,
     documents: u64,
-    /// The documents of one group, until the next group's begin.
+    /// The documents of one group, buffered until those of the next group start.
     saved: Vec<SavedDocument>,
-    /// Parts of the last document that have not come.
+    /// The number of parts of the current document that are still to be read.
     parts_left: u32,
-    /// The logical cluster that objects wait for, and how many of them have not come.
+    /// The logical cluster whose staged objects are being read; `staged_left` of them are still to come.
     staging: Option<ClusterId>,
     staged_left: u64,
-    /// How many logical clusters' changes have come, and which was the last.
+    /// The number of `Changes` records read so far; `last_changes` is the logical cluster of the last one.
     changes: u64,
     last_changes: Option<ClusterId>,
 }
 
-/// How far the records are. They never go back.
+/// The section of the snapshot that the loader has reached. It never goes back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Restored,
@@ -113,7 +113,7 @@ enum Stage {
 }
 
 impl Loading {
-    /// Takes the next record; whether it was the last.
+    /// Loads the next record. Returns whether it was the last.
     fn take(&mut self, record: &Record<'_>) -> Result<bool, SnapshotError> {
         let stage = match record {
             Record::Head { .. } | Record::Membership(_) | Record::Format(_) => {
@@ -285,7 +285,7 @@ impl Loading {
         self.state.tree.put_all(rows);
         let others = &mut self.state.others;
         if group == self.state.group {
-            // The own documents come first, and once.
+            // The group's own documents come first, and only once.
             if !self.state.own.is_empty() || !others.is_empty() {
                 return Err(SnapshotError::Damaged("the groups' documents are out of order"));
             }
@@ -354,7 +354,7 @@ impl Loading {
         Ok(())
     }
 
-    /// Checks that the parts belong together, and makes what can be had from them.
+    /// Checks that the records are consistent, and rebuilds the derived data.
     fn finish(self, version: u8) -> Result<State, SnapshotError> {
         let mut state = self.state;
         let living = state.own.shared_rows().filter(|row| !row.deleted).map(|row| row.id);
@@ -392,5 +392,6 @@ fn cluster_id(text: &str) -> Result<ClusterId, SnapshotError> {
     ClusterId::new(text).or(Err(SnapshotError::Damaged("a logical cluster's id is not one")))
 }
 
-/// No group reaches it: a higher one is damage, and the revisions behind it must be numbers, too.
+/// No group reaches this revision, so a higher one means corruption. The limit also keeps later revisions from
+/// overflowing.
 const REVISION_MAX: u64 = 1 << 63;

@@ -1,5 +1,5 @@
-//! The records since version 3, and of version 2, which had no membership. (Version 1 was never released.) What version 4 has
-//! changed is how workspaces are shown, not the records; version 5 has the group's format.
+//! The snapshot records of version 3 and later, and of version 2, which had no membership. (Version 1 was never
+//! released.) Version 4 changes how Workspaces are rendered, not the records. Version 5 adds the group's format.
 
 use std::io::{self, Read, Write};
 
@@ -17,20 +17,20 @@ use crate::staged::Staged;
 use crate::state::State;
 use crate::txn::{Region, TXN_BYTES_MAX};
 
-/// Written by groups that write a format behind the first.
+/// The version that groups write once they are raised above the first format.
 pub(super) const NEWEST: u8 = 5;
-/// The first with all that workspaces are shown with.
+/// The first version whose Workspace objects have all rendered fields.
 pub(super) const WITH_CONDITIONS: u8 = 4;
-/// The first with a membership.
+/// The first version with a membership.
 pub(super) const WITH_MEMBERSHIP: u8 = 3;
-/// The oldest that is read.
+/// The oldest readable version.
 pub(super) const OLDEST: u8 = 2;
-/// The longest record: an object has come in a transaction.
+/// The maximum record size. Every object arrived in a transaction, so the transaction limit bounds it.
 pub(super) const RECORD_BYTES_MAX: usize = TXN_BYTES_MAX + 4096;
 /// A document is cut into parts of this size.
 const PART_BYTES_MAX: usize = 1 << 20;
 
-/// One record. The kinds come in a snapshot in this order, but for the last, which comes second.
+/// One record. The variants up to `End` appear in a snapshot in this order; each later variant documents its position.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Record<'a> {
     Head {
@@ -79,7 +79,7 @@ pub(super) enum Record<'a> {
         #[serde(borrow)]
         resources: Vec<(&'a str, u64)>,
     },
-    /// What came before: so that a snapshot that lost records is not taken for a smaller one.
+    /// Counts of the preceding records, so that a snapshot that has lost records is not mistaken for a smaller one.
     End {
         clusters: u64,
         reservations: u64,
@@ -87,9 +87,9 @@ pub(super) enum Record<'a> {
         objects: u64,
         changes: u64,
     },
-    /// Who belongs to the federation; behind the head. Absent from version 2.
+    /// The federation's membership; follows `Head`. Absent from version 2.
     Membership(Box<Membership>),
-    /// That the group was restored from a backup; before the clusters, and absent if it never was.
+    /// The record of a restore from a backup; precedes the clusters. Absent if the group was never restored.
     Restored {
         at_ms: u64,
         backup: u64,
@@ -98,7 +98,7 @@ pub(super) enum Record<'a> {
         #[serde(borrow)]
         learned: Vec<&'a str>,
     },
-    /// Objects that wait for a workspace that is being restored; behind the restoration. They follow.
+    /// Starts the staged objects of a workspace that is being restored; follows `Restored`. The objects come next.
     Staged {
         id: &'a str,
         touched_ms: u64,
@@ -117,7 +117,7 @@ pub(super) enum Record<'a> {
         owners: Vec<&'a str>,
         held: bool,
     },
-    /// What the group writes; behind the membership. Since version 5.
+    /// The format that the group writes; follows `Membership`. Since version 5.
     Format(u8),
     /// A row of a document that is not in the tree; before the documents. Since [`format::WITH_OWNERS`].
     Ignored {
@@ -126,12 +126,13 @@ pub(super) enum Record<'a> {
     },
 }
 
-/// The version in which a state is written: who has not heard of a newer format reads none.
+/// The snapshot version for a state. A group in the first format keeps the old version, because its members may not
+/// read a newer one.
 pub(super) fn version(state: &State) -> u8 {
     if state.format == format::FIRST { WITH_CONDITIONS } else { NEWEST }
 }
 
-/// Bytes that are written as bytes, not as a list of numbers.
+/// A slice that is serialized as a byte string, not as a sequence of numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Blob<'a>(pub(super) &'a [u8]);
 
@@ -268,7 +269,7 @@ pub(super) fn read<'a>(input: &mut impl Read, buffer: &'a mut Vec<u8>) -> Result
         return Err(SnapshotError::Damaged("a record is too long"));
     }
     buffer.clear();
-    // The memory grows with what is there, not with what the length promises.
+    // Allocates for the bytes that actually arrive, not for the declared length.
     if input.take(u64::from(length)).read_to_end(buffer)? != length as usize {
         return Err(SnapshotError::Io(io::ErrorKind::UnexpectedEof.into()));
     }

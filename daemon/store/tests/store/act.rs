@@ -1,4 +1,4 @@
-//! Random things that clients and peers do, so small a world that they meet all the time.
+//! Random actions of clients and peers, over so few names that they often collide.
 
 use bytes::Bytes;
 use hanse_base::id::Revision;
@@ -82,7 +82,7 @@ pub(crate) fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// What the act is for a client that sees the machine's state now.
+/// The command that a client would send for the action, given the machine's current state.
 pub(crate) fn command(act: &Act, machine: &Machine, time_ms: u64) -> Bytes {
     let state = machine.state();
     let version = |workspace: &str| state.tree().get(&id(workspace)).map_or(1, |node| node.row.version);
@@ -96,7 +96,7 @@ pub(crate) fn command(act: &Act, machine: &Machine, time_ms: u64) -> Bytes {
             let owners = (0..text % 3).map(|number| format!("u{number}").into_boxed_str()).collect();
             let draft = Draft { owners, held: text % 5 == 0, ..draft_with(&text.to_string(), *deleting) };
             let mut guards = if *guard { seen(&at.key()) } else { vec![] };
-            // What depends on the notes of changes shows whether replicas have the same.
+            // Preconditions on the last-change revisions reveal whether replicas agree on them.
             if text % 7 == 0 {
                 let (cluster, resource) = (at.key().cluster(), at.key().resource().to_owned());
                 guards.push(match text % 2 {

@@ -152,7 +152,7 @@ fn the_second_version_of_a_transaction_stays() {
     assert_eq!(Txn::decode(&bytes), Ok(everything()));
 }
 
-/// What older daemons of this version do not know.
+/// Covers the additions that older daemons with the same encoding version do not know.
 #[test]
 fn what_the_second_version_of_a_transaction_has_gained_stays() {
     let txn = Txn { time_ms: 1, preconditions: vec![Precondition::Staged(id("w1"), 300)], operations: vec![] };

@@ -1,4 +1,4 @@
-//! What is refused first when there is little room.
+//! Tests which transactions count as growth, and so are refused first when disk space is low.
 
 use hanse_store::growth::SLACK_BYTES;
 use hanse_store::txn::Operation;

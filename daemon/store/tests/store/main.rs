@@ -1,4 +1,4 @@
-//! What the state machine promises, through its public face.
+//! Tests the state machine's guarantees through its public API.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails by it, in its helpers too")]
 

@@ -1,4 +1,4 @@
-//! Who belongs to the federation: the roster, its copies, tokens.
+//! Tests the federation's membership: the roster, its copies, and join tokens.
 
 use std::net::SocketAddr;
 

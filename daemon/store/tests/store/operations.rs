@@ -1,4 +1,4 @@
-//! What each operation and each precondition does and refuses.
+//! Tests the effects and refusals of each operation and each precondition.
 
 use bytes::Bytes;
 use hanse_base::id::Revision;

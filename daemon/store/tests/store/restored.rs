@@ -1,5 +1,5 @@
-//! A group that is restored from a backup stands above what it has given out, and other groups' copies of its documents are
-//! neither lost nor merged wrongly.
+//! A group that is restored from a backup continues above every revision that it has issued, and other groups' copies
+//! of its documents are neither lost nor merged wrongly.
 
 use bytes::Bytes;
 use hanse_base::id::Revision;
@@ -38,7 +38,7 @@ fn revived(name: &str, backup: &[u8], at_ms: u64) -> Machine {
     machine
 }
 
-/// What the restored group pulls of another's copy.
+/// Another group's copy of the documents, as the restored group pulls it.
 fn copy(from: &Machine, of: &Machine) -> Documents {
     let owner = of.state().group();
     let mut copy = Documents::new(owner.clone(), ROWS_PER_DOCUMENT_MAX);
@@ -49,12 +49,12 @@ fn copy(from: &Machine, of: &Machine) -> Documents {
     copy
 }
 
-/// What there is to learn of another's copy.
+/// Another group's copy, split into the parts for `Operation::Learn`.
 fn parts(from: &Machine, of: &Machine) -> Vec<Learned> {
     Learned::parts(from.state().group(), &copy(from, of), &from.state().cursor(of.state().group()))
 }
 
-/// The restored group learns from the other's copy; then the other follows.
+/// The restored group learns from the other's copy; then the two exchange their changes.
 fn learn(restored: &mut Machine, other: &mut Machine) {
     let group = other.state().group().clone();
     assert!(restored.state().must_learn_from(&group));
@@ -301,7 +301,7 @@ fn a_row_whose_version_is_the_last_of_all_is_changed_all_the_same() {
 proptest! {
     #![proptest_config(proptest::prelude::ProptestConfig { cases: 60, ..Default::default() })]
 
-    /// Whatever happened before and after a backup, and between restoration and learning: in the end both agree.
+    /// Both regions converge, for any actions before the backup, after it, and between restore and learning.
     #[test]
     fn regions_agree_after_any_restoration(
         before in proptest::collection::vec(act(), 0..40),

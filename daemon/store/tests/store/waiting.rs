@@ -1,4 +1,4 @@
-//! Whoever waits is told everything once, in order, or told that it is too late.
+//! A subscriber receives every event once and in order, or gets `Compacted`.
 
 use std::future::Future;
 use std::pin::pin;

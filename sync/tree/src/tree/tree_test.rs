@@ -33,7 +33,7 @@ fn row(id: &str, placements: Vec<Placement>) -> Row {
     Row { id: cluster(id), epoch: Epoch(0), version: 0, placements, deleted: false, content: Bytes::new() }
 }
 
-/// What a reader sees of one node.
+/// The observable state of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct View {
     owner: GroupId,
@@ -138,7 +138,7 @@ fn any_row() -> impl Strategy<Value = Row> {
         .prop_map(|(id, epoch, placements, deleted)| Row { epoch: Epoch(epoch), deleted, ..row(id, placements) })
 }
 
-/// What a group does to one row.
+/// One operation of a group on a row.
 #[derive(Debug, Clone)]
 enum Step {
     Put(Row),

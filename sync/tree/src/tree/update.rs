@@ -1,4 +1,4 @@
-//! How the tree follows its rows: first the structure, then the names, then what is derived from both.
+//! Updates the tree when rows change: first the structure, then the names, then the data derived from both.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -11,7 +11,7 @@ use crate::row::Row;
 use crate::structure::{self, Effect};
 use crate::tree::{Changed, Entry, HIGHEST, Node, Tree, lamport, mentioned, troubles};
 
-/// What one call has changed so far.
+/// The changes that one update has made so far.
 #[derive(Default)]
 pub(super) struct Work {
     /// Entries as they were before, of all nodes that were touched.
@@ -23,7 +23,7 @@ pub(super) struct Work {
 }
 
 impl Tree {
-    /// Puts a group's row into its entry, or takes it out, and brings all up to date that does not depend on names.
+    /// Puts a group's row into its entry, or removes it, and updates everything that does not depend on names.
     pub(super) fn stage(&mut self, group: &GroupId, id: &ClusterId, row: Option<Row>, work: &mut Work) {
         let before = self.nodes.get(id).cloned();
         let mut rows = before.as_ref().map_or_else(Vec::new, |entry| entry.rows());
@@ -85,14 +85,14 @@ impl Tree {
         self.nodes.insert(after.node.row.id.clone(), Arc::new(after));
     }
 
-    /// The effect of a node's new placements, if it can be shown that no other node's placements have another effect
-    /// because of them.
+    /// The effect of a node's new placements, if it can be shown that they change the effect of no other node's
+    /// placements.
     ///
-    /// - Nobody ever was below the node: then no placement of others depends on where it is, and none of its own can
-    ///   close a cycle.
+    /// - No node was ever below this one. Then no other placement depends on where it is, and none of its own can close
+    ///   a cycle.
     /// - One placement `x` comes last of the node's own, everything after `x` in the order is a creation with an
-    ///   effect, and the tree as it is now, with `x`, has no cycle: then at every moment after `x` the edges are some of
-    ///   these, so none of the creations closes a cycle either.
+    ///   effect, and the tree as it is now, with `x`, has no cycle. Then at every moment after `x` the edges are a
+    ///   subset of these, so none of the creations closes a cycle either.
     fn effect(&self, before: Option<&Entry>, row: &Row) -> Option<Effect> {
         let order = structure::order(row);
         if !self.placed_or_named_below(&row.id) {
@@ -115,7 +115,7 @@ impl Tree {
         Some(Effect { counts: Some(*last), idle: before.map_or(0, |before| before.effect.idle) })
     }
 
-    /// Brings everything up to date that depends on others, and tells what has changed.
+    /// Updates everything that depends on other nodes, and returns the affected nodes.
     pub(super) fn settle(&mut self, mut work: Work) -> Changed {
         if work.replay {
             self.replay(&mut work);

@@ -1,5 +1,5 @@
-//! A provider in `root` who changes his export again and again, and consumers who bind, use and unbind it. Each schema gives new objects its
-//! number as a default, so an object tells which schema has served it.
+//! A provider in `root` that keeps changing its APIExport, and consumers that bind, use and unbind it. Each schema
+//! gives new objects its own number as a default, so an object shows which schema served it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,14 +15,14 @@ const APIS: &str = "apis/apis.kcp.io/v1alpha1";
 
 /// One client.
 pub struct Client {
-    /// Who and where it is.
+    /// The client's identity and network endpoint.
     pub seat: Seat,
-    /// What all of them were told.
+    /// The responses that the provider and all consumers received.
     pub published: Arc<Mutex<Published>>,
 }
 
 impl Client {
-    /// Publishes until it shall stop.
+    /// Publishes new schemas until the stop signal.
     pub async fn provide(mut self) {
         let exports = format!("/clusters/root/{APIS}/apiexports");
         for number in 1.. {
@@ -49,7 +49,7 @@ impl Client {
         }
     }
 
-    /// Works in a workspace of its region, until it shall stop and has seen the last schema.
+    /// Uses the export in a workspace of its region, until it has received the stop signal and seen the last schema.
     pub async fn consume(mut self, region: usize) {
         let location = json!({"selector": {"matchLabels": {"region": region_name(region).to_string()}}});
         let workspace = json!({"metadata": {"generateName": "consumer-"}, "spec": {"location": location}});

@@ -1,4 +1,4 @@
-//! Clients of the API that write and list the config maps of a logical cluster, wherever its home is.
+//! API clients that write and list the ConfigMaps of a logical cluster, whose home may be any region.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +10,21 @@ use crate::wire::Lost;
 
 /// One client.
 pub struct Client {
-    /// Who and where it is.
+    /// The client's identity and network endpoint.
     pub seat: Seat,
     /// The logical cluster's path.
     pub cluster: String,
     /// How many objects there are.
     pub objects: u64,
-    /// What it does and is told.
+    /// Its operations and their outcomes.
     pub history: History,
 }
 
-/// What a client knows of an object.
+/// The client's knowledge of each object.
 type Known = BTreeMap<u64, u64>;
 
 impl Client {
-    /// Works until it shall stop.
+    /// Runs until the stop signal.
     pub async fn run(mut self) {
         let mut known = Known::new();
         while !self.seat.is_over() {
@@ -88,7 +88,7 @@ impl Client {
     }
 }
 
-/// The config maps of a logical cluster.
+/// The URL path of a logical cluster's ConfigMaps.
 #[must_use]
 pub fn maps(cluster: &str) -> String {
     format!("/clusters/{cluster}/api/v1/namespaces/default/configmaps")
@@ -107,7 +107,7 @@ fn outcome(answer: &Result<(u16, Vec<u8>), Lost>, (object, value): (u64, Option<
     }
 }
 
-/// A list as a read of all objects.
+/// Converts a list into a read of all objects.
 pub(super) fn shown(body: &[u8], objects: u64, known: &mut BTreeMap<u64, u64>) -> Option<Did> {
     let list = json_of(body);
     let revision = revision_of(&list)?;

@@ -17,40 +17,40 @@ use crate::wire::Lost;
 
 /// One client.
 pub struct Client {
-    /// Who and where it is.
+    /// The client's identity and network endpoint.
     pub seat: Seat,
     /// How many objects there are.
     pub objects: u64,
-    /// What it does and is told.
+    /// Its operations and their outcomes.
     pub history: History,
-    /// Commands that it sent, and whether it was told that they happened.
+    /// The commands that it sent, with their reported outcomes.
     pub sent: Arc<Mutex<Vec<Sent>>>,
 }
 
-/// A command, and what its sender was told.
+/// A command and the outcome that its sender received.
 #[derive(Debug, Clone)]
 pub struct Sent {
     /// Its bytes.
     pub command: Bytes,
-    /// What was told.
+    /// The reported outcome.
     pub told: Told,
 }
 
-/// What the sender of a command was told.
+/// The outcome that was reported to the sender of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told {
-    /// It happened.
+    /// It was applied.
     Done,
     /// The state machine refused it.
     Refused,
-    /// It did not happen and will not.
+    /// It was not applied and never will be.
     NotDone,
-    /// Nothing is known.
+    /// The outcome is unknown.
     Unknown,
 }
 
 impl Client {
-    /// Works until it shall stop.
+    /// Runs until the stop signal.
     pub async fn run(mut self) {
         let mut known = BTreeMap::new();
         while !self.seat.is_over() {
@@ -92,7 +92,7 @@ impl Client {
             None if self.seat.dice.happens(500_000) => Guard::Absent,
             _ => Guard::None,
         };
-        // What may not be there is not deleted: that would be no event, and have no revision.
+        // Never delete an object that may be absent: that would produce no event and no revision.
         let is_deletion = matches!(guard, Guard::At(_)) && self.seat.dice.happens(150_000);
         // No two writes have the same value.
         let value = (!is_deletion).then(|| self.seat.wire.moment());
@@ -158,7 +158,7 @@ fn txn(object: u64, value: Option<u64>, guard: Guard, time_ms: u64) -> Txn {
     Txn { time_ms, preconditions, operations: vec![step] }
 }
 
-/// The value in an object's bytes; 0 when there is none, which nobody writes.
+/// Parses the value from an object's bytes. Returns 0, which no client writes, if there is none.
 fn value_of(bytes: &[u8]) -> u64 {
     let text = String::from_utf8_lossy(bytes);
     let value = text.split_once(r#""v":""#).and_then(|(_, rest)| rest.split_once('"'));

@@ -1,4 +1,4 @@
-//! Clients that list once and then follow every change, from any daemon, until they are told to list again.
+//! Clients that list once and then watch at any daemon, until a 410 makes them list again.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,35 +11,35 @@ use crate::history::Did;
 
 /// One client.
 pub struct Client {
-    /// Who and where it is.
+    /// The client's identity and network endpoint.
     pub seat: Seat,
     /// The logical cluster's path.
     pub cluster: String,
-    /// What it was shown.
+    /// The events that it received.
     pub seen: Arc<Mutex<Vec<Stretch>>>,
 }
 
-/// What one client was shown between two lists.
+/// The events that one client received between two lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stretch {
     /// The list's revision.
     pub from: u64,
-    /// Up to where everything was shown.
+    /// The revision up to which all events were received.
     pub upto: u64,
-    /// Revision, object and value (`None` when it was deleted), as they came.
+    /// Revision, object and value (`None` for a deletion) of each event, in order of arrival.
     pub events: Vec<(u64, u64, Option<u64>)>,
 }
 
-/// How a watch ended.
+/// The next step after a watch has ended.
 enum End {
-    /// It can go on from where it was.
+    /// Resume from the last revision.
     Resume,
-    /// The past is gone.
+    /// The history was compacted (410).
     ListAgain,
 }
 
 impl Client {
-    /// Works until it shall stop.
+    /// Runs until the stop signal.
     pub async fn run(mut self) {
         while !self.seat.is_over() {
             self.seat.think().await;
@@ -100,7 +100,7 @@ impl Client {
                 }
                 Some("BOOKMARK") => stretch.upto = stretch.upto.max(revision_of(object).unwrap_or(0)),
                 Some("ERROR") if object["code"] == 410 => return End::ListAgain,
-                // Half a line at the end of what broke off, or an error that another daemon may not have.
+                // A truncated line of a broken stream, or an error that another daemon may not have.
                 _ => return End::Resume,
             }
         }

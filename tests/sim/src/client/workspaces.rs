@@ -1,4 +1,4 @@
-//! Clients that make, move and delete workspaces, all over the tree and in all regions, under few names.
+//! Clients that create, move and delete workspaces throughout the tree and in all regions, using only a few names.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,18 +10,18 @@ use crate::world::region_name;
 
 /// One client.
 pub struct Client {
-    /// Who and where it is.
+    /// The client's identity and network endpoint.
     pub seat: Seat,
     /// Number of regions.
     pub regions: usize,
-    /// What was acknowledged.
+    /// The acknowledged operations.
     pub made: Arc<Mutex<Made>>,
 }
 
-/// What clients were told of workspaces.
+/// The acknowledged operations on workspaces.
 #[derive(Debug, Clone, Default)]
 pub struct Made {
-    /// Logical clusters whose creation was acknowledged and that nobody was to delete.
+    /// Logical clusters whose creation was acknowledged and that no client deletes.
     pub kept: Vec<String>,
     /// Logical clusters whose deletion was acknowledged.
     pub deleted: Vec<String>,
@@ -30,9 +30,9 @@ pub struct Made {
 }
 
 impl Client {
-    /// Works until it shall stop.
+    /// Runs until the stop signal.
     pub async fn run(mut self) {
-        // Those that are made and moved, and those that are deleted: nothing is ever below the latter.
+        // Workspaces to create and move, and workspaces to delete. The latter never have children.
         let mut known: Vec<(String, String, String)> = Vec::new();
         let mut passing: Vec<(String, String, String)> = Vec::new();
         while !self.seat.is_over() {
@@ -55,7 +55,7 @@ impl Client {
         })
     }
 
-    /// A workspace, by its parent's logical cluster, its name and its own logical cluster.
+    /// Creates a workspace. Returns its parent's logical cluster, its name and its own logical cluster.
     async fn create(&mut self, parent: String, name: String) -> Option<(String, String, String)> {
         let body = self.body(&name);
         let answer = self.seat.ask("POST", workspaces(&parent), &body).await;

@@ -1,4 +1,4 @@
-//! What a disk holds: what is seen, what is durable, and what can still be taken back.
+//! The content of a simulated disk: visible data, durable data, and changes that can still be undone.
 
 use std::io;
 use std::ops::Range;
@@ -8,17 +8,17 @@ use std::time::Duration;
 use super::{DiskMood, Journal, Names};
 use crate::dice::Dice;
 
-/// Everything on a disk.
+/// The whole state of a disk.
 pub(super) struct Image {
     pub(super) life: u64,
     pub(super) files: Vec<File>,
     pub(super) names: Names,
     durable_names: Names,
-    /// Changes of names that are done and not durable, in order.
+    /// Directory changes that are done but not durable, in order.
     loose_names: Vec<Name>,
     journal: Journal,
     next: u64,
-    /// Syncs that the journal holds and nobody has waited for yet.
+    /// Syncs in the journal whose latency has not been charged yet.
     unpaid_syncs: u64,
     pub(super) syncs: u64,
     written: u64,
@@ -29,34 +29,34 @@ pub(super) struct Image {
 /// One file.
 #[derive(Clone, Default)]
 pub(super) struct File {
-    /// What is seen.
+    /// The data that reads return.
     pub(super) data: Vec<u8>,
-    /// How much of it is durable.
+    /// The length of the durable prefix.
     pub(super) synced: usize,
-    /// What is durable instead, where the file was cut and not synced since.
+    /// The durable content, if the file was truncated and not synced since.
     pub(super) durable: Option<Vec<u8>>,
-    /// What is seen and never became durable, because a sync has failed.
+    /// Ranges that are visible but never became durable, because a sync failed.
     lost: Vec<Range<usize>>,
 }
 
-/// A change of names in a directory.
+/// A change of a directory's entries.
 #[derive(Debug, Clone)]
 pub(super) enum Name {
-    /// A file is there.
+    /// A file was created.
     Put(PathBuf, usize),
-    /// A file has another name.
+    /// A file was renamed.
     Move(PathBuf, PathBuf, usize),
-    /// A file is gone.
+    /// A file was removed.
     Remove(PathBuf),
 }
 
-/// How an operation is taken back.
+/// The undo record of an operation.
 pub(super) enum Undo {
     /// Bytes were appended.
     Append { file: usize, length: usize },
     /// The file was synced.
     Sync { file: usize, synced: usize, durable: Option<Vec<u8>> },
-    /// The file was cut.
+    /// The file was truncated.
     Whole { file: usize, before: Box<File> },
     /// A name was changed.
     Named { loose: usize, before: Box<Names> },
@@ -74,17 +74,17 @@ impl File {
         self.lost.retain(|range| range.start < length);
     }
 
-    /// A sync has failed: what is dirty is seen as before, counts as clean, and is not durable.
+    /// Handles a failed sync: dirty data stays visible and counts as clean, but is not durable.
     pub(super) fn lose_dirty(&mut self) {
         if self.synced < self.data.len() {
             self.lost.push(self.synced..self.data.len());
         }
     }
 
-    /// What is left of the file without power.
+    /// Reduces the file to the content that survives a power loss.
     fn survive(&mut self, dice: &mut Dice) {
         let mut left = match self.durable.take() {
-            // The cut was perhaps done.
+            // The truncation may or may not have become durable.
             Some(durable) if dice.happens(500_000) => durable,
             _ => {
                 let unsynced = self.data.len() - self.synced;
@@ -133,7 +133,7 @@ impl Image {
         }
     }
 
-    /// Refuses when the disk is full.
+    /// Reserves space. Fails if the disk is full.
     pub(super) fn room(&mut self, bytes: u64) -> io::Result<()> {
         match &mut self.mood.space_bytes {
             Some(left) if *left < bytes || *left == 0 => Err(io::ErrorKind::StorageFull.into()),
@@ -185,7 +185,7 @@ impl Image {
         Ok(())
     }
 
-    /// Up to where the journal reaches now, and how long that takes.
+    /// Returns the journal's current end and the time needed to complete it.
     pub(super) fn patience(&mut self) -> (u64, Option<Duration>) {
         let upto = self.next - 1;
         let syncs = std::mem::take(&mut self.unpaid_syncs).min(4);
@@ -199,14 +199,14 @@ impl Image {
         (upto, (wait > 0).then(|| Duration::from_millis(wait)))
     }
 
-    /// The operations up to here are done.
+    /// Marks the operations up to `upto` as done.
     pub(super) fn done(&mut self, upto: u64) {
         while self.journal.front().is_some_and(|(number, _)| *number <= upto) {
             self.journal.pop_front();
         }
     }
 
-    /// The process ends: of the operations that were not done the last ones were not made.
+    /// Handles the end of the process: rolls back a random suffix of the pending operations.
     pub(super) fn stop(&mut self) {
         let left = self.dice.between(0, self.journal.len() as u64);
         while self.journal.len() as u64 > left
@@ -225,7 +225,7 @@ impl Image {
             Undo::Sync { file, synced, durable } => {
                 let file = &mut self.files[file];
                 (file.synced, file.durable) = (synced.min(file.data.len()), durable);
-                // A sync that was not made has not failed either.
+                // A sync that was rolled back has not failed either.
                 let synced = file.synced;
                 file.lost.retain(|range| range.start < synced);
             }
@@ -238,7 +238,7 @@ impl Image {
         }
     }
 
-    /// What was not synced is lost, in whole or in part. Changes of names survive in their order.
+    /// Drops all or some of the data that was not synced. Changes of names survive in their order.
     pub(super) fn lose_unsynced(&mut self) {
         let kept = usize::try_from(self.dice.between(0, self.loose_names.len() as u64)).unwrap_or(0);
         for change in self.loose_names.drain(..).take(kept) {
@@ -306,5 +306,5 @@ fn rename(names: &mut Names, change: &Name) {
     }
 }
 
-/// What a disk writes at once, or not.
+/// The unit that a disk writes atomically.
 const PAGE_BYTES: usize = 512;

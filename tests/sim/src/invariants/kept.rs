@@ -1,4 +1,4 @@
-//! No workspace and no object disappears without an order, apart from what a restore is documented to lose.
+//! No workspace or object disappears without a deletion request, apart from the documented losses of a restore.
 
 use hanse_store::key::Key;
 use hanse_store::state::State;
@@ -7,10 +7,10 @@ use super::{Broken, broken};
 use crate::message::Forest;
 use crate::tenants::model::Model;
 
-/// Looks at the tree of any replica, however old: a tombstone never comes without an order.
+/// Checks the tree of any replica, however stale: every tombstone needs a deletion request.
 ///
 /// # Errors
-/// A workspace that must exist is deleted there.
+/// The tree marks a workspace as deleted that must exist.
 pub fn in_tree(model: &Model, forest: &Forest) -> Result<(), Broken> {
     let is_deleted = |id: &String| forest.nodes.iter().any(|(node, .., is_deleted)| node == id && *is_deleted);
     match model.whole().find(|(id, _)| is_deleted(id)) {
@@ -21,10 +21,10 @@ pub fn in_tree(model: &Model, forest: &Forest) -> Result<(), Broken> {
     }
 }
 
-/// Looks at a state of a region that holds everything acknowledged.
+/// Checks a state of a region that includes all acknowledged writes.
 ///
 /// # Errors
-/// A workspace of that region or one of its Secrets must exist, and is gone or going.
+/// A workspace of that region or one of its Secrets must exist, but is missing or terminating.
 pub fn at_home(model: &Model, region: usize, state: &State) -> Result<(), Broken> {
     for (id, one) in model.whole().filter(|(_, one)| one.region == region) {
         let cluster = state.clusters().find(|(own, cluster)| own.as_str() == id && !cluster.deleting);
@@ -39,10 +39,10 @@ pub fn at_home(model: &Model, region: usize, state: &State) -> Result<(), Broken
     Ok(())
 }
 
-/// The deletion of a workspace was acknowledged, while all regions knew the same tree.
+/// Checks a workspace deletion that was acknowledged while all regions had the same tree.
 ///
 /// # Errors
-/// Its content was lost, and a whole workspace stood below it.
+/// The workspace's content had been lost, and it had an intact child.
 pub fn deleted_knowingly(model: &Model, id: &str) -> Result<(), Broken> {
     let is_lost = model.workspaces.get(id).is_some_and(|one| one.is_lost);
     match model.whole().find(|(_, one)| is_lost && one.parent == id && one.unsure_parents.is_empty()) {

@@ -1,9 +1,9 @@
-//! A client sees what one copy of the objects would have shown it: every read gives the state at one revision, which holds
-//! all that was acknowledged before the read began; every write has a revision of its own, behind all of those; and a
-//! precondition held at the revision before.
+//! Linearizability: clients see the objects as if there were a single copy. Every read returns the state at one
+//! revision, which includes all writes acknowledged before the read started. Every write has its own revision, higher
+//! than all of those. Its precondition held at the preceding revision.
 //!
-//! Revisions order everything, so that no search is needed: it is enough that what was answered fits that order, and that
-//! the order fits the moments at which operations began and ended.
+//! Revisions order all operations, so no search is needed. It suffices that the responses fit that order, and that the
+//! order fits the operations' start and end times.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +22,14 @@ struct Known {
 struct Writes {
     by_object: BTreeMap<u64, BTreeMap<u64, Known>>,
     revisions: BTreeMap<u64, u64>,
-    /// Deletions that may have happened, by object: the revision that they wanted to find.
+    /// Deletions that may have happened, by object: the revision in each one's precondition.
     perhaps_gone: BTreeMap<u64, Vec<Option<u64>>>,
 }
 
-/// Looks at everything that clients did on one group.
+/// Checks all client operations on one group.
 ///
 /// # Errors
-/// It does not fit.
+/// The operations are not linearizable.
 pub fn check(operations: &[Operation]) -> Result<(), Broken> {
     let writes = Writes::collect(operations)?;
     check_deleted(operations)?;
@@ -64,7 +64,7 @@ pub fn check(operations: &[Operation]) -> Result<(), Broken> {
     Ok(())
 }
 
-/// What was deleted is not seen again by a read that begins afterwards.
+/// Checks that no read that starts after a deletion sees the deleted version.
 fn check_deleted(operations: &[Operation]) -> Result<(), Broken> {
     let mut deleted: BTreeMap<(u64, u64), u64> = BTreeMap::new();
     for operation in operations {
@@ -106,7 +106,7 @@ impl Writes {
                 _ => {}
             }
         }
-        // What a read shows tells which of the uncertain writes have happened, and when.
+        // Reads reveal which writes of unknown outcome took effect, and at which revision.
         for operation in operations {
             let Did::Read { objects, .. } = &operation.did else { continue };
             for (object, found) in objects {

@@ -1,13 +1,13 @@
-//! When faults have ended, everything works again without an operator, and soon.
+//! Liveness: soon after the faults end, everything works again without an operator.
 
 use std::time::Duration;
 
 use super::{Broken, broken};
 
-/// A client has done something within the time, or not.
+/// Checks that a client made progress within the time limit.
 ///
 /// # Errors
-/// It has not.
+/// The limit has passed and the client is not done.
 pub fn answers(what: &str, waited: Duration, limit: Duration, is_done: bool) -> Result<(), Broken> {
     if !is_done && waited >= limit {
         return broken("live", format!("{what} {} s after the last fault", waited.as_secs()));

@@ -1,4 +1,4 @@
-//! In one term at most one daemon leads, whoever is asked; and no daemon goes back to an earlier term while it runs.
+//! Election safety: each term has at most one leader, across the views of all daemons.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,12 @@ use hanse_raft::status::Leadership;
 
 use super::{Broken, broken};
 
-/// Who was said to lead, by term.
+/// The reported leader of each term.
 #[derive(Debug, Default)]
 pub struct Leaders(BTreeMap<u64, DaemonId>);
 
 impl Leaders {
-    /// A daemon says who leads.
+    /// Records the leader that a daemon reports.
     ///
     /// # Errors
     /// Another daemon led in that term.

@@ -1,5 +1,5 @@
-//! Consumers are served what the provider has published: nothing that he has not sent, never an older schema after a newer one, and in the
-//! end his last one.
+//! Consumers are served the schemas that the provider published: never one that it has not sent, never an older one
+//! after a newer one, and eventually the last one.
 
 use crate::invariants::{Broken, broken};
 
@@ -8,7 +8,7 @@ use crate::invariants::{Broken, broken};
 pub struct Published {
     /// The highest that the provider has sent.
     pub sent: u64,
-    /// The highest that was acknowledged to him.
+    /// The highest that was acknowledged to the provider.
     pub acknowledged: u64,
     /// For each region, in order: the schema that a consumer was served, and `sent` at that moment.
     pub served: Vec<Vec<(u64, u64)>>,
@@ -21,10 +21,10 @@ impl Published {
         self.served[region].last().map_or(0, |(schema, _)| *schema) >= self.acknowledged
     }
 
-    /// Compares both sides.
+    /// Compares the served schemas with the published ones.
     ///
     /// # Errors
-    /// The promise is broken.
+    /// A region served an unsent schema, went back to an older one, or never served the last one.
     pub fn check(&self) -> Result<(), Broken> {
         for (region, served) in self.served.iter().enumerate() {
             let is_sent = served.iter().all(|(schema, sent)| (1..=*sent).contains(schema));

@@ -1,4 +1,5 @@
-//! No request is allowed that the model refuses, beyond the stated age of a copy whose home is away.
+//! No request is allowed that the model denies. A copy may be stale only up to its maximum age, while its home is
+//! unreachable.
 
 use std::time::Duration;
 
@@ -6,22 +7,22 @@ use super::{Broken, broken};
 use crate::tenants::COPY_AGE_MAX;
 use crate::tenants::model::Model;
 
-/// While nothing is broken, a change holds in every region after this time.
+/// Without faults, a change takes effect in every region within this time.
 pub const SPREAD: Duration = Duration::from_millis(2_500);
-/// For clocks that drift, and requests that wait.
+/// A margin for clock drift and queued requests.
 const SLACK: Duration = Duration::from_secs(4);
 
-/// When a request was sent.
+/// The time at which a request was sent.
 #[derive(Debug, Clone, Copy)]
 pub struct Moment {
     /// The time.
     pub at: Duration,
-    /// Since when nothing was broken, if that lasted until the response.
+    /// The start of the fault-free period, if that lasted until the response.
     pub calm_from: Option<Duration>,
 }
 
 impl Moment {
-    /// Whether a change that a living region acknowledged at that time must hold by now.
+    /// Whether a change that a live region acknowledged at that time must be in effect by now.
     #[must_use]
     pub fn is_after(self, change: Duration) -> bool {
         self.calm_from.is_some_and(|calm| self.at >= change.max(calm) + SPREAD) || self.outlives_copy(change)
@@ -32,10 +33,10 @@ impl Moment {
     }
 }
 
-/// A user has read in a workspace, or as the provider of its export.
+/// Checks a user's successful read in a workspace, or as the provider of its export.
 ///
 /// # Errors
-/// The model refuses that.
+/// The model denies the read.
 pub fn entered(model: &Model, user: &str, id: &str, moment: Moment) -> Result<(), Broken> {
     let Some(one) = model.workspaces.get(id) else { return Ok(()) };
     let away = model.lost_regions.get(&one.region);
@@ -53,10 +54,10 @@ pub fn entered(model: &Model, user: &str, id: &str, moment: Moment) -> Result<()
     broken("refused", format!("{user} {why}, and gets into {id} ({}) at {:?}", one.name, moment.at))
 }
 
-/// The export of a provider has shown a Secret of a consumer.
+/// Checks a consumer's Secret that a provider could read through its export.
 ///
 /// # Errors
-/// Nobody has chosen that provider for it, or it is inactive.
+/// The consumer never chose that provider, or is inactive.
 pub fn shown(model: &Model, provider: &str, consumer: &str) -> Result<(), Broken> {
     match model.workspaces.get(consumer) {
         Some(one) if !one.chosen.contains(provider) => {

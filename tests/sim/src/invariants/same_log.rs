@@ -1,5 +1,4 @@
-//! What was applied once at an index is applied there by every replica, for ever, with the same outcomes; and a replica
-//! applies one entry after the other.
+//! Every replica applies the same entry at an index, always with the same outcomes, and applies entries in order.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +12,7 @@ use crate::dice::{hash, mix};
 #[derive(Debug, Default)]
 pub struct SameLog {
     entries: BTreeMap<u64, Entry>,
-    /// Where each command was applied.
+    /// The log indexes at which each command was applied.
     places: BTreeMap<u64, Vec<u64>>,
     commands: u64,
 }
@@ -26,10 +25,11 @@ struct Entry {
 }
 
 impl SameLog {
-    /// A replica applied an entry; `step` is the index that it applied before, since it was started or restored, and this.
+    /// Records an entry that a replica applied. `step` holds the previous index that it applied since its start or
+    /// restore, and this index.
     ///
     /// # Errors
-    /// Another replica applied something else there, or had other outcomes.
+    /// The index does not increase, or another replica applied other commands at it or had other outcomes.
     pub fn applied(
         &mut self,
         daemon: DaemonId,

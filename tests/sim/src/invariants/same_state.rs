@@ -11,10 +11,10 @@ use super::{Broken, broken};
 pub struct SameState(BTreeMap<u64, (u64, DaemonId)>);
 
 impl SameState {
-    /// A replica has this state after the index.
+    /// Records a replica's state hash after an index.
     ///
     /// # Errors
-    /// Another replica had another.
+    /// Another replica had a different hash.
     pub fn is(&mut self, daemon: DaemonId, index: u64, state: u64) -> Result<(), Broken> {
         let (known, first) = *self.0.entry(index).or_insert((state, daemon));
         if known != state {

@@ -1,5 +1,5 @@
-//! When regions have met again, all have the same tree: no acknowledged workspace is lost, names below a parent are
-//! unique, and every way up leads to the root.
+//! After partitions heal, all regions have the same tree: no acknowledged workspace is lost, names are unique under a
+//! parent, and following the parents always reaches the root.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,10 +7,10 @@ use super::{Broken, broken};
 use crate::client::workspaces::Made;
 use crate::message::Forest;
 
-/// Looks at the tree of one replica.
+/// Checks the tree of one replica.
 ///
 /// # Errors
-/// Something in it must not be.
+/// The tree has a duplicate name or a cycle, or lacks an acknowledged workspace.
 pub fn check(forest: &Forest, made: &Made) -> Result<(), Broken> {
     let mut names = BTreeSet::new();
     let parents: BTreeMap<&str, Option<&str>> =

@@ -1,4 +1,4 @@
-//! A watch shows every change once, in order, without a gap, or ends with an order to list again.
+//! A watch delivers every change once, in order and without gaps, or ends with a 410 that makes the client list again.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,10 @@ use super::{Broken, broken};
 use crate::client::watcher::Stretch;
 use crate::history::{Did, Operation};
 
-/// Compares what watches showed with what was acknowledged.
+/// Compares the watches' events with the acknowledged writes.
 ///
 /// # Errors
-/// A change is missing, doubled, out of order, or another.
+/// An event is missing, duplicated, out of order, or differs from the write.
 pub fn check(stretches: &[Stretch], operations: &[Operation]) -> Result<(), Broken> {
     let mut written: BTreeMap<u64, (u64, Option<u64>)> = BTreeMap::new();
     for operation in operations {

@@ -1,4 +1,4 @@
-//! What administrators and tenants do through the API, one thing after the other.
+//! The actions of administrators and tenants through the API, performed one at a time.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -29,7 +29,7 @@ const WHOLE_MAX: usize = 12;
 
 /// The one client of a run.
 pub struct Actor {
-    /// One for each region.
+    /// One client for each region.
     pub(super) seats: Vec<Seat>,
     pub(super) dice: Dice,
     pub(super) shared: Shared,
@@ -38,19 +38,19 @@ pub struct Actor {
     pub(super) backups: Vec<Option<(State, Model)>>,
     /// The format that each region writes at least.
     pub(super) formats: Vec<u8>,
-    /// Users who were shut out of a workspace, and when. Each tries again as soon as that must hold.
+    /// Users who lost access to a workspace, with the time. Each tries again as soon as the denial must be in effect.
     pub(super) shut_out: VecDeque<(Duration, &'static str, Id)>,
     observer: Observer,
     /// The types in `root`, each with the provider that its path named.
     types: Vec<(String, Id)>,
-    /// Places that a move of unknown outcome has named. A workspace that came there could be moved by it.
+    /// Paths that a move of unknown outcome named. That move could still hit a workspace that takes such a path.
     unsure_places: BTreeSet<(Id, String)>,
     /// The workspaces that hold large schemas.
     bulky: Vec<Id>,
     serial: u64,
 }
 
-/// What became of a write.
+/// The outcome of a write.
 pub(super) enum Outcome {
     Done(Value),
     NotDone,
@@ -58,7 +58,7 @@ pub(super) enum Outcome {
 }
 
 impl Actor {
-    /// An actor with a seat in each region.
+    /// Creates an actor with a client in each region.
     #[must_use]
     pub fn new(seats: Vec<Seat>, dice: Dice, shared: Shared, observer: Observer) -> Self {
         let (backups, formats) = (vec![None; seats.len()], vec![format::FIRST; seats.len()]);
@@ -66,7 +66,7 @@ impl Actor {
         Self { seats, dice, shared, model, backups, formats, shut_out, observer, types, unsure_places, bulky, serial }
     }
 
-    /// Works until it shall stop, and then until the regions agree.
+    /// Runs until the stop signal, and then until the regions agree.
     pub async fn run(mut self) {
         while !self.seats[0].is_over() {
             tokio::time::sleep(Duration::from_millis(self.dice.between(1, 30))).await;
@@ -79,7 +79,7 @@ impl Actor {
         self.shared.notes().is_done = true;
     }
 
-    /// Does one thing. `None`: it could not be done now.
+    /// Performs one random action. Returns `None` if it was not possible now.
     async fn act(&mut self) -> Option<()> {
         let verb = match self.dice.below(if self.model.whole().count() < 4 { 24 } else { 200 }) {
             0..20 => self.create().await.map(|()| "create"),
@@ -178,7 +178,7 @@ impl Actor {
         is_sure.then_some(())
     }
 
-    /// A workspace that a child has left. A restore can put that child back.
+    /// Picks a former parent of some workspace. A restore can put the child back under it.
     fn left_parent(&mut self) -> Option<(Id, Workspace)> {
         let (_, child) = self.pick(|one| !one.is_ordered && one.former_parents.len() > 1)?;
         let left = child.former_parents.iter().filter(|id| **id != child.parent);
@@ -199,7 +199,7 @@ impl Actor {
         is_sure.then_some(())
     }
 
-    /// Takes all grants of a user away: by deleting them, or by a change that makes them larger.
+    /// Revokes all grants of a user, by deleting them or by a patch that makes the object larger.
     async fn revoke(&mut self) -> Option<()> {
         let user = *self.dice.pick(&USERS);
         let holds = move |grant: &Grant| grant.user == user && grant.revoked.is_none();
@@ -227,7 +227,7 @@ impl Actor {
         self.done("POST", (&id, BINDINGS), binding).await.map(drop)
     }
 
-    /// Makes a type that binds an export by its path, when every region knows where that leads.
+    /// Creates a WorkspaceType that binds an export by its path. Uses it only if every region resolves that path alike.
     async fn define_type(&mut self) -> Option<()> {
         let (provider, _) = self.pick(|one| one.provides && one.parent == "root")?;
         let (path, name, begun) = (self.model.path(&provider)?, self.new_name("type"), self.now());
@@ -259,7 +259,7 @@ impl Actor {
         matches!(outcome, Outcome::Done(_)).then(|| one.inactive_since = value.map(|_| now))
     }
 
-    /// One tenant publishes more than the other regions' copies hold.
+    /// Makes one tenant publish more than the other regions' copies can hold.
     async fn fill_copies(&mut self) -> Option<()> {
         let (id, _) = self.pick(|one| !one.is_ordered).filter(|_| self.bulky.len() < 2)?;
         self.bulky.push(id.clone());
@@ -280,7 +280,7 @@ impl Actor {
         self.done("DELETE", (&id, SCHEMAS), Value::Null).await.map(drop)
     }
 
-    /// A place below `root` or below an older workspace, which may be on its way out or lost.
+    /// Picks a free name under `root` or under an older workspace, which may be terminating or lost.
     pub(super) fn free_place(&mut self, rank: usize) -> Option<(Id, String)> {
         let young = self.model.workspaces.len().saturating_sub(WHOLE_MAX);
         let below = self.pick(|one| one.rank < rank && (!one.is_ordered || one.rank >= young));
@@ -325,7 +325,7 @@ impl Actor {
         self.seats[0].wire.now()
     }
 
-    /// To be called after the response to a request that was sent at that time.
+    /// Call this after the response to a request that was sent at `at`.
     pub(super) fn moment(&self, at: Duration) -> Moment {
         Moment { at, calm_from: self.shared.notes().calm_from }
     }
@@ -336,7 +336,7 @@ impl Actor {
         }
     }
 
-    /// The response to an administrator's request that has succeeded, through any region.
+    /// Sends an administrator's request through any region, and returns the response if it succeeded.
     async fn done(&mut self, method: &'static str, place: (&str, &str), body: Value) -> Option<Value> {
         let region = self.region();
         self.done_in(region, method, place, body).await

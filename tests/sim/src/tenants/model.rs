@@ -1,6 +1,8 @@
-//! What must exist, and who may read what, by the requests and their responses alone.
+//! A model of the objects that must exist and of the users' read access, derived only from requests and their
+//! responses.
 //!
-//! A request whose outcome is unknown may take effect at any later time. The model then allows both outcomes for good.
+//! A request whose outcome is unknown may take effect at any later time. The model then allows both outcomes
+//! permanently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,19 +24,19 @@ pub struct Model {
 pub struct Workspace {
     /// Its home.
     pub region: usize,
-    /// The position of its creation. It moves only below older workspaces, so that no two moves close a cycle.
+    /// Its position in the order of creation. It moves only under older workspaces, so that no two moves close a cycle.
     pub rank: usize,
-    /// Where its last acknowledged creation or move has put it.
+    /// Its parent after the last acknowledged creation or move.
     pub parent: Id,
-    /// The name there.
+    /// Its name in that parent.
     pub name: String,
     /// All parents that it has ever had, or may have had.
     pub former_parents: BTreeSet<Id>,
-    /// Parents by moves whose outcome is unknown.
+    /// Possible parents from moves of unknown outcome.
     pub unsure_parents: BTreeSet<Id>,
-    /// Whether an order has named it, or an ancestor that it had then.
+    /// Whether a deletion request named it, or one of its ancestors at that time.
     pub is_ordered: bool,
-    /// Whether that order may take what comes to stand below it later: its time is unknown, or its region's format is older.
+    /// Whether that deletion may also take later descendants: its time is unknown, or its region uses an older format.
     pub order_is_open: bool,
     /// Whether its region was restored from a backup that is older than it.
     pub is_lost: bool,
@@ -42,11 +44,11 @@ pub struct Workspace {
     pub provides: bool,
     /// Its Secrets.
     pub secrets: BTreeSet<String>,
-    /// The providers that somebody has chosen for it.
+    /// The providers that were chosen for it, by a binding or by its type.
     pub chosen: BTreeSet<Id>,
     /// Its ClusterRoleBindings, by name.
     pub grants: BTreeMap<String, Grant>,
-    /// Since when it is inactive.
+    /// The time since which it is inactive.
     pub inactive_since: Option<Duration>,
     /// Whether a request that makes it active or inactive has an unknown outcome.
     pub activity_is_unsure: bool,
@@ -57,14 +59,14 @@ pub struct Workspace {
 pub struct Grant {
     /// Its subject.
     pub user: &'static str,
-    /// Whether its creation was acknowledged. Otherwise it can come after any revocation.
+    /// Whether its creation was acknowledged. Otherwise it may take effect after any revocation.
     pub is_sure: bool,
-    /// When its revocation was acknowledged.
+    /// The time when its revocation was acknowledged.
     pub revoked: Option<Duration>,
 }
 
 impl Workspace {
-    /// Since when it has been inactive for certain.
+    /// Returns the time since which it has certainly been inactive.
     #[must_use]
     pub fn surely_inactive_since(&self) -> Option<Duration> {
         self.inactive_since.filter(|_| !self.activity_is_unsure)
@@ -90,7 +92,7 @@ impl Model {
         Some(format!("{}:{}", self.path(&one.parent)?, one.name)).filter(|_| !one.is_ordered)
     }
 
-    /// An order to delete a workspace was given, or may have been.
+    /// Records that the deletion of a workspace was requested, or may have been.
     pub fn order(&mut self, id: &str, is_open: bool) {
         let mut named = BTreeSet::from([id.to_owned()]);
         while let Some((child, _)) = self
@@ -105,13 +107,14 @@ impl Model {
         }
     }
 
-    /// Lets the open orders take what has come to stand below them.
+    /// Extends the open deletions to their new descendants.
     pub fn extend_open_orders(&mut self) {
         let open = self.workspaces.iter().filter(|(_, one)| one.order_is_open).map(|(id, _)| id.clone());
         open.collect::<Vec<_>>().iter().for_each(|id| self.order(id, true));
     }
 
-    /// A region is restored from a backup, when the model was `then`. What `docs/operate/backup.md` says of it is all that changes.
+    /// Records a region's restore from a backup taken when the model was `then`. Changes only what
+    /// `docs/operate/backup.md` documents.
     pub fn restore(&mut self, region: usize, then: &Self, now: Duration) {
         for (id, one) in self.workspaces.iter_mut().filter(|(_, one)| one.region == region) {
             let before = then.workspaces.get(id).filter(|before| !before.is_lost);
@@ -121,7 +124,7 @@ impl Model {
                 grant.revoked = if is_back { None } else { grant.revoked.or(Some(now)) };
             }
             let Some(before) = before else {
-                // Its row is as some region's copy had it.
+                // Its row comes from some region's copy, so any former parent is possible.
                 one.unsure_parents.extend(one.former_parents.iter().cloned());
                 (one.is_lost, one.provides, one.inactive_since) = (true, false, None);
                 continue;

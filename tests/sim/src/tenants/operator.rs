@@ -1,4 +1,5 @@
-//! What happens to whole regions, and what their operators do. The functions are the product's; files and the admin socket are left out.
+//! Disasters of whole regions, and their operators' actions. The functions are the product's; files and the admin
+//! socket are left out.
 
 use std::time::Duration;
 
@@ -45,7 +46,7 @@ impl Actor {
         Some(())
     }
 
-    /// One of three regions, and not the founder.
+    /// Loses one of three regions for good, never the founder.
     pub(super) async fn lose_region(&mut self) -> Option<()> {
         (self.living_regions().len() == 3 && self.dice.happens(300_000)).then_some(())?;
         let region = *self.dice.pick(&[1, 2]);
@@ -55,7 +56,7 @@ impl Actor {
         Some(())
     }
 
-    /// Takes a workspace out of a region's backup, and restores it at a free place in any region.
+    /// Extracts a workspace from a region's backup and restores it under a free path in any region.
     pub(super) async fn restore_workspace(&mut self) -> Option<()> {
         let (from, region) = (self.region(), self.region());
         let (state, then) = self.backups[from].clone()?;
@@ -71,7 +72,7 @@ impl Actor {
         };
         self.submit(region, restoration(&state, &ClusterId::new(old).ok()?, target)?).await?;
         let (id, now) = (id.to_string(), self.now());
-        // What names the logical cluster itself names the new one. Its type still names the old one.
+        // References to the logical cluster itself now name the new one. Its type still names the old one.
         let chosen = one.chosen.iter().cloned().chain(one.chosen.contains(old).then(|| id.clone())).collect();
         let inactive_since = one.inactive_since.map(|_| now);
         self.add(
@@ -81,7 +82,8 @@ impl Actor {
         Some(())
     }
 
-    /// A compromised region sends a tombstone with the id of another region's workspace, to those that know the true row.
+    /// Simulates a compromised region that sends a tombstone for another region's workspace to a region that knows the
+    /// true row.
     pub(super) async fn forge_row(&mut self) -> Option<()> {
         let (id, _) = self.pick(|one| !one.is_ordered && !one.is_lost)?;
         let mut documents = Documents::new(GroupId::new(&self.new_name("a")).ok()?, ROWS_PER_DOCUMENT_MAX);
@@ -95,7 +97,7 @@ impl Actor {
             sequence: change.sequence,
             changes: vec![change.bytes],
         };
-        // It could arrive after a restore, as the first row of its id.
+        // Only in a calm period: otherwise it could arrive after a restore, as the first row of its id.
         self.moment(self.now()).calm_from?;
         let region = self.region();
         let forest = self.forest(region).await?;
@@ -103,7 +105,7 @@ impl Actor {
         self.submit(region, vec![merge]).await
     }
 
-    /// The tree of some replica of a region, after it was compared with the model.
+    /// Reads the tree of some replica of a region and checks it against the model.
     pub(super) async fn forest(&mut self, region: usize) -> Option<Forest> {
         let Ok(Answer::Tree(forest)) = self.seats[region].call(Call::Tree).await else { return None };
         self.check(kept::in_tree(&self.model, &forest));
@@ -111,7 +113,7 @@ impl Actor {
         Some(*forest)
     }
 
-    /// The state of a region, by way of a snapshot, after it was compared with the model.
+    /// Reads a region's state through a snapshot and checks it against the model.
     pub(super) async fn state(&mut self, region: usize) -> Option<State> {
         let Ok(Answer::Backup(Ok(bytes))) = self.seats[region].call(Call::Backup).await else { return None };
         let state = snapshot::restore(&mut &bytes[..], &group_of(region), HistoryLimits::default());

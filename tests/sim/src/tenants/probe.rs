@@ -28,7 +28,7 @@ impl Actor {
         Some(if secrets.is_empty() { "read as provider" } else { "read consumers' Secrets" })
     }
 
-    /// The user who was shut out first tries every region, once that must hold in a calm.
+    /// The user who lost access first tries every region, once the denial must be in effect in a calm period.
     pub(super) async fn try_again(&mut self) {
         let now = self.now();
         let is_due = self.shut_out.front().is_some_and(|(since, ..)| now >= *since + refused::SPREAD);
@@ -59,7 +59,7 @@ impl Actor {
             })
     }
 
-    /// Mostly a user who has or had a grant, where there is one.
+    /// Picks a user and a workspace, usually one in which the user has or had a grant.
     fn user_and_workspace(&mut self) -> Option<(&'static str, Id)> {
         let user = if self.dice.happens(250_000) { "admin" } else { *self.dice.pick(&USERS) };
         let is_alive = |one: &Workspace| !one.is_ordered && one.provides;
@@ -67,7 +67,7 @@ impl Actor {
         Some((user, known.filter(|_| self.dice.happens(900_000)).or_else(|| self.pick(is_alive))?.0))
     }
 
-    /// The list, which is null after a refusal.
+    /// Lists as a user. Returns the list, or null after a 403.
     async fn read(&mut self, region: usize, user: &'static str, id: &str, target: String) -> Option<Value> {
         let at = self.now();
         match self.seats[region].ask_as(user, "GET", target, &Value::Null).await.ok()? {

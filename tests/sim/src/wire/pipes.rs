@@ -1,4 +1,5 @@
-//! Streams between two processes: pieces in order, held up while the way is cut, lost when the link is dead.
+//! Streams between two processes. Chunks arrive in order, are delayed while the link is cut, and are lost when it is
+//! dead.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -15,28 +16,28 @@ use crate::message::Call;
 /// A pipe's number.
 pub type PipeId = u64;
 
-/// A stream between two ends. Side 0 has opened it.
+/// A stream between two endpoints. Side 0 opened it.
 pub(super) struct Pipe {
     ends: [End; 2],
-    /// Pieces on their way to each side, with when they are due.
+    /// The chunks in flight to each side, with their due times.
     ways: [VecDeque<(Duration, Piece)>; 2],
-    /// Where each side takes what arrives.
+    /// The receiver of each side's incoming chunks.
     taps: [Option<Tap>; 2],
-    /// Whether each side has had the last piece.
+    /// Whether each side has received the last chunk.
     done: [bool; 2],
 }
 
-/// How a side is reached.
+/// The channels to one side of a pipe.
 #[derive(Clone)]
 pub struct Tap {
-    /// Takes pieces.
+    /// Receives the chunks.
     pub arrived: mpsc::Sender<Piece>,
-    /// Says that the other end reads no more.
+    /// Signals that the other side has stopped reading.
     pub stop: watch::Sender<Option<u32>>,
 }
 
 impl Wire {
-    /// Opens a pipe, whose other end is told.
+    /// Opens a pipe and notifies the other endpoint.
     ///
     /// # Errors
     /// The link is known to be dead, or the caller has ended.
@@ -61,7 +62,7 @@ impl Wire {
         Ok(id)
     }
 
-    /// The other end has a place for what arrives. False when the pipe is gone.
+    /// Attaches the accepting side. Returns false if the pipe is gone.
     #[must_use]
     pub fn accept_pipe(&self, id: PipeId, tap: Tap) -> bool {
         let mut state = self.state();
@@ -70,7 +71,7 @@ impl Wire {
         true
     }
 
-    /// Sends a piece from a side. False when the pipe is gone.
+    /// Sends a chunk from a side. Returns false if the pipe is gone.
     #[must_use]
     pub fn put_piece(&self, id: PipeId, side: usize, piece: Piece) -> bool {
         let mut state = self.state();
@@ -88,13 +89,13 @@ impl Wire {
         true
     }
 
-    /// How many pieces of a side are on their way.
+    /// Counts the chunks in flight from a side.
     #[must_use]
     pub fn pieces_on_way(&self, id: PipeId, side: usize) -> usize {
         self.state().pipes.get(&id).map_or(0, |pipe| pipe.ways[1 - side].len())
     }
 
-    /// A side reads no more.
+    /// Signals that a side has stopped reading.
     pub fn stop_pipe(&self, id: PipeId, side: usize, code: u32) {
         let state = self.state();
         if let Some(pipe) = state.pipes.get(&id)
@@ -130,7 +131,7 @@ impl State {
         self.queue.push(Reverse(Flight { at, number, from: 0, to: 0, life: None, id, packet }));
     }
 
-    /// Hands over the first piece for a side, if it can be.
+    /// Delivers the next chunk to a side, if possible.
     pub(super) fn piece(&mut self, id: PipeId, side: usize) {
         let Some(pipe) = self.pipes.get_mut(&id) else { return };
         let way = (pipe.ends[1 - side], pipe.ends[side]);
@@ -152,7 +153,7 @@ impl State {
                 is_full = true;
             }
             Err(TrySendError::Closed(_)) => {
-                // Nobody reads there: the writer is told, and what is still on its way is of no use.
+                // The reader is gone: notify the writer and drop the chunks in flight.
                 pipe.done[side] = true;
                 pipe.ways[side].clear();
                 if let Some(tap) = &pipe.taps[1 - side] {
@@ -168,7 +169,7 @@ impl State {
         }
     }
 
-    /// Ends what a process that has ended had open.
+    /// Closes the pipes of a process that has exited.
     pub(super) fn end_pipes(&mut self, end: End) {
         let ended: Vec<PipeId> =
             self.pipes.iter().filter(|(_, pipe)| pipe.ends.contains(&end)).map(|(id, _)| *id).collect();
@@ -180,12 +181,12 @@ impl State {
     pub(super) fn lose_pipe(&mut self, id: PipeId, why: &str) {
         let Some(pipe) = self.pipes.remove(&id) else { return };
         for tap in pipe.taps.into_iter().flatten() {
-            // A full pipe is seen to be lost when it has been read: its sender is gone.
+            // If the channel is full, the reader sees the loss after draining it, because the sender is gone.
             drop(tap.arrived.try_send(Piece::Lost(why.to_owned())));
             tap.stop.send_if_modified(|known| known.is_none() && known.replace(0).is_none());
         }
     }
 }
 
-/// How soon a piece that is held up is tried again.
+/// The delay before a blocked chunk is retried.
 pub(super) const HELD_UP: Duration = Duration::from_millis(4);

@@ -26,7 +26,7 @@ impl Snapshot for Backup {
 }
 
 impl World {
-    /// Ends all machines of a region for good.
+    /// Stops all machines of a region permanently.
     pub fn lose_region(&mut self, region: usize) {
         self.wire.note(region as u64 + 2000, || format!("region {region} is lost"));
         for end in self.neighbours(self.clients_of(region)) {
@@ -37,10 +37,10 @@ impl World {
         }
     }
 
-    /// Loses a region, and begins it anew from a backup, on its first machine with a new disk and the newest program.
+    /// Loses a region and restores it from a backup, on its first machine with a new disk and the newest version.
     ///
     /// # Errors
-    /// The backup cannot be restored, or the system gives no runtime.
+    /// The backup cannot be restored, or a runtime cannot be built.
     pub fn restore_region(&mut self, region: usize, mut state: State, dice: &mut Dice) -> anyhow::Result<()> {
         self.lose_region(region);
         self.wire

@@ -1,6 +1,6 @@
-//! What is wrong with the expressions of a policy or of a webhook's conditions when it is written, and what is doubtful.
+//! Validates the CEL expressions of a policy or of a webhook's conditions on write.
 //!
-//! The rest of their rules are those of their kinds (`hanse_schema::validate`), which know no CEL.
+//! `hanse_schema::validate` checks the other fields of these kinds, without CEL.
 
 use hanse_schema::cause::Cause;
 use hanse_schema::kind::{Kind, Part};
@@ -11,8 +11,8 @@ use crate::expression::Expression;
 use crate::policy::mutating::Form;
 use crate::policy::{Policy, VARIABLES_MAX};
 
-/// The causes for which a new or changed object is refused. `old` is the stored one, null for a new object: what stood in it
-/// already is not refused again.
+/// Returns the validation errors of a new or changed object. `old` is the stored object, or null for a creation. An
+/// unchanged `spec` or `webhooks` is not checked again.
 pub(crate) fn causes(kind: &Kind, part: Part, object: &Value, old: &Value) -> Vec<Cause> {
     let mut causes = Vec::new();
     if kind.group != "admissionregistration.k8s.io" || part != Part::Object {
@@ -49,7 +49,7 @@ fn policy(spec: &Value, causes: &mut Vec<Cause>) {
     let policy = Policy::compile("", spec);
     policy.conditions.causes("spec.matchConditions", causes);
     let mut look = |field: String, expression: &Expression| {
-        // That there must be an expression is said elsewhere.
+        // The kind's own validation reports an empty expression.
         if let Some(fault) = expression.fault().filter(|_| !expression.source().trim().is_empty()) {
             causes.push(Cause::invalid(field, expression.source(), fault));
         }

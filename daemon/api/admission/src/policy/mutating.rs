@@ -34,17 +34,17 @@ pub(crate) struct Mutation {
     expression: Expression,
 }
 
-/// What the expression of a mutation gives.
+/// The patch type of a mutation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// An object that is laid over the one at hand.
+    /// An apply configuration, merged into the object.
     ApplyConfiguration,
-    /// A list of operations.
+    /// A list of JSON Patch operations.
     JsonPatch,
 }
 
 impl Mutation {
-    /// Nothing for one that has no expression of its type.
+    /// Compiles a mutation. Returns `None` if it has no expression for its `patchType`.
     pub(crate) fn compile(mutation: &Value, environment: &Environment) -> Option<Self> {
         let source = |field: &str| mutation.get(field)?.get("expression")?.as_str();
         let object =
@@ -74,7 +74,7 @@ struct Invocation {
     kind: Arc<Kind>,
 }
 
-/// A policy that could not do its work.
+/// A policy that is misconfigured or failed to evaluate.
 struct PolicyError {
     message: String,
     invalid: bool,
@@ -93,10 +93,10 @@ impl PolicyError {
 }
 
 impl Policies {
-    /// Lets the policies that match change the object, in order of their names. Returns whether one has.
+    /// Runs the matching policies on the object in name order. Returns whether any changed it.
     ///
     /// # Errors
-    /// A policy cannot be evaluated, or makes no object of the kind, and its `failurePolicy` is `Fail`.
+    /// A policy with `failurePolicy: Fail` cannot be evaluated, or produces an object that is not of the kind.
     pub(crate) async fn mutate(
         &self,
         attributes: &Attributes<'_>,
@@ -133,7 +133,7 @@ impl Policies {
     }
 }
 
-/// What is to be run of one policy.
+/// The invocations of one policy: one for each matching binding and parameter.
 async fn invoked(
     attributes: &Attributes<'_>,
     operation: &Operation,
@@ -179,24 +179,24 @@ async fn invoked(
     invocations
 }
 
-/// What an invocation is told of its turn.
+/// The inputs of one run of an invocation.
 #[derive(Clone, Copy)]
 struct Turn<'a> {
     /// The namespace of the operation, or null.
     namespace: &'a Value,
-    /// Whether nobody asks for its changes: its conditions are looked at all the same, as upstream does.
+    /// Whether the mutations are skipped in this round. The conditions are still evaluated, as upstream does.
     only_conditions: bool,
 }
 
 impl Invocation {
-    /// Tells it from all others of a request.
+    /// Identifies the invocation within a request.
     fn id(&self) -> String {
         let (namespace, name) = (metadata::namespace(&self.param), metadata::name(&self.param));
         format!("{}/{}/{namespace}/{name}", self.policy.name, self.binding.name)
     }
 
-    /// Makes the changes. Nothing when it was not to: its conditions do not hold, or this is the second round and nobody asks
-    /// for it.
+    /// Runs the mutations and returns whether the object changed. Returns `None` if the conditions do not hold, or if
+    /// this is the second round and no reinvocation is due.
     async fn run(
         &self,
         attributes: &Attributes<'_>,
@@ -254,7 +254,7 @@ impl Invocation {
     }
 }
 
-/// What a mutation makes of an object; nothing when it makes no change of it.
+/// Returns the object after a mutation, or `None` if a JSON Patch `test` fails.
 fn made(
     policy: &Policy,
     mutation: &Mutation,
@@ -274,7 +274,7 @@ fn made(
     }
 }
 
-/// Lays an apply configuration over the object.
+/// Merges an apply configuration into the object.
 fn configured(value: &Cel<'_>, object: &Value, kind: &Kind) -> Result<Value, String> {
     let mut wrong = Vec::new();
     check_names(value, "Object", &mut wrong);
@@ -293,7 +293,7 @@ fn configured(value: &Cel<'_>, object: &Value, kind: &Kind) -> Result<Value, Str
     lay(shape, object, &Value::Object(configuration)).map_err(|why| format!("error applying patch: {why}"))
 }
 
-/// Runs a patch that an expression has made. One whose `test` fails makes no change.
+/// Applies the JSON Patch that an expression returned. A failed `test` leaves the object unchanged.
 fn patched(value: &Cel<'_>, object: &Value) -> Result<Option<Value>, String> {
     let Cel::List(list) = value else {
         return Err("type mismatch: JSONPatchType.expression should evaluate to array".to_owned());
@@ -343,7 +343,7 @@ fn operation(entry: &Map<'_>) -> Result<Value, String> {
     Ok(Value::Object(operation))
 }
 
-/// The types of objects within an object are named after the path of fields to them; the checker does not see to it.
+/// Checks that each nested object's type is named after its field path. The type checker does not enforce this.
 fn check_names(value: &Cel<'_>, expected: &str, wrong: &mut Vec<String>) {
     match value {
         Cel::Map(Map::Struct(object)) => {
@@ -371,8 +371,8 @@ fn check_elements(list: &List<'_>, expected: &str, wrong: &mut Vec<String>) {
     list.iter().filter_map(Result::ok).for_each(|element| check_names(&element, expected, wrong));
 }
 
-/// The refusal by policies that could not do their work. As upstream, the first is told, and its reason stands beside the code
-/// of any refusal.
+/// The denial for policies that failed. As upstream, the message and reason come from the first error, and the code is
+/// always 403.
 fn denied(attributes: &Attributes<'_>, operation: &Operation, errors: &[PolicyError]) -> Failure {
     let messages: Vec<String> = errors.iter().map(|error| error.message.clone()).collect();
     let invalid = errors.first().is_some_and(|error| error.invalid);

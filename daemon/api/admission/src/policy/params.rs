@@ -25,7 +25,7 @@ pub(crate) struct ParamKind {
     pub(crate) kind: String,
 }
 
-/// Which parameters a binding chooses.
+/// A binding's `paramRef`, which selects the parameters.
 #[derive(Debug)]
 pub(crate) struct ParamRef {
     name: String,
@@ -33,15 +33,15 @@ pub(crate) struct ParamRef {
     selector: Option<Result<Selector, String>>,
     /// Whether a request is refused when there are none.
     denies: bool,
-    /// What the provider's region has selected, in the copy of a binding.
+    /// The parameters that the provider's region selected, if this binding is a published copy.
     copy: Option<Parameters>,
 }
 
-/// Where the parameters of a policy are.
+/// The location of a policy's parameters.
 pub(crate) enum Source {
     /// In this group, as objects of this kind.
     Stored(Found),
-    /// In the copies of its bindings.
+    /// In the published copies of the policy's bindings.
     Copied,
 }
 
@@ -82,7 +82,7 @@ impl ParamRef {
     }
 }
 
-/// Where the parameters are; nothing for a policy without parameters.
+/// Locates the parameters. Returns `None` for a policy without `paramKind`.
 ///
 /// # Errors
 /// There is no such kind.
@@ -102,10 +102,11 @@ pub(crate) fn find(
     found.map(Source::Stored).map(Some).ok_or_else(absent)
 }
 
-/// The parameters with which a policy is evaluated, once with each; null stands for none, where that is how it is meant.
+/// Returns the parameters; the policy is evaluated once with each. Without `paramKind` or `paramRef`, returns a single
+/// null.
 ///
 /// # Errors
-/// The choice cannot be made, or there is nothing to choose and that is refused.
+/// `paramRef` cannot be resolved, or selects nothing while `parameterNotFoundAction` is `Deny`.
 pub(crate) async fn collect(
     attributes: &Attributes<'_>,
     state: &State,

@@ -1,6 +1,6 @@
-//! What is doubtful about a validating policy: its expressions, checked against the kinds that it is about. It stands in the
-//! policy's status from the moment the policy is written, and changes nothing of what the policy does
-//! (k8s.io/apiserver, pkg/admission/plugin/policy/validating/typechecking.go).
+//! Type-checks a validating policy's expressions against the kinds that it matches. The warnings are stored in the
+//! policy's status by the same write, and do not affect evaluation (k8s.io/apiserver,
+//! pkg/admission/plugin/policy/validating/typechecking.go).
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::policy::params::ParamKind;
 use crate::policy::{compile_variables, types};
 use hanse_api_context::Context;
 
-/// Sets the status of a ValidatingAdmissionPolicy whose wanted state has changed. Other objects stay as they are.
+/// Sets the status of a ValidatingAdmissionPolicy whose generation has changed. Leaves other objects unchanged.
 pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {
     let is_policy =
         context.kind.group == "admissionregistration.k8s.io" && context.kind.kind == "ValidatingAdmissionPolicy";
@@ -80,7 +80,7 @@ fn warnings(context: &Context<'_>, state: &State, cluster: &ClusterId, spec: &Va
     warnings
 }
 
-/// The kinds that the policy names, without wildcards, in order; at most [`KINDS_MAX`].
+/// The kinds that the policy names without wildcards, sorted; at most [`KINDS_MAX`].
 fn kinds(context: &Context<'_>, state: &State, cluster: &ClusterId, spec: &Value) -> Vec<Arc<Kind>> {
     let mut kinds: Vec<Arc<Kind>> = Vec::new();
     for rule in spec.pointer("/matchConstraints/resourceRules").and_then(Value::as_array).into_iter().flatten() {
@@ -108,7 +108,8 @@ fn kinds(context: &Context<'_>, state: &State, cluster: &ClusterId, spec: &Value
     kinds
 }
 
-/// Every group with every version and every resource, subresources and wildcards left out; not without end.
+/// The Cartesian product of groups, versions and resources, without subresources and wildcards; at most
+/// `COMBINATIONS_MAX` items.
 fn product<'t>(
     groups: &'t [&'t str],
     versions: &'t [&'t str],
@@ -122,7 +123,7 @@ fn product<'t>(
     all.take(COMBINATIONS_MAX)
 }
 
-/// Upstream checks no more.
+/// Upstream's limit on the number of kinds to type-check.
 const KINDS_MAX: usize = 10;
-/// Combinations of a rule's groups, versions and resources that are looked up.
+/// The maximum number of group, version and resource combinations looked up for one rule.
 const COMBINATIONS_MAX: usize = 10_000;

@@ -1,5 +1,4 @@
-//! The types of objects as expressions see them when they are checked against a certain kind
-//! (k8s.io/apiserver/pkg/cel/common/schemas.go).
+//! The CEL types of objects, for type checking against a specific kind (k8s.io/apiserver/pkg/cel/common/schemas.go).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use hanse_schema::kind::{Kind, Shape};
 use hanse_schema::structural::schema::{JsonType, Schema};
 use hanse_schema::types::meta::OBJECT_META;
 
-/// The type of a kind's objects; nothing for one that holds itself, whose type has no end.
+/// The CEL type of a kind's objects; `None` for a recursive type.
 pub(crate) fn of(kind: &Kind) -> Option<Type> {
     match &kind.shape {
         Shape::Typed(descriptor) => described(descriptor, &kind.kind, &mut Vec::new()),
@@ -30,7 +29,7 @@ fn object(name: &str, fields: BTreeMap<Box<str>, FieldType>) -> Type {
     Type::Object(Arc::new(ObjectType { name: name.into(), fields, open: false }))
 }
 
-/// A built-in type, below those in which it stands.
+/// The CEL type of a built-in type. `around` holds the enclosing types, to detect recursion.
 fn described(
     descriptor: &'static TypeDescriptor,
     name: &str,
@@ -62,12 +61,12 @@ fn field_type(kind: &FieldKind, name: &str, around: &mut Vec<&'static TypeDescri
         FieldKind::Map(value) => Type::Map(Arc::new(Type::String), Arc::new(field_type(value, name, around)?)),
         FieldKind::List(list) => Type::List(Arc::new(field_type(list.of, name, around)?)),
         FieldKind::Object(descriptor) => described(descriptor, name, around)?,
-        // Nothing is known of them, or they may be of several types.
+        // These have an unknown type, or one of several.
         FieldKind::Any | FieldKind::Quantity | FieldKind::Json(_) | FieldKind::ObjectOr(..) => Type::Dyn,
     })
 }
 
-/// The type of a node of a schema; nothing for one of which nothing is known, which expressions do not see.
+/// The CEL type of a schema node; `None` for an untyped node, which expressions cannot access.
 fn structural(schema: &Schema, name: &str, depth: usize) -> Option<Type> {
     let depth = depth.checked_sub(1)?;
     if schema.int_or_string {
@@ -106,5 +105,5 @@ fn fields_of(schema: &Schema, name: &str, depth: usize) -> BTreeMap<Box<str>, Fi
     each.collect()
 }
 
-/// Deeper fields are not seen. A schema is not nested deeper than its reader allows, which is about this.
+/// Expressions cannot access deeper fields. The schema reader has about the same depth limit.
 const DEPTH_MAX: usize = 128;

@@ -17,7 +17,7 @@ use crate::version;
 use crate::warnings::Warnings;
 use hanse_api_http::status::{Denial, Failure, Subject};
 
-/// One thing that must be true.
+/// One entry of `validations`.
 #[derive(Debug)]
 pub(crate) struct Validation {
     expression: Expression,
@@ -26,7 +26,7 @@ pub(crate) struct Validation {
     reason: String,
 }
 
-/// Something that the audit log is told.
+/// One entry of `auditAnnotations`.
 #[derive(Debug)]
 pub(crate) struct Annotation {
     key: String,
@@ -34,7 +34,7 @@ pub(crate) struct Annotation {
 }
 
 impl Validation {
-    /// `told` is the environment of the expression for the message.
+    /// Compiles a validation. `told` is the environment for `messageExpression`.
     pub(crate) fn compile(validation: &Value, environment: &Environment, told: &Environment) -> Self {
         let text = |field: &str| validation.get(field).and_then(Value::as_str).unwrap_or_default();
         let message_expression = Some(text("messageExpression")).filter(|source| !source.is_empty());
@@ -54,7 +54,7 @@ impl Validation {
         self.message_expression.as_ref()
     }
 
-    /// What a request that breaks it is told: the message that was made for it, else the fixed one, else the expression.
+    /// The failure message: the result of `messageExpression` if usable, else `message`, else the expression's source.
     fn told(&self, made: Option<&Cel<'_>>) -> String {
         if let Some(Cel::String(made)) = made {
             let made = made.trim();
@@ -94,18 +94,18 @@ impl Refusal {
     }
 }
 
-/// What a policy says with one parameter.
+/// The result of evaluating a policy with one parameter.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Said {
-    /// What each validation that does not hold says, by its number.
+    /// The failed validations, by index.
     broken: Vec<(usize, Refusal)>,
     annotations: Vec<(String, String)>,
-    /// Annotations that could not be made, where that refuses.
+    /// Errors of audit annotations under `failurePolicy: Fail`. They reject the request.
     failed: Vec<String>,
 }
 
 impl Policies {
-    /// Asks the policies that match. Of several refusals the first is told.
+    /// Evaluates the matching policies. If several deny the request, returns the first denial.
     ///
     /// # Errors
     /// A policy refuses, or cannot be evaluated and its `failurePolicy` is `Fail`.
@@ -146,10 +146,10 @@ struct Asking<'a> {
     state: &'a State,
 }
 
-/// A refusal, and by which binding's name.
+/// A denial, with the name of its binding.
 type Refused = (Option<String>, Refusal);
 
-/// What comes of a policy with all of its bindings.
+/// The combined result of a policy's bindings.
 #[derive(Default)]
 struct Outcome {
     refused: Vec<Refused>,
@@ -157,7 +157,7 @@ struct Outcome {
 }
 
 impl Asking<'_> {
-    /// What the policy says with all of its bindings.
+    /// Evaluates the policy with each of its bindings and returns the denials.
     async fn all(
         &self,
         bindings: &[std::sync::Arc<Binding>],
@@ -208,7 +208,7 @@ impl Asking<'_> {
             for param in &params {
                 let said = self.ask(&matched, shown, param);
                 self.act(binding, said, &mut outcome, warnings);
-                // A policy may keep the processor busy; others are to have their turn.
+                // Evaluation can occupy the CPU for long, so yield to other tasks.
                 tokio::task::yield_now().await;
             }
         }
@@ -218,7 +218,7 @@ impl Asking<'_> {
         Ok(outcome.refused)
     }
 
-    /// Does what the binding says is to be done about what the policy says.
+    /// Applies the binding's `validationActions` to the policy's result.
     fn act(&self, binding: &Binding, said: Said, outcome: &mut Outcome, warnings: &mut Warnings) {
         for (index, refusal) in said.broken {
             for action in &binding.actions {
@@ -274,7 +274,7 @@ impl Asking<'_> {
         }
     }
 
-    /// What is said when nothing can be.
+    /// The result when evaluation fails, according to `failurePolicy`.
     fn failed(&self, why: String) -> Said {
         if self.policy.fails_open {
             return Said::default();
@@ -331,7 +331,7 @@ impl Asking<'_> {
     }
 }
 
-/// A text no longer than an annotation may be.
+/// Truncates a text to the maximum length of an audit annotation.
 fn cut(text: &str) -> &str {
     let mut end = text.len().min(ANNOTATION_BYTES_MAX);
     while !text.is_char_boundary(end) {
@@ -368,7 +368,7 @@ pub(crate) fn details(subject: &Subject, messages: &[String]) -> Value {
     details
 }
 
-/// A message that an expression makes may be this long; a longer one is not used.
+/// The maximum length of a `messageExpression` result. A longer one is ignored.
 const MESSAGE_BYTES_MAX: usize = 5 * 1024;
 /// The value of an audit annotation is cut off here.
 const ANNOTATION_BYTES_MAX: usize = 10 * 1024;

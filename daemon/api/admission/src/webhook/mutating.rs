@@ -1,4 +1,4 @@
-//! Mutating webhooks: one after the other, each shown what those before it have made.
+//! Mutating webhooks run in sequence. Each receives the result of the previous ones.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::warnings::Warnings;
 use crate::webhook::{CallError, Webhook, Webhooks, note};
 use hanse_api_http::status::Failure;
 
-/// A webhook that is to be asked, and what it is shown.
+/// A webhook to call, with the objects to send.
 #[derive(Clone, Copy)]
 struct Matched<'a> {
     webhook: &'a Webhook,
@@ -23,10 +23,10 @@ struct Matched<'a> {
 }
 
 impl Webhooks {
-    /// Asks the webhooks that match, in the order of their configurations' names. Returns whether the object has changed.
+    /// Calls the matching webhooks, ordered by configuration name. Returns whether the object changed.
     ///
     /// # Errors
-    /// A webhook refuses; one gives no verdict and its `failurePolicy` is `Fail`.
+    /// A webhook denies the request, or returns no verdict while its `failurePolicy` is `Fail`.
     pub(crate) async fn mutate(
         &self,
         attributes: &Attributes<'_>,

@@ -1,4 +1,4 @@
-//! Validating webhooks: all at once, on the object as it is to be stored.
+//! Validating webhooks run concurrently, on the object as it will be stored.
 
 use futures_util::future::join_all;
 use hanse_store::state::State;
@@ -11,10 +11,10 @@ use crate::webhook::{CallError, Webhook, Webhooks, note};
 use hanse_api_http::status::Failure;
 
 impl Webhooks {
-    /// Asks the webhooks that match. Of several that refuse, the first in order is told.
+    /// Calls the matching webhooks. If several deny the request, returns the first denial in configuration order.
     ///
     /// # Errors
-    /// A webhook refuses; one gives no verdict and its `failurePolicy` is `Fail`.
+    /// A webhook denies the request, or returns no verdict while its `failurePolicy` is `Fail`.
     pub(crate) async fn validate(
         &self,
         attributes: &Attributes<'_>,
@@ -24,7 +24,7 @@ impl Webhooks {
     ) -> Result<(), Failure> {
         let configurations = self.of(state, &attributes.origin, false);
         let mut matched = Vec::new();
-        // Each form of the objects is made once.
+        // Convert the objects only once for each version.
         let mut forms: Vec<(String, Shown)> = Vec::new();
         for webhook in configurations.iter().flat_map(|webhooks| webhooks.iter()) {
             let Some(kind) = webhook.matches(attributes, operation)? else { continue };

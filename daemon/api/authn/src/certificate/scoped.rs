@@ -1,7 +1,8 @@
-//! Client certificates that count in one logical cluster: what an approved CertificateSigningRequest gets (RFC 5280, section 4.1).
+//! Client certificates that are valid in one logical cluster, issued for approved CertificateSigningRequests (RFC 5280,
+//! section 4.1).
 //!
-//! The key of service accounts signs them. It is no authority of `client_ca`, so a daemon that does
-//! not know these certificates refuses them.
+//! The service account key signs them. That key is not an authority in `client_ca`, so a daemon without support for
+//! these certificates rejects them.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,10 +22,11 @@ use super::{Verified, user_of, validity};
 use crate::token::{HomeKeys, Issuer};
 use crate::user::{MASTERS, SCOPES};
 
-/// A certificate, PEM, with the subject and the key of a signing request, PEM. Nothing else of the request is copied.
+/// Issues a PEM certificate with the subject and public key of a PEM signing request. Copies nothing else from the
+/// request.
 ///
 /// # Errors
-/// What the requester must change.
+/// A message for the requester: the request is malformed, its subject is not allowed, or signing failed.
 pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Range<u64>) -> Result<String, String> {
     let (_, pem) = parse_x509_pem(request).or(Err("the request must be PEM"))?;
     let (_, request) = X509CertificationRequest::from_der(&pem.contents).or(Err("the request must be PKCS#10"))?;
@@ -60,7 +62,7 @@ pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Rang
     Ok(format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n")))
 }
 
-/// The hash of the key of a signing request, PEM, whose subject is this name and nothing else.
+/// The hash of the public key of a PEM signing request, if its subject consists of exactly this common name.
 pub fn requested_key(request: &[u8], name: &str) -> Option<String> {
     let (_, pem) = parse_x509_pem(request).ok()?;
     let info = X509CertificationRequest::from_der(&pem.contents).ok()?.1.certification_request_info;
@@ -73,7 +75,7 @@ pub fn certified_key(chain: &[Vec<u8>]) -> Option<String> {
     Some(format!("{:x}", Sha256::digest(X509Certificate::from_der(chain.first()?).ok()?.1.public_key().raw)))
 }
 
-/// The user of a certificate of [`issue`], scoped to its logical cluster.
+/// Verifies a certificate from [`issue`], and returns its user scoped to its logical cluster.
 pub(crate) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64, of_home: HomeKeys<'_>) -> Option<Verified> {
     let der = chain.first()?;
     // The handshake proves the key only of a certificate that rustls can parse.

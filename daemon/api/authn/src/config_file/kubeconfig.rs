@@ -1,4 +1,4 @@
-//! A kubeconfig that names a webhook of the operator, as kube-apiserver's flags for webhooks take it.
+//! Parses a kubeconfig for an operator's webhook, in the format that kube-apiserver's webhook flags accept.
 
 use std::path::Path;
 
@@ -51,7 +51,7 @@ fn read(config: &Value, directory: &Path) -> Result<Endpoint, String> {
     }
 }
 
-/// The context, cluster or user of a name. Without a name: the only one, or null.
+/// Finds a context, cluster or user by name. Without a name, returns the only entry, or null.
 fn entry<'c>(config: &'c Value, kind: &str, name: &Value) -> Result<&'c Value, String> {
     let entries = config[format!("{kind}s")].as_array().map(Vec::as_slice).unwrap_or_default();
     match (name.as_str().unwrap_or_default(), entries) {

@@ -1,5 +1,5 @@
-//! The keys of one issuer, found by OpenID Connect Discovery. They are fetched again when none verifies a token, and when they are
-//! old. While the issuer is down, the last keys stay in force.
+//! The keys of one issuer, found by OpenID Connect Discovery. They are fetched again when none verifies a token, and
+//! when they are old. While the issuer is down, the last keys remain in use.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,7 +24,7 @@ pub(super) struct KeySet {
     discovery: Arc<Endpoint>,
     caller: Caller,
     keys: ArcSwap<Vec<Key>>,
-    /// How many fetches have begun.
+    /// The number of fetches started.
     begun: AtomicU64,
     /// Held during a fetch, so that waiting requests share the next one.
     last: Mutex<LastFetch>,
@@ -34,7 +34,7 @@ pub(super) struct KeySet {
 #[derive(Default)]
 struct LastFetch {
     began: Option<Instant>,
-    /// The number and the time of the last fetch that ran to its end. A client that disconnects cancels its fetch.
+    /// The number and the time of the last completed fetch. A client that disconnects cancels its fetch.
     number: u64,
     wall_ms: u64,
     failed: bool,
@@ -128,9 +128,9 @@ impl KeySet {
     }
 }
 
-/// Forged tokens cannot make a daemon call an issuer more often.
+/// Minimum interval between fetches, so that forged tokens cannot make a daemon flood an issuer.
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// How long a key that the issuer has withdrawn may still verify tokens.
+/// Maximum age of the keys before a refresh. Limits how long a withdrawn key still verifies tokens.
 const KEYS_AGE_MS_MAX: u64 = 300_000;
 /// Further keys of an issuer are ignored.
 const KEYS_MAX: usize = 64;

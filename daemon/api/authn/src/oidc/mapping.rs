@@ -1,4 +1,4 @@
-//! From the claims of a verified token to a user: validation rules and claim mappings.
+//! Maps the claims of a verified token to a user, with validation rules and claim mappings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub(super) struct Mapping {
 
 /// A value that is computed from the claims, or from the user.
 struct Source {
-    /// Its place in the configuration, for messages.
+    /// Its field path in the configuration, for error messages.
     field: String,
     prefix: String,
     origin: Origin,
@@ -40,7 +40,7 @@ enum Origin {
     Expression(Program),
 }
 
-/// Holds when its source has the required value.
+/// A validation rule. Passes if its source has the required value.
 struct Rule {
     source: Source,
     required: Value,
@@ -123,7 +123,8 @@ impl Source {
         Ok(Self { field, prefix: String::new(), origin: Origin::Expression(program) })
     }
 
-    /// Refuses a claim that the token only refers to (OpenID Connect Core, 5.6.2). Without it, a rule about its values would pass.
+    /// Rejects a distributed claim (OpenID Connect Core, 5.6.2). Otherwise a rule about its values would pass on the
+    /// absent claim.
     fn expect_in_token(&self, claims: &Value) -> Result<(), String> {
         let (Origin::Claim(name), names) = (&self.origin, &claims["_claim_names"]) else { return Ok(()) };
         if claims.get(name).is_some()
@@ -193,7 +194,7 @@ impl Rule {
     }
 }
 
-/// The claims or the user as expressions see them. As upstream, the names of the first level are not unescaped.
+/// Converts the claims or the user to a CEL value. As upstream, top-level names are not unescaped.
 fn variable_of(input: &Value) -> Result<CelValue<'_>, EvalError> {
     let mut entries = Vec::new();
     for (name, json) in input.as_object().into_iter().flatten() {
@@ -229,7 +230,8 @@ fn extra_sources(entries: &[spec::Extra]) -> Result<BTreeMap<String, Source>, St
     Ok(sources)
 }
 
-/// Many issuers let a user enter any address. This catches the operator who forgets that; it reads the text of the expressions.
+/// Requires a check of `email_verified` if the username uses `email`, because many issuers let a user enter any
+/// address. Inspects only the source text of the expressions.
 fn require_verified_email(entry: &spec::Jwt) -> Result<(), &'static str> {
     let names = |expression: &str, claim: &str| {
         let mut selections = expression.split("claims.").skip(1).map(|rest| rest.trim_start_matches('?'));
@@ -261,5 +263,5 @@ fn user_environment() -> Environment {
 
 /// Authorization reads keys of these domains: scopes, warrants, the logical cluster of a service account.
 const RESERVED_DOMAINS: [&str; 4] = [".k8s.io", ".kubernetes.io", ".kcp.io", ".hanse.dev"];
-/// What all expressions may cost for one token. Above it the token is refused.
+/// The CEL cost budget of all expressions for one token. A token that exceeds it is rejected.
 const TOKEN_COST_MAX: u64 = 1_000_000;

@@ -1,4 +1,4 @@
-//! An AuthenticationConfiguration as it is written. An empty text is an absent field.
+//! The file format of an AuthenticationConfiguration. An empty string means an absent field.
 
 use serde::Deserialize;
 
@@ -10,7 +10,7 @@ pub(crate) struct File {
     pub(super) anonymous: Option<Anonymous>,
 }
 
-/// Where requests without credentials are admitted.
+/// Configures whether anonymous requests are allowed, and on which paths.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Anonymous {
@@ -25,7 +25,7 @@ pub(crate) struct AnonymousCondition {
     pub(super) path: String,
 }
 
-/// One issuer, and how its tokens become users.
+/// One issuer, and the mapping from its tokens to users.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Jwt {
@@ -35,7 +35,7 @@ pub struct Jwt {
     pub(super) user_validation_rules: Vec<UserRule>,
 }
 
-/// Who signs tokens, and for whom.
+/// A token issuer and its accepted audiences.
 #[derive(Default, Deserialize, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Issuer {
@@ -57,7 +57,7 @@ pub(crate) struct ClaimRule {
     pub(super) message: String,
 }
 
-/// Where the parts of a user come from.
+/// The sources of a user's name, groups, uid and extra values.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct ClaimMappings {

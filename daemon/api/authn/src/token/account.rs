@@ -1,4 +1,4 @@
-//! Whether the account that a token speaks for, and the Secret that it is bound to, are still there.
+//! Checks that a token's service account and its bound Secret still exist.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use serde::Deserialize;
 use super::{Bearer, Claims, Compact, LEEWAY_MS, Private, Refused};
 use hanse_api_http::status::Failure;
 
-/// Whether the account and what the token is bound to are there. What the local replica shows is believed, as upstream believes
-/// its caches; when something is missing there, a state that holds everything acknowledged decides.
+/// Checks that the account and the bound Secret exist. A positive result from the local replica is trusted, as upstream
+/// trusts its caches. A negative one is checked again on a linearizable read.
 ///
 /// # Errors
-/// 503: that state cannot be had.
+/// 503: the linearizable read failed.
 pub async fn confirm(home: &Arc<dyn Home>, bearer: &Bearer, now_ms: u64) -> Result<Result<(), Refused>, Failure> {
     if check(&home.view(), bearer, now_ms).is_ok() {
         return Ok(Ok(()));
@@ -53,7 +53,7 @@ fn check(state: &State, bearer: &Bearer, now_ms: u64) -> Result<(), Refused> {
     if is_kept_there && !holds(object, &bearer.claims.id) { Err(Refused::Overwritten) } else { Ok(()) }
 }
 
-/// Whether a Secret holds the token with the id, which was made for it: who writes another one over it revokes it.
+/// Whether a Secret still holds the token with this id, which was issued for it. Overwriting the token revokes it.
 fn holds(secret: &Object, id: &str) -> bool {
     #[derive(Deserialize)]
     struct Secret {
@@ -80,7 +80,8 @@ fn find<'s>(
     state.get(&Key::new(resource, cluster, namespace, name).ok()?)
 }
 
-/// Whether the object's deletion began longer ago than clocks are apart: it may be there for long, held by finalizers.
+/// Whether the object's deletion started longer ago than the tolerated clock skew. Finalizers can keep a deleted object
+/// for a long time.
 fn is_gone(object: &Object, now_ms: u64) -> bool {
     #[derive(Deserialize)]
     struct Dated {

@@ -1,39 +1,41 @@
-//! What a token says: the claims of k8s.io/kubernetes/pkg/serviceaccount, with kcp's `clusterName` among the private ones.
+//! The claims of a service account token: those of k8s.io/kubernetes/pkg/serviceaccount, with kcp's `clusterName` among
+//! the private claims.
 
 use serde::{Deserialize, Serialize};
 
 /// The payload of a token, as it is signed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Claims {
-    /// Who signed it.
+    /// The issuer's name.
     #[serde(rename = "iss")]
     pub(crate) issuer: String,
     /// The account's user name.
     #[serde(rename = "sub")]
     pub(crate) subject: String,
-    /// For whom it is.
+    /// The intended recipients.
     #[serde(rename = "aud")]
     pub(crate) audiences: Audiences,
-    /// When it ends, in seconds since the epoch. One that stands in a Secret ends with that.
+    /// The expiry time, in seconds since the epoch. Absent from a token stored in a Secret, which is valid as long as
+    /// that Secret exists.
     #[serde(rename = "exp", default, skip_serializing_if = "Option::is_none")]
     pub(crate) expires: Option<u64>,
-    /// When it was signed.
+    /// The time of issue.
     #[serde(rename = "iat")]
     pub(crate) issued: u64,
-    /// Since when it is good.
+    /// The start of the validity period.
     #[serde(rename = "nbf")]
     pub(crate) not_before: u64,
-    /// Which token it is, for those who read logs.
+    /// A unique id that identifies the token in logs.
     #[serde(rename = "jti", default)]
     pub(crate) id: String,
     #[serde(rename = "kubernetes.io")]
     pub(crate) private: Private,
 }
 
-/// The claims that are Kubernetes' and kcp's own.
+/// The private claims of Kubernetes and kcp.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Private {
-    /// The logical cluster of the account: the token is good there and nowhere else.
+    /// The logical cluster of the account. The token is valid only there.
     #[serde(rename = "clusterName")]
     pub(crate) cluster: String,
     /// The namespace of the account.
@@ -41,30 +43,30 @@ pub(crate) struct Private {
     /// The account.
     #[serde(rename = "serviceaccount")]
     pub(crate) account: Reference,
-    /// The Secret without which the token is void.
+    /// The bound Secret. The token is invalid without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secret: Option<Reference>,
 }
 
-/// One object, and not a later one of the same name.
+/// Identifies one object. The uid distinguishes it from a later object of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reference {
     pub name: String,
     pub uid: String,
 }
 
-/// RFC 7519 has one audience as a text and many as a list.
+/// The `aud` claim, which RFC 7519 allows to be a string or a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Audiences {
-    /// As this server writes them, one or many.
+    /// A list. This server always writes one, even for a single audience.
     Many(Vec<String>),
-    /// As others may.
+    /// A single string, which other issuers may write.
     One(String),
 }
 
 impl Audiences {
-    /// Those that are among the wanted ones, in their own order.
+    /// The audiences that are also in `wanted`, in the token's order.
     pub(crate) fn among(&self, wanted: &[String]) -> Vec<String> {
         let own = match self {
             Self::Many(own) => own.as_slice(),

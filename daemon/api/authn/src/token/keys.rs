@@ -1,4 +1,4 @@
-//! The keys of service accounts. The first signs and all verify, so that a key can be replaced while its tokens are in use.
+//! The service account keys. The first signs and all verify, so a key can be rotated while its tokens are in use.
 
 use std::sync::Arc;
 
@@ -15,16 +15,17 @@ use crate::config_file::FileError;
 use crate::jws::Compact;
 use hanse_api_http::cache::Cache;
 
-/// One content of the key file.
+/// The keys from one version of the key file.
 pub(crate) struct Keys {
     pub(crate) signing: Signer,
     pub(crate) public: Arc<PublicKeys>,
 }
 
-/// The keys that verify what one region signs.
+/// The keys that verify one region's signatures.
 pub struct PublicKeys {
     keys: Vec<PublicKey>,
-    /// The claims of tokens with a good signature, by the token's hash. It ends with these keys, so a removed key leaves nothing.
+    /// Caches the claims of tokens with a valid signature, by token hash. The cache is dropped with these keys, so no
+    /// entry outlives a removed key.
     verified: Cache<[u8; 32], Arc<Claims>>,
 }
 
@@ -53,13 +54,13 @@ impl PublicKeys {
         Arc::new(Self { keys, verified: Cache::new(TOKENS_CACHED) })
     }
 
-    /// Reads [`PublicKeys::text`]. What is no key verifies nothing.
+    /// Parses the output of [`PublicKeys::text`]. A malformed key verifies nothing.
     pub fn parse(text: &str) -> Arc<Self> {
         let points = text.split(',').take(KEYS_MAX).filter_map(|point| URL_SAFE_NO_PAD.decode(point).ok());
         Self::new(points.map(PublicKey::new).collect())
     }
 
-    /// The form in which a region publishes them.
+    /// The encoding in which a region publishes the keys.
     pub fn text(&self) -> String {
         self.all().map(|key| URL_SAFE_NO_PAD.encode(&key.point)).collect::<Vec<_>>().join(",")
     }
@@ -90,7 +91,8 @@ impl PublicKeys {
 const MAKE: &str = "`openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256`";
 /// A token without a key id costs one signature check for each key.
 const KEYS_MAX: usize = 8;
-/// Above it, tokens that were not used lately are verified again.
+/// Capacity of the token cache. An evicted token is verified again.
 const TOKENS_CACHED: usize = 8_192;
-/// Tenants choose the audiences of their tokens: a longer token is verified each time.
+/// Maximum size of a cached token, because tenants choose their tokens' audiences. A longer token is verified on every
+/// use.
 const CACHED_TOKEN_BYTES_MAX: usize = 2_048;

@@ -1,4 +1,4 @@
-//! What those who check tokens themselves read: the pages of OpenID Connect Discovery that upstream serves.
+//! The OpenID Connect Discovery documents that upstream serves, for external verifiers of tokens.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use super::{Issuer, PublicKeys};
 use hanse_api_http::body::{Answer, Body};
 use hanse_api_http::request::OpenIdPath;
 
-/// The page. `url` is where clients of this region find the logical cluster, or the host.
+/// Builds the document for `path`. `url` is the address of the logical cluster, or of the host, for clients of this
+/// region.
 pub fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Answer {
     let mut seen = BTreeSet::new();
     let distinct = keys.iter().flat_map(|keys| keys.all()).filter(|key| seen.insert(&key.id));

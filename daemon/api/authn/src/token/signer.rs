@@ -1,4 +1,4 @@
-//! The key that signs tokens, and its public half: ES256 and nothing else.
+//! The token signing key and its public key. Only ES256 is supported.
 
 use std::fmt;
 
@@ -22,12 +22,12 @@ pub struct KeyRefused;
 /// A key pair.
 pub(crate) struct Signer {
     key: EcdsaKeyPair,
-    /// The same key, writing signatures in the form of X.509.
+    /// The same key, producing signatures in the ASN.1 encoding of X.509.
     certificate_key: EcdsaKeyPair,
     pub(super) public: PublicKey,
 }
 
-/// What verifies the signatures of one [`Signer`].
+/// The public key of one [`Signer`].
 #[derive(Clone)]
 pub(crate) struct PublicKey {
     /// Uncompressed: 4, then both coordinates.
@@ -36,10 +36,10 @@ pub(crate) struct PublicKey {
 }
 
 impl Signer {
-    /// Reads a PKCS#8 key (DER).
+    /// Parses a PKCS#8 key (DER).
     ///
     /// # Errors
-    /// It is of another form or of another curve.
+    /// The key has another encoding or another curve.
     pub(super) fn new(pkcs8: &[u8]) -> Result<Self, KeyRefused> {
         let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, pkcs8, &SystemRandom::new())
             .or(Err(KeyRefused))?;
@@ -54,8 +54,8 @@ impl Signer {
         self.certificate_key.sign(&SystemRandom::new(), body).ok()
     }
 
-    /// The payload with head and signature, in the compact form. `None` when the system has no randomness, which a signature
-    /// needs: it is not the seam's, for two signatures with one random number would give the key away.
+    /// Signs the payload and returns the token in compact serialization. `None` if the system's random number generator
+    /// fails. Does not use the `Random` trait, because two signatures with the same nonce would reveal the key.
     pub(super) fn sign(&self, payload: &[u8]) -> Option<String> {
         let head = json!({"alg": ALGORITHM, "kid": self.public.id}).to_string();
         let signed = format!("{}.{}", URL_SAFE_NO_PAD.encode(head), URL_SAFE_NO_PAD.encode(payload));
@@ -75,7 +75,7 @@ impl PublicKey {
         UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &self.point).verify(body, signature).is_ok()
     }
 
-    /// Whether this key has signed it. What the head says of the algorithm is compared, never followed.
+    /// Whether this key has signed the token. The header's `alg` is only compared; it never selects the algorithm.
     pub(super) fn has_signed(&self, token: &Compact<'_>) -> bool {
         let Some((head, signature)) = token.signature() else { return false };
         if head.algorithm != ALGORITHM || head.key.is_some_and(|key| key != self.id) {
@@ -109,7 +109,7 @@ impl fmt::Debug for Signer {
 
 /// The one algorithm: ECDSA on P-256 with SHA-256.
 pub(super) const ALGORITHM: &str = "ES256";
-/// What stands before the point in the SubjectPublicKeyInfo (RFC 5480) of a key on P-256.
+/// The bytes that precede the point in the SubjectPublicKeyInfo (RFC 5480) of a P-256 key.
 const PUBLIC_KEY_HEAD: [u8; 26] = [
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce,
     0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00,

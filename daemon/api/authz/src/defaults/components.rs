@@ -1,4 +1,5 @@
-//! The default roles of a cluster's components. Hanse runs none of them, so no default binding names these roles. Manifests do.
+//! The default roles of Kubernetes' components. Hanse runs none of them, so no default binding refers to these roles,
+//! but users' manifests do.
 
 use super::{AUTHORIZATION, CERTIFICATES, READ, WRITE, named, on};
 use crate::rule::Rule;
@@ -52,7 +53,7 @@ fn events() -> Rule {
     Rule { groups: vec![String::new(), "events.k8s.io".to_owned()], ..on("create patch update", "", "events") }
 }
 
-/// What a component needs that authenticates its own clients, and elects a leader.
+/// The rules for a component that authenticates its own clients and uses leader election.
 fn server(name: &str, on_its_lease: &str) -> Vec<Rule> {
     vec![
         events(),

@@ -1,7 +1,7 @@
-//! The sent form of a carried request's head and of its answer's head. The bodies are frames of their own.
+//! The wire encoding of the headers of a forwarded request and its response. Bodies are sent in separate frames.
 //!
-//! A head is one byte of version and then a postcard struct. What arrives comes from an authenticated peer, but is
-//! checked like any input: every part has a limit, and a broken head is an error, never a panic.
+//! A header frame is one version byte followed by a postcard struct. It comes from an authenticated peer, but is
+//! validated like any input: every field has a limit, and a malformed frame is an error, never a panic.
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
@@ -10,21 +10,21 @@ use crate::federation::{Carried, CarriedAnswer, Proof, Purpose, Secret};
 use crate::headers::IMPERSONATE;
 use crate::limits::{CARRIED_HEAD_BYTES_MAX, HEADERS_MAX, REQUEST_BYTES_MAX, TARGET_BYTES_MAX};
 
-/// Bytes that are no head.
+/// A header frame that is malformed or exceeds a limit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a carried head: {0}")]
 pub struct HeadError(pub &'static str);
 
 const VERSION: u8 = 1;
-/// The same form, for a request that impersonates. A daemon that knows version 1 only would drop those headers and act with the
-/// sender's own rights: it refuses this version instead.
+/// The same encoding, for a request that impersonates. A daemon that knows only version 1 would drop those headers and
+/// act with the sender's own permissions. It rejects this version instead.
 const IMPERSONATING: u8 = 2;
 const METHOD_BYTES_MAX: usize = 16;
 const HEADER_VALUE_BYTES_MAX: usize = 16 * 1024;
 const CERTIFICATES_MAX: usize = 8;
 const CERTIFICATE_BYTES_MAX: usize = 16 * 1024;
 
-/// The forms of version 1. A later version is a module of its own beside it.
+/// The wire types of version 1. A later version gets a sibling module.
 mod v1 {
     use serde::{Deserialize, Serialize};
 
@@ -48,7 +48,7 @@ mod v1 {
     pub(super) enum Purpose {
         Plain,
         CreateWorkspace(String),
-        /// Of earlier versions: the row's version.
+        /// Sent by earlier versions: only the row's version.
         WriteWorkspace(Option<u64>),
         /// The workspace's id and the row's version.
         WriteRow(String, Option<u64>),
@@ -62,10 +62,10 @@ mod v1 {
 }
 
 impl Carried {
-    /// The head's bytes; the body follows in a frame of its own.
+    /// Encodes the header frame. The body follows in a separate frame.
     ///
     /// # Errors
-    /// A part is over its limit: the request cannot be carried.
+    /// A field exceeds its limit, so the request cannot be forwarded.
     pub fn encode_head(&self) -> Result<Bytes, HeadError> {
         check_head(self)?;
         let head = v1::Head {
@@ -88,10 +88,10 @@ impl Carried {
         encode(if impersonates { IMPERSONATING } else { VERSION }, &head)
     }
 
-    /// Joins a head's bytes and a body.
+    /// Decodes a header frame and attaches the body.
     ///
     /// # Errors
-    /// The bytes are no head of a version that this daemon knows, or a part is over its limit.
+    /// The frame is malformed or has an unknown version, or a field exceeds its limit.
     pub fn decode(head: &[u8], body: Bytes) -> Result<Self, HeadError> {
         let head: v1::Head = decode(head)?;
         let carried = Self {
@@ -121,19 +121,19 @@ fn cluster_id(text: &str) -> Result<ClusterId, HeadError> {
 }
 
 impl CarriedAnswer {
-    /// The head's bytes; the body follows in chunks.
+    /// Encodes the header frame. The body follows in chunks.
     ///
     /// # Errors
-    /// The headers are over their limit.
+    /// The headers exceed their limit.
     pub fn encode_head(&self) -> Result<Bytes, HeadError> {
         check_headers(&self.headers)?;
         encode(VERSION, &v1::AnswerHead { status: self.status, headers: self.headers.clone() })
     }
 
-    /// Joins a head's bytes and the body that follows.
+    /// Decodes a header frame and attaches the body that follows.
     ///
     /// # Errors
-    /// The bytes are no head of a version that this daemon knows.
+    /// The frame is malformed, has an unknown version or exceeds a limit.
     pub fn decode(head: &[u8], body: crate::body::Body) -> Result<Self, HeadError> {
         let head: v1::AnswerHead = decode(head)?;
         check_headers(&head.headers)?;

@@ -1,4 +1,5 @@
-//! What of a request goes along to another region, and what of the answer comes back.
+//! Selects the parts of a request that are forwarded to another region, and the parts of its response that return to
+//! the client.
 
 use hanse_base::id::ClusterId;
 use http::header::{CONNECTION, CONTENT_LENGTH, HeaderName, HeaderValue, TRANSFER_ENCODING, WARNING};
@@ -9,7 +10,7 @@ use crate::federation::CarriedAnswer;
 use crate::headers::{AUDIT_ID, DEEP_REVIEW, IMPERSONATE, ROW_VERSION};
 use crate::request::Request;
 
-/// The headers that go with a carried request.
+/// The headers that are forwarded with a request.
 const CARRIED_HEADERS: [HeaderName; 6] = [
     http::header::ACCEPT,
     http::header::CONTENT_TYPE,
@@ -19,25 +20,25 @@ const CARRIED_HEADERS: [HeaderName; 6] = [
     DEEP_REVIEW,
 ];
 
-/// Path and query of a carried request.
+/// The path and query of a forwarded request.
 pub fn target(cluster: &ClusterId, rest: &str, request: &Request) -> String {
     let mark = if request.raw_query.is_empty() { "" } else { "?" };
     format!("{}/clusters/{cluster}{rest}{mark}{}", request.service(), request.raw_query)
 }
 
-/// The headers that go along.
+/// Extracts the headers to forward.
 pub fn carried_headers(headers: &HeaderMap) -> Vec<(String, String)> {
     let text = |name: &HeaderName| Some((name.as_str().to_owned(), headers.get(name)?.to_str().ok()?.to_owned()));
     CARRIED_HEADERS.iter().filter_map(text).chain(impersonation(headers)).collect()
 }
 
-/// The headers that name the user to act as. The home decides whether the sender may.
+/// The impersonation headers. The home decides whether the sender may impersonate.
 pub fn impersonation(headers: &HeaderMap) -> impl Iterator<Item = (String, String)> {
     let named = headers.iter().filter(|(name, _)| name.as_str().starts_with(IMPERSONATE));
     named.map(sent)
 }
 
-/// All headers, in their sent form.
+/// All headers, in their wire encoding.
 pub fn all_headers(headers: &HeaderMap) -> Vec<(String, String)> {
     headers.iter().map(sent).collect()
 }
@@ -46,7 +47,8 @@ fn sent((name, value): (&HeaderName, &HeaderValue)) -> (String, String) {
     (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
 }
 
-/// The headers that count at the home, whatever the carrying daemon has sent. A tunnel takes all, and filters them itself.
+/// Filters the headers of a forwarded request at the home, regardless of what the forwarding daemon sent. A tunnel
+/// receives all headers and filters them itself.
 pub fn received_headers(carried: &[(String, String)], request: Option<&Request>) -> HeaderMap {
     let takes_all = request.is_some_and(Request::is_tunneled);
     let header = |(name, value): &(String, String)| {
@@ -58,7 +60,7 @@ pub fn received_headers(carried: &[(String, String)], request: Option<&Request>)
     carried.iter().filter_map(header).collect()
 }
 
-/// The home's answer as this daemon's own.
+/// Converts the home's response into this daemon's response to the client.
 pub fn carried_answer(carried: CarriedAnswer) -> Answer {
     let mut answer = Answer::new(carried.body);
     *answer.status_mut() = StatusCode::from_u16(carried.status).unwrap_or(StatusCode::BAD_GATEWAY);
@@ -66,7 +68,7 @@ pub fn carried_answer(carried: CarriedAnswer) -> Answer {
         let (Ok(name), Ok(value)) = (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_str(value)) else {
             continue;
         };
-        // What is this connection's own matter is not repeated.
+        // Drop the headers that apply only to the hop between the daemons.
         if carried.status == 101 || ![CONTENT_LENGTH, TRANSFER_ENCODING, CONNECTION, ROW_VERSION].contains(&name) {
             answer.headers_mut().append(name, value);
         }
@@ -74,7 +76,7 @@ pub fn carried_answer(carried: CarriedAnswer) -> Answer {
     answer
 }
 
-/// Takes the home's warnings over into an answer that this daemon has made.
+/// Copies the home's warnings into a response that this daemon has built.
 pub fn with_warnings(mut answer: Answer, carried: &CarriedAnswer) -> Answer {
     for (_, text) in carried.headers.iter().filter(|(name, _)| name == WARNING.as_str()) {
         if let Ok(text) = HeaderValue::from_str(text) {

@@ -1,4 +1,4 @@
-//! From the text behind `/clusters/` to a logical cluster and its home.
+//! Resolves the path segment after `/clusters/` to a logical cluster and its home.
 
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::home::Home;
@@ -8,18 +8,18 @@ use sha2::{Digest, Sha224};
 use crate::request::ClusterText;
 use crate::status::Failure;
 
-/// A logical cluster and the group that it is at home in.
+/// A logical cluster and its home group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Located {
     pub cluster: ClusterId,
     pub group: GroupId,
 }
 
-/// Looks at the local view first, which knows nearly always; a name that it does not know is looked for once more in a
-/// state that holds everything acknowledged in this region, so that one finds what one has just made.
+/// Tries the local replica first, which nearly always suffices. An unknown name is looked up again with a linearizable
+/// read, so a client finds a workspace that it has just created in this region.
 ///
 /// # Errors
-/// 503: the second look needs a majority of the region.
+/// 503: the linearizable read needs a quorum of the region.
 pub async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option<Located>, Failure> {
     if let Some(located) = look(&home.view(), text) {
         return Ok(Some(located));
@@ -27,7 +27,7 @@ pub async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option<Locate
     Ok(look(&*home.read().await?, text))
 }
 
-/// As [`locate`], by one state.
+/// Like [`locate`], in the given state only.
 pub fn look(state: &State, text: &ClusterText) -> Option<Located> {
     let cluster = match text.id() {
         Some(id) => id,
@@ -48,8 +48,8 @@ pub fn root() -> ClusterId {
     ClusterId::new(ROOT).expect("root is the id of a logical cluster")
 }
 
-/// The id of a user's home workspace: eight bytes of the name's SHA-224 in base 36, with a `0` for each zero byte in front (kcp
-/// contract §1).
+/// The id of a user's home workspace, as in kcp: the first eight bytes of the name's SHA-224 in base 36, with one
+/// leading `0` for each leading zero byte.
 pub fn home_name(user: &str) -> String {
     let number = Sha224::digest(user).iter().take(8).fold(0_u64, |number, byte| number << 8 | u64::from(*byte));
     let rests = std::iter::successors(Some(number), |rest| Some(rest / 36)).take_while(|rest| *rest > 0);

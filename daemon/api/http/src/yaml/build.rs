@@ -1,4 +1,4 @@
-//! From the tree to a JSON value: scalars become what they stand for, aliases what they refer to, merge keys what they bring.
+//! Converts the YAML tree to a JSON value: resolves scalars, and expands aliases and merge keys.
 
 use std::collections::HashSet;
 
@@ -9,28 +9,28 @@ use super::problem::Problem;
 use super::resolve::{Key, Scalar, key, resolve};
 use super::tree::{Content, DEPTH_MAX, NODES_MAX, Node, Tree};
 
-/// A value under way.
+/// The state of one conversion.
 pub(super) struct Builder<'t> {
     tree: &'t Tree,
-    /// Aliases that are being followed.
+    /// The aliases currently being expanded.
     following: Vec<usize>,
     depth: usize,
     decoded: usize,
-    /// How many of them are there because of aliases.
+    /// The number of decoded nodes that come from aliases.
     decoded_by_alias: usize,
-    /// Bytes of text that are there because of aliases.
+    /// The bytes of text that come from aliases.
     alias_bytes: usize,
     duplicates: Vec<String>,
 }
 
 impl<'t> Builder<'t> {
-    /// A builder that has done nothing yet.
+    /// Creates a builder for a tree.
     pub(super) fn new(tree: &'t Tree) -> Self {
         let (following, duplicates) = (Vec::new(), Vec::new());
         Self { tree, following, depth: 0, decoded: 0, decoded_by_alias: 0, alias_bytes: 0, duplicates }
     }
 
-    /// The complaints about keys that are given twice.
+    /// The messages about duplicate keys.
     pub(super) fn duplicates(self) -> Vec<String> {
         self.duplicates
     }
@@ -56,7 +56,7 @@ impl<'t> Builder<'t> {
         }
     }
 
-    /// Adds the entries of a mapping to a map. The last value of a key stays.
+    /// Adds the entries of a mapping to a map. For a duplicate key, the last value wins.
     fn mapping(
         &mut self,
         place: usize,
@@ -103,7 +103,7 @@ impl<'t> Builder<'t> {
         }
     }
 
-    /// `<<`: the entries of a mapping, or of several, of which the first counts most.
+    /// Expands `<<`: merges one mapping, or several, of which earlier ones take precedence.
     fn merge(&mut self, place: usize, map: &mut Map<String, Value>, seen: &mut HashSet<String>) -> Result<(), Problem> {
         match &self.tree.node(place).content {
             Content::Sequence(items) => {
@@ -161,13 +161,13 @@ impl<'t> Builder<'t> {
         found
     }
 
-    /// Ends documents that are small as text and large as values.
+    /// Counts a node, and rejects documents that expand excessively.
     fn count(&mut self) -> Result<(), Problem> {
         self.decoded += 1;
         if !self.following.is_empty() {
             self.decoded_by_alias += 1;
         }
-        // Upstream's rule, but for its large documents: ours are never that large.
+        // Upstream's rule, without its case for large documents: ours are never that large.
         let mostly =
             self.decoded_by_alias > 100 && self.decoded > 1000 && self.decoded_by_alias > self.decoded / 100 * 99;
         if mostly || self.decoded > 2 * NODES_MAX {
@@ -210,7 +210,7 @@ pub(super) fn number(float: f64) -> Result<Value, Problem> {
     hanse_schema::decode::canonical_number(float).map(Value::Number).ok_or_else(unsupported)
 }
 
-/// A value as Go writes it in messages (`%#v`), cut off where it becomes long.
+/// Formats a value like Go's `%#v` for messages. Truncates long output.
 fn in_go(value: &Value) -> String {
     let list = |items: Vec<String>| items.join(", ");
     let mut text = match value {
@@ -246,7 +246,7 @@ fn excessive() -> Problem {
 }
 
 const SHOWN_CHARACTERS_MAX: usize = 200;
-/// Complaints beyond this many are dropped, as of those about JSON.
+/// Maximum number of duplicate key messages, as for JSON. Further ones are dropped.
 const DUPLICATES_MAX: usize = 100;
-/// What aliases may add to a document.
+/// Maximum bytes of text that aliases may add to a document.
 const ALIAS_BYTES_MAX: usize = 4 << 20;

@@ -10,11 +10,10 @@ use super::to_json;
 use crate::negotiate::BodyType;
 use crate::status::Failure;
 
-/// Reads an object that was sent to an endpoint of this kind as YAML. Keys that are given twice are told of as upstream does:
-/// with the lines that they stand on.
+/// Decodes a YAML object of this kind. Reports duplicate keys with their line numbers, as upstream does.
 ///
 /// # Errors
-/// 400 as for JSON, and for what is no YAML.
+/// 400 as for JSON, and for invalid YAML.
 pub fn object(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<Decoded, Failure> {
     let read =
         to_json(body).map_err(|problem| Failure::BadRequest(unrecognized(&kind.kind, body, &problem.to_string())))?;
@@ -41,10 +40,10 @@ pub fn object(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<D
 
 const STRICT: &str = "strict decoding error: ";
 
-/// A body of an object that is no kind of its own, options for instance, as JSON. Keys may be given twice.
+/// Converts a body that is not a served kind, such as options, to JSON. Tolerates duplicate keys.
 ///
 /// # Errors
-/// 400 for what is no YAML.
+/// 400 for invalid YAML.
 pub fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b, [u8]>, Failure> {
     if sent != BodyType::Yaml {
         return Ok(Cow::Borrowed(body));
@@ -53,10 +52,10 @@ pub fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b,
     Ok(Cow::Owned(read.value.to_string().into_bytes()))
 }
 
-/// An object that is applied, and what a strict reader says about it.
+/// Parses the body of a server-side apply. Returns the object and the messages about duplicate keys.
 ///
 /// # Errors
-/// 400 for what is no YAML, or no object.
+/// 400 if the body is invalid YAML or not an object.
 pub fn applied(body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
     let refused = |why: String| Failure::BadRequest(format!("error decoding YAML: {why}"));
     let read = to_json(body).map_err(|problem| refused(format!("{CONVERTING}{problem}")))?;
@@ -73,10 +72,11 @@ pub fn applied(body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
     )))
 }
 
-/// What is done about keys that are given twice in an object that is applied: nothing, warnings, or a refusal.
+/// Handles duplicate keys in a server-side apply according to `fieldValidation`: ignores them, returns warnings, or
+/// rejects the request.
 ///
 /// # Errors
-/// 400 when the request is strict.
+/// 400 if validation is strict and there are duplicates.
 pub fn applied_duplicates(duplicates: Vec<String>, validation: FieldValidation) -> Result<Vec<String>, Failure> {
     match validation {
         FieldValidation::Ignore => Ok(Vec::new()),

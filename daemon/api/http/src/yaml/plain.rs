@@ -1,4 +1,5 @@
-//! JSON that needs no YAML reader: no key twice, nothing that YAML would understand otherwise.
+//! The fast path for JSON that needs no YAML parser: no duplicate keys, and nothing that YAML would interpret
+//! differently.
 
 use std::fmt;
 
@@ -8,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::build::number;
 
-/// The value; nothing where the text is not JSON, or has a key twice, or a number that is none.
+/// Parses the body. `None` if it is not JSON, or has a duplicate key or an unsupported number.
 pub(super) fn json(body: &[u8]) -> Option<Value> {
     if !matches!(body.trim_ascii_start().first(), Some(b'{' | b'[')) {
         return None;

@@ -1,8 +1,8 @@
-//! What is wrong with a YAML document, in the words of upstream's reader (go.yaml.in/yaml, a libyaml).
+//! YAML errors, with the messages of upstream's parser (go.yaml.in/yaml, a port of libyaml).
 
 use saphyr_parser::ScanError;
 
-/// Why a document cannot be read.
+/// The reason why a document cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Problem(String);
@@ -13,13 +13,13 @@ impl Problem {
         Self(format!("yaml: {}", why.as_ref()))
     }
 
-    /// A value that JSON has no form for.
+    /// A value that JSON cannot represent.
     pub(super) fn in_json(why: impl Into<String>) -> Self {
         Self(why.into())
     }
 
-    /// What the parser says. Upstream has fewer words, and counts lines from 0 where the grammar is broken and from 1 where a
-    /// token is; of the first line it says nothing.
+    /// Translates an error of the parser. Upstream's messages are shorter. It counts lines from 0 for grammar errors
+    /// and from 1 for token errors, and omits the number for the first line.
     pub(super) fn of_parser(error: &ScanError) -> Self {
         let (broken, said) = told(error.info());
         let line = error.marker().line().saturating_sub(1);
@@ -31,13 +31,13 @@ impl Problem {
     }
 }
 
-/// What a problem is found in.
+/// The parser stage that found an error.
 enum Broken {
     Token,
     Grammar,
 }
 
-/// Upstream's words for those of the parser.
+/// Maps the parser's message to upstream's.
 fn told(info: &str) -> (Broken, &str) {
     match info {
         "recursion limit exceeded" => return (Broken::Token, "exceeded max depth of 255"),
@@ -77,7 +77,7 @@ fn told_of_token(said: &str) -> (Broken, &str) {
     (Broken::Token, said)
 }
 
-/// Whether the parser, which is of YAML 1.2, misses an indentation that YAML 1.1 does not ask for: inside brackets and quotes.
+/// Whether the YAML 1.2 parser demands indentation that YAML 1.1 does not require: inside brackets and quotes.
 pub(super) fn wants_indentation(error: &ScanError) -> bool {
     matches!(
         error.info(),

@@ -1,5 +1,5 @@
-//! What a scalar stands for: YAML 1.1 as upstream's reader understands it. `yes`, `no`, `on`, `off`, `y` and `n` are booleans,
-//! numbers may have a base and underscores, and what looks like a time is text.
+//! Scalar resolution by YAML 1.1, as upstream's parser implements it. `yes`, `no`, `on`, `off`, `y` and `n` are
+//! booleans, numbers may have a base prefix and underscores, and timestamps stay strings.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -27,11 +27,11 @@ pub(super) enum Scalar {
 /// The explicit type of a scalar.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Tag {
-    /// No tag and no quotes: the text says what it is.
+    /// No tag and no quotes: the type is inferred from the text.
     Plain,
     /// One of YAML's own types, `int` for instance.
     Core(String),
-    /// In quotes, or of a type that nobody here knows: text.
+    /// Quoted, or with an unknown tag: a string.
     Foreign,
 }
 
@@ -46,7 +46,7 @@ impl Tag {
     }
 }
 
-/// What the text stands for.
+/// Resolves a scalar's text to its value.
 ///
 /// # Errors
 /// The text is not of the type that its tag names.
@@ -133,7 +133,7 @@ fn number(text: &str) -> Option<Scalar> {
         }
         Some(magnitude) => match i64::try_from(magnitude) {
             Ok(number) => return Some(Scalar::Int(number)),
-            // Upstream takes no sign before a number of this size.
+            // Upstream accepts no sign before a number of this size.
             Err(_) if text.starts_with('+') => {}
             Err(_) => return Some(Scalar::UInt(magnitude)),
         },
@@ -149,12 +149,12 @@ fn float(text: &str) -> Option<Scalar> {
     float.is_finite().then_some(Scalar::Float(float))
 }
 
-/// A scalar as the key of a map: its text, and what tells it from other keys, in Go's words.
+/// A scalar as a map key: its text, and its Go representation, which distinguishes it from other keys.
 #[derive(Debug)]
 pub(super) struct Key {
     pub(super) text: String,
     pub(super) shown: String,
-    /// The type's name where JSON has no such keys.
+    /// The Go type name, if JSON does not support such keys.
     pub(super) unsupported: Option<&'static str>,
 }
 
@@ -172,7 +172,7 @@ pub(super) fn key(scalar: Scalar) -> Key {
     }
 }
 
-/// Go's `strconv.FormatFloat(f, 'g', -1, 32)`, with YAML's words for what is no number.
+/// Go's `strconv.FormatFloat(f, 'g', -1, 32)`, with YAML's spelling of NaN and infinity.
 #[expect(clippy::cast_possible_truncation, reason = "upstream shows keys with the precision of 32 bits")]
 fn float_key(float: f64) -> String {
     let float = float as f32;

@@ -14,14 +14,14 @@ pub(super) struct Node {
     pub(super) content: Content,
 }
 
-/// What a node holds. Nodes are named by their place in the tree.
+/// The content of a node. Nodes refer to each other by index.
 #[derive(Debug)]
 pub(super) enum Content {
-    /// Text that may stand for something else.
+    /// An unresolved scalar.
     Scalar(Tag, String),
     /// Items.
     Sequence(Vec<usize>),
-    /// Keys and values by turns.
+    /// Alternating keys and values.
     Mapping(Vec<usize>),
     /// Another node, and the name of its anchor.
     Alias(usize, String),
@@ -34,17 +34,17 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    /// Reads the first document; what follows it is not looked at, as upstream does not. Nothing for a text without one.
+    /// Parses the first document and ignores the rest, as upstream does. `None` for a text without a document.
     ///
     /// # Errors
-    /// The text is no YAML, or the document is too large or nested too deep.
+    /// The text is not YAML, or the document is too large or too deeply nested.
     pub(super) fn read(text: &str) -> Result<Option<(Self, usize)>, Problem> {
         let mut text = Cow::Borrowed(text);
         let (mut read_bytes, mut last) = (0, 0);
         loop {
             read_bytes += text.len();
             match Reader::new(&text).read() {
-                // Spaces at the start of a line mean nothing where they are missed, and no line gets another number.
+                // Indent the line and retry. Leading spaces have no meaning there, and line numbers do not change.
                 Err(Stop::Unindented(line, _)) if line > last && read_bytes < READ_BYTES_MAX => {
                     text = Cow::Owned(indented(&text, line));
                     last = line;
@@ -68,7 +68,7 @@ fn indented(text: &str, line: usize) -> String {
     format!("{before}{:width$}{after}", "", width = 2 * DEPTH_MAX)
 }
 
-/// Why a text is not read to its end.
+/// The reason why parsing stopped early.
 enum Stop {
     Problem(Problem),
     /// The line must begin with more spaces.
@@ -84,7 +84,7 @@ impl From<Problem> for Stop {
 struct Reader<'a> {
     text: &'a str,
     tree: Tree,
-    /// The collections that are not at their end.
+    /// The collections that are still open.
     open: Vec<usize>,
     /// Anchors by their number, and the nodes that have them.
     anchors: Vec<(usize, usize)>,
@@ -122,7 +122,7 @@ impl<'a> Reader<'a> {
     fn take(&mut self, event: Event<'_>, span: &Span) -> Result<(), Problem> {
         let (anchor, content) = match event {
             Event::Alias(anchor) => {
-                // An anchor that is given again means the later node from there on, under a number of its own.
+                // A redefined anchor gets a new number, and refers to the later node from there on.
                 let target = self.anchors.iter().rev().find(|(number, _)| *number == anchor).map(|(_, place)| *place);
                 let name = self.name_at(span.start.index());
                 let Some(target) = target else {
@@ -131,7 +131,7 @@ impl<'a> Reader<'a> {
                 (0, Content::Alias(target, name))
             }
             Event::Scalar(text, style, anchor, tag) => {
-                // Inside brackets the parser takes the mark of a block for text.
+                // Inside brackets, the parser treats a block scalar indicator as text.
                 if style == ScalarStyle::Plain && text.starts_with(['|', '>']) {
                     let line =
                         if span.start.line() > 1 { format!("line {}: ", span.start.line()) } else { String::new() };
@@ -140,7 +140,7 @@ impl<'a> Reader<'a> {
                 let mut text = text.into_owned();
                 let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
                 if is_block && !self.text.ends_with(['\n', '\r']) && span.end.index() >= self.characters() {
-                    // The parser ends the last line of a text that ends without an end of line.
+                    // The parser adds a line break if the text does not end with one.
                     text.truncate(text.trim_end_matches('\n').len());
                 }
                 let tag = match tag.as_deref() {
@@ -200,10 +200,10 @@ fn core_type(tag: &saphyr_parser::Tag) -> Option<String> {
 
 /// The first node is the root.
 const ROOT: usize = 0;
-/// Keys and values that a document may have. An object may have half as many values.
+/// Maximum number of keys and values in a document. An object may have half as many values.
 pub(super) const NODES_MAX: usize = 250_000;
-/// Collections inside each other, aliases followed. More than an object may have, and less than the parser's 255.
+/// Maximum nesting of collections, with aliases expanded. More than an object may have, and less than the parser's 255.
 pub(super) const DEPTH_MAX: usize = 250;
-/// What is read in all, from the start again each time that a line lacks spaces.
+/// Maximum total bytes parsed. Each line that lacks indentation restarts parsing from the beginning.
 const READ_BYTES_MAX: usize = 8 << 20;
 const NAME_CHARACTERS_SHOWN: usize = 64;

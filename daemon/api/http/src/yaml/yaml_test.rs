@@ -1,4 +1,4 @@
-//! Holds the reader to upstream's, and the writer to the reader.
+//! Tests the reader against upstream's, and the writer against the reader.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,8 @@ use serde_json::{Map, Value, json};
 
 use super::{from_json, to_json};
 
-/// What `sigs.k8s.io/yaml` v1.6 gives for each text: the value and what its strict form complains about, or the error.
+/// Compares with the results of `sigs.k8s.io/yaml` v1.6 for each text: the value and the strict mode's message, or the
+/// error.
 #[test]
 fn documents_mean_what_they_mean_to_upstream() {
     let cases: Vec<Vec<Value>> = serde_json::from_str(include_str!("cases.json")).unwrap();
@@ -22,7 +23,7 @@ fn documents_mean_what_they_mean_to_upstream() {
     }
 }
 
-/// Where we read what upstream refuses: what YAML 1.2 or JSON allows.
+/// Input that upstream rejects, and that this reader accepts because YAML 1.2 or JSON allows it.
 #[test]
 fn more_is_read_than_upstream_reads() {
     let table = [

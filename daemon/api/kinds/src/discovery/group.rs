@@ -1,4 +1,4 @@
-//! One group with its versions, and the documents that tell of it.
+//! One API group with its versions, and its discovery documents.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -27,11 +27,11 @@ struct Version {
 }
 
 impl Group {
-    /// The group of this name, whose kinds these are.
+    /// Creates the group of this name from its kinds.
     pub(super) fn new(name: &str, kinds: &[Arc<Kind>]) -> Self {
         let mut versions: BTreeMap<&str, BTreeMap<&str, &Arc<Kind>>> = BTreeMap::new();
         for kind in kinds {
-            // The first kind of a resource stays.
+            // The first kind of a resource wins.
             versions.entry(&kind.version).or_default().entry(&kind.plural).or_insert(kind);
         }
         let mut versions: Vec<Version> = versions

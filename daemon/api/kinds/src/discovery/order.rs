@@ -7,7 +7,7 @@ pub(super) fn group_order(group: &str) -> (Reverse<u16>, String) {
     (Reverse(group_priority(group)), group.to_owned())
 }
 
-/// Where upstream puts its own groups; everybody else's come behind them, by name. Source: the table of API services in
+/// Upstream's priorities for its own groups. All other groups follow, by name. Source: the table of API services in
 /// k8s.io/kubernetes/pkg/controlplane/apiserver/aggregator.go, and 1000 for custom resources.
 fn group_priority(group: &str) -> u16 {
     match group {

@@ -71,7 +71,7 @@ fn add_names(resource: &mut Value, kind: &Kind) {
     }
 }
 
-/// What can be done, in upstream's order: that of the alphabet, and another one for custom resources.
+/// The kind's verbs in upstream's order: alphabetical for built-in kinds, and a fixed order for custom resources.
 fn verbs(kind: &Kind) -> Vec<&'static str> {
     let mut words = words(kind.verbs);
     match kind.shape {
@@ -95,12 +95,13 @@ fn subresources(kind: &Kind) -> Vec<(&'static str, Face)> {
     subresources
 }
 
-/// Reviews are answered and not stored.
+/// Whether objects of the kind are stored. Reviews are not.
 fn is_stored(kind: &Kind) -> bool {
     kind.verbs.contains(&Verb::Get)
 }
 
-/// Tells clients when the stored version of a kind changes: the first 8 bytes of SHA-256 over its name, in base64.
+/// The hash by which clients detect a change of a kind's storage version: the first 8 bytes of the SHA-256 of its
+/// group, version and kind, in base64.
 fn storage_version_hash(kind: &Kind) -> String {
     let stored = match &kind.shape {
         Shape::Typed(_) => kind.api_version(),

@@ -1,4 +1,4 @@
-//! Writes documents.
+//! Encodes OpenAPI documents as JSON or protobuf.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::{Form, JSON, PROTOBUF_V2, PROTOBUF_V3};
 use crate::document::Document;
 use hanse_api_http::version;
 
-/// A document of v3.
+/// Encodes a v3 document.
 pub(super) fn v3(document: &Value, hash: &str, form: Form) -> Document {
     let (content_type, bytes) = match (form, document) {
         (Form::Protobuf, Value::Object(document)) => (PROTOBUF_V3, protobuf::v3::DOCUMENT.written(document).into()),
@@ -20,7 +20,8 @@ pub(super) fn v3(document: &Value, hash: &str, form: Form) -> Document {
     Document::named(content_type, hash, bytes)
 }
 
-/// The document of v2: what all groups and versions add to it, one after the other. Of schemas with one name the first stays.
+/// Builds the v2 document by concatenating the contributions of all group versions. Of schemas with the same name, the
+/// first wins.
 pub(super) fn v2(shares: impl Iterator<Item = Option<Share>>, hash: &str, form: Form) -> Document {
     let version = format!("v{}.{}.0", version::KUBERNETES_MAJOR, version::KUBERNETES_MINOR);
     let info = json!({"title": "Kubernetes", "version": version});
@@ -40,7 +41,7 @@ pub(super) fn v2(shares: impl Iterator<Item = Option<Share>>, hash: &str, form: 
     Document::named(content_type, hash, Bytes::from(bytes))
 }
 
-/// The two large parts of a document of v2 under way, as they are written.
+/// The encoded paths and definitions of a v2 document under construction.
 #[derive(Default)]
 struct Parts {
     paths: Vec<u8>,

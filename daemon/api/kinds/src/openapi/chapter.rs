@@ -17,23 +17,23 @@ use crate::openapi::Defined;
 #[derive(Debug)]
 pub(super) struct Chapter {
     kinds: Vec<Arc<Kind>>,
-    /// What the document's URL carries: another one whenever the document is another.
+    /// The hash in the document's URL. Changes whenever the document changes.
     pub(super) hash: String,
     source: Source,
 }
 
-/// Where the document comes from.
+/// The source of the document.
 #[derive(Debug)]
 enum Source {
-    /// It is made once, and kept for good.
+    /// Built once and kept permanently.
     Kept(Box<Kept>),
-    /// It is made again when it has left the shelf.
+    /// Cached, and rebuilt after eviction.
     Shelf,
-    /// It is that of a page that has no kinds.
+    /// The fixed document of an endpoint without kinds.
     Outline(Value),
 }
 
-/// The chapters of the built-in kinds, by their path.
+/// The group versions of the built-in kinds, by path.
 pub(super) fn built_in() -> BTreeMap<String, Arc<Chapter>> {
     let chapters = group_versions(KINDS.iter()).into_iter().map(|(group, version)| {
         let kinds = KINDS.iter().filter(|kind| kind.group == group && kind.version == version).cloned().collect();
@@ -44,7 +44,7 @@ pub(super) fn built_in() -> BTreeMap<String, Arc<Chapter>> {
     chapters.collect()
 }
 
-/// Kinds by the path of their chapter.
+/// Groups kinds by the path of their group version.
 pub(super) fn by_path(kinds: &[Defined]) -> BTreeMap<String, Vec<&Defined>> {
     let mut paths: BTreeMap<String, Vec<&Defined>> = BTreeMap::new();
     for defined in kinds {
@@ -55,7 +55,7 @@ pub(super) fn by_path(kinds: &[Defined]) -> BTreeMap<String, Vec<&Defined>> {
 }
 
 impl Chapter {
-    /// A chapter with further kinds than the one that is there already. A resource that is there stays as it is.
+    /// Creates a group version from `base` and further kinds. An existing resource is not replaced.
     pub(super) fn new(path: &str, base: Option<&Arc<Self>>, mut further: Vec<&Defined>) -> Self {
         let mut kinds = base.map(|base| base.kinds.clone()).unwrap_or_default();
         further.sort_by(|left, right| left.kind.plural.cmp(&right.kind.plural));
@@ -72,7 +72,7 @@ impl Chapter {
         Self { kinds, hash: hex(&digest.finalize()), source: Source::Shelf }
     }
 
-    /// The chapter of a page of discovery, or of `/version`.
+    /// The entry for a discovery endpoint, or for `/version`.
     pub(super) fn outline(path: &str) -> Self {
         let get = json!({"description": "what is served here", "responses": {"200": {"description": "OK"}}});
         let info = json!({"title": "Hanse", "version": "unversioned"});
@@ -80,7 +80,7 @@ impl Chapter {
         Self { kinds: Vec::new(), hash: hex(&Sha256::digest(document.to_string())), source: Source::Outline(document) }
     }
 
-    /// The document of v3. It has the same hash in every form.
+    /// The v3 document. It has the same hash in every encoding.
     pub(super) fn document(&self, form: Form) -> Document {
         match &self.source {
             Source::Kept(kept) => kept.get(form, || self.made(form)).clone(),
@@ -89,7 +89,7 @@ impl Chapter {
         }
     }
 
-    /// What the chapter adds to the document of v2.
+    /// This group version's contribution to the v2 document.
     pub(super) fn v2(&self) -> Option<Share> {
         let first = self.kinds.first()?;
         openapi::v2::share(&self.kinds, &first.group, &first.version)
@@ -102,16 +102,19 @@ impl Chapter {
     }
 }
 
-/// What of a kind is served, beside what its definition says: a definition that is being deleted serves less.
+/// The served names, verbs and subresources of a kind, as hash input. The CRD's digest is not enough: a CRD that is
+/// being deleted serves less.
 fn served(kind: &Kind) -> String {
     let verbs: Vec<&str> = kind.verbs.iter().map(|verb| verb.as_str()).collect();
     let parts: Vec<&str> = kind.subresources.iter().filter_map(|part| part.segment()).collect();
     format!("{} {} {} {} {verbs:?} {parts:?}\n", kind.plural, kind.kind, kind.list_kind, kind.namespaced)
 }
 
-/// To be raised when a release makes other documents of the same kinds: URLs with a hash are kept for a year.
+/// Increment this when a release produces different documents for the same kinds, because clients cache URLs with a
+/// hash for a year.
 const FORM: u32 = 1;
-/// The SHA-256 of all built-in documents, so that the index need not make them. A test names the new value when one changes.
+/// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
+/// changes.
 const BUILT_IN_DIGEST: &str = "0FA1031960EA0D9D09AF22BE5F9D09B532ADD4C7CDA6D6AE5C3DF492B5BB9034";
 
 #[cfg(test)]

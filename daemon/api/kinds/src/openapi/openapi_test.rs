@@ -1,4 +1,4 @@
-//! Holds the documents to what clients look for in them.
+//! Tests that the documents contain the entries that clients look for.
 
 use hanse_schema::kinds::KINDS;
 use hanse_schema::openapi::{group_versions, path};
@@ -55,8 +55,8 @@ fn what_is_not_served_is_told() {
     assert_eq!(open_api.answer(Place::Index, Some(b"image/png"), None).unwrap().status(), 200);
 }
 
-/// What kubectl looks for before it sends a write: k8s.io/cli-runtime/pkg/resource/query_param_verifier_v3.go and
-/// k8s.io/kubectl/pkg/cmd/apply/patcher.go.
+/// Checks the entries that kubectl looks for before it sends a write:
+/// k8s.io/cli-runtime/pkg/resource/query_param_verifier_v3.go and k8s.io/kubectl/pkg/cmd/apply/patcher.go.
 #[test]
 fn kubectl_finds_what_it_needs_to_validate_and_to_patch() {
     let open_api = OpenApi::built_in();

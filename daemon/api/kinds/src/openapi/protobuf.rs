@@ -1,15 +1,14 @@
-//! OpenAPI documents in protobuf: the messages of gnostic (github.com/google/gnostic-models, `OpenAPIv2.proto` and
-//! `OpenAPIv3.proto`), written from the JSON documents by tables.
+//! Encodes OpenAPI documents in protobuf, as the messages of gnostic (github.com/google/gnostic-models,
+//! `OpenAPIv2.proto` and `OpenAPIv3.proto`). Tables drive the translation from the JSON documents.
 //!
-//! Values without a schema of their own (extensions, defaults, enumerations) are text in gnostic's messages: YAML, of which
-//! JSON is a part.
+//! gnostic stores values without a schema (extensions, defaults, enumerations) as YAML text, of which JSON is a subset.
 
 pub(super) mod v2;
 pub(super) mod v3;
 
 use serde_json::{Map, Value};
 
-/// How a value of JSON is written.
+/// The protobuf encoding of a JSON value.
 #[derive(Clone, Copy)]
 pub(super) enum Form {
     /// A string.
@@ -30,35 +29,35 @@ pub(super) enum Form {
     One(&'static Message),
     /// A list of objects.
     Each(&'static Message),
-    /// In a message of its own, under the number 1.
+    /// Wrapped in its own message, as field 1.
     Wrapped(&'static Self),
     /// The type of a schema in v2: one name, or several.
     Types,
-    /// A default in v3: a number, a truth value or a text; nothing of anything else.
+    /// A default in v3: a number, a boolean or a string. Any other value is omitted.
     Default,
-    /// true or false under the number 2, or else an object.
+    /// A boolean as field 2, or else an object.
     BoolOr(&'static Message),
 }
 
-/// A message that an object is written as.
+/// The mapping from a JSON object to a protobuf message.
 pub(super) struct Message {
-    /// Keys, their numbers, and how their values are written.
+    /// The keys, with their field numbers and encodings.
     fields: &'static [(&'static str, u32, Form)],
-    /// The number of the entries for keys that begin with `x-`; 0 where there are none.
+    /// The field number for keys that begin with `x-`; 0 if the message has no extensions.
     extensions: u32,
-    /// The number of the entries for all other keys, and how their values are written.
+    /// The field number and encoding for all other keys.
     entries: Option<(u32, Form)>,
-    /// The numbers of this message in the messages around it, which say which of several alternatives it is.
+    /// The field numbers in the enclosing wrapper messages, which select a `oneof` alternative.
     path: &'static [u32],
-    /// What is written instead, by what the object holds.
+    /// Selects another message, depending on the object's content.
     instead: fn(&Map<String, Value>) -> Option<&'static Self>,
 }
 
-/// A message without peculiarities.
+/// The default message: no fields and no special cases.
 const PLAIN: Message = Message { fields: &[], extensions: 0, entries: None, path: &[], instead: |_| None };
 
 impl Message {
-    /// The object as this message, without number and length.
+    /// Encodes the object as this message, without tag and length.
     pub(super) fn written(&self, object: &Map<String, Value>) -> Vec<u8> {
         (self.instead)(object).unwrap_or(self).inside(object)
     }
@@ -141,7 +140,7 @@ impl Form {
     }
 }
 
-/// An entry of a map: its name under 1, its value under 2.
+/// Appends a map entry: its name as field 1, its value as field 2.
 pub(super) fn named(number: u32, name: &str, form: Form, value: &Value, out: &mut Vec<u8>) {
     let mut entry = Vec::new();
     put_bytes(1, name.as_bytes(), &mut entry);
@@ -155,14 +154,14 @@ fn any(value: &Value) -> Vec<u8> {
     bytes
 }
 
-/// The value of a count, which definitions may write with a fraction of zero.
+/// The value of a count, which CRDs may write with a zero fraction.
 fn whole(value: &Value) -> Option<i64> {
     #[expect(clippy::cast_possible_truncation, reason = "a whole number of this size fits")]
     let rounded = |float: f64| (float.fract() == 0.0 && float.abs() < 9.0e18).then_some(float as i64);
     value.as_i64().or_else(|| value.as_f64().and_then(rounded))
 }
 
-/// Appends a field that is a length and bytes.
+/// Appends a length-delimited field.
 pub(super) fn put_bytes(number: u32, bytes: &[u8], out: &mut Vec<u8>) {
     put_tag(number, LENGTH, out);
     varint(bytes.len() as u64, out);

@@ -1,4 +1,4 @@
-//! Keeps documents that can be made again, up to a number of bytes: the ones used last.
+//! An LRU cache of rebuildable documents, limited by total bytes.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crate::document::Document;
 
-/// The shelf. Who asks for a document that is being made waits for it.
+/// The cache. A caller that requests a document while it is being built waits for it.
 #[derive(Debug)]
 pub(super) struct Shelf<K> {
     bytes_max: usize,
@@ -16,7 +16,7 @@ pub(super) struct Shelf<K> {
 #[derive(Debug)]
 struct Places<K> {
     by_key: HashMap<K, Place>,
-    /// Counts requests; the documents with the lowest counts are the first to go.
+    /// A request counter that orders uses. The document with the lowest count is evicted first.
     count: u64,
     bytes: usize,
 }
@@ -29,12 +29,12 @@ struct Place {
 }
 
 impl<K: Hash + Eq + Clone> Shelf<K> {
-    /// An empty shelf for documents of together so many bytes.
+    /// Creates an empty cache with this capacity in bytes.
     pub(super) fn new(bytes_max: usize) -> Self {
         Self { bytes_max, places: Mutex::new(Places { by_key: HashMap::new(), count: 0, bytes: 0 }) }
     }
 
-    /// The document of this key, made if it is not there.
+    /// Returns the document for this key, and builds it on a miss.
     pub(super) fn get(&self, key: K, make: impl FnOnce() -> Document) -> Document {
         let slot = {
             let mut places = self.locked();
@@ -61,7 +61,7 @@ impl<K: Hash + Eq + Clone> Shelf<K> {
         document
     }
 
-    /// Notes how large a new document is, and makes room for it.
+    /// Records the size of a new document, and evicts documents until the cache is within its capacity.
     fn weigh(&self, key: &K, slot: &Arc<OnceLock<Document>>, bytes: usize) {
         let mut places = self.locked();
         let Some(place) = places.by_key.get_mut(key).filter(|place| Arc::ptr_eq(&place.document, slot)) else {
@@ -70,7 +70,7 @@ impl<K: Hash + Eq + Clone> Shelf<K> {
         place.bytes = bytes;
         places.bytes += bytes;
         while places.bytes > self.bytes_max {
-            // Documents that are still being made weigh nothing, and must stay to be found.
+            // Documents that are still being built have size 0, and must stay so that other callers find them.
             let weighed = places.by_key.iter().filter(|(_, place)| place.bytes > 0);
             let Some(oldest) = weighed.min_by_key(|(_, place)| place.used).map(|(key, _)| key.clone()) else { return };
             if let Some(place) = places.by_key.remove(&oldest) {
@@ -79,7 +79,7 @@ impl<K: Hash + Eq + Clone> Shelf<K> {
         }
     }
 
-    /// No panic can happen while the lock is held; were there one, the map would be whole all the same.
+    /// Ignores poisoning: nothing panics under the lock, and the map would stay consistent if something did.
     fn locked(&self) -> MutexGuard<'_, Places<K>> {
         self.places.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,4 @@
-//! The bodies of requests and answers, as an audit event may show them.
+//! Decodes request and response bodies for audit events, and withholds those with secrets.
 
 use hanse_schema::kind::by_plural;
 use hanse_schema::protobuf;
@@ -7,7 +7,7 @@ use serde_json::Value;
 use hanse_api_http::request::ResourcePath;
 use hanse_api_http::yaml;
 
-/// Whether bodies at this path hold secrets. Messages of errors may quote them, too.
+/// Whether bodies at this path hold secrets. Error messages may quote them, too.
 pub(super) fn is_secret(path: &ResourcePath) -> bool {
     matches!(&*path.resource, "secrets" | "tokenreviews") || path.subresource.as_deref() == Some("token")
 }
@@ -33,7 +33,7 @@ fn decoded(path: &ResourcePath, bytes: &[u8]) -> Option<Value> {
     }
 }
 
-/// Of an object, or of the items of a list.
+/// Removes `managedFields` from an object, or from the items of a list.
 pub(super) fn remove_managed_fields(value: &mut Value) {
     if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.shift_remove("managedFields");

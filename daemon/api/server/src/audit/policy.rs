@@ -9,7 +9,7 @@ use hanse_api_authn::config_file::{self, FileError};
 use hanse_api_authn::user::User;
 use hanse_api_http::request::ResourcePath;
 
-/// A policy, checked.
+/// A validated audit policy.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Policy {
@@ -59,7 +59,7 @@ pub(super) enum Stage {
     Panic,
 }
 
-/// What rules look at.
+/// The request attributes that rules match.
 pub(super) struct Attributes<'a> {
     pub(super) user: &'a User,
     pub(super) verb: &'a str,
@@ -68,7 +68,7 @@ pub(super) struct Attributes<'a> {
     pub(super) resource: Option<&'a ResourcePath>,
 }
 
-/// How much of a request is logged.
+/// The level and omissions with which a request is logged.
 pub(super) struct Detail {
     pub(super) level: Level,
     pub(super) omit_stages: Vec<Stage>,

@@ -1,4 +1,4 @@
-//! The events that wait for one sink, and their delivery in batches: at least once, and in order but for those that the sink rejects.
+//! The event queue of one sink. Delivers batches at least once and in order, except for events that the sink rejects.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,25 +11,25 @@ use hanse_metrics::metric::Metric;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Where events go.
+/// A destination for audit events.
 pub trait Sink: Send + Sync {
     /// Its label in metrics and logs.
     fn name(&self) -> &'static str;
 
-    /// Takes events. Each is one line of JSON with its line feed.
+    /// Writes a batch of events. Each is one line of JSON, including its line feed.
     ///
     /// # Errors
-    /// See [`SinkError`].
+    /// [`SinkError`]: the sink is unavailable, or rejects the batch.
     fn write(&self, lines: Vec<Bytes>) -> BoxFuture<'_, Result<(), SinkError>>;
 }
 
-/// A sink has not taken a batch.
+/// A sink did not accept a batch.
 #[derive(Debug, thiserror::Error)]
 pub enum SinkError {
-    /// It may take the batch later.
+    /// The sink may accept the batch later.
     #[error("{0}")]
     Unavailable(String),
-    /// It objects to the batch, or to the form of the request.
+    /// The sink rejects the batch, or the format of the request.
     #[error("{0}")]
     Rejected(String),
 }
@@ -43,13 +43,13 @@ pub(super) struct Queue {
 
 #[derive(Default)]
 struct Backlog {
-    /// A batch stays here until the sink has taken it.
+    /// A batch stays here until the sink has accepted it.
     lines: VecDeque<Bytes>,
     /// Events that a working sink has rejected one by one. They do not hold up the others.
     rejected: VecDeque<Bytes>,
-    /// When `rejected` is tried next; `None` for at once.
+    /// The time of the next retry of `rejected`; `None` means immediately.
     retry_at: Option<Instant>,
-    /// Of `lines` and `rejected`.
+    /// The total size of `lines` and `rejected`.
     bytes: usize,
     written: u64,
     dropped: u64,
@@ -181,7 +181,7 @@ impl Queue {
     }
 }
 
-/// Above it events are dropped.
+/// Events that would exceed this queue size are dropped.
 const QUEUE_BYTES_MAX: usize = 32 << 20;
 /// A larger event is a batch of its own.
 const BATCH_BYTES_MAX: usize = 512 << 10;

@@ -1,4 +1,4 @@
-//! The audit event of one request. It grows while the request is answered, and is logged at each stage.
+//! The audit event of one request. It is filled in while the request is handled, and logged at each stage.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use hanse_api_http::request::{Request, RequestKind, ResourcePath, Target, Verb};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
 
-/// A request as it has arrived.
+/// A request as received.
 pub(crate) struct Arrival<'a> {
     pub(crate) method: &'a Method,
     /// Path and query.
@@ -33,14 +33,14 @@ pub(crate) struct Arrival<'a> {
     pub(crate) wall_ms: u64,
 }
 
-/// Where a request comes from.
+/// The source of a request.
 #[derive(Clone, Copy)]
 pub(crate) enum Source {
     Client(Option<IpAddr>),
     Daemon,
 }
 
-/// Logs its last stage when it is dropped, so a client that disconnects does not escape the log.
+/// The audit record of one request. Logs its last stage on drop, so a client that disconnects does not escape the log.
 pub(crate) struct Record {
     audit: Arc<Audit>,
     clock: Arc<dyn Clock>,
@@ -53,11 +53,11 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// Logs the stage `RequestReceived`. `user` is `None` where authentication has failed. Returns `None` for a request that the
-    /// policy leaves out.
+    /// Logs the stage `RequestReceived`. `user` is `None` if authentication failed. Returns `None` for a request that
+    /// the policy omits.
     ///
     /// # Errors
-    /// 503: see [`Overflow::Refuse`].
+    /// 503: a sink's queue is half full under [`Overflow::Refuse`].
     pub(crate) fn begin(
         audit: &Arc<Audit>,
         services: &Services,
@@ -107,7 +107,7 @@ impl Record {
         Ok(Some(record))
     }
 
-    /// Notes what authorization has decided, and as whom the request goes on.
+    /// Records the authorization decision and the impersonated user, if any.
     pub(crate) fn authorized(&mut self, services: &Services, permit: &Result<Permit, Failure>, user: &User) {
         let place = permit.as_ref().map(Permit::place);
         if let Ok(Place::Here(located) | Place::Elsewhere(located)) = place {
@@ -116,7 +116,7 @@ impl Record {
         match place {
             Ok(Place::Elsewhere(located)) => {
                 self.annotate("hanse.dev/forwarded-to", located.group.as_str());
-                // The home logs the bodies. Here nobody has authorized the sender.
+                // The home logs the bodies. This daemon has not authorized the client.
                 self.detail.level = Level::Metadata;
             }
             Ok(_) => self.annotate("authorization.k8s.io/decision", "allow"),
@@ -132,7 +132,7 @@ impl Record {
         }
     }
 
-    /// Reads the body of an authorized write, where the level asks for it, and puts it back.
+    /// Reads the body of an authorized write if the audit level requires it, and puts it back into the request.
     pub(crate) async fn read_request(&mut self, request: &mut RequestBody) -> Result<(), Failure> {
         if self.detail.level >= Level::Request && self.resource.as_ref().is_some_and(|path| !path.verb.reads()) {
             let bytes = request.read().await?;
@@ -150,7 +150,7 @@ impl Record {
         self.last_stage = Stage::Panic;
     }
 
-    /// Notes the answer. The record of a watch lives until its stream ends.
+    /// Records the response. The record of a watch lives until its stream ends.
     pub(crate) fn finish(mut self: Box<Self>, answer: Result<Answer, Failure>) -> Result<Answer, Failure> {
         let answer = answer.inspect_err(|failure| {
             let mut status =
@@ -173,7 +173,7 @@ impl Record {
         })
     }
 
-    /// The name of a new object is in the answer only.
+    /// Reads the response body for `responseObject`, and for the name of a new object, which may appear only there.
     fn read_answer(&mut self, answer: Body) -> Body {
         let Some(length) = http_body::Body::size_hint(&answer).exact() else { return answer };
         let is_shown = self.detail.level == Level::RequestResponse && self.fits(length);
@@ -206,7 +206,7 @@ impl Record {
         if self.detail.omit_managed_fields {
             body::remove_managed_fields(&mut object);
         }
-        // Aliases of YAML can make it larger than it was sent.
+        // YAML aliases can make the object larger than the body that was sent.
         self.fits(object.to_string().len() as u64).then_some(object)
     }
 
@@ -275,5 +275,5 @@ fn cut(text: &str) -> &str {
 
 /// A larger body is left out, and the event is marked as truncated.
 const BODY_BYTES_MAX: u64 = 256 << 10;
-/// A longer message or user agent is cut.
+/// A longer message or user agent is truncated.
 const TEXT_CHARACTERS_MAX: usize = 1_024;

@@ -9,14 +9,14 @@ use crate::audit::queue::{Sink, SinkError};
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_egress::{Caller, Fault};
 
-/// The sink.
+/// The audit sink that posts to a webhook.
 pub struct Webhook {
     endpoint: Arc<Endpoint>,
     caller: Caller,
 }
 
 impl Webhook {
-    /// A webhook that has not been called yet.
+    /// Creates the sink without calling the webhook.
     #[must_use]
     pub fn new(endpoint: Endpoint) -> Self {
         Self { endpoint: Arc::new(endpoint), caller: Caller::of_operator() }

@@ -1,4 +1,4 @@
-//! Which queues an authorized request waits in.
+//! Classifies an authorized request into its fairness queues.
 
 use hanse_base::id::ClusterId;
 
@@ -8,29 +8,31 @@ use hanse_api_authn::user::{SCOPES, User};
 use hanse_api_http::federation::Purpose;
 use hanse_api_http::request::{RequestKind, Verb};
 
-/// What fairness knows of a request.
+/// The attributes that select a request's queues.
 pub(crate) struct Class<'a> {
     pub(super) level: Level,
     pub(super) cluster: Option<ClusterId>,
-    /// The authenticated user: impersonation gives no further seats.
+    /// The authenticated user, so that impersonation gains no further permits.
     pub(super) sender: &'a User,
-    /// A request for one lease. It waits behind no other request, also where it is forwarded.
+    /// A request for a single Lease. It never queues behind other kinds of request, even when forwarded.
     pub(super) is_lease: bool,
     pub(super) is_watch: bool,
 }
 
-/// Levels share no seats. A request holds its seat while another region answers it, so shared seats could deadlock.
+/// A priority level. Levels share no permits: a request holds its permit while it waits for another region, so sharing
+/// could deadlock.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Level {
     Ordinary,
     Lease,
-    /// On its way to its home, or outside all workspaces. No workspace has authorized it, so it takes no workspace's seats.
+    /// A request being forwarded to its home, or outside all workspaces. No workspace has authorized it, so it takes no
+    /// workspace's permits.
     Forwarded,
-    /// Another region's part in a write of a Workspace.
+    /// A request that another region sends as part of a Workspace write.
     Nested,
 }
 
-/// Requests at work in each [`Level`].
+/// The concurrency limit of each [`Level`].
 pub(super) const SEATS: [usize; 4] = [1_024, 256, 512, 256];
 
 impl<'a> Class<'a> {
@@ -62,7 +64,8 @@ impl<'a> Class<'a> {
         Self { level, cluster, sender, is_lease, is_watch: inquiry.request.is_watch() }
     }
 
-    /// Tenants choose the names of their service accounts and certificates, so a name alone does not tell users apart.
+    /// The key of the user's flow. Tenants choose the names of their service accounts and certificates, so a name alone
+    /// does not identify a user.
     pub(super) fn identity(&self) -> (&str, &str, &[String]) {
         (&self.sender.name, &self.sender.uid, self.sender.extra(SCOPES))
     }

@@ -32,7 +32,7 @@ async fn send(fairness: &Fairness, who: &str, work_s: u64) -> Result<Answer, Fai
     fairness.run(&class, std::pin::pin!(work)).await
 }
 
-/// Sends requests of one second at once. Returns the second in which each was answered, or refused.
+/// Sends concurrent requests that each take one second. Returns the second in which each completed or was rejected.
 async fn seconds(fairness: &Fairness, senders: &[&str]) -> Vec<Result<u64, u64>> {
     let began = Instant::now();
     let one = async |who: &&str| {

@@ -1,4 +1,4 @@
-//! The queue of one workspace, or of one user in it, and the table of those that are in use.
+//! A flow is the queue of one workspace, or of one user in it. A table holds the flows in use.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher;
@@ -13,13 +13,13 @@ use super::Shares;
 use super::class::{Class, Level};
 
 pub(super) struct Flow {
-    /// Places for requests that wait.
+    /// Bounds the waiting requests.
     pub(super) queue: Semaphore,
-    /// Held by the first of them.
+    /// Held by the request at the front of the queue.
     pub(super) turn: tokio::sync::Mutex<()>,
     pub(super) seats: Semaphore,
     pub(super) watches: Arc<Semaphore>,
-    /// When its share of the processor will have paid for what it has used: a leaky bucket.
+    /// A leaky bucket: the time at which the flow's CPU share will have covered its usage.
     paid_at: Mutex<Instant>,
 }
 
@@ -39,7 +39,7 @@ impl Flow {
         *paid_at = (now.max(*paid_at) + time).min(now + DEBT_MAX);
     }
 
-    /// How long until the flow is within its share.
+    /// The time until the flow is back within its share.
     pub(super) fn debt(&self) -> Duration {
         locked(&self.paid_at).saturating_duration_since(Instant::now() + BURST)
     }
@@ -58,7 +58,7 @@ pub(super) struct Flows(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
-    /// By a keyed hash of what names them, so that a look-up allocates nothing.
+    /// Keyed by a randomly keyed hash of the flow's identity, so that a look-up allocates nothing.
     flows: HashMap<u64, Arc<Flow>>,
     /// At this size the idle flows are removed.
     sweep_at: usize,
@@ -100,15 +100,16 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Waiting requests of one user in one workspace. Above it: 429.
+/// The maximum number of waiting requests of one user in one workspace; further ones get 429.
 pub(super) const USER_QUEUED_MAX: usize = 256;
-/// Waiting requests of one workspace. Above it: 429.
+/// The maximum number of waiting requests of one workspace; further ones get 429.
 pub(super) const WORKSPACE_QUEUED_MAX: usize = 512;
-/// A workspace may use its share of this much time at once.
+/// A workspace may use its share of this much time in one burst.
 const BURST: Duration = Duration::from_secs(1);
-/// Time is measured by the clock, so a stall of the machine is charged, too. It must not lock a workspace out.
+/// Caps a flow's debt. Usage is measured as elapsed time, so a stall of the machine is charged too, and must not lock a
+/// workspace out.
 const DEBT_MAX: Duration = Duration::from_secs(5);
-/// How long after a request its workspace counts as active.
+/// A workspace counts as active for this long after a request.
 const ACTIVE: Duration = Duration::from_secs(1);
-/// Idle flows that the table may hold, beside one for each that is in use.
+/// The number of idle flows that the table may hold, in addition to one for each flow in use.
 const IDLE_FLOWS: usize = 1_024;

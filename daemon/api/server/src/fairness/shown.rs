@@ -1,4 +1,5 @@
-//! What fairness enforces, as FlowSchemas and PriorityLevelConfigurations. Annotations hold what those kinds have no field for.
+//! Presents the fairness settings as FlowSchemas and PriorityLevelConfigurations. Annotations hold the settings for
+//! which those kinds have no field.
 
 use hanse_store::key::Key;
 use serde_json::{Value, json};
@@ -52,7 +53,7 @@ impl Shares {
     }
 }
 
-/// What `class` decides.
+/// The FlowSchemas that describe the classification in `class`.
 fn schemas() -> [Value; 4] {
     let on = |verbs: &[&str], group: &str, resource: &str| json!([{"verbs": verbs, "apiGroups": [group], "resources": [resource], "clusterScope": true, "namespaces": ["*"]}]);
     let all = json!({"resourceRules": on(&["*"], "*", "*"), "nonResourceRules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}]});

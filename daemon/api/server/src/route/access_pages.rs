@@ -1,4 +1,5 @@
-//! Questions that Kubernetes has no request for: which workspaces may I enter, which exports may I bind, and who can do this here.
+//! Access queries that Kubernetes has no API for: the workspaces that a user may enter, the exports that a user may
+//! bind, and the subjects that may perform an action.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,10 +24,11 @@ use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::{EXPORTS, scope};
 use hanse_api_publication::lag::GRACE;
 
-/// Workspaces that are looked at before other requests run.
+/// The number of workspaces checked before yielding to other requests.
 const SLICE: usize = 64;
 
-/// All workspaces that the user may enter, by this region's state and copies. `incomplete` names regions whose copy is too old, or behind.
+/// Lists the workspaces that the user may enter, from this region's state and copies. `incomplete` names the regions
+/// whose copy is too old or lagging.
 pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<Answer, Failure> {
     let state = services.federation.local().read().await?;
     let incomplete = too_old(services, &state, user);
@@ -46,7 +48,7 @@ pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<An
     Ok(json_page(json!({"items": items, "incomplete": incomplete}).to_string().into()))
 }
 
-/// As [`my_workspaces`], for the exports that the user may bind, or whose content he may list.
+/// Like [`my_workspaces`], for the exports that the user may bind, or whose content the user may list.
 pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Answer, Failure> {
     let state = services.federation.local().read().await?;
     let (incomplete, urls) = (too_old(services, &state, user), region_urls(&state));
@@ -83,7 +85,8 @@ fn too_old(services: &Services, state: &State, user: &User) -> BTreeSet<GroupId>
     others.map(|region| region.group).filter(is_outdated).collect()
 }
 
-/// The subjects whose bindings grant what the query names, as far as the sender may list those bindings.
+/// Lists the subjects whose bindings grant the queried action, limited to the bindings that the requesting user may
+/// list.
 pub(super) async fn who_can(
     services: &Services,
     inquiry: &Inquiry<'_>,
@@ -100,7 +103,7 @@ pub(super) async fn who_can(
     let rights = Rights::of(&inquiry.user, &policy);
     rights.expect(&Action { namespace, ..Action::new("list", RBAC, "rolebindings", "") })?;
     let complete = rights.grant(&Action::new("list", RBAC, "clusterrolebindings", ""));
-    // Without a namespace: in any.
+    // A query without a namespace matches bindings in any namespace.
     let is_asked = |own: &str| {
         if own.is_empty() { complete } else { action.path.is_none() && (namespace.is_empty() || own == namespace) }
     };

@@ -1,4 +1,4 @@
-//! Who counts as the agent of a cluster, and the connections that it opens.
+//! Authenticates the agents of mounted clusters and accepts their connections.
 
 use std::sync::Arc;
 
@@ -27,10 +27,11 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::shard;
 use hanse_api_mount::object::Agent;
 
-/// The ClusterAgent that the request names, if the proof is its key, or its invitation for a registration. Roles do not count.
+/// The ClusterAgent that the request names, if the credentials are its key or, for a registration, its invitation. RBAC
+/// does not apply.
 ///
 /// # Errors
-/// 401.
+/// 401: the agent does not exist, or the credentials do not match.
 pub(super) fn proved(
     services: &Services,
     state: &State,
@@ -49,14 +50,15 @@ pub(super) fn proved(
     Agent::get(state, cluster, name).filter(is_proved).ok_or(Failure::Unauthorized)
 }
 
-/// Whom admission and the audit log see.
+/// The agent's user for admission and the audit log.
 pub(super) fn user(agent: &Agent) -> User {
     let mut user = User::authenticated(&format!("{USER_PREFIX}{}", agent.id.name), "", std::iter::empty());
     confine(&mut user, agent.id.cluster.as_str());
     user
 }
 
-/// What an invitation needs: tenants may not list Shards. The regions begin with the home, and those out of reach come last.
+/// Returns the data for an invitation, because tenants may not list Shards. The regions start with the home, and
+/// unreachable ones come last.
 pub(super) fn place(services: &Services, user: &User, Located { cluster, group }: &Located) -> Result<Answer, Failure> {
     let (state, mut regions) = (services.federation.local().view(), services.federation.regions());
     if let Some(new) = regions.iter().find(|view| view.reachable && shard::get(&state, view.group.as_str()).is_none()) {
@@ -74,7 +76,7 @@ pub(super) fn place(services: &Services, user: &User, Located { cluster, group }
     Ok(json_page(page.to_string().into()))
 }
 
-/// Takes a control or a data connection.
+/// Accepts a control or a data connection.
 pub(super) async fn connect(
     services: &Services,
     inquiry: &Inquiry<'_>,
@@ -104,7 +106,7 @@ pub(super) async fn connect(
     if let Some(tunnel) = services.tunnels.of_instance(&agent.id, instance) {
         return Ok(switching(tunnel.data()));
     }
-    // A balancer has led it to another daemon than its control connection.
+    // A load balancer sent this data connection to a different daemon than the control connection.
     for daemon in services.federation.daemons(&[region]).into_iter().filter(|_| !carried) {
         let request = Carried {
             method: "GET".to_owned(),

@@ -1,4 +1,5 @@
-//! Whether a request may be made, and as whom. The home of its logical cluster decides: a request that goes there is only carried.
+//! Authorizes a request and resolves impersonation. The home of the logical cluster decides: a request for another
+//! region is forwarded undecided.
 
 use std::sync::Arc;
 
@@ -23,23 +24,23 @@ use hanse_api_kinds::shard::is_shards;
 use hanse_api_mount::object as mount;
 use hanse_api_workspace::orphan;
 
-/// Where a request may go. Only [`authorize`] makes one, and routing goes by it and not by the URL: nothing reads across logical
-/// clusters without it, and a rename between decision and answer leads nowhere else.
+/// The authorized destination of a request. Only [`authorize`] creates one, and routing uses it instead of the URL. So
+/// no request reads across logical clusters without one, and a rename after the decision cannot redirect the request.
 pub(crate) struct Permit {
     place: Place,
-    /// In the virtual workspace of an export.
+    /// Set for a request in the virtual workspace of an export.
     opened: Option<Opened>,
 }
 
-/// What a [`Permit`] is for.
+/// The destination of a [`Permit`].
 pub(crate) enum Place {
     /// No logical cluster.
     Host,
     /// All logical clusters of this group.
     Wildcard,
-    /// This daemon answers for the logical cluster.
+    /// This daemon serves the logical cluster.
     Here(Located),
-    /// The request is carried to the home, which decides.
+    /// The request is forwarded to the home, which authorizes it.
     Elsewhere(Located),
 }
 
@@ -57,13 +58,13 @@ impl Permit {
     }
 }
 
-/// Authorizes the request. Where it impersonates, its user is the impersonated one afterwards.
+/// Authorizes the request. On impersonation, replaces its user with the impersonated one.
 ///
 /// # Errors
-/// 403; 404 to administrators for a logical cluster that does not exist; 503 where nobody can decide.
+/// 403; 404 to administrators for a logical cluster that does not exist; 503 if the policy is unavailable.
 pub(crate) async fn authorize(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit, Failure> {
     let permit = decide(services, inquiry).await;
-    // kubectl shows no message of a refused discovery, only its warnings.
+    // For rejected discovery, kubectl shows only the warnings, not the message.
     if let Err(refusal) = &permit
         && refusal.code() == 403
         && matches!(&*inquiry.request.rest, "/api" | "/apis")
@@ -87,7 +88,8 @@ async fn decide(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit
     if [Some(&*inquiry.user), wanted.as_ref()].into_iter().flatten().any(|user| lifecycle_of(user).is_some()) {
         return Err(inquiry.refused("only virtual workspaces give the groups of initializers and terminators"));
     }
-    // The owner of the row has authorized the write. It asks the parent's admission, which stores nothing.
+    // The region that owns the row has authorized the write. This request only runs the parent's admission, which
+    // stores nothing.
     let is_question = inquiry.carried
         && matches!(&inquiry.request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_question(path));
     if inquiry.proof == Proof::Anonymous {
@@ -102,7 +104,7 @@ async fn decide(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit
     if inquiry.request.export.is_some() {
         return Box::pin(of_provider(services, inquiry, wanted.as_ref())).await;
     }
-    // It asks the roles of every workspace, and needs none of `root`.
+    // These queries check the RBAC of every workspace, and need no permission in `root`.
     if matches!(inquiry.request.kind, RequestKind::MyWorkspaces | RequestKind::MyExports) && wanted.is_none() {
         return Ok(Permit::to(Place::Host));
     }
@@ -110,7 +112,7 @@ async fn decide(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit
         return Box::pin(outside_clusters(services, inquiry, wanted)).await.map(Permit::to);
     };
     let located = find(services, text, inquiry).await?;
-    // The replica did not know the workspace yet when the request was read.
+    // The replica did not know the workspace yet when the request was parsed.
     if text.as_str().contains(':')
         && inquiry.request.kind != RequestKind::WhoCan
         && mount::reference(&services.federation.local().view(), &located.cluster).is_some()
@@ -139,7 +141,8 @@ async fn decide(services: &Services, inquiry: &mut Inquiry<'_>) -> Result<Permit
     Ok(Permit::to(Place::Here(located)))
 }
 
-/// Every daemon decides about mounted clusters and their agents, so that they outlive the home. Only a registration goes there.
+/// Every daemon authorizes requests for mounted clusters and their agents, so they keep working when the home is down.
+/// Only a registration is forwarded to the home.
 async fn of_mount(services: &Services, inquiry: &mut Inquiry<'_>, wanted: Option<&User>) -> Result<Place, Failure> {
     let Inquiry { request, user, proof, .. } = &*inquiry;
     let (Target::Cluster(text), None, None) = (&request.target, &request.export, &request.lifecycle) else {
@@ -178,14 +181,14 @@ async fn of_provider(services: &Services, inquiry: &mut Inquiry<'_>, wanted: Opt
     })
 }
 
-/// Whether a region's word counts that a client holds the key of its certificate. Any region may ask a parent's admission, because
-/// it may create its own workspaces.
+/// Checks that the forwarding region is trusted to assert that a client holds the key of its certificate. Any region
+/// may request a parent's admission, because it may create its own workspaces.
 ///
 /// # Errors
-/// 403 with the way around it.
+/// 403 naming the alternatives; 401 for an agent's connection that another region forwarded.
 pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, user: &User) -> Result<(), Failure> {
     let is_foreign = from != services.federation.local().group();
-    // A region that has seen an agent's certificate must not take that agent's requests.
+    // A region that has seen an agent's certificate must not be able to receive that agent's requests.
     if is_foreign && matches!(request.kind, RequestKind::Agent(_, AgentVerb::Control | AgentVerb::Data)) {
         return Err(Failure::Unauthorized);
     }
@@ -198,7 +201,7 @@ pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, us
     Err(Action::of(request).refused(&user.name, &why))
 }
 
-/// Whether only the home can answer. Every region holds all Workspaces and Shards.
+/// Whether only the home can serve the request. Every region holds all Workspaces and Shards.
 pub(super) fn is_for_home(request: &Request) -> bool {
     match &request.kind {
         RequestKind::Resource(path) => !hanse_api_workspace::is_projected(path) && !is_shards(path),
@@ -223,7 +226,8 @@ async fn impersonate(
     Ok(())
 }
 
-/// At the host the roles of `root` decide, as in kcp. Objects of all logical clusters are for `system:masters`.
+/// Authorizes a request outside any logical cluster. At the host, the RBAC of `root` applies, as in kcp. Wildcard
+/// requests require `system:masters`.
 async fn outside_clusters(
     services: &Services,
     inquiry: &mut Inquiry<'_>,
@@ -250,7 +254,8 @@ async fn outside_clusters(
     Ok(Place::Host)
 }
 
-/// A 503 would tell a stranger that the workspace exists, and where.
+/// Returns 403 instead of 503 to a user without access while the home is unreachable. A 503 would reveal that the
+/// workspace exists, and its region.
 fn hide_from_strangers(services: &Services, inquiry: &Inquiry<'_>, located: &Located) -> Result<(), Failure> {
     if inquiry.user.is_administrator()
         || inquiry.request.lifecycle.is_some()
@@ -268,7 +273,7 @@ fn hide_from_strangers(services: &Services, inquiry: &Inquiry<'_>, located: &Loc
 
 /// Finds the logical cluster. Only administrators learn that it does not exist.
 async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) -> Result<Located, Failure> {
-    // By path it would tell the author of any type or export which workspaces exist.
+    // Resolving paths would reveal to the author of any type or export which workspaces exist.
     if (inquiry.request.lifecycle.is_some() || inquiry.request.export.is_some()) && text.id().is_none() {
         return Err(Failure::BadRequest(
             "a virtual workspace takes the id of a logical cluster, not a path".to_owned(),
@@ -281,7 +286,7 @@ async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) ->
     if let Some(located) = text.id().and_then(|id| orphan::deleted_parent(&home.view(), id, &inquiry.request)) {
         return Ok(located);
     }
-    // A child can be placed here before this region has heard of its parent.
+    // A child can be placed here before this region has learned of its parent.
     if matches!(inquiry.purpose, Purpose::CreateWorkspace { .. })
         && let Some(id) = text.id()
         && hanse_api_workspace::parent_known(home, &id).await
@@ -290,7 +295,7 @@ async fn find(services: &Services, text: &ClusterText, inquiry: &Inquiry<'_>) ->
         return Ok(located);
     }
     Err(match text.id() {
-        // kcp's plugin says "not found" after a 403 of discovery, and gives up on a 404.
+        // kcp's plugin reports "not found" after a 403 from discovery, and gives up on a 404.
         None if inquiry.user.is_administrator() && matches!(&*inquiry.request.rest, "/api" | "/apis") => {
             let why = format!("there is no workspace {}", text.as_str());
             inquiry.warnings.add(&[format!("{}: {why}", Failure::NoSuchPath.message())]);

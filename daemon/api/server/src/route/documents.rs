@@ -1,6 +1,6 @@
-//! What a logical cluster serves, as it tells its clients: discovery and OpenAPI.
+//! Serves the discovery and OpenAPI documents of a logical cluster.
 //!
-//! Its home tells it, which has its definitions.
+//! The home serves them, because it has the CRDs.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::catalogue::Catalogue;
 use hanse_api_kinds::{discovery, openapi};
 
-/// The document that a request is for.
+/// Returns the requested document.
 ///
 /// # Errors
 /// There is no such document, group or logical cluster.
@@ -69,7 +69,8 @@ fn discovered(
     catalogue.discovery(place, header(ACCEPT), header(IF_NONE_MATCH))
 }
 
-/// A page of OpenAPI, made on a thread where it holds nobody up: where there are many definitions it takes a while.
+/// Builds an OpenAPI document on a blocking thread, because with many CRDs it takes long enough to stall other
+/// requests.
 async fn described(catalogue: Arc<Catalogue>, path: OpenApiPath, inquiry: &Inquiry<'_>) -> Result<Answer, Failure> {
     let header = |name: HeaderName| header(&inquiry.headers, name).map(<[u8]>::to_vec);
     let (accept, known) = (header(ACCEPT), header(IF_NONE_MATCH));
@@ -116,8 +117,8 @@ fn index(signs_tokens: bool) -> Answer {
     json_page(bytes::Bytes::from(serde_json::json!({ "paths": paths }).to_string()))
 }
 
-/// The home's page of what a logical cluster serves. Nothing while the home is out of reach: then the built-in kinds are
-/// told of, some of which are served in every region.
+/// Fetches the document from the home. Returns `None` while the home is unreachable. The caller then lists the built-in
+/// kinds, some of which every region serves.
 async fn forwarded(
     services: &Arc<Services>,
     inquiry: &Inquiry<'_>,

@@ -1,4 +1,4 @@
-//! A request on its way to another region, and its answer on the way back.
+//! Forwards a request to another region and relays the response.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use hanse_api_http::federation::locate::Located;
 use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Purpose};
 use hanse_api_http::status::Failure;
 
-/// Has the home of the logical cluster answer.
+/// Forwards the request to the home of the logical cluster.
 pub(super) async fn forward(
     services: &Arc<Services>,
     inquiry: Inquiry<'_>,
@@ -40,10 +40,10 @@ pub(super) async fn forward(
     if watch { carried_watch(services, answer) } else { Ok(carried_answer(answer)) }
 }
 
-/// Packs a request, with the logical cluster's id in place of its path.
+/// Builds the forwarded request, with the logical cluster's id in place of its path.
 ///
 /// # Errors
-/// As reading the body.
+/// The body cannot be read.
 async fn carried_request(inquiry: Inquiry<'_>, cluster: &ClusterId) -> Result<Carried, Failure> {
     let Inquiry { method, request, headers, body, proof, .. } = inquiry;
     Ok(Carried {
@@ -56,7 +56,7 @@ async fn carried_request(inquiry: Inquiry<'_>, cluster: &ClusterId) -> Result<Ca
     })
 }
 
-/// As [`carried_answer`]; the stream counts as one of this daemon's watches, and ends when this server stops.
+/// Like [`carried_answer`], but the stream counts as one of this daemon's watches, and ends when this server stops.
 fn carried_watch(services: &Arc<Services>, carried: CarriedAnswer) -> Result<Answer, Failure> {
     let slot = Slot::watch(services)?;
     let mut closing = services.closing.subscribe();
@@ -64,7 +64,7 @@ fn carried_watch(services: &Arc<Services>, carried: CarriedAnswer) -> Result<Ans
     Ok(carried_answer(carried).map(|body| {
         let frames = BodyStream::new(body).take_until(closed);
         Body::stream(frames.filter_map(move |frame| {
-            // The slot lives as long as the stream.
+            // The permit lives as long as the stream.
             let _held = &slot;
             let data: Option<Result<Bytes, BodyError>> = match frame {
                 Ok(frame) => frame.into_data().ok().map(Ok),

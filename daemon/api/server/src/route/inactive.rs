@@ -1,6 +1,6 @@
-//! A workspace that an administrator has taken offline: it refuses requests, and its watches end. So do the watches of its exports
-//! and the streams of its mounted cluster, also when it is deleted. Its own watches end, too, when it leaves its path, which another
-//! workspace may take.
+//! Inactive workspaces. A workspace that an administrator has taken offline rejects requests, and its watches end. The
+//! watches of its exports and the streams of its mounted cluster end too, also on deletion. A workspace's own watches
+//! also end when it moves, because another workspace may take its path.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::copy::Origin;
 use hanse_api_publication::excerpt::scope;
 
-/// Beside roles and their bindings: the resources by which others get into a workspace.
+/// The resources, besides RBAC, that give others access to a workspace.
 const WAYS_IN: [(&str, &str); 4] = [
     ("", "serviceaccounts"),
     ("apis.kcp.io", "apibindings"),
@@ -31,7 +31,8 @@ const WAYS_IN: [(&str, &str); 4] = [
     ("mounts.hanse.dev", "clusteragents"),
 ];
 
-/// Refuses all but what kubectl needs to make the workspace active again, and what administrators need to revoke access.
+/// In an inactive workspace, rejects all requests except those that kubectl needs to reactivate it and those that
+/// administrators need to revoke access.
 pub(super) fn check(home: &dyn Home, cluster: &ClusterId, inquiry: &Inquiry<'_>) -> Result<(), Failure> {
     if !is_offline(&home.view(), cluster) {
         return Ok(());
@@ -58,7 +59,8 @@ fn is_for_revoking(request: &Request) -> bool {
     }
 }
 
-/// Whether this replica knows the logical cluster as inactive: by its LogicalCluster, by its Workspace, or for `root` by the copy.
+/// Whether this replica sees the logical cluster as inactive: from its LogicalCluster, from its Workspace, or for
+/// `root` from the published copy.
 pub(super) fn is_offline(state: &State, cluster: &ClusterId) -> bool {
     let description = logical_cluster::key(cluster).and_then(|key| state.get(&key));
     if let Some(object) = description.or_else(|| state.get(state.workspace_key(cluster)?)) {
@@ -70,19 +72,20 @@ pub(super) fn is_offline(state: &State, cluster: &ClusterId) -> bool {
     copy.is_some_and(|description| description["status"]["phase"] == "Inactive")
 }
 
-/// Whether the deletion of a workspace has come to its content, or is over. Until then its terminators may need its exports.
+/// Whether the deletion of a workspace has reached its content, or is complete. Until then its terminators may need its
+/// exports.
 pub(super) fn is_emptied(state: &State, cluster: &ClusterId) -> bool {
     let workspace = state.workspace_key(cluster).and_then(|key| state.get(key));
     state.tree().get(cluster).is_some_and(|node| node.row.deleted)
         || workspace.is_some_and(|workspace| workspace.label(PHASE_LABEL) == Some("Deleting"))
 }
 
-/// Whether the deletion of a workspace has begun, or is over.
+/// Whether the deletion of a workspace has started, or is complete.
 pub(super) fn is_deleted(state: &State, cluster: &ClusterId) -> bool {
     state.workspace_key(cluster).and_then(|key| state.get(key)).is_none_or(|workspace| workspace.deleting())
 }
 
-/// Ends when a workspace of any region is offline, or `is_gone` holds for it.
+/// Completes when the given workspace, in any region, is offline or satisfies `is_gone`.
 pub(super) async fn ended(home: Arc<dyn Home>, cluster: ClusterId, is_gone: fn(&State, &ClusterId) -> bool) {
     loop {
         let state = home.view();
@@ -97,12 +100,13 @@ pub(super) async fn ended(home: Arc<dyn Home>, cluster: ClusterId, is_gone: fn(&
     }
 }
 
-/// The changes of a logical cluster's state, or of all, from now on.
+/// Subscribes to future changes of one LogicalCluster, or of all.
 pub(super) fn subscribe(home: &dyn Home, cluster: Option<&ClusterId>) -> Subscription {
     home.hub().subscribe(scope(LOGICAL_CLUSTERS, cluster), home.view().revision())
 }
 
-/// Ends when one of them goes offline, or the only one leaves its path. A watch that has fallen behind the window ends by itself.
+/// Completes when a subscribed logical cluster goes offline. With `is_one`, also when it moves or is deleted. A watch
+/// that has fallen behind the history window ends by itself.
 pub(super) async fn went_offline(mut changes: Subscription, is_one: bool) {
     let moves = |event: &Event| {
         event
@@ -129,7 +133,7 @@ pub(super) async fn went_offline(mut changes: Subscription, is_one: bool) {
     std::future::pending().await
 }
 
-/// Time for a watch to send the deletions of a workspace that has gone.
+/// The time that a watch gets to send the deletion events of a deleted workspace.
 const LAST_EVENTS: Duration = Duration::from_secs(1);
-/// Where a mounted workspace tells its id.
+/// The path at which a mounted workspace serves its id.
 pub(super) const MOUNT_PAGE: &str = "/access/mount";

@@ -1,4 +1,4 @@
-//! A request between the server, which knows who sends it, and the place where it is answered.
+//! An authenticated request, as the server passes it to routing.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::Failure;
 
-/// A request whose sender is known, on its way to where it is answered.
+/// An authenticated request that has not been routed yet.
 pub(crate) struct Inquiry<'a> {
     pub(crate) method: http::Method,
     pub(crate) request: Request,
@@ -22,15 +22,16 @@ pub(crate) struct Inquiry<'a> {
     pub(crate) user: Arc<User>,
     pub(crate) proof: Proof,
     pub(crate) purpose: Purpose,
-    /// Whether another daemon carried it here: it is never carried further.
+    /// Whether another daemon forwarded it here. It is never forwarded again.
     pub(crate) carried: bool,
-    /// `None` where the request is not audited.
+    /// `None` if the request is not audited.
     pub(crate) annotations: Option<Annotations>,
     pub(crate) warnings: RefusalWarnings,
 }
 
 impl Inquiry<'_> {
-    /// The 403 for its sender. That for a mounted cluster reads as any other, so that it tells a stranger nothing.
+    /// The 403 for the request's user. For a mounted cluster it reads like any other 403, so it does not reveal the
+    /// mount.
     pub(super) fn refused(&self, reason: &str) -> Failure {
         let Request { kind, rest, raw_query, .. } = &self.request;
         let inner =

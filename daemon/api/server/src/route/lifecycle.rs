@@ -1,5 +1,5 @@
-//! The virtual workspaces of initializers and terminators (kcp contract §8): who may use one, what it shows, and as whom its
-//! requests run.
+//! The virtual workspaces of initializers and terminators: access control, visible objects, and the user that their
+//! requests run as.
 
 use std::sync::Arc;
 
@@ -29,13 +29,14 @@ pub(super) struct Controller {
     stage: &'static Stage,
     /// `<id of the type's logical cluster>:<type>`.
     name: String,
-    /// What the type permits it inside workspaces.
+    /// The permissions that the type grants it inside workspaces.
     rules: Vec<Rule>,
     user: User,
 }
 
 impl Controller {
-    /// Checks `initialize` or `terminate` on the type, for the sender or for the user whom he impersonates beside it.
+    /// Checks `initialize` or `terminate` on the type, for the sender or for the user that the sender impersonates in
+    /// the type's workspace.
     pub(super) async fn of(
         services: &Services,
         lifecycle: &Lifecycle,
@@ -64,7 +65,7 @@ impl Controller {
         services.policies.decide(&cluster, sender, decide).await
     }
 
-    /// Authorizes a request for all logical clusters of this region: it sees the LogicalClusters that wait for the controller.
+    /// Authorizes a wildcard request in this region. It sees only the LogicalClusters that wait for the controller.
     pub(super) fn in_all(&self, inquiry: &mut Inquiry<'_>) -> Result<(), Failure> {
         let action = Action::of(&inquiry.request);
         match action.verb {
@@ -81,8 +82,9 @@ impl Controller {
         }
     }
 
-    /// Makes a request for one logical cluster that of the controller, or of the workspace's creator where the type names no
-    /// permissions. Its roles decide afterwards. `is_checked`: another region has compared it with the permissions.
+    /// Runs a request for one logical cluster as the controller, or as the workspace's creator if the type lists no
+    /// permissions. RBAC applies afterwards. `is_checked` means that another region has already checked the request
+    /// against the permissions.
     pub(super) async fn in_one(
         self,
         services: &Services,
@@ -149,7 +151,8 @@ fn creator(description: &Value) -> User {
     )
 }
 
-/// A user of another logical cluster under the name that this one knows him by, without groups that reach beyond it.
+/// A user of another logical cluster under the name by which this one knows the user, without groups that reach beyond
+/// it.
 fn plain(user: &User, origin: &str) -> User {
     let is_kept = |group: &&String| {
         !GLOBAL_GROUPS.contains(&group.as_str())

@@ -1,4 +1,4 @@
-//! A request for a mounted cluster: into the agent's tunnel, or to a daemon that holds one.
+//! Proxies a request for a mounted cluster into the agent's tunnel, or forwards it to a daemon that holds one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,10 +30,10 @@ use hanse_api_mount::presence::Presence;
 use hanse_api_mount::tunnel::SendError;
 use hanse_api_mount::watch::whole_events;
 
-/// How long an answer may go on when the daemon stops.
+/// The grace period for a response in flight when the daemon stops.
 const STOP_PATIENCE: Duration = Duration::from_secs(2);
 
-/// A request whose sender may enter.
+/// An authorized request for a mounted cluster.
 struct Entering<'a> {
     services: &'a Services,
     inquiry: Inquiry<'a>,
@@ -50,7 +50,7 @@ struct Entering<'a> {
 /// The highest role of a user in a mounted workspace.
 ///
 /// # Errors
-/// 403: he may not enter, or it is inactive.
+/// 403: the user may not enter the workspace, or it is inactive.
 pub(super) fn role(rights: &Rights<'_>, inquiry: &Inquiry<'_>) -> Result<Option<&'static str>, Failure> {
     if !rights.may_enter() {
         return Err(inquiry.refused(NO_ENTRY));
@@ -61,7 +61,7 @@ pub(super) fn role(rights: &Rights<'_>, inquiry: &Inquiry<'_>) -> Result<Option<
     Ok(ROLES.into_iter().rfind(|role| rights.has_role(role)))
 }
 
-/// Tells another daemon that this one holds no tunnel, and has done nothing.
+/// The response to another daemon when this one holds no tunnel and has done nothing.
 pub(super) fn not_here() -> Answer {
     let mut answer = Answer::new(Body::empty());
     *answer.status_mut() = StatusCode::MISDIRECTED_REQUEST;
@@ -107,14 +107,14 @@ pub(super) async fn answer(
 }
 
 impl Entering<'_> {
-    /// `None` where no tunnel of this daemon takes the request.
+    /// Sends the request through a local tunnel. Returns `None` if none accepts it.
     async fn here(&self) -> Result<Option<Answer>, Failure> {
-        // The second turn is for the agent that has replaced the first.
+        // The second attempt is for an agent process that has replaced the first.
         for _ in 0..2 {
             let Some(tunnel) = self.services.tunnels.best(&self.mount.agent.id, &self.mount.name) else { break };
             let given_up = async {
                 tunnel.lost().await;
-                // It is this daemon that goes, and the agent can still answer.
+                // This daemon is stopping, and the agent can still respond.
                 if *self.services.closing.borrow() {
                     std::future::pending::<()>().await;
                 }
@@ -131,7 +131,7 @@ impl Entering<'_> {
         Ok(None)
     }
 
-    /// Asks the daemons of the agent's regions in turn, the last one that served first.
+    /// Tries the daemons of the agent's regions in turn, starting with the one that served last.
     async fn elsewhere(&self) -> Result<Answer, Failure> {
         let (Services { federation, tunnels, .. }, agent) = (self.services, &self.mount.agent);
         let (mut daemons, last) = (federation.daemons(&agent.regions), tunnels.holders.get(&agent.id));
@@ -158,7 +158,7 @@ impl Entering<'_> {
         Err(away(&self.path, &agent.absence(lost_ms.max(self.mount.last_contact_ms))))
     }
 
-    /// The request with who sends it. The home decides about that while it can be reached.
+    /// Builds the agent's request, with headers for the user and role. The home decides the role while it is reachable.
     async fn for_agent(&self) -> Result<http::Request<Full<Bytes>>, Failure> {
         let Inquiry { user, method, headers, .. } = &self.inquiry;
         let role = match user.is_administrator() {
@@ -166,7 +166,7 @@ impl Entering<'_> {
             false => self.services.policies.decide(self.cluster, user, |rights| role(rights, &self.inquiry)).await?,
         };
         let name = shown_name(user, self.cluster);
-        // A header loses the spaces around its value, which would make one user another.
+        // Header values lose surrounding spaces, which would turn one user name into another.
         let name = HeaderValue::from_str(&name).ok().filter(|_| name.trim() == name);
         let name = name.ok_or_else(|| self.inquiry.refused("this name cannot be passed to a cluster"))?;
         let built = http::Request::builder()
@@ -198,8 +198,8 @@ impl Entering<'_> {
         Ok(answer)
     }
 
-    /// Ends the answer when the daemon stops, and when the workspace is inactive or deleted: a watch cleanly, any other so that it does
-    /// not look whole.
+    /// Ends the response when the daemon stops, or when the workspace becomes inactive or is deleted. A watch ends
+    /// cleanly. Any other body ends with an error, so that it does not look complete.
     fn finished(&self, answer: Answer) -> Answer {
         let mut closing = self.services.closing.subscribe();
         let closed = async move { drop(closing.wait_for(|closing| *closing).await) };
@@ -223,7 +223,7 @@ impl Entering<'_> {
         }
     }
 
-    /// An upgrade runs a command, whatever its method.
+    /// Whether the request is safe to retry. An upgrade runs a command, whatever its method.
     fn can_be_repeated(&self) -> bool {
         matches!(self.inquiry.method, Method::GET | Method::HEAD) && !self.inquiry.headers.contains_key(UPGRADE)
     }
@@ -240,7 +240,8 @@ fn away(path: &str, why: &str) -> Failure {
     Failure::OutOfReach(format!("cluster {path} is out of reach: {why}"))
 }
 
-/// Tenants choose the names of their workspaces' own users, so these carry their workspace.
+/// The user name that the cluster sees. Tenants choose the names of their workspaces' own users, so these names are
+/// qualified with the workspace.
 fn shown_name(user: &User, cluster: &ClusterId) -> String {
     match user.extra(SCOPES) {
         _ if user.name.starts_with(ACCOUNT_PREFIX) && !user.extra(ORIGIN).is_empty() => {

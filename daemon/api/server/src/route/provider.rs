@@ -1,4 +1,4 @@
-//! The virtual workspace of an export (kcp contract §8): what a provider may see and do in one consumer, or in all of this region.
+//! The virtual workspace of an export: a provider's access to one consumer, or to all consumers in this region.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ use hanse_api_kinds::definitions::Found;
 use hanse_api_kinds::permission_claim::claimable;
 use hanse_api_publication::excerpt;
 
-/// What a provider's request is answered from.
+/// The documents or the resource that a provider's request is served from.
 pub(crate) enum Opened {
     Documents(Arc<Catalogue>),
     Resource(Found, Box<Claim>),
@@ -42,12 +42,12 @@ pub(crate) enum Opened {
 pub(super) struct Provider {
     export: ExportName,
     user: Arc<User>,
-    /// Whether his PUT or apply may create.
+    /// Whether the user's PUT or server-side apply may create objects.
     creates: bool,
 }
 
 impl Provider {
-    /// He may impersonate whom he may beside the export.
+    /// Authorizes the provider. Impersonation is checked in the export's workspace.
     pub(super) async fn of(services: &Services, inquiry: &Inquiry<'_>, wanted: Option<&User>) -> Result<Self, Failure> {
         let export @ (cluster, name) = inquiry.request.export.as_ref().ok_or(Failure::NoSuchPath)?;
         let (asked, sender) = (Action::of(&inquiry.request), &inquiry.user);
@@ -68,7 +68,7 @@ impl Provider {
         services.policies.decide_nearby(cluster, sender, decide).await
     }
 
-    /// Decides on a state that holds everything acknowledged, so that a withdrawn claim opens nothing.
+    /// Resolves the request on a linearizable read, so that a withdrawn claim grants nothing.
     pub(super) async fn open(
         &self,
         services: &Services,
@@ -134,7 +134,7 @@ struct Scope<'a> {
 }
 
 impl Scope<'_> {
-    /// The kind of a path, what the provider may do with it, and the label selector for many objects.
+    /// The kind at a path, the provider's access to it, and the label selector for collection requests.
     fn resource(&self, path: &ResourcePath) -> Option<(Found, Claim, Option<String>)> {
         let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
         let built_in = || by_plural(&path.group, &path.version, &path.resource).map(Found::built_in);
@@ -171,7 +171,8 @@ impl Scope<'_> {
         Some((found?, claim, requirement))
     }
 
-    /// The export's claim on the resource of a path: its storage, what it opens, and the label selector for many objects.
+    /// The export's claim on the resource at a path: its storage name, the access that it grants, and the label
+    /// selector for collection requests.
     fn claim(&self, path: &ResourcePath) -> Option<(String, Claim, Option<String>)> {
         let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
         let asked = self.offer.claims().find(|claim| claim.resource == resource)?;
@@ -186,14 +187,15 @@ impl Scope<'_> {
                 .unwrap_or_default(),
             None => asked,
         };
-        // Labels follow a decision by a moment. Only a watch needs them here, to end with the claim.
+        // Labels lag a moment behind the consumer's decision. Only a watch needs them here, to end when the claim does.
         if self.consumer.is_some() && claim.places.is_empty() && path.verb != Verb::Watch {
             requirement = claim.selector.to_string();
         }
         Some((storage, claim, Some(requirement).filter(|requirement| !requirement.is_empty())))
     }
 
-    /// A provider reads the bindings of his export without a claim. A claim adds others, and writes.
+    /// A provider may read the bindings of its own export without a claim. A claim adds other bindings, and write
+    /// access.
     fn on_bindings(&self, path: &ResourcePath) -> Option<(Claim, Option<String>)> {
         let reading = |selector: &str| {
             Some(Claim { selector: Selector::parse(selector).ok()?, ..with(&["get", "list", "watch"]) })
@@ -209,8 +211,8 @@ impl Scope<'_> {
         Some((Claim { reach: Some(Arc::new(reach)), ..with(&["get", "list", "watch"]) }, None))
     }
 
-    /// Workspaces are rows of the tree. Other regions own them, so they carry no label of a claim for a watch to follow, and a claim
-    /// cannot stand in for roles in a write.
+    /// Restricts a claim on Workspaces to get and list. Workspaces are rows of the tree that other regions own. So they
+    /// have no claim label for a watch to follow, and a claim cannot replace RBAC in a write.
     fn on_workspaces(&self, path: &ResourcePath, claim: Claim) -> Claim {
         // A GET of `~` creates a home workspace.
         if !matches!(path.verb, Verb::Get | Verb::List) || path.name.as_deref() == Some("~") {
@@ -234,8 +236,8 @@ impl Scope<'_> {
         Claim { verbs, reach: Some(Arc::new(reach)), ..Claim::default() }
     }
 
-    /// For all consumers: the definitions of resources that have left the export, and that a binding still serves. A claim on such a
-    /// resource goes first.
+    /// For wildcard requests: the bound CRDs of resources that were removed from the export but that a binding still
+    /// serves. A claim on such a resource takes precedence.
     fn former(&self) -> Vec<Key> {
         if self.consumer.is_some() {
             return Vec::new();
@@ -257,7 +259,7 @@ impl Scope<'_> {
         self.bindings.iter().flat_map(|binding| &binding.claims).filter(move |claim| claim.storage == storage)
     }
 
-    /// The definition of another export's resource.
+    /// The bound CRD of another export's resource.
     fn claimed(&self, resource: (&str, &str), start: &str) -> Option<Key> {
         match self.consumer {
             Some(cluster) => self
@@ -289,7 +291,7 @@ impl Scope<'_> {
     }
 }
 
-/// Opens all objects for these verbs.
+/// A claim that grants these verbs on all objects.
 fn with(verbs: &[&str]) -> Claim {
     Claim { verbs: verbs.iter().copied().map(str::to_owned).collect(), ..Claim::default() }
 }

@@ -1,4 +1,5 @@
-//! An agent joins or renews its certificate, and gets a workspace for each of its clusters. It can repeat this at any point.
+//! Agent registration: an agent joins or renews its certificate, and gets a workspace for each of its clusters. It can
+//! retry from any point.
 
 use std::collections::BTreeMap;
 
@@ -24,12 +25,12 @@ use hanse_api_mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
 use hanse_api_publication::excerpt::{AGENTS, MOUNTS};
 use hanse_api_workspace::new_id;
 
-/// An agent that is off for longer needs a new invitation.
+/// The lifetime of an agent's certificate. An agent that is offline for longer needs a new invitation.
 const CERTIFICATE_SECONDS: u64 = 30 * 24 * 3_600;
-/// A certificate begins this much earlier, for regions whose clocks are behind.
+/// Certificates are backdated by this much, for regions whose clocks are behind.
 const SKEW_SECONDS: u64 = 300;
 
-/// A write in the agent's name, which passes admission as any other.
+/// A write on the agent's behalf, which passes admission like any other.
 pub(super) struct Write {
     pub(super) method: http::Method,
     pub(super) path: String,
@@ -80,7 +81,7 @@ pub(super) async fn register<F: Future<Output = Result<(), Failure>>>(
     Ok(json_page(json!(Registered { certificate, servers, refused }).to_string().into()))
 }
 
-/// Uses the invitation up. From here on this key is the agent, and no other.
+/// Consumes the invitation. Afterwards only this key authenticates the agent.
 async fn join(services: &Services, state: &State, agent: &Agent, key_hash: &str) -> Result<(), Failure> {
     let key = Key::new(AGENTS, &agent.id.cluster, "", &agent.id.name).or(Err(Failure::Unauthorized))?;
     let (mut object, revision) = (agent.object.clone(), state.get(&key).ok_or(Failure::Unauthorized)?.revision());
@@ -98,8 +99,8 @@ async fn join(services: &Services, state: &State, agent: &Agent, key_hash: &str)
     }
 }
 
-/// What is missing of a cluster's mount and workspace. The mount comes first and names the workspace by its future id, so that no
-/// workspace of another's is ever adopted.
+/// The writes still needed for a cluster's mount and workspace. The mount is created first and names the workspace's
+/// future id, so an agent never adopts another user's workspace.
 fn steps(state: &State, agent: &Agent, name: &str, id: ClusterId) -> Result<Vec<Write>, String> {
     if !is_segment(name) {
         return Err("a name has at most 63 lower case letters, digits and '-'".to_owned());
@@ -118,7 +119,7 @@ fn steps(state: &State, agent: &Agent, name: &str, id: ClusterId) -> Result<Vec<
         {
             return Ok(steps);
         }
-        // Its id is not taken over: tenants can write it.
+        // Do not reuse the id in the old mount: tenants can write it.
         let object = json!({"preconditions": {"uid": mount["metadata"]["uid"]}});
         steps.push(Write {
             method: http::Method::DELETE,

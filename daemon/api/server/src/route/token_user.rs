@@ -1,5 +1,5 @@
-//! From a token that is signed well to the user of a request: in which logical cluster it is shown, and whether its account is
-//! still there.
+//! Resolves a token with a valid signature to a user: determines the request's logical cluster, and checks that the
+//! service account still exists.
 
 use std::sync::Arc;
 
@@ -20,10 +20,11 @@ use hanse_api_kinds::logical_cluster::MARKED_INACTIVE;
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::SERVICE_ACCOUNTS;
 
-/// The user of a request that shows a token. As in kcp, a request at the host is meant for the token's own logical cluster.
+/// The user of a request with a token. As in kcp, a request at the host addresses the token's own logical cluster.
 ///
 /// # Errors
-/// 401 when the account or what the token is bound to is gone; 403 while its workspace is inactive; 503 when that cannot be known.
+/// 401 if the account or the token's bound object is gone; 403 while its workspace is inactive; 503 if this cannot be
+/// determined.
 pub(crate) async fn user(
     services: &Services,
     bearer: &Bearer,
@@ -32,7 +33,7 @@ pub(crate) async fn user(
 ) -> Result<Arc<User>, Failure> {
     let own = ClusterText::new(bearer.cluster().as_str())?;
     match (&request.target, &request.kind) {
-        // What stands there is the same for everybody.
+        // These pages are the same for every user.
         (_, RequestKind::Health(..) | RequestKind::Version) => return Ok(Arc::new(bearer.user())),
         (_, RequestKind::Metrics) => {}
         (Target::Host, _) => request.target = Target::Cluster(own.clone()),
@@ -46,7 +47,7 @@ pub(crate) async fn user(
     if origin.group == *home.group() {
         confirm(home, bearer, services.clock.wall_ms()).await?.or_else(refused)?;
     } else if is_published(services, bearer, request, &origin) {
-        // Only a refusal of the home goes before a copy that is behind.
+        // Only a rejection by the home overrides a lagging copy.
         if services.policies.must_ask_home(&home.view(), &origin.group)
             && let Err(Failure::Unauthorized) = Box::pin(vouched(services, &origin, proof)).await
         {
@@ -58,10 +59,10 @@ pub(crate) async fn user(
     Ok(Arc::new(bearer.user()))
 }
 
-/// The user of a token that only the workspace of the request can know.
+/// Authenticates a token that only the request's workspace can verify.
 ///
 /// # Errors
-/// 401.
+/// 401: the workspace does not exist, or does not accept the token.
 pub(crate) async fn of_workspace(services: &Services, token: &Secret, request: &Request) -> Result<Arc<User>, Failure> {
     let Target::Cluster(text) = &request.target else { return Err(Failure::Unauthorized) };
     let state = services.federation.local().view();
@@ -73,7 +74,8 @@ pub(crate) async fn of_workspace(services: &Services, token: &Secret, request: &
     services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(Failure::Unauthorized)
 }
 
-/// Whether a provider's account is in the usable copy of its region's publications, so that its controllers need nothing of that region.
+/// Whether a provider's service account is in a usable copy of its region's publications. Its controllers then do not
+/// depend on that region.
 fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin: &Located) -> bool {
     let Some((name, uid)) = bearer.unbound_account().filter(|_| request.export.is_some()) else { return false };
     let state = services.federation.local().view();
@@ -82,14 +84,14 @@ fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin:
     account.as_deref() == Some(uid) && services.policies.expect_usable(&state, &origin.group, &origin.cluster).is_ok()
 }
 
-/// Logs why, which the client is not told.
+/// Logs the reason and returns 401 without it.
 fn refused(why: Refused) -> Result<(), Failure> {
     tracing::debug!(%why, "a token is refused");
     Err(Failure::Unauthorized)
 }
 
-/// Whether the request goes to the token's own logical cluster, whose home then looks the account up. If so, it is addressed by
-/// id from here on, so that no rename leads it elsewhere.
+/// Whether the request will be forwarded to the token's own logical cluster, whose home then checks the account. If so,
+/// readdresses the request by id, so that a rename cannot redirect it.
 async fn is_carried_there(services: &Services, request: &mut Request, origin: &Located) -> Result<bool, Failure> {
     let Target::Cluster(text) = &request.target else { return Ok(false) };
     if !is_for_home(request) || locate(&**services.federation.local(), text).await?.as_ref() != Some(origin) {
@@ -99,7 +101,8 @@ async fn is_carried_there(services: &Services, request: &mut Request, origin: &L
     Ok(true)
 }
 
-/// Has the home of the logical cluster look the account up: only a token whose account is there may ask who it is.
+/// Asks the home of the logical cluster to check the account, with a SelfSubjectReview. The review succeeds only if the
+/// account exists.
 async fn vouched(services: &Services, located: &Located, proof: &Proof) -> Result<(), Failure> {
     let question = Carried {
         method: "POST".to_owned(),
@@ -110,7 +113,7 @@ async fn vouched(services: &Services, located: &Located, proof: &Proof) -> Resul
         purpose: Purpose::Plain,
     };
     let answer = services.federation.carry(&located.group, question).await;
-    // A question changes nothing, so it does not matter whether it arrived.
+    // A review changes nothing, so it does not matter whether it arrived.
     let answer = answer.map_err(|error| Failure::OutOfReach(format!("nobody can tell whose token it is: {error}")))?;
     match answer.status {
         201 => Ok(()),

@@ -1,4 +1,5 @@
-//! Authorization beyond the table: rules, escalation, impersonation, scopes and warrants, and what refusals tell.
+//! Authorization beyond the table: rules, escalation, impersonation, scopes and warrants, and the content of error
+//! messages.
 
 use bytes::Bytes;
 use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
@@ -214,7 +215,7 @@ async fn an_impersonated_user_counts_in_one_workspace_with_all_his_groups() {
     }
 }
 
-/// kcp's advisory about impersonated global groups, and the ways around its repair.
+/// kcp's advisory about impersonated global groups, and bypasses of its fix.
 #[tokio::test]
 async fn impersonation_gives_no_rights_in_other_workspaces() {
     let all = tenants().await;

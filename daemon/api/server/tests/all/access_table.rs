@@ -35,7 +35,7 @@ const RELATIONS: [(&str, [&str; 6]); 12] = [
     ("bob", [NONE, NONE, ALL, NONE, TREE, NONE]),
     // Roles are not inherited. She is in one of two required groups.
     ("vera", [VIEW, NONE, NONE, NONE, TREE, NONE]),
-    // By his group.
+    // Through a group.
     ("ed", [EDIT, NONE, NONE, EDIT, TREE, NONE]),
     // admin of the namespace default.
     ("nina", [NAMESPACE, NONE, NONE, NONE, TREE, NONE]),
@@ -47,7 +47,8 @@ const RELATIONS: [(&str, [&str; 6]); 12] = [
     (VAULT, [NONE, NONE, NONE, VIEW, TREE, NONE]),
     ("", [NONE, NONE, NONE, NONE, NONE, NONE]),
 ];
-/// Method, end of the path, and whether it reads. Nothing is there to be changed, and the bodies are no objects.
+/// Method, path suffix, and whether the verb reads. The targets do not exist and the bodies are invalid, so nothing
+/// changes.
 const VERBS: [(&str, &str, bool); 8] = [
     ("GET", "/x", true),
     ("GET", "", true),

@@ -1,4 +1,4 @@
-//! What the audit log holds, and what happens when its webhook fails.
+//! The content of the audit log, and its behaviour when its webhook fails.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -36,7 +36,7 @@ impl Log {
         Self { audit, hook, status }
     }
 
-    /// Delivers what is queued to a webhook that answers with this status, and returns what it got.
+    /// Delivers the queued events to a webhook that responds with this status, and returns the events that it received.
     async fn events(&self, status: u16) -> Vec<Value> {
         self.status.store(status, Ordering::Relaxed);
         Arc::clone(&self.audit).run(tokio::sync::watch::channel(true).1).await;

@@ -1,4 +1,4 @@
-//! Forms of bodies and answers, and what a logical cluster tells of its kinds.
+//! Encodings of requests and responses, discovery and OpenAPI.
 
 use futures_util::StreamExt;
 use hanse_schema::kind::by_plural;
@@ -106,7 +106,7 @@ async fn typed_clients_read_protobuf() {
     let shown = region.send(&format!("GET {MAPS}/a"), &accept, "").await;
     assert_eq!((shown.status, shown.header("content-type")), (200, PROTOBUF));
     assert_eq!(protobuf::decode(kind, &shown.bytes).unwrap(), map);
-    // What was read can be sent.
+    // A response body is valid as a request body.
     let headers = [accept[0], ("content-type", PROTOBUF)];
     let changed = region.send(&format!("PUT {MAPS}/a?dryRun=All"), &headers, shown.bytes.clone()).await;
     assert_eq!((changed.status, changed.header("content-type")), (200, PROTOBUF));
@@ -121,7 +121,7 @@ async fn typed_clients_read_protobuf() {
     let gone = region.send(&format!("DELETE {MAPS}/a"), &accept, "").await;
     assert_eq!((gone.status, gone.header("content-type")), (200, PROTOBUF));
     assert!(gone.bytes.windows(7).any(|bytes| bytes == b"Success"));
-    // A table has no such form.
+    // A table has no protobuf encoding.
     let table =
         "application/vnd.kubernetes.protobuf;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1;g=meta.k8s.io";
     let table = region.send(&format!("GET {MAPS}"), &[("accept", table)], "").await;
@@ -165,7 +165,7 @@ async fn informers_watch_in_protobuf() {
             _ => assert_eq!(object["metadata"]["annotations"]["k8s.io/initial-events-end"], "true"),
         }
     }
-    // Metadata informers, which take any kind.
+    // Metadata informers, which accept any kind.
     let partial = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json";
     let shown = frames(&region, &line, partial, 2).await;
     assert!(shown[0].windows(21).any(|bytes| bytes == b"PartialObjectMetadata"));
@@ -185,7 +185,7 @@ async fn custom_resources_are_text_and_their_metadata_may_be_protobuf() {
     };
     let both = get("application/vnd.kubernetes.protobuf,application/json").await;
     assert_eq!(both.expect(200)["kind"], "Cat");
-    // As upstream: the refusal itself can be written in what was asked for.
+    // As upstream, the error itself can use the requested encoding.
     let only = get(PROTOBUF).await;
     assert_eq!((only.status, only.header("content-type")), (406, PROTOBUF));
     let partial = get("application/vnd.kubernetes.protobuf;as=PartialObjectMetadata;g=meta.k8s.io;v=v1").await;
@@ -228,7 +228,7 @@ async fn a_definition_is_told_of_at_once_and_no_longer_than_it_is_there() {
     assert_eq!(schema["x-kubernetes-selectable-fields"], json!([{"fieldPath": "spec.color"}]));
     let v2 = region.get("/openapi/v2").await.expect(200);
     assert!(v2["definitions"]["com.example.zoo.v1.Clowder"].is_object());
-    // Another content, another address; the old one leads there.
+    // New content gets a new URL, to which the old one leads.
     let mut other = spec();
     other["properties"]["color"]["description"] = json!("of the eyes");
     let changed = json!({"spec": {"versions": definition(&other)["spec"]["versions"]}});

@@ -1,4 +1,4 @@
-//! Custom resources: their scale, their versions, and what becomes of them when their definition changes.
+//! Custom resources: scale, versions, and the effect of changes to their CRD.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::hook::{Certificate, Hook, Replied};
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const V1: &str = "/apis/example.com/v1/namespaces/default/crontabs";
 
-/// A definition with two versions, of which one is stored.
+/// A CRD with two versions, one of which is the storage version.
 pub(crate) fn definition(stored: &str) -> Value {
     let schema = json!({"openAPIV3Schema": {"type": "object", "properties": {
         "spec": {"type": "object", "properties": {"replicas": {"type": "integer"}, "text": {"type": "string"}}},
@@ -200,7 +200,7 @@ async fn an_object_is_served_in_the_version_that_is_asked_for_whoever_wrote_it_l
     }
 }
 
-/// A definition with these versions, the first of which is stored, and the fields that each has in its `spec`.
+/// A CRD with these versions, each with the fields of its `spec`. The first is the storage version.
 fn with_fields(versions: &[(&str, Value)]) -> Value {
     let version = |(position, (name, fields)): (usize, &(&str, Value))| {
         let spec = json!({"type": "object", "properties": fields});
@@ -321,8 +321,8 @@ async fn field_selectors_select_by_what_the_request_sees() {
     assert_eq!(names(&region, V1).await, ["a", "c"], "what the selector excludes is not deleted");
 }
 
-/// A webhook that converts CronTabs: v2 calls `address` what v1 calls `host`. It knows only the first version of reviews, and writes
-/// fields in the order of a program in Go.
+/// A conversion webhook for CronTabs: `host` in v1 is `address` in v2. It supports only the first ConversionReview
+/// version, and orders fields as a Go program does.
 pub(crate) async fn converter() -> Hook {
     let converted = |object: &Value, version: &str| {
         let (from, to) = if version.ends_with("/v2") { ("host", "address") } else { ("address", "host") };

@@ -93,7 +93,7 @@ async fn what_becomes_of_dependents_stands_in_the_object_and_unknown_policies_ar
         let waiting = reply.expect(200);
         assert_eq!(waiting["metadata"]["finalizers"], json!([finalizer]), "{policy}");
         assert!(waiting["metadata"]["deletionTimestamp"].is_string());
-        // Without a word on the policy it stays what it was; another word counts.
+        // A request without a policy keeps the current one; a different policy replaces it.
         let again = region.delete(&format!("{MAPS}/a")).await.expect(200);
         assert_eq!(again["metadata"]["finalizers"], json!([finalizer]), "{policy}");
         let reply = region.delete(&format!("{MAPS}/a?propagationPolicy=Background")).await;

@@ -1,4 +1,4 @@
-//! The way out: who may be called, what is verified, and that nothing takes longer or more than it may.
+//! Egress: allowed destinations, certificate verification, and limits on time and size.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -42,7 +42,7 @@ async fn bound(claims: &Value) -> Vec<Region> {
     all
 }
 
-/// All that the leaders do, until nothing is left.
+/// Runs the leaders' background work until none remains.
 async fn rest(all: &[Region]) {
     for _ in 0..2 {
         synchronize(all);

@@ -35,7 +35,7 @@ use serde_json::Value;
 pub(crate) const TOKENS: &str = "admin,kcp-admin,1,\"system:kcp:admin\"\nmaster,shard-admin,2,\"system:masters\"\nuser,joe,3,team\n\
      alice,alice,4,\"acme,staff\"\nbob,bob,5,globex\nvera,vera,6,acme\ned,ed,7,editors\nnina,nina,8\nguest,guest,9\nlocked,locked,10\n";
 pub(crate) const NOW_MS: u64 = 1_790_000_000_000;
-/// Who signs tokens of service accounts, in all regions.
+/// The issuer of service account tokens in all regions.
 pub(crate) const ISSUER: &str = "https://hanse.test";
 static SIGNING_KEY: LazyLock<Vec<u8>> = LazyLock::new(|| rcgen::KeyPair::generate().unwrap().serialize_der());
 
@@ -66,17 +66,17 @@ impl Random for TestRandom {
     }
 }
 
-/// A home in memory that can be late and can fail, as a group on a network is and does.
+/// An in-memory home that can lag and fail, like a group on a network.
 pub(crate) struct Gate {
     home: Arc<MemoryHome>,
-    /// What the local replica still shows.
+    /// The stale state that the local replica still serves.
     late: Mutex<Option<Arc<State>>>,
-    /// What comes of a submission.
+    /// The error that a submission returns.
     pub(crate) failure: Mutex<Option<HomeError>>,
     pub(crate) reads_fail: AtomicBool,
-    /// Whether others come between a read and the submission that follows it.
+    /// Whether other writes happen between a read and the submission that follows it.
     pub(crate) others_between: AtomicBool,
-    /// What others do right after a submission, before its sender looks again.
+    /// Runs right after a submission, before its sender reads again.
     pub(crate) afterwards: Mutex<Option<Afterwards>>,
 }
 
@@ -134,7 +134,7 @@ pub(crate) struct Region {
     pub(crate) clock: Arc<TestClock>,
 }
 
-/// What a region knows of the others.
+/// A region's link to the others.
 pub(crate) struct Link {
     name: String,
     local: Arc<dyn Home>,
@@ -339,7 +339,7 @@ pub(crate) fn synchronize(regions: &[Region]) {
     }
 }
 
-/// A whole answer.
+/// A complete response.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: u16,
@@ -352,13 +352,13 @@ impl Reply {
         serde_json::from_slice(&self.bytes).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
-    /// The answer's JSON, after a look at its status.
+    /// Asserts the status code and returns the response's JSON.
     pub(crate) fn expect(&self, status: u16) -> Value {
         assert_eq!(self.status, status, "{}", String::from_utf8_lossy(&self.bytes));
         self.json()
     }
 
-    /// The message of a `Status`, after a look at its code.
+    /// Asserts the status code and returns the message of the `Status`.
     pub(crate) fn failure(&self, status: u16) -> String {
         let json = self.expect(status);
         assert_eq!(json["kind"], "Status");
@@ -395,7 +395,7 @@ impl Region {
         *self.gate.late.lock().unwrap() = Some(self.home.view());
     }
 
-    /// Answers what the region `us` carries here.
+    /// Serves a request as if the region `us` had forwarded it.
     pub(crate) async fn carried(&self, request: Carried) -> CarriedAnswer {
         self.api.answer_carried(&GroupId::new("us").unwrap(), request).await
     }
@@ -429,7 +429,7 @@ impl Region {
         self.send(&format!("PATCH {path}"), &headers, body.to_string()).await
     }
 
-    /// Makes a ConfigMap in `default` of `root` and returns it.
+    /// Creates a ConfigMap in `default` of `root` and returns it.
     pub(crate) async fn map(&self, name: &str, labels: &Value) -> Value {
         self.post(MAPS, &map(name, labels)).await.expect(201)
     }
@@ -468,7 +468,7 @@ pub(crate) async fn read(answer: Answer) -> Reply {
     Reply { status: head.status.as_u16(), headers: head.headers, bytes }
 }
 
-/// A watch under way.
+/// An open watch.
 pub(crate) struct Watcher {
     frames: BodyStream<hanse_api_http::body::Body>,
     rest: Vec<u8>,

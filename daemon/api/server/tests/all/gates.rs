@@ -1,4 +1,4 @@
-//! What is refused before it reaches an object: who, what, how large, in which form.
+//! Requests rejected before they reach an object: by user, target, size or encoding.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Homes that are late, or do not answer: what is told is true all the same.
+//! Responses stay correct when a home lags or is unavailable.
 
 use std::sync::atomic::Ordering;
 
@@ -25,7 +25,7 @@ async fn a_replica_that_is_behind_never_shows_it() {
     assert_eq!(patched["data"]["k"], "w");
     region.freeze();
     region.merge(&path, &json!({"data": {"k": "x"}})).await.expect(200);
-    // The late view says that the patch changes nothing; the newest state says otherwise.
+    // The patch is a no-op on the stale view, but not on the newest state.
     assert_eq!(region.merge(&path, &json!({"data": {"k": "w"}})).await.expect(200)["data"]["k"], "w");
     let current = region.get(&path).await.expect(200);
     assert_eq!(current["data"]["k"], "w");

@@ -1,4 +1,4 @@
-//! A webhook on a real socket: TLS with a certificate of its own, HTTP/1.1 or HTTP/2, and answers that a test decides.
+//! A webhook on a real socket: TLS with its own certificate, HTTP/1.1 or HTTP/2, and responses that the test chooses.
 
 use std::sync::{Arc, Mutex};
 
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-/// What a webhook answers: the status and the body.
+/// A webhook's response: status, headers and body.
 pub(crate) type Replied = (u16, Vec<(&'static str, String)>, Bytes);
 pub(crate) type Answering = Arc<dyn Fn(Value) -> BoxFuture<'static, Replied> + Send + Sync>;
 
@@ -31,7 +31,7 @@ pub(crate) struct Hook {
     _tasks: JoinSet<()>,
 }
 
-/// How the certificate is made.
+/// The type of the webhook's certificate.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Certificate {
     /// Self-signed, of a server.
@@ -43,7 +43,7 @@ pub(crate) enum Certificate {
 }
 
 impl Hook {
-    /// A webhook that answers every review with what `answer` makes of the request.
+    /// A webhook that responds to every review with the result of `answer`.
     pub(crate) async fn reviewing(answer: impl Fn(&Value) -> Value + Send + Sync + 'static) -> Self {
         Self::start(
             Certificate::Server,
@@ -110,7 +110,7 @@ impl Hook {
         json!({"url": self.url, "caBundle": self.bundle})
     }
 
-    /// The requests of the reviews that came.
+    /// The requests of the received reviews.
     pub(crate) fn requests(&self) -> Vec<Value> {
         self.calls.lock().unwrap().iter().map(|(_, body)| body["request"].clone()).collect()
     }

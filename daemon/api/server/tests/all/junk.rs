@@ -1,4 +1,4 @@
-//! Whatever is sent: an answer of the client's fault, never a fault of the server's.
+//! Arbitrary input may cause a client error, but never a server error.
 
 use proptest::prelude::{Strategy, any, prop, proptest};
 use proptest::test_runner::Config;

@@ -1,4 +1,4 @@
-//! The requests of kcp's kubectl plugins (kcp contract §9), sent by a tenant, with the parts of the answers that the plugins read.
+//! The requests of kcp's kubectl plugins, sent by a tenant, and the response fields that the plugins read.
 
 use serde_json::{Value, json};
 

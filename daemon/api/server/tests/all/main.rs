@@ -1,4 +1,4 @@
-//! The API in process: requests in, answers out, on groups in memory and a federation of function calls.
+//! In-process tests of the whole API, on in-memory groups and a federation of function calls.
 
 #![allow(clippy::missing_panics_doc, clippy::unwrap_used, reason = "these are tests")]
 

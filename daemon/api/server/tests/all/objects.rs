@@ -252,7 +252,7 @@ async fn an_object_that_only_the_owners_of_its_fields_make_too_large_is_stored_w
         assert_eq!(object["data"].as_object().unwrap().len(), 45_000);
         assert!(object["metadata"].get("managedFields").is_none());
     }
-    // Who applies would own nothing of it afterwards.
+    // The applying manager would own none of its fields afterwards.
     let headers = [("content-type", "application/apply-patch+yaml")];
     let applied = region.send(&format!("PATCH {MAPS}/c?fieldManager=m"), &headers, large("c").to_string()).await;
     let refused = applied.failure(413);

@@ -115,7 +115,7 @@ async fn who_names_no_version_is_never_refused_for_what_others_write_at_the_same
         let written = join_all((0..33).map(|number| {
             let (region, path) = (&region, &path);
             async move {
-                // In the middle, so that it is overtaken many times whoever comes first.
+                // In the middle, so that it conflicts many times in any order.
                 if number == 16 {
                     return region.delete(path).await.expect(200);
                 }

@@ -1,5 +1,5 @@
-//! Admission policies: what expressions see, what becomes of what they say, parameters, and what is said of a policy when it
-//! is written.
+//! Admission policies: the variables of expressions, the effects of their results, parameters, and the checks when a
+//! policy is written.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::fixture::{MAPS, Region, Reply, map, region};
 
 const GROUP: &str = "/apis/admissionregistration.k8s.io/v1";
 
-/// A policy about ConfigMaps, with some fields of its spec in another way.
+/// A policy about ConfigMaps, with some fields of its spec overridden.
 fn policy(kind: &str, name: &str, spec: &Value) -> Value {
     let mut policy = json!({
         "kind": kind,
@@ -72,7 +72,7 @@ fn warnings(reply: &Reply) -> Vec<String> {
 
 #[tokio::test]
 async fn what_a_validation_says_is_told_in_upstreams_words() {
-    // A validation, the code and reason of the refusal, and what it says.
+    // A validation, and the code, reason and message of the denial.
     let table = [
         (json!({"expression": "false"}), 422, "Invalid", "failed expression: false"),
         (json!({"expression": "false", "message": " no "}), 422, "Invalid", "no"),
@@ -269,7 +269,7 @@ async fn parameters_by_selector_are_each_asked_for() {
 #[tokio::test]
 async fn an_expression_that_does_not_compile_is_a_cause() {
     let region = region();
-    // What the spec holds, and the field and the words of the cause.
+    // A spec, and the field and message of the expected cause.
     let table = [
         (
             json!({"validations": [{"expression": "object.x +"}]}),

@@ -1,4 +1,4 @@
-//! Decisions while the home is out of reach, and the copies that they rest on.
+//! Authorization while the home is unreachable, and the published copies that it uses.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;

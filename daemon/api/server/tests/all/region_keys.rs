@@ -1,4 +1,4 @@
-//! A region's key counts for the workspaces at home there, in every region, and for no others.
+//! A region's key is valid in every region, but only for the workspaces whose home is that region.
 
 use std::sync::Arc;
 

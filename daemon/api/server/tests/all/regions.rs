@@ -1,4 +1,4 @@
-//! Requests for what lives elsewhere.
+//! Requests for workspaces whose home is another region.
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,4 @@
-//! The listener: TLS, HTTP/1.1 and HTTP/2 over real sockets on loopback, and a stop that loses nothing.
+//! The listener: TLS, HTTP/1.1 and HTTP/2 over real sockets on loopback, and graceful shutdown.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
@@ -86,7 +86,7 @@ async fn dial(server: &Server, config: Arc<ClientConfig>) -> Stream {
     connector.connect(ServerName::try_from("localhost").unwrap(), tcp).await.unwrap()
 }
 
-/// Sends one request on a connection of its own; the connection lives with the answer.
+/// Sends one request on its own connection, which lives as long as the response.
 async fn send(server: &Server, h2: bool, line: &str, body: &str) -> (Sent, JoinHandle<()>) {
     let stream = connect(server, if h2 { b"h2" } else { b"http/1.1" }).await;
     let (method, path) = line.split_once(' ').unwrap();
@@ -134,7 +134,7 @@ async fn both_protocols_are_served_over_tls() {
     server.task.await.unwrap();
 }
 
-/// Many clients write all of a request before they read any of the answer.
+/// Many clients write the whole request before they read any of the response.
 #[tokio::test]
 async fn a_body_that_is_too_large_is_answered_to_who_writes_first_and_reads_then() {
     let server = serve().await;
@@ -155,7 +155,7 @@ async fn a_body_that_is_too_large_is_answered_to_who_writes_first_and_reads_then
     server.task.await.unwrap();
 }
 
-/// One answer of HTTP/1.1: head and body.
+/// Reads one HTTP/1.1 response: headers and body.
 async fn answer(stream: &mut Stream) -> String {
     let mut read = Vec::new();
     loop {
@@ -209,7 +209,7 @@ async fn a_large_body_is_refused_before_it_comes_and_its_sender_is_told_that_the
     stream.flush().await.unwrap();
     let answered = answer(&mut stream).await;
     assert!(answered.starts_with("HTTP/1.1 403") && answered.contains("connection: close"), "{answered}");
-    // Who writes all before it reads is still there for it.
+    // A client that writes everything before it reads still gets the response.
     let mut stream = connect(&server, b"http/1.1").await;
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(&vec![b'x'; length]).await.unwrap();
@@ -297,7 +297,7 @@ async fn every_connection_shows_its_certificate_anew() {
         let config = Arc::new(client(&server, &[version]).with_no_client_auth());
         for _ in 0..3 {
             let mut stream = dial(&server, Arc::clone(&config)).await;
-            // Tickets come with the first answer.
+            // Session tickets arrive with the first response.
             stream.write_all(b"GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
             assert!(answer(&mut stream).await.starts_with("HTTP/1.1 200"));
             assert_eq!(stream.get_ref().1.handshake_kind(), Some(HandshakeKind::Full), "{version:?}");
@@ -351,7 +351,7 @@ async fn junk_on_the_socket_harms_nobody() {
     server.task.await.unwrap();
 }
 
-/// What the server sends until it closes the connection.
+/// Reads until the server closes the connection.
 async fn rest(mut stream: Stream) -> String {
     let mut bytes = Vec::new();
     drop(tokio::time::timeout(Duration::from_secs(25), stream.read_to_end(&mut bytes)).await.expect("it is closed"));

@@ -1,4 +1,4 @@
-//! Two organizations in two regions, and requests as their users. Each user's token is his name.
+//! Two organizations in two regions, and requests as their users. Each user's token is the user's name.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,7 +46,7 @@ pub(crate) async fn publish(regions: &[Region]) {
     }
 }
 
-/// What the leaders of all regions do with their system objects, and what they tell each other of them.
+/// Runs the system object writers of all regions, and exchanges their publications.
 pub(crate) async fn settle(regions: &[Region]) {
     for _ in 0..3 {
         for region in regions {

@@ -1,4 +1,4 @@
-//! Tokens of service accounts: who gets one, what it is good for, and when it is void.
+//! Service account tokens: issuance, scope and invalidation.
 
 use std::sync::atomic::Ordering;
 
@@ -36,7 +36,7 @@ impl Region {
         self.send(line, &[("authorization", &format!("Bearer {token}"))], body.to_string()).await
     }
 
-    /// Who the API says that the sender is: user name, or the code of the refusal.
+    /// The user name that the API reports for the token, or the error's status code.
     async fn who(&self, token: &str, below: &str) -> String {
         let answer = self.show(token, &format!("POST {below}{WHO}"), &json!({})).await;
         match answer.status {
@@ -332,7 +332,7 @@ async fn a_carried_request_is_checked_at_the_home() {
         assert_eq!(region.who(&token, there).await, NAME);
         assert_eq!(region.who(&token, "/").await, NAME);
     }
-    // Workspaces are read everywhere: whether the account is there is asked of its home all the same.
+    // Every region serves reads of Workspaces, but the account's home still checks that it exists.
     let workspaces = format!("GET {there}/apis/tenancy.kcp.io/v1alpha1/workspaces");
     assert_eq!(eu.show(&token, &workspaces, &json!({})).await.status, 403);
     us.delete(&format!("{there}{ACCOUNTS}/builder")).await.expect(200);

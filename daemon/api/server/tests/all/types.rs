@@ -1,4 +1,4 @@
-//! WorkspaceTypes: who may use them where, what workspaces inherit, and the virtual workspaces of their controllers.
+//! WorkspaceTypes: permissions and limits, inheritance, and the virtual workspaces of their controllers.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -165,7 +165,7 @@ async fn controllers_see_and_enter_the_workspaces_that_wait_for_them_and_no_othe
         (format!("GET {as_base}{MAPS}"), Value::Null, 403),
         (format!("GET {as_full}{MAPS}/a"), Value::Null, 200),
         (format!("POST {as_full}{WORKSPACES}"), named("child"), 201),
-        // As the creator, but with none of his rights elsewhere.
+        // As the creator, but without the creator's rights in other workspaces.
         (format!("POST {as_full}{WORKSPACES}/child/move"), json!({"parent": "root"}), 403),
         (format!("GET {}{MAPS}", door("initializing", &full, &acme)), Value::Null, 403),
         (format!("GET {as_end}{MAPS}"), Value::Null, 403),

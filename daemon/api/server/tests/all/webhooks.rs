@@ -1,4 +1,4 @@
-//! Admission webhooks: what they are asked, what becomes of their answers, and whom they are not asked about.
+//! Admission webhooks: their requests, the effects of their responses, and the writes that skip them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +14,7 @@ use crate::hook::{Answering, Certificate, Hook};
 
 const CONFIGURATIONS: &str = "/apis/admissionregistration.k8s.io/v1";
 
-/// A webhook for everything that is done to ConfigMaps, with some fields in another way.
+/// A webhook for all operations on ConfigMaps, with some fields overridden.
 fn webhook(hook: &Hook, other: &Value) -> Value {
     let mut webhook = json!({
         "name": "w.example.com",
@@ -157,7 +157,7 @@ async fn a_patch_of_a_webhook_is_laid_on_the_object_which_is_read_again() {
     assert!(hook.requests()[0]["object"]["metadata"].get("uid").is_none(), "what the server sets is not there yet");
     let changed = region.merge(&format!("{MAPS}/a"), &json!({"data": {"k": "w", "added": null}})).await.expect(200);
     assert_eq!(changed["data"], json!({"added": "1", "k": "w"}));
-    // What it sets is set already: nothing changes.
+    // The field that the webhook sets is already set, so nothing changes.
     let again = region.merge(&format!("{MAPS}/a"), &json!({"data": {"added": null}})).await.expect(200);
     assert_eq!(again["metadata"]["resourceVersion"], changed["metadata"]["resourceVersion"]);
     region.delete(&format!("{MAPS}/a")).await.expect(200);
@@ -180,7 +180,7 @@ async fn a_patch_cannot_make_another_object_of_it() {
     }
     let (region, _hook) =
         mutating(json!({}), |_| patched(&json!([{"op": "add", "path": "/data/x", "value": "1"}]))).await;
-    // Without the webhook's leave the object is not even marked.
+    // If the webhook denies the deletion, the object is not even marked.
     region.post(MAPS, &map("a", &json!({}))).await.expect(201);
     let why = region.delete(&format!("{MAPS}/a")).await.failure(500);
     let expected = "Internal error occurred: admission webhook \"w.example.com\" attempted to modify the object, which is \
@@ -294,7 +294,7 @@ async fn mutating_webhooks_go_by_the_names_of_their_configurations_and_again_whe
 
 #[tokio::test]
 async fn rules_and_selectors_decide_who_is_asked() {
-    // What a webhook says of itself, and whether it is asked about each of five requests.
+    // A webhook's configuration, and whether it is called for each of five requests.
     let rule = |rule: Value| json!({"rules": [rule]});
     let of = |operations: &[&str], groups: &[&str], versions: &[&str], resources: &[&str]| json!({"operations": operations, "apiGroups": groups, "apiVersions": versions, "resources": resources});
     let mut namespaced = of(&["*"], &["*"], &["*"], &["*"]);
@@ -429,7 +429,7 @@ async fn a_change_that_somebody_overtakes_is_put_to_the_webhooks_again() {
 #[tokio::test]
 async fn validating_webhooks_are_asked_at_once() {
     let region = region();
-    // Each answers only when all have been asked.
+    // Each responds only after all have been called.
     let waiting = Arc::new(tokio::sync::Barrier::new(3));
     let number = Arc::new(AtomicUsize::new(0));
     let mut hooks = Vec::new();

@@ -1,4 +1,4 @@
-//! What administrators set for one workspace: how much it holds, and whether it is online.
+//! Administrators' settings for one workspace: size limits, and taking it offline.
 
 use serde_json::json;
 

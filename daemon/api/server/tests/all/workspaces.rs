@@ -1,4 +1,4 @@
-//! Workspaces: made, placed, read everywhere, written at home.
+//! Workspaces: created, placed, read in every region, written at their home.
 
 use std::sync::atomic::Ordering;
 
@@ -426,7 +426,7 @@ async fn a_watch_of_workspaces_sees_those_of_other_regions() {
     assert_eq!(watch.shown(1).await, ["MODIFIED org"]);
 }
 
-/// What the controller does with a workspace that is marked and empty.
+/// Finishes the deletion of a terminating workspace, as the controller does.
 pub(crate) fn finish(home: &MemoryHome, id: &ClusterId) {
     let state = home.view();
     let everything = state.cluster_content(id, None).cloned().map(Operation::Delete);
@@ -444,7 +444,7 @@ async fn a_workspace_that_ends_at_once_was_still_deleted_by_its_request() {
     assert_eq!((&deleted["kind"], &deleted["status"]["phase"]), (&json!("Workspace"), &json!("Deleting")));
     assert!(deleted["metadata"]["deletionTimestamp"].is_string());
     assert_eq!(region.get(&format!("{PATH}/org")).await.status, 404);
-    // By its id, too: an id that nobody has is as one that one may not see.
+    // By id too: an unknown id gets the same error as a forbidden one.
     let id = made["spec"]["cluster"].as_str().unwrap();
     assert_eq!(region.get(&format!("/clusters/{id}/api/v1/namespaces")).await.status, 403);
     assert_eq!(region.post(&format!("/clusters/{id}{PATH}"), &workspace("team")).await.status, 403);

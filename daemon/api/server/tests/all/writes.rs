@@ -1,5 +1,5 @@
-//! Who is asked about a write: every verb, on built-in and custom kinds, on their parts and on workspaces, past policies and
-//! webhooks that want to be asked about everything.
+//! Admission coverage: every verb, on built-in and custom kinds, their subresources and workspaces, against policies
+//! and webhooks that match everything.
 
 use hanse_base::id::ClusterId;
 use hanse_store::txn::NewWorkspace;
@@ -15,7 +15,7 @@ const CRONTABS: &str = "/apis/example.com/v1/namespaces/default/crontabs";
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
 const TOKEN: &str = "/api/v1/namespaces/default/serviceaccounts/default/token";
 
-/// A write, and what is asked then: operation, resource with its part, and the object's name.
+/// A write, and the admission requests that it causes: operation, resource with subresource, and object name.
 type Row = (String, Value, &'static [&'static str]);
 
 fn rows() -> Vec<Row> {
@@ -77,7 +77,7 @@ fn rows() -> Vec<Row> {
         ),
         (format!("DELETE {WORKSPACES}/org"), Value::Null, &["DELETE workspaces org"]),
         (format!("DELETE {WORKSPACES}/org?dryRun=All"), Value::Null, &["DELETE workspaces org dry"]),
-        // What admits cannot be kept from being repaired.
+        // Admission configurations are exempt, so that a broken one can be repaired.
         (format!("POST {ADMISSION}/validatingwebhookconfigurations"), json!({"metadata": {"name": "c"}}), &[]),
     ]
 }
@@ -113,7 +113,7 @@ fn rules(operations: &[&str]) -> Value {
     json!([rules])
 }
 
-/// Installs a policy that refuses whatever it is asked about.
+/// Installs a policy that denies every request that it matches.
 async fn refusing(region: &Region, mutating: bool) {
     let (kind, plural, operations, rule) = if mutating {
         let mutation = json!({"patchType": "JSONPatch", "jsonPatch": {"expression": "[JSONPatch{op: string(1 / 0), path: \"/x\"}]"}});
@@ -152,7 +152,7 @@ async fn every_write_is_up_to_policies() {
     }
 }
 
-/// What a webhook was asked about.
+/// The requests that a webhook received.
 fn questions(hook: &Hook) -> Vec<String> {
     let calls = hook.calls.lock().unwrap();
     let question = |review: &Value| {

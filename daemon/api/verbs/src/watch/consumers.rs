@@ -1,5 +1,5 @@
-//! A provider's watch over all consumers ends with 410 when one of them goes offline, or comes back. Its objects leave the lists or
-//! return to them without events, so the client has to list again.
+//! Ends a provider's watch over all consumers with 410 when a consumer becomes inactive, or active again. That
+//! consumer's objects leave or re-enter lists without events, so the client must relist.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use hanse_api_http::status::Failure;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_publication::excerpt::scope;
 
-/// The changes of all LogicalClusters.
+/// A subscription to all LogicalClusters.
 pub(super) struct Consumers {
     home: Arc<dyn Home>,
     changes: Subscription,
@@ -25,7 +25,7 @@ impl Consumers {
         Self { home: Arc::clone(home), changes: home.hub().subscribe(scope(LOGICAL_CLUSTERS, None), revision) }
     }
 
-    /// Waits for the change. Never ends for a watch without consumers.
+    /// Waits for such a change and returns the 410. Never completes if `consumers` is `None`.
     pub(super) async fn changed(consumers: &mut Option<Self>) -> Failure {
         let Some(Self { home, changes }) = consumers else { return std::future::pending().await };
         let turns = |event: &Event| {

@@ -1,4 +1,4 @@
-//! Tells a watch of custom resources when their definition or their binding changes.
+//! Notifies a watch of custom resources when their CRD or their binding changes.
 
 use futures_util::future::select_all;
 use hanse_base::id::{ClusterId, Revision};
@@ -12,14 +12,14 @@ use hanse_api_context::services::Services;
 use hanse_api_kinds::view::View;
 use hanse_api_publication::excerpt::scope;
 
-/// What a stream of custom resources rests on. When it changes the stream ends, as upstream, and the client comes again from where it
-/// was: what it is sent from there on is made by the new definition. When it has gone nobody can ask for anything any more, so the
-/// stream first tells how its objects have gone.
+/// The CRD that a watch of custom resources depends on. When it changes, the stream ends, as upstream, and the client
+/// resumes from its last revision under the new CRD. After it is deleted no client can resume, so the stream first
+/// sends the deletions of its objects.
 pub(super) struct Definition {
     key: Key,
     /// The logical cluster that binds it.
     consumer: Option<ClusterId>,
-    /// What is written of definitions like it, and of the consumer's bindings.
+    /// Subscriptions to the CRDs stored with this one, and to the consumer's bindings.
     changes: Vec<Subscription>,
 }
 
@@ -37,7 +37,7 @@ impl Definition {
         })
     }
 
-    /// Waits until a definition is written; for ever where the stream rests on none.
+    /// Waits until a CRD or a binding is written. Never completes for a stream without a CRD.
     pub(super) async fn written(definition: &mut Option<Self>) -> Result<Batch, Compacted> {
         match definition {
             Some(definition) => {
@@ -47,7 +47,8 @@ impl Definition {
         }
     }
 
-    /// What it says of the kind now. It is looked up where the stream's events come from: it is not older than any of them.
+    /// Compares the current CRD with the stream's. Reads it from the watch hub's state, so it is at least as new as any
+    /// event of the stream.
     pub(super) fn change(&self, services: &Services, view: &mut View) -> Change {
         let (state, kind) = (services.federation.local().hub().view(), view.kind());
         match self
@@ -71,13 +72,13 @@ impl Definition {
     }
 }
 
-/// What has become of a definition since a stream began.
+/// The change of a CRD since a stream started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
-    /// It says the same of the kind.
+    /// The kind is unchanged.
     None,
-    /// It says something else.
+    /// The kind's definition has changed.
     Redefined,
-    /// It is not there in the state of this revision, and neither are its objects.
+    /// Neither the CRD nor its objects exist at this revision.
     Removed(Revision),
 }

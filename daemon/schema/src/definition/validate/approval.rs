@@ -1,4 +1,4 @@
-//! Groups that belong to Kubernetes: definitions in them say where they were approved.
+//! The `api-approved.kubernetes.io` annotation, which CRDs in Kubernetes' own groups must have.
 
 use serde_json::Value;
 
@@ -7,20 +7,20 @@ use crate::metadata;
 use crate::structural::format::net;
 use crate::structural::words::Findings;
 
-/// What the annotation says.
+/// The state of the approval annotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Approval {
-    /// Neither an address nor a reason.
+    /// Neither a URL nor a reason that starts with `unapproved`.
     Invalid,
-    /// The address of the approval.
+    /// The URL of the approval.
     Approved,
     /// A reason why there is no approval.
     Bypassed,
-    /// Nothing.
+    /// The annotation is absent or empty.
     Missing,
 }
 
-/// Whether definitions in this group need the annotation.
+/// Whether CRDs in this group need the annotation.
 pub(crate) fn is_protected(group: &str) -> bool {
     ["k8s.io", "kubernetes.io"]
         .iter()
@@ -28,7 +28,7 @@ pub(crate) fn is_protected(group: &str) -> bool {
 }
 
 impl Approval {
-    /// Reads the annotation of a definition; the text says more.
+    /// Reads the annotation of a CRD. Returns its state and an explanatory message.
     pub(crate) fn of(definition: &Value) -> (Self, String) {
         let text = metadata::annotation(definition, ANNOTATION).unwrap_or_default();
         let must = format!("protected groups must have approval annotation {}", quote(ANNOTATION));
@@ -44,7 +44,7 @@ impl Approval {
     }
 }
 
-/// Whether an address that is one has a scheme and a host.
+/// Whether a valid URL has a scheme and a host.
 fn has_host(text: &str) -> bool {
     let authority =
         text.split_once("://").map(|(scheme, rest)| (scheme, rest.split(['/', '?']).next().unwrap_or_default()));
@@ -55,7 +55,7 @@ fn has_host(text: &str) -> bool {
     })
 }
 
-/// What has not changed is not refused.
+/// Validates the approval annotation. An update that leaves its state unchanged is accepted.
 pub(super) fn validate(definition: &Value, old: Option<&Value>, findings: &mut Findings) {
     let group = definition.get("spec").and_then(|spec| spec.get("group")).and_then(Value::as_str).unwrap_or_default();
     if !is_protected(group) {

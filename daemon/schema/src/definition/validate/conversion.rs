@@ -1,4 +1,4 @@
-//! How objects are converted between versions.
+//! Validates the conversion settings of a CRD.
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::structural::props::Props;
 use crate::structural::words::{Findings, about};
 use crate::validate::{url::check_url, webhook::check_service};
 
-/// Finds what is wrong with `spec.conversion`.
+/// Validates `spec.conversion`.
 pub(super) fn validate(spec: Props<'_>, leave: &Leave, findings: &mut Findings) {
     let Some(conversion) = spec.value("conversion").map(Props::of) else { return };
     let root = Path::at("spec.conversion");
@@ -80,17 +80,17 @@ fn validate_review(versions: &[&str], field: &str, leave: &Leave, findings: &mut
     }
 }
 
-/// Whether a version of conversion reviews is known.
+/// Whether a ConversionReview version is recognized.
 pub(super) fn is_recognized(version: &str) -> bool {
     matches!(version, "v1" | "v1beta1")
 }
 
-/// `conversionReviewVersions`; nothing where there is no webhook.
+/// `conversionReviewVersions`, or `None` without a webhook.
 pub(super) fn review_versions(spec: Props<'_>) -> Option<Vec<&str>> {
     Some(webhook(spec)?.texts("conversionReviewVersions").collect())
 }
 
-/// Whether the webhook has a bundle of certificates that is none.
+/// Whether the webhook has an invalid CA bundle.
 pub(super) fn has_bad_bundle(spec: Props<'_>) -> bool {
     client(spec).is_some_and(|client| bundle_complaint(client.text("caBundle")).is_some())
 }

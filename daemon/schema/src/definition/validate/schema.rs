@@ -1,4 +1,4 @@
-//! The schema of a version.
+//! Validates the OpenAPI schema of a CRD version.
 
 mod node;
 
@@ -14,8 +14,8 @@ use crate::structural::schema::JsonType;
 use crate::structural::words::Findings;
 use crate::structural::{check, rule};
 
-/// Finds what is wrong with the schema of a version, or of all. With a status of its own, a version's schema says little at its
-/// root. `unchanged` says that the stored definition has the same schema.
+/// Validates the schema of one version, or the schema that all versions share. The status subresource restricts the
+/// keywords at the root. `unchanged` means that the stored CRD has the same schema.
 pub(super) fn validate(
     validation: Props<'_>,
     has_status: bool,
@@ -65,7 +65,7 @@ pub(super) fn validate(
     }
 }
 
-/// Only some fields are permitted where the status is validated apart from the rest.
+/// With the status subresource, which is validated separately, the root may have only certain keywords.
 fn root(props: Props<'_>, path: &Path<'_>, findings: &mut Findings) {
     for field in internal::given_fields(props) {
         if field == "Type" {
@@ -90,7 +90,7 @@ fn root(props: Props<'_>, path: &Path<'_>, findings: &mut Findings) {
     }
 }
 
-/// The formats of schemas that are not checked.
+/// Returns the unrecognized formats in the CRD's schemas.
 pub(super) fn unknown_formats(view: &View<'_>) -> Vec<String> {
     let found = std::cell::RefCell::new(Vec::new());
     view.any_schema(&|props| {

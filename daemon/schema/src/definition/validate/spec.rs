@@ -1,4 +1,4 @@
-//! `spec`: group, scope, names, and what concerns all versions.
+//! Validates a CRD's `spec`: group, scope, names, and the settings that all versions share.
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::structural::path::Path;
 use crate::structural::props::Props;
 use crate::structural::words::{Findings, about};
 
-/// Finds what is wrong with a spec.
+/// Validates `spec`.
 pub(super) fn validate(view: &View<'_>, leave: &Leave, findings: &mut Findings) {
     let root = Path::at("spec");
     group(view.spec.text("group"), findings);
@@ -103,7 +103,7 @@ fn all_versions(view: &View<'_>, findings: &mut Findings) {
     }
 }
 
-/// What all versions have in common.
+/// Validates the parts that all versions have in common.
 fn common(view: &View<'_>, leave: &Leave, root: &Path<'_>, findings: &mut Findings) {
     let first = view.versions.first().map_or("", |one| one.props.text("name"));
     if let Some(validation) = view.common.schema {
@@ -128,7 +128,7 @@ fn common(view: &View<'_>, leave: &Leave, root: &Path<'_>, findings: &mut Findin
     }
 }
 
-/// Finds what is wrong with names, of the spec or of the status.
+/// Validates `spec.names` or `status.acceptedNames`.
 pub(super) fn names(names: Props<'_>, path: &Path<'_>, findings: &mut Findings) {
     for name in ["plural", "singular"] {
         let text = names.text(name);

@@ -3,7 +3,7 @@ use crate::definition::default;
 use crate::kind::Part;
 use serde_json::{Value, json};
 
-/// What upstream's validation answers for changes of one definition, a case a line.
+/// The results of upstream's validation for variations of one CRD, one case a line.
 const CASES: &str = include_str!("../cases/cases.jsonl");
 
 fn base() -> Value {

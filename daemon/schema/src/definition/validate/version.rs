@@ -12,7 +12,7 @@ use crate::structural::path::Path;
 use crate::structural::props::Props;
 use crate::structural::words::{Findings, json, too_many};
 
-/// Finds what is wrong with a version.
+/// Validates a version.
 pub(super) fn validate(
     view: &View<'_>,
     version: &VersionView<'_>,
@@ -47,7 +47,7 @@ pub(super) fn validate(
 fn deprecation(version: Props<'_>, path: &Path<'_>, findings: &mut Findings) {
     let Some(warning) = version.optional_text("deprecationWarning") else { return };
     let place = path.child("deprecationWarning");
-    // What upstream shows is a pointer, which it writes as JSON.
+    // Upstream passes a pointer here, so its message shows the value as JSON.
     let shown = json(&Value::from(warning));
     let mut refuse = |detail: &str| {
         findings.add(|| Cause {
@@ -73,7 +73,7 @@ fn deprecation(version: Props<'_>, path: &Path<'_>, findings: &mut Findings) {
     }
 }
 
-/// Finds what is wrong with printer columns.
+/// Validates printer columns.
 pub(super) fn columns(columns: &[Value], path: &Path<'_>, findings: &mut Findings) {
     for (position, column) in columns.iter().enumerate() {
         let (column, place) = (Props::of(column), path.index(position));
@@ -96,7 +96,7 @@ pub(super) fn columns(columns: &[Value], path: &Path<'_>, findings: &mut Finding
     }
 }
 
-/// A path that begins with a dot. Returns whether it is one.
+/// Checks that a path begins with a dot, and returns whether it does.
 fn simple_path(path: &str, place: &Path<'_>, findings: &mut Findings) -> bool {
     if path.is_empty() {
         findings.add(|| Cause::required(place.render(), ""));
@@ -106,7 +106,7 @@ fn simple_path(path: &str, place: &Path<'_>, findings: &mut Findings) -> bool {
     path.starts_with('.')
 }
 
-/// Finds what is wrong with subresources.
+/// Validates subresources.
 pub(super) fn subresources(subresources: Option<Props<'_>>, path: &Path<'_>, findings: &mut Findings) {
     let Some(scale) = subresources.and_then(|subresources| subresources.value("scale")).map(Props::of) else { return };
     let mut check = |name: &str, beginnings: &[&str], detail: &str| {
@@ -124,7 +124,7 @@ pub(super) fn subresources(subresources: Option<Props<'_>>, path: &Path<'_>, fin
     }
 }
 
-/// Finds what is wrong with selectable fields. `many` permits more than the limit.
+/// Validates selectable fields. `many` lifts the limit on their number.
 pub(super) fn selectable(fields: &[Value], schema: Props<'_>, many: bool, path: &Path<'_>, findings: &mut Findings) {
     let mut seen = BTreeSet::new();
     for (position, field) in fields.iter().enumerate() {
@@ -160,7 +160,7 @@ pub(super) fn selectable(fields: &[Value], schema: Props<'_>, many: bool, path: 
     }
 }
 
-/// Selectable fields of a version.
+/// Maximum number of selectable fields in a version.
 pub(super) const SELECTABLE_MAX: usize = 8;
 const WARNING_BYTES_MAX: usize = 256;
 const TYPES: [&str; 5] = ["boolean", "date", "integer", "number", "string"];

@@ -1,23 +1,23 @@
-//! A definition's spec as upstream's internal form has it: what all versions have in common stands beside the versions.
+//! A CRD's `spec` in upstream's internal version, which moves the settings that all versions share to the top level.
 
 use serde_json::Value;
 
 use crate::structural::props::Props;
 
-/// The versions of a definition.
+/// The versions of a CRD.
 pub(crate) fn versions(definition: &Value) -> impl Iterator<Item = Props<'_>> {
     Props::of(definition.get("spec").unwrap_or(&Value::Null)).list("versions")
 }
 
-/// A spec.
+/// A `spec`, split into shared and per-version settings.
 pub(crate) struct View<'v> {
     pub(crate) spec: Props<'v>,
-    /// What all versions have in common.
+    /// The parts that all versions have in common.
     pub(crate) common: Parts<'v>,
     pub(crate) versions: Vec<VersionView<'v>>,
 }
 
-/// One version, without what all have in common.
+/// One version, without the shared settings.
 pub(crate) struct VersionView<'v> {
     pub(crate) props: Props<'v>,
     pub(crate) schema: Option<Props<'v>>,
@@ -26,7 +26,7 @@ pub(crate) struct VersionView<'v> {
     pub(crate) selectable: &'v [Value],
 }
 
-/// What can be common to all versions.
+/// The parts that can be common to all versions.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Parts<'v> {
     /// `schema`
@@ -40,7 +40,7 @@ pub(crate) struct Parts<'v> {
 }
 
 impl<'v> View<'v> {
-    /// Looks at a definition.
+    /// Builds the view of a CRD.
     pub(crate) fn of(definition: &'v Value) -> Self {
         let spec = Props::of(definition.get("spec").unwrap_or(&Value::Null));
         let all: Vec<Props<'v>> = spec.list("versions").collect();
@@ -70,20 +70,20 @@ impl<'v> View<'v> {
         Self { spec, common, versions: versions.collect() }
     }
 
-    /// Whether a version has a status of its own.
+    /// Whether a version has the status subresource.
     pub(crate) fn has_status(&self, version: &VersionView<'v>) -> bool {
         let own = self.versions.iter().any(|version| version.subresources.is_some());
         let subresources = if own { version.subresources } else { self.common.subresources };
         subresources.is_some_and(|subresources| subresources.value("status").is_some())
     }
 
-    /// Whether any version has a status of its own.
+    /// Whether any version has the status subresource.
     pub(crate) fn has_any_status(&self) -> bool {
         let all = self.versions.iter().filter_map(|version| version.subresources).chain(self.common.subresources);
         all.into_iter().any(|subresources| subresources.value("status").is_some())
     }
 
-    /// Whether a schema has such a node.
+    /// Whether any node of any schema satisfies `is_such`.
     pub(crate) fn any_schema(&self, is_such: &dyn Fn(Props<'_>) -> bool) -> bool {
         let validations = self.versions.iter().filter_map(|version| version.schema).chain(self.common.schema);
         validations

@@ -1,12 +1,12 @@
-//! The order of merged lists: what the patch names stands in the patch's order, the rest in the stored order, and the two are
-//! woven together so that the stored order is kept where it can be.
+//! Orders merged lists. Items in the patch follow the patch's order and the others follow the stored order. The two
+//! sequences are interleaved to preserve the stored order where possible.
 
 use serde_json::{Map, Value};
 
 use super::DIRECTIVE;
 use crate::patch::PatchError;
 
-/// Parts a merged list into what the order names and what it does not.
+/// Splits a merged list into the items that are in `wanted` and the rest.
 pub(super) fn split(
     merged: Vec<Value>,
     wanted: &[Value],
@@ -23,7 +23,7 @@ pub(super) fn split(
     Ok((ours, others))
 }
 
-/// Sorts both parts and weaves them together.
+/// Sorts both sequences and interleaves them.
 pub(super) fn in_order(
     mut ours: Vec<Value>,
     mut others: Vec<Value>,
@@ -49,7 +49,7 @@ pub(super) fn in_order(
     }
 }
 
-/// The items of the patch must stand in the order that `$setElementOrder` gives.
+/// Checks that the patch's items follow the order of `$setElementOrder`.
 pub(super) fn check(patch: &[Value], wanted: &[Value], key: Option<&str>) -> Result<(), PatchError> {
     if patch.is_empty() || wanted.is_empty() {
         return Ok(());
@@ -77,7 +77,7 @@ pub(super) fn check(patch: &[Value], wanted: &[Value], key: Option<&str>) -> Res
     Ok(())
 }
 
-/// The value by which an item is told apart.
+/// The value of an item's merge key.
 pub(super) fn key_of<'a>(item: &'a Value, key: &str) -> Result<&'a Value, PatchError> {
     match item {
         Value::Object(map) => map.get(key).ok_or_else(|| {

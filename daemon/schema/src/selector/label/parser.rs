@@ -30,7 +30,7 @@ struct Item {
     literal: String,
 }
 
-/// Where a token stands: `in` and `notin` are operators behind a key and plain words among values.
+/// The context of a token: `in` and `notin` are operators after a key, and plain words among values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Context {
     Operator,
@@ -38,7 +38,7 @@ enum Context {
 }
 
 struct Parser {
-    /// What was scanned; the last one is the end.
+    /// The scanned tokens. The last one marks the end.
     items: Vec<Item>,
     at: usize,
 }
@@ -134,7 +134,7 @@ impl Parser {
         }
     }
 
-    /// Words between commas; nothing between two commas is the empty word.
+    /// Parses comma-separated values. Two adjacent commas yield the empty value.
     fn identifiers(&mut self) -> Result<Vec<String>, String> {
         let mut values: Vec<String> = Vec::new();
         loop {
@@ -197,7 +197,7 @@ impl Parser {
 fn scan(text: &str) -> Vec<Item> {
     let mut items = Vec::new();
     let mut rest = text.trim_start_matches(is_space);
-    // Upstream takes a zero byte for the end.
+    // Upstream treats a NUL byte as the end.
     rest = rest.split('\0').next().unwrap_or_default();
     while let Some(first) = rest.chars().next() {
         let (item, left) = if is_special(first) { special(rest) } else { word(rest) };

@@ -1,4 +1,4 @@
-//! Whether defaults are what their own schema asks for.
+//! Validates defaults against their own schema.
 
 use serde_json::{Map, Value};
 
@@ -11,7 +11,7 @@ use crate::structural::schema::Schema;
 use crate::structural::validate;
 use crate::structural::words::{Findings, about};
 
-/// Finds defaults that objects could not have, in a schema whose defaults are not pruned and whose rules are compiled.
+/// Reports invalid defaults. The schema must have unpruned defaults and compiled rules.
 pub(crate) fn validate(schema: &Schema, path: &Path<'_>, findings: &mut Findings) {
     let mut walk = Walk { findings, cost_left: OBJECT_COST_MAX };
     walk.node(schema, Resource { schema, steps: None }, Root::Resource, path);
@@ -19,21 +19,22 @@ pub(crate) fn validate(schema: &Schema, path: &Path<'_>, findings: &mut Findings
 
 struct Walk<'w> {
     findings: &'w mut Findings,
-    /// What rules may still cost for all defaults together.
+    /// The remaining CEL cost budget for all defaults together.
     cost_left: u64,
 }
 
-/// The resource around a node, and the way to the node when it is inside of the resource's metadata, kind or version.
+/// The resource that encloses a node, and the path to the node if it is inside that resource's `metadata`, `kind` or
+/// `apiVersion`.
 #[derive(Clone, Copy)]
 struct Resource<'a> {
     schema: &'a Schema,
     steps: Option<&'a Steps<'a>>,
 }
 
-/// The way from a resource to a value, the last step first.
+/// The path from a resource to a value, last step first.
 struct Steps<'a> {
     before: Option<&'a Self>,
-    /// The name of a field; nothing for an item of a list.
+    /// The name of a field, or `None` for a list item.
     name: Option<&'a str>,
 }
 
@@ -113,7 +114,7 @@ impl Walk<'_> {
 }
 
 impl Walk<'_> {
-    /// Asks rules twice: as if the default took the place of itself, and as if it were new.
+    /// Evaluates the rules twice: as an update of the default to itself, and as a create.
     fn judge(&mut self, schema: &Schema, default: &Value, path: &Path<'_>) {
         let before = self.findings.len();
         let mut left = self.cost_left;
@@ -129,7 +130,7 @@ impl Walk<'_> {
     }
 }
 
-/// A resource that has nothing but this value.
+/// Builds a minimal resource around this value.
 fn surround(value: Value, steps: &Steps<'_>) -> Value {
     let mut value = value;
     let mut next = Some(steps);

@@ -29,7 +29,7 @@ pub(crate) fn is_request_uri(text: &str) -> bool {
     user.is_none_or(good_user) && is_host(host) && has_good_escapes(path)
 }
 
-/// The scheme and what is behind it; no scheme where the text does not begin with one; nothing where it begins with a colon.
+/// Splits off the scheme, which is empty if the text has none. Returns `None` if the text begins with a colon.
 fn scheme(text: &str) -> Option<(&str, &str)> {
     for (position, byte) in text.bytes().enumerate() {
         match byte {
@@ -72,7 +72,7 @@ fn has_good_escapes(text: &str) -> bool {
         .all(|(at, _)| bytes.get(at + 1..at + 3).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit)))
 }
 
-/// An address of RFC 5322, alone or behind a name in angle brackets.
+/// An RFC 5322 address, alone or in angle brackets after a display name.
 pub(super) fn is_email(text: &str) -> bool {
     let text = text.trim_matches([' ', '\t']);
     if let Some(inside) = text.strip_suffix('>')
@@ -128,8 +128,8 @@ fn is_atom_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || "!#$%&'*+-/=?^_`{|}~".contains(c) || !c.is_ascii()
 }
 
-/// A name of RFC 1034 with letters and symbols of all scripts. A name of one label may have a dash behind its first
-/// character only: so it is upstream.
+/// An RFC 1034 name, with letters and symbols of all scripts. As upstream, a single-label name may have a dash only
+/// directly after its first character.
 pub(super) fn is_hostname(text: &str) -> bool {
     if text.len() > 255 || text.split('.').any(|label| label.len() > 63) {
         return false;
@@ -163,17 +163,17 @@ fn is(c: char, class: &Option<Regex>) -> bool {
 static LETTER: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"^\p{L}$").ok());
 static SYMBOL: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"^\p{S}$").ok());
 
-/// An address with dots, in which leading zeros are tolerated.
+/// A dotted IP address. Leading zeros are accepted.
 pub(super) fn is_ipv4(text: &str) -> bool {
     text.contains('.') && is_ip(text)
 }
 
-/// An address with colons.
+/// An IPv6 address.
 pub(super) fn is_ipv6(text: &str) -> bool {
     text.parse::<Ipv6Addr>().is_ok()
 }
 
-/// An address and how many of its bits are the network's.
+/// An IP address and a prefix length.
 pub(super) fn is_cidr(text: &str) -> bool {
     let Some((address, bits)) = text.split_once('/') else { return false };
     let bits_max = if is_dotted(address) {
@@ -194,7 +194,7 @@ fn is_ip(text: &str) -> bool {
     }
 }
 
-/// A decimal number below 2^24, with any leading zeros.
+/// Parses a decimal `u32` with any number of leading zeros.
 fn small(digits: &str) -> Option<u32> {
     digits.trim_start_matches('0').parse::<u32>().ok().or_else(|| digits.bytes().all(|b| b == b'0').then_some(0))
 }
@@ -207,7 +207,7 @@ fn is_dotted(text: &str) -> bool {
     }) && parts == 4
 }
 
-/// An address of version 6 whose groups may have leading zeros, and whose end may be an address of version 4.
+/// An IPv6 address whose groups may have leading zeros, and which may end in an IPv4 address.
 fn is_colons(text: &str) -> bool {
     let mut plain = String::with_capacity(text.len());
     for (position, group) in text.split(':').enumerate() {

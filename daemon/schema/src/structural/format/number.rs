@@ -1,6 +1,6 @@
 //! Formats that are digits with a checksum or in groups.
 
-/// A UUID, with or without dashes; `version` is the digit that tells the versions apart.
+/// A UUID, with or without dashes. `version` is the required version digit, if any.
 pub(super) fn is_uuid(text: &str, version: Option<u8>) -> bool {
     let mut rest = text.as_bytes();
     let mut groups: [&[u8]; 5] = [&[]; 5];
@@ -26,7 +26,7 @@ pub(super) fn is_uuid(text: &str, version: Option<u8>) -> bool {
         }
 }
 
-/// A book number of ten digits, the last of which may be X.
+/// An ISBN-10. The last digit may be X.
 pub(super) fn is_isbn10(text: &str) -> bool {
     let digits = without_spaces_and_dashes(text);
     let mut sum = 0_u32;
@@ -41,7 +41,7 @@ pub(super) fn is_isbn10(text: &str) -> bool {
     digits.len() == 10 && sum.is_multiple_of(11)
 }
 
-/// A book number of thirteen digits.
+/// An ISBN-13.
 pub(super) fn is_isbn13(text: &str) -> bool {
     let digits = without_spaces_and_dashes(text);
     let mut sum = 0_u32;
@@ -52,7 +52,7 @@ pub(super) fn is_isbn13(text: &str) -> bool {
     digits.len() == 13 && sum.is_multiple_of(10)
 }
 
-/// A number of one of the known issuers with a good checksum; all but digits is skipped.
+/// A card number of a known issuer with a valid Luhn checksum. Ignores non-digits.
 pub(super) fn is_credit_card(text: &str) -> bool {
     let digits: String = text.chars().filter(char::is_ascii_digit).collect();
     let second = digits.as_bytes().get(1).copied().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Reads a path.
+//! The JSONPath parser.
 
 use serde_json::{Number, Value};
 
@@ -160,7 +160,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// `[?(left operator right)]`, or `[?(left)]` for what exists.
+    /// `[?(left operator right)]`, or `[?(left)]` to test existence.
     fn filter(&mut self) -> Result<(), JsonPathError> {
         self.take(3);
         let (mut begun, mut ended, mut quote, mut before) = (false, false, '"', ' ');

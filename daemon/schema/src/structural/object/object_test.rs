@@ -6,7 +6,7 @@ use crate::structural::words::Findings;
 use crate::structural::{default, format::Check, format::Format, jsonpath::JsonPath, rule};
 use serde_json::{Value, json};
 
-/// What upstream's packages answer for our schemas and objects, one schema a line.
+/// The results of upstream's packages for our schemas and objects, one schema a line.
 const CASES: &str = include_str!("../cases/cases.jsonl");
 
 fn groups(kind: &str) -> impl Iterator<Item = Value> {

@@ -1,4 +1,4 @@
-//! Whether the rules of a definition compile, and whether they may cost what they may cost.
+//! Checks that the CEL rules of a CRD compile, and that their estimated costs are within the limits.
 
 use super::Rule;
 use super::declare::NOT_DECLARED;
@@ -10,19 +10,19 @@ use crate::structural::schema::Schema;
 use crate::structural::words::Findings;
 use serde_json::Value;
 
-/// Which limits of costs hold.
+/// The cost limits to enforce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limits {
-    /// Of each rule and of all together.
+    /// The per-rule limit and the total limit.
     OfEach,
-    /// Of all together: the schema was accepted before.
+    /// Only the total limit, because the schema was accepted before.
     OfAll,
 }
 
-/// Finds what is wrong with the rules of a schema.
+/// Validates the rules of a schema.
 pub(crate) struct Check<'f> {
     limits: Limits,
-    /// The fields in which the schema itself is wrong: rules of nodes around them are not looked at.
+    /// Paths at which the schema itself is invalid. The rules of enclosing nodes are skipped.
     wrong: Vec<String>,
     findings: &'f mut Findings,
     total: u64,
@@ -31,12 +31,12 @@ pub(crate) struct Check<'f> {
 }
 
 impl<'f> Check<'f> {
-    /// With the limits that hold, and the fields in which the schema itself is wrong.
+    /// Creates a check with these limits and the paths at which the schema is invalid.
     pub(crate) const fn new(limits: Limits, wrong: Vec<String>, findings: &'f mut Findings) -> Self {
         Self { limits, wrong, findings, total: 0, expensive: Vec::new() }
     }
 
-    /// Looks at the rules of a schema.
+    /// Checks the rules of a schema.
     pub(crate) fn run(mut self, schema: &Schema, raw: &Value, path: &Path<'_>) {
         self.node(schema, Props::of(raw), Place { path, cardinality: Some(1), uncorrelatable: None });
         if self.total <= ALL_COST_MAX {
@@ -50,7 +50,7 @@ impl<'f> Check<'f> {
         self.findings.add(|| Cause::forbidden(path.render(), too_costly(what, self.total, ALL_COST_MAX)));
     }
 
-    /// Whether the schema is wrong here or below.
+    /// Whether the schema is invalid at or below this path.
     fn is_wrong(&self, path: &Path<'_>) -> bool {
         if self.wrong.is_empty() {
             return false;
@@ -66,9 +66,9 @@ impl<'f> Check<'f> {
 #[derive(Clone, Copy)]
 struct Place<'p> {
     path: &'p Path<'p>,
-    /// How often values of the node can be in one object at most; nothing where nothing bounds it.
+    /// Maximum number of the node's values in one object, or `None` if unbounded.
     cardinality: Option<u64>,
-    /// The list around whose items cannot be told apart.
+    /// The outermost enclosing list whose items cannot be correlated.
     uncorrelatable: Option<&'p Path<'p>>,
 }
 
@@ -163,7 +163,7 @@ impl Check<'_> {
     }
 }
 
-/// How often values below a node are in one value of it at most; nothing where nothing bounds it.
+/// The factor by which a node multiplies the cardinality of its children, or `None` if unbounded.
 fn factor(raw: Props<'_>) -> Option<u64> {
     let limit = |name: &str| raw.integer(name).map(|limit| u64::try_from(limit).unwrap_or(0));
     match raw.text("type") {
@@ -189,8 +189,8 @@ fn too_costly(what: &str, cost: u64, limit: u64) -> String {
 }
 
 const RULES: &str = "x-kubernetes-validations";
-/// What one rule may cost by its estimate.
+/// Limit on the estimated cost of one rule.
 const RULE_COST_MAX: u64 = 10_000_000;
-/// What all rules of a definition may cost by their estimates.
+/// Limit on the estimated cost of all rules of a CRD.
 const ALL_COST_MAX: u64 = 100_000_000;
 const EXPENSIVE_MAX: usize = 4;

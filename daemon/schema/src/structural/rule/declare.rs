@@ -1,4 +1,4 @@
-//! The types of values as rules see them, with their sizes, and the compilation of rules.
+//! Derives CEL types and size bounds from a schema, and compiles its rules.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,14 +15,15 @@ use crate::structural::field_path::{Brackets, follow};
 use crate::structural::props::{Props, SchemaOrBool};
 use crate::structural::schema::{Additional, JsonType, ListType, Schema};
 
-/// Compiles the rules of a schema. A rule that does not compile is kept, with what is wrong: it refuses every object.
+/// Compiles the rules of a schema. A rule that does not compile is kept with its error, and rejects every object that
+/// it applies to.
 pub fn attach(schema: &mut Schema, raw: &Value) {
     let _of_the_root = Declarer { named: 0 }.node(schema, Props::of(raw), IsRoot::Yes, "self");
 }
 
 /// One pass over a schema.
 struct Declarer {
-    /// How many types were named by number.
+    /// The number of generated type names.
     named: usize,
 }
 
@@ -38,7 +39,7 @@ impl IsRoot {
     }
 }
 
-/// A node as rules see it.
+/// The CEL declaration of a node.
 #[derive(Clone)]
 struct Declared {
     ty: Type,
@@ -59,7 +60,7 @@ impl Declared {
 }
 
 impl Declarer {
-    /// The name of a type below another: unique, and not long however long the names of fields are.
+    /// Returns a unique name for a nested type. Its length is bounded, however long the field names are.
     fn name(&mut self, around: &str, below: &str) -> String {
         if around.len() + below.len() <= NAME_BYTES_MAX {
             return format!("{around}.{below}");
@@ -68,7 +69,7 @@ impl Declarer {
         format!("self.@{}", self.named)
     }
 
-    /// Declares a node and compiles its rules, those below it first. Nothing is declared for what has no type.
+    /// Declares a node and compiles its rules, children first. Returns `None` for a node without a type.
     fn node(&mut self, schema: &mut Schema, raw: Props<'_>, root: IsRoot, name: &str) -> Option<Declared> {
         let declared = self.declare(schema, raw, root, name);
         let mut rules = raw.list(RULES).peekable();
@@ -83,7 +84,7 @@ impl Declarer {
     }
 
     fn declare(&mut self, schema: &mut Schema, raw: Props<'_>, root: IsRoot, name: &str) -> Option<Declared> {
-        // What is below is visited even where it cannot be declared: it may have rules of its own.
+        // Visit the children even if this node cannot be declared: they may have their own rules.
         let items = match (schema.items.as_deref_mut(), raw.item()) {
             (Some(items), Some(raw)) => {
                 let root = IsRoot::below(items);
@@ -175,7 +176,8 @@ fn object(schema: &Schema, mut fields: BTreeMap<Box<str>, Declared>, root: IsRoo
     Declared { ty, size: Size::of(0), shape: Shape::object(shapes), bytes_min }
 }
 
-/// Kind, version and name of a resource are there whatever the schema says.
+/// Declares `kind`, `apiVersion`, `metadata.name` and `metadata.generateName` of a resource, even if the schema omits
+/// them.
 fn add_resource_fields(schema: &Schema, fields: &mut BTreeMap<Box<str>, Declared>, name: &str) {
     let has = |schema: &Schema, field: &str, kind| {
         schema.properties.get(field).is_some_and(|property| property.kind == Some(kind))
@@ -285,7 +287,7 @@ fn rule(props: Props<'_>, raw: Props<'_>, environment: Option<&Environment>, dec
     }
 }
 
-/// A limit of characters in bytes: each has four at most.
+/// Converts a limit in characters to bytes, at four bytes a character.
 fn in_bytes(characters: i64) -> u64 {
     positive(characters).saturating_mul(4)
 }
@@ -294,11 +296,11 @@ fn positive(limit: i64) -> u64 {
     u64::try_from(limit).unwrap_or(0)
 }
 
-/// What the API server says of rules where nothing is known of the value.
+/// The API server's error for rules on a value whose type is unknown.
 pub(super) const NOT_DECLARED: &str = "unable to convert structural schema to CEL declarations";
 const NAME_BYTES_MAX: usize = 256;
 const RULES: &str = "x-kubernetes-validations";
-/// The size of requests by which costs are estimated. It is part of the estimate, and no limit of this server.
+/// The request size that cost estimates assume. This server does not enforce it as a limit.
 const REQUEST_BYTES_MAX: u64 = 3 << 20;
 const TIME_BYTES_MAX: u64 = 32;
 const TIME_BYTES_MIN: u64 = 21;

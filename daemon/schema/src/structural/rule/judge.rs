@@ -1,4 +1,4 @@
-//! Asks rules about values.
+//! Evaluates CEL rules on values.
 
 use hanse_cel::budget::{Budget, EvalError};
 use hanse_cel::interpret::Variables;
@@ -16,23 +16,23 @@ use crate::structural::words::{Findings, about};
 /// One pass over an object.
 pub(crate) struct Judge<'f> {
     findings: &'f mut Findings,
-    /// What further rules may cost; nothing when no further rules are asked.
+    /// The remaining cost budget; `None` once evaluation has stopped.
     left: Option<u64>,
 }
 
-/// A value, and the one whose place it takes.
+/// A value, and the old value that it replaces.
 #[derive(Clone, Copy)]
 pub(crate) struct Subject<'v> {
     pub(crate) value: &'v Value,
     pub(crate) old: Option<&'v Value>,
 }
 
-/// What an update leaves as it was, for the value at hand.
+/// The ratcheting context of the current value: tells whether an update leaves it unchanged.
 #[derive(Clone, Copy)]
 pub(crate) struct Ratchet<'r, 'a> {
     /// The value and its old one, where they can be correlated.
     current: Option<&'r Correlated<'a>>,
-    /// The nearest value around that can be.
+    /// The nearest enclosing value that can be correlated.
     around: Option<&'r Correlated<'a>>,
 }
 
@@ -53,17 +53,17 @@ impl<'f> Judge<'f> {
         Self::with_budget(findings, OBJECT_COST_MAX)
     }
 
-    /// With what is left of a budget.
+    /// With the remainder of a budget.
     pub(crate) const fn with_budget(findings: &'f mut Findings, left: u64) -> Self {
         Self { findings, left: Some(left) }
     }
 
-    /// What is left of the budget.
+    /// The remaining cost budget.
     pub(crate) fn left(&self) -> u64 {
         self.left.unwrap_or(0)
     }
 
-    /// Asks the rules of a node and of those below it.
+    /// Evaluates the rules of a node and of its descendants.
     pub(crate) fn node(&mut self, schema: &Schema, subject: Subject<'_>, ratchet: Ratchet<'_, '_>, path: &Path<'_>) {
         let Subject { value, old } = subject;
         if !schema.rules_inside || value.is_null() || self.left.is_none() {
@@ -112,7 +112,7 @@ impl<'f> Judge<'f> {
                 return;
             }
             match &rule.program {
-                // Of a value without a type nothing is asked.
+                // Rules on an untyped value are skipped.
                 Err(why) if why == NOT_DECLARED => {}
                 Err(why) => self.invalid(kind, path, &format!("rule compile error: {why}")),
                 Ok(None) => {}
@@ -129,7 +129,7 @@ impl<'f> Judge<'f> {
         }
     }
 
-    /// Asks one rule. What comes back is the complaint of a rule that is broken.
+    /// Evaluates one rule. Returns the cause if the rule fails.
     fn ask(&mut self, seen: &Seen<'_>, kind: &str, path: &Path<'_>) -> Option<Cause> {
         let Ok(Some(program)) = &seen.rule.program else { return None };
         let mut budget = Budget::new(CALL_COST_MAX);
@@ -195,7 +195,7 @@ impl<'f> Judge<'f> {
         })
     }
 
-    /// The message that an expression makes; nothing where it makes none that can be shown. An error ends everything.
+    /// Evaluates `messageExpression`. Returns `None` if it yields no usable message. An error stops all further rules.
     fn message(&mut self, seen: &Seen<'_>) -> Result<Option<String>, String> {
         let Ok(Some(program)) = &seen.rule.message_program else { return Ok(None) };
         let mut budget = Budget::new(CALL_COST_MAX);
@@ -234,14 +234,14 @@ impl<'f> Judge<'f> {
         self.findings.add(|| about(CauseReason::Invalid, path.render(), &Value::from(kind), detail));
     }
 
-    /// Complains, and asks no further rules.
+    /// Reports an error and stops evaluating rules.
     fn stop(&mut self, kind: &str, path: &Path<'_>, detail: &str) {
         self.invalid(kind, path, detail);
         self.left = None;
     }
 }
 
-/// What a rule sees.
+/// The variables of a rule: `self` and `oldSelf`.
 struct Seen<'a> {
     rule: &'a Rule,
     value: &'a Value,

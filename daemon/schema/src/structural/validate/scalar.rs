@@ -47,7 +47,7 @@ impl Validator<'_> {
         let good = types.contains(&found) || whole || found == JsonType::Integer && types.contains(&JsonType::Number);
         let texty = matches!(found, JsonType::String | JsonType::Array);
         match format {
-            // The format alone says what is wanted.
+            // The message names only the expected format.
             Some(format) if !texty && !good && found_format != &*format.name => {
                 self.mistyped(path, &format.name, found_format, outcome);
             }
@@ -70,7 +70,7 @@ impl Validator<'_> {
         self.fail(path, outcome, sentence, |field, sentence| about(CauseReason::TypeInvalid, field, bad, sentence));
     }
 
-    /// The first of length and pattern that is wrong, and the format.
+    /// Checks length and pattern up to the first failure, then the format.
     pub(super) fn check_string(&mut self, validation: &Validation, text: &str, path: &Path<'_>, outcome: &mut Outcome) {
         let bad = || Value::from(text);
         let length = || i64::try_from(text.chars().count()).unwrap_or(i64::MAX);
@@ -105,7 +105,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Range, factor and the capacity of the type.
+    /// Checks the range, `multipleOf`, and that the number fits its type.
     pub(super) fn check_number(&mut self, schema: &Schema, number: &Number, path: &Path<'_>, outcome: &mut Outcome) {
         let validation = schema.validation.as_deref();
         let capacity = Capacity::of(self.types(schema), validation);
@@ -208,7 +208,7 @@ struct End {
 const MINIMUM: End = End { boundary: "Minimum boundary", word: "greater than", wrong: std::cmp::Ordering::Less };
 const MAXIMUM: End = End { boundary: "Maximum boundary", word: "less than", wrong: std::cmp::Ordering::Greater };
 
-/// What numbers a type and format can hold.
+/// The range of numbers that a type and format can hold.
 struct Capacity<'s> {
     kind: Option<JsonType>,
     format: &'s str,

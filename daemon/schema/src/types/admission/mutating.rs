@@ -60,7 +60,7 @@ pub static MUTATION: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Which requests the policy changes, and how.
+/// The requests that the policy matches, and its mutations.
 pub static MUTATING_ADMISSION_POLICY_SPEC: TypeDescriptor = TypeDescriptor {
     name: "MutatingAdmissionPolicySpec",
     package: "io.k8s.api.admissionregistration.v1",
@@ -137,7 +137,7 @@ pub static MUTATING_ADMISSION_POLICY: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Which policy is bound, and to what.
+/// The policy, parameters and resources of a binding.
 pub static MUTATING_ADMISSION_POLICY_BINDING_SPEC: TypeDescriptor = TypeDescriptor {
     name: "MutatingAdmissionPolicyBindingSpec",
     package: "io.k8s.api.admissionregistration.v1",

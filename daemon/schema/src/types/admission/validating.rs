@@ -56,7 +56,7 @@ pub static AUDIT_ANNOTATION: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// What the policy asks of requests.
+/// The spec of a ValidatingAdmissionPolicy.
 pub static VALIDATING_ADMISSION_POLICY_SPEC: TypeDescriptor = TypeDescriptor {
     name: "ValidatingAdmissionPolicySpec",
     package: "io.k8s.api.admissionregistration.v1",
@@ -117,7 +117,7 @@ pub static VALIDATING_ADMISSION_POLICY_SPEC: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// A complaint about an expression of the policy.
+/// A type-checking warning about an expression of the policy.
 pub static EXPRESSION_WARNING: TypeDescriptor = TypeDescriptor {
     name: "ExpressionWarning",
     package: "io.k8s.api.admissionregistration.v1",
@@ -130,7 +130,7 @@ pub static EXPRESSION_WARNING: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// What the type checker found.
+/// The results of type checking a policy's expressions.
 pub static TYPE_CHECKING: TypeDescriptor = TypeDescriptor {
     name: "TypeChecking",
     package: "io.k8s.api.admissionregistration.v1",
@@ -185,7 +185,7 @@ pub static VALIDATING_ADMISSION_POLICY: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Which policy is bound, to what, and with what effect.
+/// The policy, parameters, resources and validation actions of a binding.
 pub static VALIDATING_ADMISSION_POLICY_BINDING_SPEC: TypeDescriptor = TypeDescriptor {
     name: "ValidatingAdmissionPolicyBindingSpec",
     package: "io.k8s.api.admissionregistration.v1",

@@ -18,7 +18,7 @@ pub static SERVICE_REFERENCE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Where a webhook is, and how to trust it.
+/// The address and CA bundle of a webhook.
 pub static WEBHOOK_CLIENT_CONFIG: TypeDescriptor = TypeDescriptor {
     name: "WebhookClientConfig",
     package: "io.k8s.api.admissionregistration.v1",

@@ -96,7 +96,7 @@ pub static RESOURCE_QUOTA_STATUS: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Limits what may be in a namespace together.
+/// Limits the total resource usage of a namespace.
 pub static RESOURCE_QUOTA: TypeDescriptor = TypeDescriptor {
     name: "ResourceQuota",
     package: "io.k8s.api.core.v1",
@@ -112,7 +112,7 @@ pub static RESOURCE_QUOTA: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Limits and defaults for one type of thing.
+/// Limits and defaults for one type: pod, container or volume claim.
 pub static LIMIT_RANGE_ITEM: TypeDescriptor = TypeDescriptor {
     name: "LimitRangeItem",
     package: "io.k8s.api.core.v1",
@@ -169,7 +169,7 @@ pub static LIMIT_RANGE_SPEC: TypeDescriptor = TypeDescriptor {
     .wire(&[1])],
 };
 
-/// Limits what each thing in a namespace may ask for.
+/// Limits the resources that each object in a namespace may request.
 pub static LIMIT_RANGE: TypeDescriptor = TypeDescriptor {
     name: "LimitRange",
     package: "io.k8s.api.core.v1",

@@ -1,4 +1,4 @@
-//! Types of `apiextensions.k8s.io/v1` but the JSON schema.
+//! Types of `apiextensions.k8s.io/v1`, except the JSON schema.
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::definition::schema::JSON_SCHEMA_PROPS;
@@ -56,7 +56,7 @@ pub static CUSTOM_RESOURCE_VALIDATION: TypeDescriptor = TypeDescriptor {
     .wire(&[1])],
 };
 
-/// Serves status apart from the object; has no fields.
+/// Enables the status subresource. Has no fields.
 pub static CUSTOM_RESOURCE_SUBRESOURCE_STATUS: TypeDescriptor = TypeDescriptor {
     name: "CustomResourceSubresourceStatus",
     package: "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
@@ -66,7 +66,7 @@ pub static CUSTOM_RESOURCE_SUBRESOURCE_STATUS: TypeDescriptor = TypeDescriptor {
     fields: &[],
 };
 
-/// Where the scale of an object is found.
+/// The field paths of the `scale` subresource.
 pub static CUSTOM_RESOURCE_SUBRESOURCE_SCALE: TypeDescriptor = TypeDescriptor {
     name: "CustomResourceSubresourceScale",
     package: "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
@@ -95,7 +95,7 @@ pub static CUSTOM_RESOURCE_SUBRESOURCE_SCALE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Parts of an object that are written apart.
+/// The subresources of a custom resource.
 pub static CUSTOM_RESOURCE_SUBRESOURCES: TypeDescriptor = TypeDescriptor {
     name: "CustomResourceSubresources",
     package: "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
@@ -233,7 +233,7 @@ pub static SERVICE_REFERENCE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// Where a webhook is, and how to trust it.
+/// The address and CA bundle of a webhook.
 pub static WEBHOOK_CLIENT_CONFIG: TypeDescriptor = TypeDescriptor {
     name: "WebhookClientConfig",
     package: "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
@@ -286,7 +286,7 @@ pub static WEBHOOK_CONVERSION: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// How objects are converted between versions.
+/// The conversion strategy between versions.
 pub static CUSTOM_RESOURCE_CONVERSION: TypeDescriptor = TypeDescriptor {
     name: "CustomResourceConversion",
     package: "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
@@ -354,7 +354,7 @@ pub static CUSTOM_RESOURCE_DEFINITION_SPEC: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-/// One observation about a definition.
+/// A condition of a CRD.
 pub static CUSTOM_RESOURCE_DEFINITION_CONDITION: TypeDescriptor = TypeDescriptor {
     name: "CustomResourceDefinitionCondition",
     package: "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
@@ -383,7 +383,7 @@ pub static CUSTOM_RESOURCE_DEFINITION_CONDITION: TypeDescriptor = TypeDescriptor
     ],
 };
 
-/// Observed state of a definition.
+/// Observed state of a CRD.
 pub static CUSTOM_RESOURCE_DEFINITION_STATUS: TypeDescriptor = TypeDescriptor {
     name: "CustomResourceDefinitionStatus",
     package: "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",

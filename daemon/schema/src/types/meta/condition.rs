@@ -1,4 +1,4 @@
-//! What many kinds say about their state and ask of fields (apimachinery's `meta/v1`).
+//! Conditions and field selector requirements, which many kinds share (apimachinery's `meta/v1`).
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 

@@ -1,4 +1,4 @@
-//! The messages of `OpenAPIv2.proto`, as far as documents of this server have them.
+//! The messages of `OpenAPIv2.proto` that this server's documents use.
 
 use serde_json::Value;
 
@@ -46,7 +46,7 @@ static OPERATION: Message = Message {
     ..PLAIN
 };
 
-/// `ParametersItem`: which message a parameter is depends on where it stands.
+/// `ParametersItem`: the parameter's `in` field selects the message.
 static PARAMETER: Message = Message {
     instead: |parameter| match parameter.get("in").and_then(Value::as_str) {
         Some("body") => Some(&BODY_PARAMETER),

@@ -1,5 +1,5 @@
-//! The messages of `OpenAPIv3.proto`, as far as documents of this server have them. What may be a reference is a message
-//! inside another one, which says which of both it is.
+//! The messages of `OpenAPIv3.proto` that this server's documents use. A value that may be a reference is wrapped in a
+//! `oneof` message.
 
 use super::{Form, Message, PLAIN};
 

@@ -1,4 +1,4 @@
-//! The kinds, and what one commit does with them.
+//! The export kinds, and the effects of a single commit on them.
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,4 @@
-//! What a claim opens, and what it does not.
+//! The access that a permission claim grants, and its limits.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! A copy that is behind or full keeps nobody in.
+//! A lagging or full copy of publications does not keep revoked access alive.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use hanse_store::home::Home;
 use super::*;
 use crate::tenants::{RBAC, WORKSPACES, named, publish};
 
-/// Copies `eu` to `us`, with room for so many bytes.
+/// Copies the publications of `eu` to `us`, up to `copy_bytes_max`.
 async fn follow(all: &[Region], copy_bytes_max: u64) {
     let limits = WorkspaceLimits { copy_bytes_max, ..WorkspaceLimits::default() };
     let mut follower = Follower::new(all[1].link.clone(), all[1].clock.clone(), all[0].home.group().clone(), limits);

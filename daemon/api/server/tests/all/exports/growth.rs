@@ -1,4 +1,4 @@
-//! An API that changes under its users.
+//! Schema changes of an export that is in use.
 
 use std::sync::atomic::Ordering;
 
@@ -71,7 +71,7 @@ async fn a_schema_that_would_break_objects_is_refused_with_their_names() {
             .failure(422);
         assert!(message.contains(&format!("default/cog in root:globex: {why}")), "{message}");
     }
-    // A region that could not be asked keeps what its objects need.
+    // A region that was unreachable keeps the schema that its objects need.
     all[1].link.cut.store(true, Ordering::Relaxed);
     assert!(
         all[0]

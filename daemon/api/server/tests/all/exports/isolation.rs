@@ -1,4 +1,4 @@
-//! What providers and consumers cannot do to each other.
+//! Isolation between providers and consumers.
 
 use hanse_api_http::federation::{Carried, Proof, Purpose};
 
@@ -12,7 +12,8 @@ async fn a_provider_gets_the_verbs_that_both_sides_name() {
     let all = bound(&json!([claim("secrets", "get list patch")])).await;
     let (us, (every, one)) = (&all[1], all[1].virtual_workspace("boats").await);
     us.post(&format!("{GLOBEX}{SECRETS}"), &named("key")).await.expect(201);
-    // get, list, patch, create, delete, deletecollection; and how many he lists in all consumers.
+    // get, list, patch, create, delete, deletecollection; and the number of objects that the provider lists across all
+    // consumers.
     for (decisions, statuses, listed) in [
         (json!([]), [403, 403, 403, 403, 403, 403], 0),
         (json!([decided("secrets", "*", "Accepted")]), [200, 200, 200, 403, 403, 403], 1),

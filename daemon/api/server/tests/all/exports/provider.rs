@@ -1,4 +1,4 @@
-//! The provider's side: his virtual workspace, his claims and his rules.
+//! The provider's side: its virtual workspace, claims and rules.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -46,7 +46,7 @@ async fn a_type_keeps_its_provider_and_its_base_until_the_entry_is_written_anew(
         us.post(WORKSPACES, &of_type(&format!("{name}-before"), name)).await.expect(201);
     }
     take_path(&all).await;
-    // Neither the same manifest nor a forged annotation chooses anew.
+    // Neither the same manifest nor a forged annotation resolves the path again.
     let (taker, mut same) = (eu.id(ACME).await, eu.get(&format!("{TYPES}/direct")).await.expect(200));
     let annotations = same["metadata"]["annotations"].as_object_mut().unwrap();
     annotations.values_mut().filter(|id| **id == chosen[0]).for_each(|id| *id = json!(taker));

@@ -1,4 +1,4 @@
-//! What is permitted at each node of a schema, beside being structural.
+//! Validates each node of a schema, beyond its being structural.
 
 use serde_json::Value;
 
@@ -9,24 +9,25 @@ use crate::structural::props::{Items, Props, SchemaOrBool};
 use crate::structural::prune::META;
 use crate::structural::words::{Findings, about};
 
-/// Whether a schema uses only what structural schemas can have: only then paths can be followed through it.
+/// Whether a schema uses only the keywords that structural schemas support. Field paths can be resolved only in such a
+/// schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Supported {
     Yes,
     No,
 }
 
-/// Finds what is wrong below a root.
+/// Validates a schema root and all nodes below it.
 pub(super) fn validate(props: Props<'_>, supported: Supported, path: &Path<'_>, findings: &mut Findings) {
     Walk { findings, supported }.node(props, true, Context::default(), path);
 }
 
-/// What holds for a node because of what is above it.
+/// Restrictions that a node inherits from its ancestors.
 #[derive(Clone, Copy, Default)]
 struct Context<'c> {
-    /// Inside of the metadata, kind or version of an object.
+    /// Whether the node is inside an object's `metadata`, `kind` or `apiVersion`.
     in_meta: bool,
-    /// Why defaults are forbidden, as the end of a sentence.
+    /// The reason that defaults are forbidden here, for the error message.
     no_defaults: Option<NoDefaults<'c>>,
 }
 
@@ -91,7 +92,7 @@ impl Walk<'_> {
         self.rules(props, path);
     }
 
-    /// What OpenAPI has and Kubernetes has not.
+    /// Rejects OpenAPI features that Kubernetes does not support.
     fn standard(&mut self, props: Props<'_>, context: Context<'_>, path: &Path<'_>) {
         let kind = props.text("type");
         if !kind.is_empty() && !TYPES.contains(&kind) {
@@ -159,7 +160,7 @@ impl Walk<'_> {
         }
     }
 
-    /// A list or map type needs the type.
+    /// Checks that a node with a list or map type extension has the matching `type`.
     fn of_type(&mut self, props: Props<'_>, wanted: &str, extension: &str, path: &Path<'_>) -> bool {
         let kind = props.text("type");
         let detail = format!("must be {wanted} if {extension} is specified");
@@ -277,7 +278,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Items of sets and maps are not null, and keys are always there.
+    /// Items of set and map lists must not be nullable, and key fields must be required or have a default.
     fn keyed_items(&mut self, props: Props<'_>, path: &Path<'_>) {
         let (Some(list_type @ ("set" | "map")), Some(item)) = (props.optional_text(LIST_TYPE), props.item()) else {
             return;
@@ -305,7 +306,7 @@ impl Walk<'_> {
         }
     }
 
-    /// The form of rules; what they say is checked when all else is fine.
+    /// Checks the fields of CEL rules. The expressions are compiled later, if the rest is valid.
     fn rules(&mut self, props: Props<'_>, path: &Path<'_>) {
         let list = path.child("x-kubernetes-validations");
         for (position, rule) in props.list("x-kubernetes-validations").enumerate() {
@@ -365,5 +366,5 @@ const MAP_TYPE: &str = "x-kubernetes-map-type";
 const KEYS: &str = "x-kubernetes-list-map-keys";
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];
 const REASONS: [&str; 4] = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
-/// Keys beyond this many are not looked at for duplicates.
+/// Maximum number of keys that the duplicate check remembers.
 const KEYS_MAX: usize = 100;
