@@ -186,14 +186,6 @@ impl Group {
         Ok(index)
     }
 
-    /// Waits until this replica has applied and published the index.
-    ///
-    /// # Errors
-    /// [`ReadError`]: the replica does not catch up in time, or is shutting down.
-    pub async fn applied(&self, index: LogIndex) -> Result<(), ReadError> {
-        self.inner.replica.applied(index).await
-    }
-
     /// Handles a request from another replica and returns the response for the transport to send back. `from` is the
     /// sender as the transport has authenticated it. Never fails: a malformed request gets a refusal as its response.
     ///

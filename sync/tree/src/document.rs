@@ -262,12 +262,6 @@ impl Document {
         self.history_bytes
     }
 
-    /// Whether puts wait for a commit.
-    #[must_use]
-    pub fn is_dirty(&self) -> bool {
-        !self.pending.is_empty()
-    }
-
     /// Whether all changes that restate the previous generation have arrived.
     #[must_use]
     pub fn is_complete(&self) -> bool {

@@ -199,12 +199,6 @@ impl Documents {
         }
     }
 
-    /// The group that owns the documents.
-    #[must_use]
-    pub fn group(&self) -> &GroupId {
-        &self.group
-    }
-
     /// The cursor from which this copy continues to pull.
     #[must_use]
     pub fn cursor(&self) -> Cursor {

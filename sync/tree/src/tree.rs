@@ -133,12 +133,6 @@ impl Tree {
         })
     }
 
-    /// Workspaces, deleted ones included.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.nodes.len()
-    }
-
     /// The live node with this name below a parent.
     #[must_use]
     pub fn child(&self, parent: &ClusterId, name: &str) -> Option<&ClusterId> {
@@ -188,19 +182,6 @@ impl Tree {
     pub fn ancestors(&self, id: &ClusterId) -> impl Iterator<Item = &ClusterId> + '_ {
         let parent = |id: &ClusterId| self.get(id).and_then(|node| node.parent.as_ref());
         std::iter::successors(parent(id), move |id| parent(id))
-    }
-
-    /// All nodes below a node, parents before their children, deleted ones included.
-    #[must_use]
-    pub fn descendants(&self, id: &ClusterId) -> Vec<ClusterId> {
-        let mut found: Vec<ClusterId> = self.placed_below(id).cloned().collect();
-        let mut next = 0;
-        while next < found.len() {
-            let parent = found[next].clone();
-            found.extend(self.placed_below(&parent).cloned());
-            next += 1;
-        }
-        found
     }
 
     /// The live nodes whose parent is deleted. Scans every node.

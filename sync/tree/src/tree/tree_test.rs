@@ -409,7 +409,6 @@ fn the_row_with_the_higher_epoch_is_valid_and_falls_back_when_it_goes() {
     tree.remove(&us, &cluster("a"));
     assert_eq!(tree.resolve("root:old"), Some(cluster("a")));
     tree.remove(&eu, &cluster("a"));
-    assert!(tree.is_empty());
     assert_eq!(tree, Tree::new());
 }
 

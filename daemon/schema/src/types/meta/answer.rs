@@ -1,4 +1,4 @@
-//! Response types that are not resources: watch events, partial objects and discovery (apimachinery's `meta/v1`).
+//! Response types that are not resources: partial objects (apimachinery's `meta/v1`).
 
 use crate::field::{FieldKind, JsonType, List, Presence, TypeDescriptor, field};
 use crate::types::meta::{LIST_META, OBJECT_META};
