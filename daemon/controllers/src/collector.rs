@@ -91,7 +91,7 @@ impl Bench<'_> {
                 Owner::Unresolved => return Verdict::Unresolved,
                 Owner::Misplaced => {
                     if gone.is_none() {
-                        misplaced::report(self.misplaced(), key, &value, reference);
+                        misplaced::report(self.state, &mut self.batch, self.wall_ms, key, &value, reference);
                     }
                     return Verdict::Stays;
                 }
@@ -148,14 +148,9 @@ impl Bench<'_> {
         for reference in loose {
             let place = (&key.cluster(), key.namespace());
             if is_elsewhere(self.state, place, reference, self.definitions) {
-                misplaced::report(self.misplaced(), key, value, reference);
+                misplaced::report(self.state, &mut self.batch, self.wall_ms, key, value, reference);
             }
         }
-    }
-
-    /// The arguments needed to report a misplaced owner reference.
-    fn misplaced(&mut self) -> (&State, &mut Batch, u64) {
-        (self.state, &mut self.batch, self.wall_ms)
     }
 
     fn into_step(self) -> Step {
@@ -165,7 +160,8 @@ impl Bench<'_> {
 
 /// The next step for a deleted owner: examines its dependents in order.
 pub(crate) fn abandoned(
-    (state, definitions): (&State, &mut Definitions),
+    state: &State,
+    definitions: &mut Definitions,
     cluster: &ClusterId,
     gone: Gone<'_>,
     task: &mut Task,
@@ -186,7 +182,8 @@ pub(crate) fn abandoned(
 /// The next step for an object that was created with owners or whose owners changed. Also returns whether the kind of
 /// one owner is unknown.
 pub(crate) fn dependent(
-    (state, definitions): (&State, &mut Definitions),
+    state: &State,
+    definitions: &mut Definitions,
     key: &Key,
     task: &Task,
     now: Now,

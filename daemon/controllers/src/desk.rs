@@ -154,13 +154,13 @@ impl Desk {
                 Item::Signing => self.signing.step(state, task, now),
                 Item::Staged => staged::step(state, now),
                 Item::Abandoned { cluster, namespace, uid } => {
-                    let (known, gone) = ((state, &mut self.noticing.definitions), Gone { namespace, uid });
-                    collector::abandoned(known, cluster, gone, task, now)
+                    let gone = Gone { namespace, uid };
+                    collector::abandoned(state, &mut self.noticing.definitions, cluster, gone, task, now)
                 }
                 Item::Waiting { key, .. } => collector::waiting(state, &mut self.noticing.definitions, key, task, now),
                 Item::Dependent(key) => {
-                    let known = (state, &mut self.noticing.definitions);
-                    let (step, unresolved) = collector::dependent(known, key, task, now);
+                    let (step, unresolved) =
+                        collector::dependent(state, &mut self.noticing.definitions, key, task, now);
                     if unresolved {
                         self.noticing.unresolved(key);
                     }

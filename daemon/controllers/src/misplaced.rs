@@ -13,12 +13,7 @@ use crate::object::{CLUSTER_ANNOTATION, draft, written_time};
 use crate::reference::Reference;
 
 /// Adds the Event to the batch, once for each pair of object and owner.
-pub(crate) fn report(
-    (state, batch, wall_ms): (&State, &mut Batch, u64),
-    key: &Key,
-    object: &Value,
-    owner: &Reference<'_>,
-) {
+pub(crate) fn report(state: &State, batch: &mut Batch, wall_ms: u64, key: &Key, object: &Value, owner: &Reference<'_>) {
     let cluster = key.cluster();
     let namespace = if key.namespace().is_empty() { "default" } else { key.namespace() };
     let uid = metadata::uid(object);

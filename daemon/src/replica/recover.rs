@@ -70,7 +70,7 @@ pub(crate) async fn recover(
         return ask(config).map_err(output());
     }
     let end = End { term: remains.term, index, above: Revision(args.above) };
-    let anew = begin(config, state, end, (clock, random)).await?;
+    let anew = begin(config, state, end, clock, random).await?;
     log_position::forget(place).map_err(disk(place))?;
     let aside = anew.take_place(place).map_err(disk(place))?;
     tell_done(config, &anew, &aside).map_err(output())

@@ -174,7 +174,7 @@ pub(crate) async fn restore(
     }
     let (head, state) = read(&args.from, config, &group_of(&config.region))?;
     let end = End { term: Term(head.term), index: LogIndex(head.index.max(1)), above: Revision(args.above) };
-    let anew = begin(config, state, end, (clock, random)).await?;
+    let anew = begin(config, state, end, clock, random).await?;
     log_position::forget(place).map_err(disk(place))?;
     anew.take_place(place).map_err(disk(place))?;
     tell(config, &head, anew.revision).map_err(disk(Path::new("the standard output")))
@@ -238,7 +238,8 @@ pub(crate) async fn begin(
     config: &Config,
     mut state: State,
     end: End,
-    (clock, random): (&dyn Clock, &dyn Random),
+    clock: &dyn Clock,
+    random: &dyn Random,
 ) -> Result<Anew, RestoreError> {
     let highest = state.revision().max(end.above);
     if highest.0 > REVISION_MAX {

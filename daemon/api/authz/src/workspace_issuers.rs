@@ -39,7 +39,8 @@ impl WorkspaceIssuers {
     /// if the type has issuers and the local copy is unusable or behind.
     pub async fn user(
         &self,
-        (policies, state): (&Policies, Arc<State>),
+        policies: &Policies,
+        state: Arc<State>,
         cluster: &ClusterId,
         token: &str,
         now_ms: u64,

@@ -54,8 +54,8 @@ pub struct Services {
 impl Services {
     /// Authenticates a token with the issuers that the workspace's type names.
     pub async fn workspace_user(&self, cluster: &ClusterId, token: &str) -> Option<User> {
-        let place = (&self.policies, self.federation.local().view());
-        self.workspace_issuers.user(place, cluster, token, self.clock.wall_ms()).await
+        let state = self.federation.local().view();
+        self.workspace_issuers.user(&self.policies, state, cluster, token, self.clock.wall_ms()).await
     }
 
     /// The signer of service account tokens, if the daemon has a key.

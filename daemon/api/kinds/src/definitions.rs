@@ -340,8 +340,10 @@ impl Definitions {
     /// 503: the linearizable read of the other CRDs failed. 403: an APIBinding already binds the resource.
     pub async fn settle(
         &self,
-        (home, now): (&dyn Home, &str),
-        (cluster, kind): (Option<&ClusterId>, &Kind),
+        home: &dyn Home,
+        now: &str,
+        cluster: Option<&ClusterId>,
+        kind: &Kind,
         definition: &mut Value,
     ) -> Result<Settled, Failure> {
         let Some(cluster) = cluster.filter(|_| is_definition(kind)) else { return Ok(Settled::default()) };

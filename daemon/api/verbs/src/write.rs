@@ -178,9 +178,12 @@ impl<'a> Write<'a> {
         let Self { call, operation, warnings, .. } = self;
         let (told, quotas) = call.admission.validate(call, operation).await?;
         warnings.extend(told);
-        let place = (call.cluster, &**call.kind);
-        let services = (&**call.home, &*call.now_text());
-        let mut settled = call.services.definitions.settle(services, place, &mut operation.object).await?;
+        let now = call.now_text();
+        let mut settled = call
+            .services
+            .definitions
+            .settle(&**call.home, &now, call.cluster, call.kind, &mut operation.object)
+            .await?;
         settled.conditions.extend(quotas);
         call.admission.settle(call, &mut operation.object);
         hanse_api_export::write::settle(call, &mut operation.object, &operation.old, &mut settled, warnings).await?;

@@ -58,7 +58,7 @@ pub(super) async fn admit(
     let path = ResourcePath { name: None, subresource: None, ..call.path.clone() };
     let below = Call { context: call.at(parent, &path), admission: call.admission };
     let wanted = Wanted { object: new, managed: true, warnings: Vec::new() };
-    let (admitted, warnings) = RowWrite::begin((&below, sender, options), None, wanted).await?.finish().await?;
+    let (admitted, warnings) = RowWrite::begin(&below, sender, options, None, wanted).await?.finish().await?;
     for map in MAPS {
         let of_system = entries(object, map).filter(|(key, _)| is_system_key(key));
         let mut all: Map<_, _> =

@@ -321,7 +321,7 @@ async fn here(
         let before = content::of_row(&old);
         let deleting = metadata::is_deleting(&old);
         let (object, warnings) =
-            RowWrite::begin((call, sender, &intent.options), Some(old), wanted).await?.finish().await?;
+            RowWrite::begin(call, sender, &intent.options, Some(old), wanted).await?.finish().await?;
         let content = content::of_row(&object);
         if content == before || intent.options.dry_run {
             return answered(form, &Bytes::from(object.to_string()), row.version, &warnings);

@@ -172,7 +172,7 @@ async fn here(
     let mut inherited = Box::pin(types::resolve(call, parent, &wanted.object)).await;
     inherited.iter().for_each(|inherited| content::inherit(&mut wanted.object, inherited, call.user));
     let resolved = WorkspaceSpec::of(&wanted.object).of_type;
-    let mut row = RowWrite::begin((call, sender, options), None, wanted).await?;
+    let mut row = RowWrite::begin(call, sender, options, None, wanted).await?;
     if WorkspaceSpec::of(row.write.object()).of_type != resolved {
         inherited = Box::pin(types::resolve(call, parent, row.write.object())).await;
     }

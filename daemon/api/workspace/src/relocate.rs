@@ -138,8 +138,7 @@ async fn admitted(
         types::resolve(call, place.0, &by_id).await?;
     }
     let wanted = Wanted { object: old.clone(), managed: true, warnings: Vec::new() };
-    let (mut object, mut warnings) =
-        RowWrite::begin((call, sender, options), Some(old), wanted).await?.finish().await?;
+    let (mut object, mut warnings) = RowWrite::begin(call, sender, options, Some(old), wanted).await?.finish().await?;
     warnings.extend(arrival::admit(call, sender, options, place, &mut object).await?);
     warnings.dedup();
     Ok((object, warnings))

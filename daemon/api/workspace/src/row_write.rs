@@ -20,7 +20,9 @@ pub(super) struct RowWrite<'a> {
 impl<'a> RowWrite<'a> {
     /// As [`Write::begin`].
     pub(super) async fn begin(
-        (call, sender, options): (&'a Call<'a>, &'a Sender<'a>, &WriteOptions),
+        call: &'a Call<'a>,
+        sender: &'a Sender<'a>,
+        options: &WriteOptions,
         old: Option<Value>,
         wanted: Wanted,
     ) -> Result<Self, Failure> {
