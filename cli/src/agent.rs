@@ -147,7 +147,7 @@ impl Invite {
         }
         let under = resolve(kube, &self.under)?;
         let place = unless("NotFound", kube.get(&format!("/clusters/{under}/access/agents")))?;
-        let place: Place = crate::client::read(&place.ok_or_else(|| {
+        let place: AgentAccess = crate::client::read(&place.ok_or_else(|| {
             ClientError::Refused(format!("{under} is no workspace that can hold clusters: `hanse ws create` makes one"))
         })?)?;
         let agents = format!("/clusters/{under}/apis/mounts.hanse.dev/v1alpha1/clusteragents");
@@ -184,7 +184,7 @@ impl Invite {
 
 /// The response of `/access/agents`.
 #[derive(serde::Deserialize)]
-struct Place {
+struct AgentAccess {
     cluster: String,
     /// The requesting user, as a binding in a child workspace names that user.
     user: String,

@@ -5,7 +5,7 @@
 pub(crate) mod address;
 pub(crate) mod audit;
 pub(crate) mod names;
-mod place;
+mod path;
 mod timing;
 mod workspaces;
 
@@ -26,7 +26,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use crate::config::address::{Lookup, socket};
-use crate::config::place::Place;
+use crate::config::path::NonEmptyPath;
 use crate::config::timing::{FileTiming, Timing, check_timing};
 use crate::config::workspaces::FileWorkspaces;
 
@@ -293,11 +293,11 @@ struct File {
     joined: bool,
     founder: Spanned<RegionName>,
     #[serde(default = "default_data")]
-    data: Place,
+    data: NonEmptyPath,
     #[serde(default = "default_admin_socket")]
-    admin_socket: Place,
+    admin_socket: NonEmptyPath,
     #[serde(default = "default_pid_file")]
-    pid_file: Place,
+    pid_file: NonEmptyPath,
     #[serde(default)]
     log_format: LogFormat,
     api: FileApi,
@@ -320,7 +320,7 @@ struct File {
 #[serde(deny_unknown_fields, default)]
 struct FileDisk {
     reserve_mb: u32,
-    encryption_keys: Option<Place>,
+    encryption_keys: Option<NonEmptyPath>,
 }
 
 impl Default for FileDisk {
@@ -341,7 +341,7 @@ struct FileEgress {
 }
 
 impl FileEgress {
-    fn rules(self) -> Result<AddressRules, Wrong> {
+    fn rules(self) -> Result<AddressRules, ConfigProblem> {
         let networks = |list: Vec<Spanned<String>>| {
             let network = |text: Spanned<String>| {
                 let span = text.span();
@@ -359,23 +359,23 @@ struct FileApi {
     listen: Spanned<String>,
     url: Spanned<String>,
     domain: Option<Spanned<String>>,
-    certificate: Place,
-    key: Place,
-    client_ca: Place,
+    certificate: NonEmptyPath,
+    key: NonEmptyPath,
+    client_ca: NonEmptyPath,
     client_certificates_through: Option<Vec<RegionName>>,
-    tokens: Place,
-    token_webhook: Option<Place>,
-    authentication_config: Option<Place>,
+    tokens: NonEmptyPath,
+    token_webhook: Option<NonEmptyPath>,
+    authentication_config: Option<NonEmptyPath>,
     #[serde(default)]
-    ca: Option<Place>,
+    ca: Option<NonEmptyPath>,
     #[serde(default)]
-    service_account_key: Option<Place>,
+    service_account_key: Option<NonEmptyPath>,
     #[serde(default)]
     service_account_issuer: Option<Spanned<String>>,
 }
 
 impl FileApi {
-    fn check(self, directory: &Path, federation: &str, lookup: Lookup) -> Result<Api, Wrong> {
+    fn check(self, directory: &Path, federation: &str, lookup: Lookup) -> Result<Api, ConfigProblem> {
         Ok(Api {
             listen: socket(&self.listen, lookup)?,
             url: check_url(&self.url)?,
@@ -401,19 +401,19 @@ impl FileApi {
 #[serde(deny_unknown_fields)]
 struct FilePeers {
     listen: Spanned<String>,
-    certificate: Place,
-    key: Place,
-    ca: Place,
+    certificate: NonEmptyPath,
+    key: NonEmptyPath,
+    ca: NonEmptyPath,
     #[serde(default)]
-    authority_certificate: Option<Spanned<Place>>,
+    authority_certificate: Option<Spanned<NonEmptyPath>>,
     #[serde(default)]
-    authority_key: Option<Spanned<Place>>,
+    authority_key: Option<Spanned<NonEmptyPath>>,
     #[serde(default)]
     certificate_life_s: Option<Spanned<u64>>,
 }
 
 impl FilePeers {
-    fn check(self, directory: &Path, lookup: Lookup) -> Result<Peers, Wrong> {
+    fn check(self, directory: &Path, lookup: Lookup) -> Result<Peers, ConfigProblem> {
         let authority = match (self.authority_certificate, self.authority_key) {
             (Some(certificate), Some(key)) => Some(AuthorityFiles {
                 certificate: directory.join(certificate.into_inner()),
@@ -446,23 +446,23 @@ struct FileMember {
     api: String,
 }
 
-fn default_data() -> Place {
-    Place("data".into())
+fn default_data() -> NonEmptyPath {
+    NonEmptyPath("data".into())
 }
 
-fn default_admin_socket() -> Place {
-    Place("admin.sock".into())
+fn default_admin_socket() -> NonEmptyPath {
+    NonEmptyPath("admin.sock".into())
 }
 
-fn default_pid_file() -> Place {
-    Place(PID_FILE.into())
+fn default_pid_file() -> NonEmptyPath {
+    NonEmptyPath(PID_FILE.into())
 }
 
 /// A validation error: its span in the text and its message.
-type Wrong = (Option<Range<usize>>, String);
+type ConfigProblem = (Option<Range<usize>>, String);
 
 impl File {
-    fn check(self, directory: &Path, lookup: Lookup) -> Result<Config, Wrong> {
+    fn check(self, directory: &Path, lookup: Lookup) -> Result<Config, ConfigProblem> {
         if !is_segment(self.federation.as_ref()) {
             let why = format!("federation {:?}: write lower case letters, digits and '-'", self.federation.as_ref());
             return Err((Some(self.federation.span()), why));
@@ -521,7 +521,7 @@ impl File {
     }
 }
 
-fn check_life(seconds: Spanned<u64>) -> Result<Duration, Wrong> {
+fn check_life(seconds: Spanned<u64>) -> Result<Duration, ConfigProblem> {
     let life = Duration::from_secs(*seconds.as_ref());
     if CERTIFICATE_LIFE_MIN <= life && life <= CERTIFICATE_LIFE_MAX {
         return Ok(life);
@@ -530,7 +530,7 @@ fn check_life(seconds: Spanned<u64>) -> Result<Duration, Wrong> {
     Err((Some(seconds.span()), format!("certificate_life_s = {}: write a number from {min} to {max}", life.as_secs())))
 }
 
-fn check_url(url: &Spanned<String>) -> Result<String, Wrong> {
+fn check_url(url: &Spanned<String>) -> Result<String, ConfigProblem> {
     let text = url.as_ref().as_str();
     let host = text.strip_prefix("https://").unwrap_or_default();
     if host.is_empty() || host.contains(['/', '?', '#', ' ', '@']) {
@@ -541,7 +541,7 @@ fn check_url(url: &Spanned<String>) -> Result<String, Wrong> {
 }
 
 /// As upstream requires: token verifiers discover the keys below this URL.
-fn check_issuer(issuer: &Spanned<String>) -> Result<String, Wrong> {
+fn check_issuer(issuer: &Spanned<String>) -> Result<String, ConfigProblem> {
     let text = issuer.as_ref().as_str();
     let rest = text.strip_prefix("https://").unwrap_or_default();
     if rest.is_empty() || rest.contains(|c: char| matches!(c, '?' | '#') || c.is_whitespace() || c.is_control()) {
@@ -551,7 +551,7 @@ fn check_issuer(issuer: &Spanned<String>) -> Result<String, Wrong> {
     Ok(text.to_owned())
 }
 
-fn check_members(entries: Vec<Spanned<FileMember>>, lookup: Lookup) -> Result<Vec<Member>, Wrong> {
+fn check_members(entries: Vec<Spanned<FileMember>>, lookup: Lookup) -> Result<Vec<Member>, ConfigProblem> {
     if entries.len() > MEMBERS_MAX {
         let why = format!("{} members are more than {MEMBERS_MAX}: remove some", entries.len());
         return Err((entries.last().map(Spanned::span), why));

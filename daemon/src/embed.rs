@@ -13,7 +13,7 @@ use hanse_api_server::api::Api;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_raft::group::{Environment, Group};
 use hanse_store::home::Home;
-use hanse_store::hub::Hub;
+use hanse_store::watch_hub::WatchHub;
 use hanse_sync::mesh::Incoming;
 use hanse_sync::transport::Transport;
 use tokio::sync::{mpsc, watch};
@@ -28,7 +28,7 @@ use crate::replica::home::GroupHome;
 
 /// The id and region of one daemon of a federation.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct DaemonAddress {
     /// The daemon.
     pub daemon: DaemonId,
     /// Its region.
@@ -36,11 +36,11 @@ pub struct Place {
 }
 
 /// The dependencies of an embedded daemon.
-pub struct Ground {
+pub struct Dependencies {
     /// This daemon.
     pub daemon: DaemonId,
     /// All daemons of the federation. The first region is the founder.
-    pub places: Vec<Place>,
+    pub places: Vec<DaemonAddress>,
     /// The newest format that its program reads.
     pub reads_format: u8,
     /// The limits of workspaces and copies.
@@ -52,7 +52,7 @@ pub struct Ground {
     /// The running group.
     pub group: Group,
     /// Publishes the group's state.
-    pub hub: Arc<Hub>,
+    pub hub: Arc<WatchHub>,
     /// The transport to other daemons.
     pub links: Arc<dyn Transport>,
     /// Streams that other daemons open.
@@ -78,12 +78,13 @@ pub struct WiringError(String);
 ///
 /// # Errors
 /// A [`WiringError`] if the listed daemons do not form a valid federation or the tokens cannot be parsed.
-pub fn start(ground: Ground) -> Result<Embedded, WiringError> {
-    let config = Config::parse(&text(&ground)?, "/simulation/hansed.toml".as_ref()).map_err(wiring)?;
-    let config = Arc::new(Config { reads_format: ground.reads_format, workspaces: ground.workspaces, ..config });
-    let Ground { tokens, environment, group, hub, links, incoming, .. } = ground;
+pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
+    let config = Config::parse(&text(&dependencies)?, "/simulation/hansed.toml".as_ref()).map_err(wiring)?;
+    let config =
+        Arc::new(Config { reads_format: dependencies.reads_format, workspaces: dependencies.workspaces, ..config });
+    let Dependencies { tokens, environment, group, hub, links, incoming, .. } = dependencies;
     let home: Arc<dyn Home> = Arc::new(GroupHome::new(group_of(&config.region), group.clone(), hub));
-    let node = Node::new(node::Ground {
+    let node = Node::new(node::Dependencies {
         config,
         clock: environment.clock,
         random: environment.random,
@@ -112,11 +113,11 @@ fn wiring(error: impl std::fmt::Display) -> WiringError {
 }
 
 /// The configuration file of the daemon. Paths in it are never opened.
-fn text(ground: &Ground) -> Result<String, WiringError> {
-    let own = ground.places.iter().find(|place| place.daemon == ground.daemon);
+fn text(dependencies: &Dependencies) -> Result<String, WiringError> {
+    let own = dependencies.places.iter().find(|place| place.daemon == dependencies.daemon);
     let own = own.ok_or_else(|| wiring("the daemon is not among the places"))?;
-    let founder = ground.places.first().map_or(&own.region, |place| &place.region);
-    let regions: BTreeSet<&RegionName> = ground.places.iter().map(|place| &place.region).collect();
+    let founder = dependencies.places.first().map_or(&own.region, |place| &place.region);
+    let regions: BTreeSet<&RegionName> = dependencies.places.iter().map(|place| &place.region).collect();
     let number = |region: &RegionName| regions.iter().position(|other| *other == region).unwrap_or(0);
     let mut text = format!(
         "federation = \"sim\"\nregion = \"{}\"\ndaemon = {}\nfounder = \"{founder}\"\n\
@@ -124,7 +125,7 @@ fn text(ground: &Ground) -> Result<String, WiringError> {
          client_ca = \"a\"\ntokens = \"t\"\n[peers]\nlisten = \"127.0.0.1:7443\"\ncertificate = \"c\"\nkey = \"k\"\nca = \"a\"\n",
         own.region, own.daemon, own.region,
     );
-    for Place { daemon, region } in &ground.places {
+    for DaemonAddress { daemon, region } in &dependencies.places {
         let address = format!("10.0.{}.{}", number(region), daemon);
         text += &format!(
             "[[member]]\ndaemon = {daemon}\nregion = \"{region}\"\nname = \"{region}-{daemon}\"\n\

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_api_http::federation::Reserved;
+use hanse_api_http::federation::NameReservation;
 use hanse_base::id::{ClusterId, DaemonId, GroupId, RegionName};
 use hanse_store::home::Home;
 use hanse_store::memory::MemoryHome;
@@ -18,9 +18,9 @@ use hanse_sync::message::Notice;
 use crate::admin::diagnosis::findings;
 use crate::admin::{frames, socket};
 use crate::config::{Config, DAEMON_ID_MAX, MEMBERS_MAX, group_of};
-use crate::members::admission::{self, Answer, Ask, key_of};
+use crate::members::join::{self, JoinDetails, JoinResponse, key_of};
 use crate::members::join_token::Invitation;
-use crate::peers::name_messages::{self, Question};
+use crate::peers::name_messages::{self, ReserveRequest};
 use crate::peers::roster_exchange;
 use crate::setup::probe;
 use crate::status::Question as StatusQuestion;
@@ -89,18 +89,18 @@ pub fn file(bytes: &[u8]) -> bool {
     if taken.is_err() {
         return false;
     }
-    let (pieces, sender) = bytes.split_at(bytes.len() - input.len());
-    assert!(pieces.ends_with(&[0; 4]) && sender.len() + file.len() < bytes.len());
+    let (chunks, sender) = bytes.split_at(bytes.len() - input.len());
+    assert!(chunks.ends_with(&[0; 4]) && sender.len() + file.len() < bytes.len());
     true
 }
 
 /// Decodes name reservation messages: each decoded message survives a round trip.
 pub fn names(frame: &[u8]) -> bool {
-    if let Ok(answer) = name_messages::decode_answer(frame) {
-        assert_eq!(name_messages::decode_answer(&name_messages::encode_answer(answer.clone())), Ok(answer));
+    if let Ok(response) = name_messages::decode_response(frame) {
+        assert_eq!(name_messages::decode_response(&name_messages::encode_response(response.clone())), Ok(response));
     }
-    let Ok(question) = Question::decode(frame) else { return false };
-    assert_eq!(Question::decode(&question.encode()), Ok(question));
+    let Ok(question) = ReserveRequest::decode(frame) else { return false };
+    assert_eq!(ReserveRequest::decode(&question.encode()), Ok(question));
     true
 }
 
@@ -108,8 +108,8 @@ pub fn names(frame: &[u8]) -> bool {
 #[must_use]
 pub fn name_messages() -> Vec<Bytes> {
     let group = GroupId::new("eu").expect("it is a name");
-    let question = Question { group, parent: cluster("root"), name: "org".to_owned(), id: cluster("w1") };
-    vec![question.encode(), name_messages::encode_answer(Ok(Reserved::Taken { by: cluster("w1") }))]
+    let question = ReserveRequest { group, parent: cluster("root"), name: "org".to_owned(), id: cluster("w1") };
+    vec![question.encode(), name_messages::encode_response(Ok(NameReservation::Taken { by: cluster("w1") }))]
 }
 
 /// Decodes a join token: a decoded token survives a round trip.
@@ -136,22 +136,22 @@ pub fn an_invitation() -> String {
 
 /// Decodes join requests and responses: each decoded message survives a round trip.
 pub fn join(bytes: &[u8]) -> bool {
-    let answer = admission::decode::<Answer>(bytes);
-    if let Ok(answer) = &answer {
-        assert!(admission::decode::<Answer>(&admission::encode(answer)).as_ref() == Ok(answer));
+    let response = join::decode::<JoinResponse>(bytes);
+    if let Ok(response) = &response {
+        assert!(join::decode::<JoinResponse>(&join::encode(response)).as_ref() == Ok(response));
     }
-    let ask = Ask::decode(bytes);
+    let ask = JoinDetails::decode(bytes);
     if let Ok((ask, _format)) = &ask {
-        assert!(Ask::decode(&ask.encode()).is_ok_and(|(read, _format)| read == *ask));
+        assert!(JoinDetails::decode(&ask.encode()).is_ok_and(|(read, _format)| read == *ask));
         drop(key_of(&ask.request));
     }
-    ask.is_ok() || answer.is_ok()
+    ask.is_ok() || response.is_ok()
 }
 
 /// Seed inputs: join requests with a signing request, and a rejection.
 #[must_use]
 pub fn join_messages(signing_request: &[u8]) -> Vec<Bytes> {
-    let ask = Ask {
+    let ask = JoinDetails {
         token: "t".to_owned(),
         secret: [7; 32],
         request: signing_request.to_vec(),
@@ -159,7 +159,7 @@ pub fn join_messages(signing_request: &[u8]) -> Vec<Bytes> {
         peers: address(),
         api: "https://127.0.0.1:6453".to_owned(),
     };
-    vec![ask.encode_first(), ask.encode(), admission::encode(&Answer::Err("no".to_owned()))]
+    vec![ask.encode_first(), ask.encode(), join::encode(&JoinResponse::Err("no".to_owned()))]
 }
 
 /// Extracts the public key of a certificate signing request.
@@ -172,13 +172,14 @@ pub fn rosters(bytes: &[u8]) -> bool {
     let home = home("eu");
     let (own, from) = (region("eu"), GroupId::new("us").expect("it is a name"));
     let notice = Notice { version: 1, bytes: Bytes::copy_from_slice(bytes) };
-    let Ok(changes) = roster_exchange::news(home.view().membership(), (&own, &region("us")), &from, &notice) else {
+    let Ok(changes) = roster_exchange::news(home.read_local().membership(), (&own, &region("us")), &from, &notice)
+    else {
         return false;
     };
     for change in changes {
         apply(&home, Operation::Membership(change));
     }
-    home.view().check();
+    home.read_local().check();
     true
 }
 
@@ -202,7 +203,7 @@ pub fn a_notice() -> Vec<u8> {
     for change in changes {
         apply(&home, Operation::Membership(change));
     }
-    let notice = roster_exchange::notice(home.view().membership(), 0).expect("there is something to say");
+    let notice = roster_exchange::notice(home.read_local().membership(), 0).expect("there is something to say");
     notice.bytes.to_vec()
 }
 

@@ -14,8 +14,8 @@
 //! Reading order: [`order`], [`step`], [`reconciler`], [`verbs`], [`own_address`], [`mod@format`]; joining:
 //! [`join_token`], [`admission`], and `setup/join.rs` for the joining side.
 
-pub(crate) mod admission;
 pub(crate) mod format;
+pub(crate) mod join;
 pub(crate) mod join_token;
 pub(crate) mod order;
 pub(crate) mod own_address;

@@ -13,9 +13,9 @@ use hanse_api_server::api::{Api, ApiConfig};
 use hanse_api_server::health::Check;
 use hanse_base::clock::Clock;
 use hanse_base::random::Random;
+use hanse_controllers::controller_metrics::ControllerMetrics;
 use hanse_controllers::run::Controllers;
 use hanse_controllers::settings::Settings;
-use hanse_controllers::tally::Tally;
 use hanse_raft::group::Group;
 use hanse_raft::status::DiskCondition;
 use hanse_runner::metrics::RunnerMetrics;
@@ -38,20 +38,20 @@ use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
 use crate::keys::signer;
 use crate::members::format::FormatRaiser;
-use crate::members::reconciler::Reconciler;
+use crate::members::reconciler::MembershipReconciler;
 use crate::peers::directory::Directories;
 use crate::peers::federation_impl::FederationImpl;
 use crate::peers::forwarding::Forwarding;
-use crate::peers::peer_server::{Admitted, PeerServer};
+use crate::peers::peer_server::{OpenStreams, PeerServer};
 use crate::peers::publications::Publications;
-use crate::peers::tree_exchange::{Contacts, Follower, Source};
+use crate::peers::tree_exchange::{Contacts, Source, TreePuller};
 use crate::process::disk_space::Space;
 use crate::process::tasks::SpawnBoxed;
 use crate::replica::bootstrap::Bootstrap;
 use crate::replica::leadership::watch_leadership;
 
 /// The dependencies of a node.
-pub(crate) struct Ground {
+pub(crate) struct Dependencies {
     /// The daemon's configuration.
     pub(crate) config: Arc<Config>,
     /// The time.
@@ -92,9 +92,9 @@ pub(crate) struct Node {
     pub(crate) files: Arc<Files>,
     federation: Arc<dyn Federation>,
     contacts: Contacts,
-    admitted: Admitted,
+    admitted: OpenStreams,
     root_ca: Option<Arc<str>>,
-    tally: Arc<Tally>,
+    controller_metrics: Arc<ControllerMetrics>,
     runner_metrics: Arc<RunnerMetrics>,
 }
 
@@ -116,25 +116,25 @@ pub(crate) struct Stops {
 
 impl Node {
     /// Builds all components.
-    pub(crate) fn new(ground: Ground) -> Self {
-        let Ground { config, clock, random, group, home, links, authenticator, root_ca, .. } = ground;
+    pub(crate) fn new(dependencies: Dependencies) -> Self {
+        let Dependencies { config, clock, random, group, home, links, authenticator, root_ca, .. } = dependencies;
         let forwarding = Forwarding::new(links, Arc::clone(&config), Directories::new(&config));
-        let (contacts, admitted) = (Contacts::default(), Admitted::default());
+        let (contacts, admitted) = (Contacts::default(), OpenStreams::default());
         let views = Views {
             group: group.clone(),
             home: Arc::clone(&home),
             forwarding: forwarding.clone(),
             contacts: contacts.clone(),
             admitted: admitted.clone(),
-            renewal: ground.renewal,
-            serving: ground.serving,
-            credentials: ground.credentials,
+            renewal: dependencies.renewal,
+            serving: dependencies.serving,
+            credentials: dependencies.credentials,
             agreement: Arc::new(Agreement::new(group.clone())),
-            space: ground.space,
+            space: dependencies.space,
         };
         let egress = Arc::new(HttpsEgress::new(config.egress.clone()));
         let sources = Sources::new(&views, Arc::clone(&egress), clock.wall_ms());
-        let tally = Arc::clone(&sources.tally);
+        let controller_metrics = Arc::clone(&sources.controller_metrics);
         let runner_metrics = Arc::clone(&sources.runner);
         let overview = Arc::new(Overview::new(Arc::clone(&config), views, Arc::clone(&clock), Arc::clone(&random)));
         let federation: Arc<dyn Federation> = Arc::new(FederationImpl::new(
@@ -171,7 +171,7 @@ impl Node {
             contacts,
             admitted,
             root_ca,
-            tally,
+            controller_metrics,
             runner_metrics,
         }
     }
@@ -196,7 +196,8 @@ impl Node {
         peers.spawn_boxed(Arc::new(server).run(incoming, stops.peers.clone()));
         peers.spawn_boxed(watch_leadership(self.group.clone(), config.daemon, leads, stops.peers.clone()));
         self.start_reconcilers(&mut work, &led, &stops.work);
-        let reconciler = Reconciler { config: Arc::clone(&config), group: self.group.clone(), home: Arc::clone(&home) };
+        let reconciler =
+            MembershipReconciler { config: Arc::clone(&config), group: self.group.clone(), home: Arc::clone(&home) };
         work.spawn_boxed(reconciler.run(led.clone(), stops.work.clone()));
         let raiser = FormatRaiser {
             config: Arc::clone(&config),
@@ -205,7 +206,7 @@ impl Node {
             clock: Arc::clone(&self.clock),
         };
         work.spawn_boxed(raiser.run(led.clone(), stops.work.clone()));
-        let follower = Follower {
+        let follower = TreePuller {
             home,
             forwarding: self.forwarding.clone(),
             clock: Arc::clone(&self.clock),
@@ -245,7 +246,7 @@ impl Node {
             service_accounts: true,
             default_roles: Some(hanse_api_authz::defaults::objects),
             signer: signer::of(self.api.authenticator()),
-            tally: Arc::clone(&self.tally),
+            controller_metrics: Arc::clone(&self.controller_metrics),
         };
         let (home, clock) = (Arc::clone(&self.home), Arc::clone(&self.clock));
         work.spawn_boxed(
@@ -303,7 +304,7 @@ fn checks(group: &Group, home: &Arc<dyn Home>, overview: &Arc<Overview>) -> Vec<
         if replica.is_led() { Ok(()) } else { Err("the group has no leader that can be reached".to_owned()) }
     };
     let home = Arc::clone(home);
-    let founded = move || match home.view().region() {
+    let founded = move || match home.read_local().region() {
         Some(_) => Ok(()),
         None => Err("the group has not been founded yet".to_owned()),
     };

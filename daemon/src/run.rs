@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_api_http::limits::{ConnectionLimits, SHUTDOWN_PATIENCE};
+use hanse_api_http::limits::{ConnectionLimits, SHUTDOWN_TIMEOUT};
 use hanse_api_server::api::Api;
 use hanse_api_server::audit::Audit;
 use hanse_base::clock::{Clock, SystemClock};
@@ -45,10 +45,10 @@ use crate::keys::key_files::{self, KeyError};
 use crate::keys::pki::PkiError;
 use crate::keys::renewal::{Renewal, RenewalState, renew_at_start};
 use crate::keys::serving::{Serving, ServingState};
-use crate::members::admission::JoinServer;
+use crate::members::join::JoinServer;
 use crate::members::own_address::OwnAddress;
-use crate::members::reconciler::Follow;
-use crate::node::{Ground, Node, Stops, Tasks};
+use crate::members::reconciler::DirectoryUpdater;
+use crate::node::{Dependencies, Node, Stops, Tasks};
 use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::notify::{Progress, notify, ready};
@@ -254,7 +254,7 @@ impl Daemon {
         let reserve = Reserve { directory: config.data.clone(), bytes: config.disk_reserve_bytes };
         let (group, home) = start_group(&config, environment, &space, &reserve, admin).await?;
         first_start::note(&config);
-        let node = Node::new(Ground {
+        let node = Node::new(Dependencies {
             config,
             clock,
             random,
@@ -288,7 +288,7 @@ impl Daemon {
         let renewal =
             Renewal { config: Arc::clone(config), mesh: mesh.clone(), random: Arc::clone(random), state: renewal };
         peers.spawn_boxed(renewal.run(peers_stop.clone()));
-        let follow = Follow {
+        let follow = DirectoryUpdater {
             config: Arc::clone(config),
             group: group.clone(),
             home: Arc::clone(&node.home),
@@ -383,7 +383,7 @@ fn watched(tasks: &mut JoinSet<()>, group: &Group, api: &Api, overview: &Overvie
     });
     let (asked, answered) = (group.clone(), engine.clone());
     tasks.spawn_boxed(async move {
-        while asked.engine_answers().await {
+        while asked.engine_responds().await {
             answered.beat();
             tokio::time::sleep(BEAT_EVERY).await;
         }
@@ -497,7 +497,7 @@ const STOP_MAX: Duration = Duration::from_secs(30);
 /// Interval of the notifications to the service manager during a slow start.
 const START_STEP: Duration = Duration::from_secs(10);
 /// Timeout for the tasks that create new work to stop. The API finishes or aborts its requests in flight within it.
-const WORK_END_MAX: Duration = SHUTDOWN_PATIENCE.saturating_add(Duration::from_secs(2));
+const WORK_END_MAX: Duration = SHUTDOWN_TIMEOUT.saturating_add(Duration::from_secs(2));
 /// Timeout for the tasks that other daemons depend on to stop.
 const PEERS_END_MAX: Duration = Duration::from_secs(6);
 /// A stopped daemon keeps its links for the duration of an election at the default timing. Followers and other regions

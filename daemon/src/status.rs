@@ -113,7 +113,8 @@ pub(crate) struct DaemonStatus {
     /// Logical clusters at home in its group.
     pub(crate) workspaces: Option<u64>,
     /// Forwarded requests that it is serving now, watches included.
-    pub(crate) carried: Option<u64>,
+    #[serde(rename = "carried")]
+    pub(crate) forwarded: Option<u64>,
     /// Expiry of its peer certificate, in milliseconds since 1970.
     pub(crate) certificate_end_ms: Option<u64>,
     /// The error of that certificate's last renewal, or a warning that the authority expires soon.
@@ -152,7 +153,8 @@ pub(crate) struct DaemonStatus {
     /// The failure that has permanently stopped its group.
     pub(crate) failure: Option<String>,
     /// Whether its consensus engine responds.
-    pub(crate) engine_answers: Option<bool>,
+    #[serde(rename = "engine_answers")]
+    pub(crate) engine_responds: Option<bool>,
     /// Its certificates.
     pub(crate) certificates: Vec<CertificateStatus>,
     /// The errors of credential files that fail to reload.

@@ -16,7 +16,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::client::HttpClient;
 use crate::clock::WallClock;
-use crate::cluster::files::{Layout, Place};
+use crate::cluster::files::{DaemonLocation, Layout};
 use crate::cluster::member::Member;
 use crate::disk::mount::Disk;
 use crate::doctor::{DiskKind, NetKind};
@@ -143,7 +143,7 @@ impl Cluster {
     }
 
     /// Sets realistic inter-region delays on the links between one daemon and all other hosts.
-    fn lay_out_distances(&self, place: &Place) {
+    fn lay_out_distances(&self, place: &DaemonLocation) {
         let Some(switch) = &self.switch else { return };
         let daemons = self.members().into_iter().map(|member| (member.place.name.clone(), member.place.region.clone()));
         let clients = self.plan.regions.iter().map(|region| (client_port(region), region.clone()));
@@ -325,7 +325,7 @@ pub fn client_port(region: &str) -> String {
 }
 
 /// Gives a daemon its host and its disk.
-fn settle(plan: &Plan, switch: Option<&Switch>, place: Place) -> Result<Member> {
+fn settle(plan: &Plan, switch: Option<&Switch>, place: DaemonLocation) -> Result<Member> {
     let ground = ground(switch, &place.name, place.address)?;
     let disk = match plan.disk {
         DiskKind::Fuse => Some(Arc::new(Disk::mount(&place.data())?)),

@@ -21,7 +21,7 @@ use hanse_base::id::DaemonId;
 use openraft::ServerState;
 use tokio::time::timeout;
 
-use crate::frame::{Answer, Request};
+use crate::frame::{Request, Response};
 use crate::replica::Replica;
 use crate::status::DiskCondition;
 
@@ -66,12 +66,12 @@ pub(crate) async fn run(replica: Arc<Replica>) {
 
 /// The progress of the log writer thread. It is busy while it has started more jobs than it has finished.
 #[derive(Debug, Default)]
-pub(crate) struct Toil {
+pub(crate) struct WriterProgress {
     begun: AtomicU64,
     ended: AtomicU64,
 }
 
-impl Toil {
+impl WriterProgress {
     /// Records the start of a job that may take long.
     pub(crate) fn begin(&self) {
         self.begun.fetch_add(1, Ordering::Release);
@@ -151,8 +151,8 @@ async fn step_down(replica: &Replica) -> Option<DaemonId> {
     others.sort_by_key(|(_, matched)| std::cmp::Reverse(*matched));
     let wait = Duration::from_millis(replica.config.heartbeat_ms.max(50));
     for (voter, _) in others {
-        let answer = replica.links.ask(voter, &Request::Ping, wait).await;
-        if matches!(answer, Ok(Answer::Done)) {
+        let response = replica.links.ask(voter, &Request::Ping, wait).await;
+        if matches!(response, Ok(Response::Done)) {
             drop(timeout(ENGINE_WAIT, replica.raft.trigger().transfer_leader(voter)).await);
             return Some(voter);
         }

@@ -8,9 +8,9 @@ use hanse_base::disk::DiskFile;
 
 use crate::codec::Reader;
 use crate::consensus::Entry;
-use crate::form::get_entry;
+use crate::encoding::get_entry;
 use crate::record::{RecordKind, decode};
-use crate::recover::Place;
+use crate::recover::EntryLocation;
 
 /// The largest gap between two entries of a file that are read together.
 const READ_GAP_BYTES_MAX: u64 = 4 << 10;
@@ -20,13 +20,13 @@ const READ_BYTES_MAX: u64 = 1 << 20;
 /// The location from which to read an entry.
 pub(crate) enum Source {
     Memory(Entry),
-    File(Arc<dyn DiskFile>, Place),
+    File(Arc<dyn DiskFile>, EntryLocation),
 }
 
 /// The entries, in order. Blocks when any of them is in a file.
 pub(crate) fn read_sources(sources: Vec<Source>, salt: u32) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::with_capacity(sources.len());
-    let mut run: Option<(Arc<dyn DiskFile>, Vec<Place>)> = None;
+    let mut run: Option<(Arc<dyn DiskFile>, Vec<EntryLocation>)> = None;
     for source in sources {
         match source {
             Source::Memory(entry) => {
@@ -47,7 +47,7 @@ pub(crate) fn read_sources(sources: Vec<Source>, salt: u32) -> io::Result<Vec<En
 }
 
 /// Whether `place` follows the others closely enough to be read with them.
-fn joins(places: &[Place], place: Place) -> bool {
+fn joins(places: &[EntryLocation], place: EntryLocation) -> bool {
     let (Some(first), Some(last)) = (places.first(), places.last()) else { return true };
     let end = last.offset + u64::from(last.bytes);
     last.segment == place.segment
@@ -56,7 +56,11 @@ fn joins(places: &[Place], place: Place) -> bool {
         && place.offset + u64::from(place.bytes) - first.offset <= READ_BYTES_MAX
 }
 
-fn read_run(run: Option<(Arc<dyn DiskFile>, Vec<Place>)>, salt: u32, entries: &mut Vec<Entry>) -> io::Result<()> {
+fn read_run(
+    run: Option<(Arc<dyn DiskFile>, Vec<EntryLocation>)>,
+    salt: u32,
+    entries: &mut Vec<Entry>,
+) -> io::Result<()> {
     let Some((file, places)) = run else { return Ok(()) };
     let (Some(first), Some(last)) = (places.first(), places.last()) else { return Ok(()) };
     let start = first.offset;
@@ -71,9 +75,9 @@ fn read_run(run: Option<(Arc<dyn DiskFile>, Vec<Place>)>, salt: u32, entries: &m
     Ok(())
 }
 
-fn entry_at(bytes: &Bytes, salt: u32, place: Place) -> io::Result<Entry> {
+fn entry_at(bytes: &Bytes, salt: u32, place: EntryLocation) -> io::Result<Entry> {
     let damaged = |what: &dyn std::fmt::Display| {
-        let Place { segment, offset, .. } = place;
+        let EntryLocation { segment, offset, .. } = place;
         io::Error::new(io::ErrorKind::InvalidData, format!("log segment {segment} is damaged at byte {offset}: {what}"))
     };
     let record = decode(bytes, salt).map_err(|error| damaged(&error))?;

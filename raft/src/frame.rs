@@ -11,7 +11,7 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::consensus::{Kind, LogId, Vote};
-use crate::form::{
+use crate::encoding::{
     get_commands, get_entry, get_log_id, get_option, get_vote, put_commands, put_entry, put_log_id, put_option,
     put_vote,
 };
@@ -58,7 +58,7 @@ pub(crate) enum Appended {
 
 /// A response.
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     /// The request was rejected and had no effect.
     Refused(Refusal, String),
     Append(Appended),
@@ -258,7 +258,7 @@ impl Request {
 
     fn size(&self) -> usize {
         let body = match self {
-            Self::Append(append) => append.entries.iter().map(|entry| crate::form::entry_bytes(entry) + 8).sum(),
+            Self::Append(append) => append.entries.iter().map(|entry| crate::encoding::entry_bytes(entry) + 8).sum(),
             Self::Forward(commands) => commands.iter().map(|command| command.len() + 4).sum(),
             _ => 64,
         };
@@ -279,7 +279,7 @@ fn is_in_order(append: &AppendEntriesRequest<Kind>) -> bool {
     term <= append.vote.leader_id.term
 }
 
-impl Answer {
+impl Response {
     pub(crate) fn encode(&self) -> Bytes {
         let mut to = Writer::with_capacity(64);
         to.u8(VERSION);
@@ -338,7 +338,7 @@ impl Answer {
         if reader.u8()? != VERSION {
             return Err(Malformed("another version"));
         }
-        let answer = match reader.u8()? {
+        let response = match reader.u8()? {
             0 => Self::Refused(Refusal::from_byte(reader.u8()?)?, get_text(&mut reader)?),
             1 => Self::Append(match reader.u8()? {
                 0 => Appended::Success,
@@ -359,7 +359,7 @@ impl Answer {
             _ => return Err(Malformed("unknown kind of answer")),
         };
         reader.end()?;
-        Ok(answer)
+        Ok(response)
     }
 }
 

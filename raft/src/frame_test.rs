@@ -6,7 +6,7 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use proptest::prelude::{any, proptest};
 
 use crate::consensus::{Commands, Entry, Kind, Membership, Payload, Vote, log_id};
-use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead};
+use crate::frame::{Address, Appended, Refusal, Request, Response, UploadHead};
 
 const FROM: DaemonId = DaemonId(2);
 
@@ -42,19 +42,19 @@ fn requests() -> Vec<Request> {
     ]
 }
 
-fn answers() -> Vec<Answer> {
+fn responses() -> Vec<Response> {
     vec![
-        Answer::Refused(Refusal::Busy, "text".to_owned()),
-        Answer::Append(Appended::Success),
-        Answer::Append(Appended::PartialSuccess(Some(log_id(1, 2)))),
-        Answer::Append(Appended::Conflict),
-        Answer::Append(Appended::HigherVote(Vote::new(9, FROM))),
-        Answer::Vote(VoteResponse { vote: Vote::new(1, FROM), vote_granted: true, last_log_id: None }),
-        Answer::Done,
-        Answer::Applied { index: 4, outcomes: vec![Bytes::from_static(b"outcome")] },
-        Answer::Unknown("text".to_owned()),
-        Answer::ReadIndex(7),
-        Answer::Snapshot(Vote::new_committed(1, FROM)),
+        Response::Refused(Refusal::Busy, "text".to_owned()),
+        Response::Append(Appended::Success),
+        Response::Append(Appended::PartialSuccess(Some(log_id(1, 2)))),
+        Response::Append(Appended::Conflict),
+        Response::Append(Appended::HigherVote(Vote::new(9, FROM))),
+        Response::Vote(VoteResponse { vote: Vote::new(1, FROM), vote_granted: true, last_log_id: None }),
+        Response::Done,
+        Response::Applied { index: 4, outcomes: vec![Bytes::from_static(b"outcome")] },
+        Response::Unknown("text".to_owned()),
+        Response::ReadIndex(7),
+        Response::Snapshot(Vote::new_committed(1, FROM)),
     ]
 }
 
@@ -64,8 +64,8 @@ fn every_frame_reads_back_as_it_was_written() {
         let read = Request::decode(request.encode(&here()), &here(), FROM).unwrap();
         assert_eq!(format!("{read:?}"), format!("{request:?}"));
     }
-    for answer in answers() {
-        assert_eq!(format!("{:?}", Answer::decode(answer.encode()).unwrap()), format!("{answer:?}"));
+    for response in responses() {
+        assert_eq!(format!("{:?}", Response::decode(response.encode()).unwrap()), format!("{response:?}"));
     }
     let head = UploadHead { vote: Vote::new_committed(1, FROM), bytes: 5 };
     assert_eq!(UploadHead::decode(head.encode(&here()), &here(), FROM).unwrap(), head);
@@ -75,7 +75,7 @@ fn every_frame_reads_back_as_it_was_written() {
 fn the_form_of_frames_does_not_change_by_accident() {
     let frame = Request::Forward(vec![Bytes::from_static(b"ab")]).encode(&here());
     assert_eq!(&frame[..], b"\x01\x05\x02\0\0\0eu\x01\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0ab");
-    let frame = Answer::ReadIndex(3).encode();
+    let frame = Response::ReadIndex(3).encode();
     assert_eq!(&frame[..], b"\x01\x06\x03\0\0\0\0\0\0\0");
 }
 
@@ -120,20 +120,20 @@ proptest! {
     fn any_bytes_are_read_without_a_panic(bytes: Vec<u8>) {
         let bytes = Bytes::from(bytes);
         drop(Request::decode(bytes.clone(), &here(), FROM));
-        drop(Answer::decode(bytes.clone()));
+        drop(Response::decode(bytes.clone()));
         drop(UploadHead::decode(bytes, &here(), FROM));
     }
 
     #[test]
     fn changed_frames_are_read_without_a_panic(which in any::<usize>(), at in any::<usize>(), to: u8, cut in any::<usize>()) {
         let frames: Vec<_> =
-            requests().iter().map(|request| request.encode(&here())).chain(answers().iter().map(Answer::encode)).collect();
+            requests().iter().map(|request| request.encode(&here())).chain(responses().iter().map(Response::encode)).collect();
         let mut frame = frames[which % frames.len()].to_vec();
         let at = at % frame.len();
         frame[at] = to;
         frame.truncate(frame.len() - cut % 2 * (cut % frame.len()));
         let frame = Bytes::from(frame);
         drop(Request::decode(frame.clone(), &here(), FROM));
-        drop(Answer::decode(frame));
+        drop(Response::decode(frame));
     }
 }

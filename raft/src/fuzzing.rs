@@ -14,8 +14,8 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
 use crate::codec::{Reader, Writer};
 use crate::consensus::{Commands, Entry, Membership, Payload, Vote, log_id};
-use crate::form::{get_entry, get_meta, put_entry, put_meta};
-use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead};
+use crate::encoding::{get_entry, get_meta, put_entry, put_meta};
+use crate::frame::{Address, Appended, Refusal, Request, Response, UploadHead};
 use crate::record::{Record, RecordKind, encode};
 use crate::recover::{Base, FIRST_SEQUENCE, put_base, recover};
 use crate::segment::{Header, Identity, file_name};
@@ -72,28 +72,28 @@ pub fn requests() -> Vec<Bytes> {
 }
 
 /// Decodes a response, and checks that it round-trips.
-pub fn answer(frame: &[u8]) -> bool {
-    let Ok(answer) = Answer::decode(Bytes::copy_from_slice(frame)) else { return false };
-    let written = answer.encode();
-    let again = Answer::decode(written.clone()).expect("what was written is read");
+pub fn response(frame: &[u8]) -> bool {
+    let Ok(response) = Response::decode(Bytes::copy_from_slice(frame)) else { return false };
+    let written = response.encode();
+    let again = Response::decode(written.clone()).expect("what was written is read");
     assert_eq!(again.encode(), written);
     true
 }
 
 /// Sample response frames.
 #[must_use]
-pub fn answers() -> Vec<Bytes> {
-    let answers = [
-        Answer::Refused(Refusal::Busy, "busy".to_owned()),
-        Answer::Append(Appended::PartialSuccess(Some(log_id(2, 4)))),
-        Answer::Append(Appended::HigherVote(Vote::new(9, SENDER))),
-        Answer::Done,
-        Answer::Applied { index: 7, outcomes: vec![Bytes::from_static(b"outcome")] },
-        Answer::Unknown("gone".to_owned()),
-        Answer::ReadIndex(7),
-        Answer::Snapshot(Vote::new_committed(3, SENDER)),
+pub fn responses() -> Vec<Bytes> {
+    let responses = [
+        Response::Refused(Refusal::Busy, "busy".to_owned()),
+        Response::Append(Appended::PartialSuccess(Some(log_id(2, 4)))),
+        Response::Append(Appended::HigherVote(Vote::new(9, SENDER))),
+        Response::Done,
+        Response::Applied { index: 7, outcomes: vec![Bytes::from_static(b"outcome")] },
+        Response::Unknown("gone".to_owned()),
+        Response::ReadIndex(7),
+        Response::Snapshot(Vote::new_committed(3, SENDER)),
     ];
-    answers.iter().map(Answer::encode).collect()
+    responses.iter().map(Response::encode).collect()
 }
 
 /// Builds the named files of a log from a script. Each step is one byte:
@@ -152,13 +152,13 @@ pub fn log_script() -> Vec<u8> {
     let steps = [
         (0, None),
         (1, Some(payload(&|to| put_base(to, &Base { vote: None, ..base(None) })))),
-        (3, Some(payload(&|to| crate::form::put_vote(to, &vote)))),
+        (3, Some(payload(&|to| crate::encoding::put_vote(to, &vote)))),
         (2, Some(payload(&|to| put_entry(to, &entry(0))))),
         (2, Some(payload(&|to| put_entry(to, &entry(1))))),
         (2, Some(payload(&|to| put_entry(to, &entry(2))))),
-        (4, Some(payload(&|to| crate::form::put_log_id(to, &log_id(2, 1))))),
+        (4, Some(payload(&|to| crate::encoding::put_log_id(to, &log_id(2, 1))))),
         (5, Some(payload(&|to| to.u64(2)))),
-        (6, Some(payload(&|to| crate::form::put_log_id(to, &log_id(2, 0))))),
+        (6, Some(payload(&|to| crate::encoding::put_log_id(to, &log_id(2, 0))))),
         (0, None),
         (1, Some(payload(&|to| put_base(to, &base(Some(1)))))),
         (7, Some(Vec::new())),

@@ -27,7 +27,7 @@ use crate::consensus::{Entry, Kind, LogId, Membership, Payload, Runtime, log_id}
 use crate::error::{Failure, ProposeError, ReadError, StartError};
 use crate::frame::Request;
 use crate::log::{Log, lock};
-use crate::machine::{Machine, Picture};
+use crate::machine::{IndexedSnapshot, Machine};
 use crate::network::Links;
 use crate::propose::{self, Proposal, Proposed};
 use crate::read::{self, Waiter};
@@ -38,7 +38,7 @@ use crate::state::StateMachine;
 use crate::status::{DiskCondition, FollowerStatus, GroupStatus, Leadership, LogPosition, Role};
 use crate::storage::Storage;
 use crate::work::work;
-use crate::{disk_watch, keep, serve};
+use crate::{disk_watch, maintenance, serve};
 
 /// A group's dependencies on the outside world.
 #[derive(Clone)]
@@ -79,7 +79,7 @@ impl Group {
         config.check()?;
         let salt = seams.random.number();
         let opened = open(&config, Box::new(machine), &seams.disk, salt).await?;
-        let Opened { log, snapshots, machine } = opened;
+        let OpenedGroup { log, snapshots, machine } = opened;
         found(&config, &log).await?;
         let failure = watch::Sender::new(None);
         let published = watch::Sender::new(None);
@@ -136,18 +136,18 @@ impl Group {
     pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let replica = &self.inner.replica;
         let begun = replica.clock.monotonic();
-        let proposed = self.carry_out(command).await;
+        let proposed = self.execute(command).await;
         replica.log.measures().proposed(replica.clock.monotonic().saturating_sub(begun), &proposed);
         proposed
     }
 
-    async fn carry_out(&self, command: Bytes) -> Result<Proposed, ProposeError> {
+    async fn execute(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let bytes_max = self.inner.replica.config.limits.command_bytes_max;
         if command.len() > bytes_max {
             return Err(ProposeError::TooLarge { bytes: command.len(), bytes_max });
         }
-        let (answer, outcome) = oneshot::channel();
-        self.inner.proposals.try_send(Proposal { command, answer }).map_err(|error| match error {
+        let (response, outcome) = oneshot::channel();
+        self.inner.proposals.try_send(Proposal { command, response }).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => ProposeError::Busy,
             mpsc::error::TrySendError::Closed(_) => ProposeError::ShuttingDown,
         })?;
@@ -271,22 +271,22 @@ impl Group {
 
     /// Returns once the consensus engine has responded to a probe. An engine that is blocked on its disk does not
     /// respond.
-    pub async fn engine_answers(&self) -> bool {
+    pub async fn engine_responds(&self) -> bool {
         !self.inner.replica.is_closing() && self.inner.replica.raft.with_raft_state(|_state| ()).await.is_ok()
     }
 
     /// A snapshot of the state once this replica has applied the index, or of the current state after `wait`. `None`
     /// when the group stops, or when another call supersedes this one.
-    pub async fn picture_at(&self, index: LogIndex, wait: Duration) -> Option<Picture> {
-        let (raft, (waiter, mut picture)) = (&self.inner.replica.raft, oneshot::channel());
-        raft.with_state_machine(move |state| Box::pin(async move { state.wanted = Some((index, waiter)) }))
+    pub async fn snapshot_at(&self, index: LogIndex, wait: Duration) -> Option<IndexedSnapshot> {
+        let (raft, (waiter, mut snapshot)) = (&self.inner.replica.raft, oneshot::channel());
+        raft.with_state_machine(move |state| Box::pin(async move { state.desired = Some((index, waiter)) }))
             .await
             .ok()?;
-        if let Ok(picture) = tokio::time::timeout(wait, &mut picture).await {
-            return picture.ok();
+        if let Ok(snapshot) = tokio::time::timeout(wait, &mut snapshot).await {
+            return snapshot.ok();
         }
-        raft.with_state_machine(|state| Box::pin(async { state.give_picture() })).await.ok()?;
-        picture.await.ok()
+        raft.with_state_machine(|state| Box::pin(async { state.send_snapshot() })).await.ok()?;
+        snapshot.await.ok()
     }
 
     /// Watches the name of the other group that a peer most recently named in a request or a response.
@@ -352,7 +352,7 @@ impl Group {
     pub async fn shutdown(&self) {
         let replica = &self.inner.replica;
         if replica.failure.borrow().is_none() {
-            keep::prepare_start(replica).await;
+            maintenance::prepare_start(replica).await;
             self.hand_over().await;
             replica.settle().await;
         }
@@ -410,8 +410,8 @@ impl Inner {
         let mut tasks = JoinSet::new();
         tasks.spawn(propose::run(replica.clone(), proposed));
         tasks.spawn(read::run(replica.clone(), waiting));
-        tasks.spawn(keep::follow(replica.clone()));
-        tasks.spawn(keep::watch_leader(replica.clone()));
+        tasks.spawn(maintenance::follow(replica.clone()));
+        tasks.spawn(maintenance::watch_leader(replica.clone()));
         tasks.spawn(disk_watch::run(replica.clone()));
         Self { replica, proposals, reads, tasks: std::sync::Mutex::new(Some(tasks)), machine_dropped }
     }
@@ -425,7 +425,7 @@ impl Drop for Inner {
 }
 
 /// The opened contents of a group's directory.
-pub(crate) struct Opened {
+pub(crate) struct OpenedGroup {
     pub(crate) log: Log,
     pub(crate) snapshots: Arc<Snapshots>,
     /// The state machine, restored from the snapshot if there is one.
@@ -438,7 +438,7 @@ pub(crate) async fn open(
     mut machine: Box<dyn Machine>,
     disk: &Arc<dyn Disk>,
     salt: u64,
-) -> Result<Opened, StartError> {
+) -> Result<OpenedGroup, StartError> {
     let (config, on) = (config.clone(), disk.clone());
     let opening = work(&**disk, move || {
         let directory = config.directory.clone();
@@ -450,7 +450,7 @@ pub(crate) async fn open(
         let snapshots = Snapshots::open(on, &config, &mut *machine)
             .and_then(|snapshots| agree(&directory, &log, &snapshots).map(|()| snapshots))
             .inspect_err(|_error| log.close())?;
-        Ok(Opened { log, snapshots: Arc::new(snapshots), machine })
+        Ok(OpenedGroup { log, snapshots: Arc::new(snapshots), machine })
     });
     opening.await.unwrap_or_else(|panic| Err(StartError::State(panic.to_string())))
 }

@@ -372,8 +372,8 @@ async fn strangers_and_junk_get_an_answer_and_change_nothing() {
         }
     }
     let ping = b"\x01\x07\x02\0\0\0eu\x01\0\0\0\0\0\0\0";
-    let answer = sole.group.receive_call(DaemonId(9), Bytes::from_static(ping)).await;
-    assert_eq!(answer[..3], [1, 0, 5], "a stranger is told that it is no member");
+    let response = sole.group.receive_call(DaemonId(9), Bytes::from_static(ping)).await;
+    assert_eq!(response[..3], [1, 0, 5], "a stranger is told that it is no member");
     let after = sole.group.status();
     assert_eq!((after.role, after.term, after.last_log), (before.role, before.term, before.last_log));
     sole.group.shutdown().await;

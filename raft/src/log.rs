@@ -21,12 +21,12 @@ use tokio::sync::{Notify, watch};
 use crate::codec::Writer as Form;
 use crate::config::Limits;
 use crate::consensus::{Entry, LogId, Vote, log_id};
-use crate::disk_watch::Toil;
+use crate::disk_watch::WriterProgress;
+use crate::encoding::{entry_bytes, put_entry};
 use crate::error::{Failure, StartError};
 use crate::fetch::{Source, read_sources};
-use crate::form::{entry_bytes, put_entry};
 use crate::measure::Measures;
-use crate::recover::{Base, FIRST_SEQUENCE, Place, Recovered, recover};
+use crate::recover::{Base, EntryLocation, FIRST_SEQUENCE, Recovered, recover};
 use crate::restore::log_directory;
 use crate::segment::{Identity, Segment};
 use crate::status::LogPosition;
@@ -52,7 +52,7 @@ pub(crate) struct Shared {
     failure: watch::Sender<Option<Failure>>,
     disk: Arc<dyn Disk>,
     pub(crate) measures: Measures,
-    pub(crate) toil: Toil,
+    pub(crate) toil: WriterProgress,
     salt: u32,
     /// The last record that is durable; 0 when there is none.
     durable: AtomicU64,
@@ -83,7 +83,7 @@ struct Slot {
     stamp: u64,
     bytes: usize,
     entry: Option<Entry>,
-    place: Option<Place>,
+    place: Option<EntryLocation>,
 }
 
 #[derive(Default)]
@@ -138,7 +138,8 @@ impl Log {
             last_index: replay.last_index(),
         };
         let salt = if found.segments.is_empty() { salt } else { found.salt };
-        let slot = |(term, place): (u64, Place)| Slot { term, stamp: 0, bytes: 0, entry: None, place: Some(place) };
+        let slot =
+            |(term, place): (u64, EntryLocation)| Slot { term, stamp: 0, bytes: 0, entry: None, place: Some(place) };
         let state = State {
             vote: replay.vote,
             committed: replay.committed,
@@ -158,7 +159,7 @@ impl Log {
             failure: watch::Sender::new(None),
             disk: Arc::clone(&disk),
             measures: Measures::new(),
-            toil: Toil::default(),
+            toil: WriterProgress::default(),
             salt,
             durable: AtomicU64::new(found.next_sequence - FIRST_SEQUENCE),
             cache_bytes_max: limits.cache_bytes_max,
@@ -496,7 +497,7 @@ impl Shared {
     }
 
     /// Records the locations at which entries were written.
-    pub(crate) fn written(&self, places: &[(u64, u64, Place)], bytes: u64) {
+    pub(crate) fn written(&self, places: &[(u64, u64, EntryLocation)], bytes: u64) {
         let mut state = lock(&self.state);
         state.disk_bytes += bytes;
         state.written_bytes += bytes;

@@ -14,8 +14,8 @@ use proptest::test_runner::Config;
 use crate::codec::Writer;
 use crate::config::Limits;
 use crate::consensus::{Commands, Entry, Kind, LogId, Payload, Vote, log_id};
+use crate::encoding::put_entry;
 use crate::error::StartError;
-use crate::form::put_entry;
 use crate::log::Log;
 use crate::record::{Record, RecordKind, encode};
 use crate::recover::{Base, put_base};
@@ -55,7 +55,7 @@ struct Picture {
     entries: Vec<Entry>,
 }
 
-async fn picture(log: &Log) -> Picture {
+async fn snapshot(log: &Log) -> Picture {
     log.check();
     let entries = log.read(0..u64::MAX, usize::MAX).await.unwrap();
     Picture { vote: log.vote(), purged: log.extent().purged, entries }
@@ -175,17 +175,17 @@ proptest! {
                     disk.crash(*crash);
                     log.close();
                     log = open(&disk).unwrap();
-                    let found = picture(&log).await;
+                    let found = snapshot(&log).await;
                     assert!(model.states.contains(&found), "after {crash:?}: found {found:?}, allowed {:?}", model.states);
                     model.states = vec![found];
                 } else {
                     step(&log, &mut model, op).await;
-                    assert_eq!(&picture(&log).await, model.now());
+                    assert_eq!(&snapshot(&log).await, model.now());
                 }
             }
             log.close();
             let again = open(&disk).unwrap();
-            assert_eq!(&picture(&again).await, model.now());
+            assert_eq!(&snapshot(&again).await, model.now());
             again.close();
         });
     }
@@ -203,7 +203,7 @@ async fn sample(disk: &FaultDisk) -> Picture {
     log.save_committed(log_id(1, 12));
     log.close();
     let log = open(disk).unwrap();
-    let found = picture(&log).await;
+    let found = snapshot(&log).await;
     log.close();
     found
 }
@@ -222,7 +222,7 @@ async fn a_flipped_bit_anywhere_is_refused_or_harmless() {
             damaged.replace(&path, bytes);
             match open(&damaged) {
                 Ok(log) => {
-                    assert_eq!(picture(&log).await, whole, "byte {at} of {}", path.display());
+                    assert_eq!(snapshot(&log).await, whole, "byte {at} of {}", path.display());
                     log.close();
                 }
                 Err(StartError::Damaged { .. } | StartError::Foreign { .. }) => refused += 1,
@@ -297,7 +297,7 @@ async fn a_torn_tail_is_cut_at_every_length() {
     let disk = FaultDisk::default();
     let log = open(&disk).unwrap();
     append(&log, vec![entry(1, 0, 20)]).await.unwrap();
-    let first = picture(&log).await;
+    let first = snapshot(&log).await;
     let (path, durable) = disk.contents().pop().unwrap();
     append(&log, vec![entry(1, 1, 20), entry(1, 2, 20)]).await.unwrap();
     let (_, whole) = disk.contents().pop().unwrap();
@@ -306,15 +306,15 @@ async fn a_torn_tail_is_cut_at_every_length() {
         let torn = disk.copy();
         torn.replace(&path, whole[..length].to_vec());
         let log = open(&torn).unwrap();
-        let found = picture(&log).await;
+        let found = snapshot(&log).await;
         assert!(found.entries.len() >= first.entries.len() && found.entries.len() <= 3, "length {length}");
         // It can be written to, and reads back.
         let next = found.entries.len() as u64;
         append(&log, vec![entry(2, next, 5)]).await.unwrap();
-        let now = picture(&log).await;
+        let now = snapshot(&log).await;
         log.close();
         let log = open(&torn).unwrap();
-        assert_eq!(picture(&log).await, now, "length {length}");
+        assert_eq!(snapshot(&log).await, now, "length {length}");
         log.close();
     }
 }
@@ -327,7 +327,7 @@ async fn what_an_opened_log_shows_is_durable_even_if_it_was_not_synced_before() 
     disk.slow_syncs(std::time::Duration::from_millis(200));
     let appends = disk.appends();
     log.append(std::iter::once(entry(1, 1, 20)), IOFlushed::noop()).await.unwrap();
-    while picture(&log).await.entries.len() < 2 || disk.appends() == appends {
+    while snapshot(&log).await.entries.len() < 2 || disk.appends() == appends {
         tokio::task::yield_now().await;
     }
     // The process is killed between the write and the end of the sync.
@@ -335,11 +335,11 @@ async fn what_an_opened_log_shows_is_durable_even_if_it_was_not_synced_before() 
     disk.slow_syncs(std::time::Duration::ZERO);
     log.close();
     let log = open(&disk).unwrap();
-    let shown = picture(&log).await;
+    let shown = snapshot(&log).await;
     disk.crash(Crash::LoseAll);
     log.close();
     let log = open(&disk).unwrap();
-    assert_eq!(picture(&log).await, shown);
+    assert_eq!(snapshot(&log).await, shown);
     log.close();
 }
 
@@ -368,14 +368,14 @@ async fn what_a_failed_sync_left_is_written_anew_before_it_is_relied_on() {
     // The process is started again; the machine has not been off, so the entry is seen.
     disk.crash(Crash::KeepAll);
     let log = open(&disk).unwrap();
-    let shown = picture(&log).await;
+    let shown = snapshot(&log).await;
     assert_eq!(shown.next(), 2);
     append(&log, vec![entry(1, 2, 20)]).await.unwrap();
     let shown = Picture { entries: [shown.entries, vec![entry(1, 2, 20)]].concat(), ..shown };
     disk.crash(Crash::LoseAll);
     log.close();
     let log = open(&disk).unwrap();
-    assert_eq!(picture(&log).await, shown, "what a started log shows is durable");
+    assert_eq!(snapshot(&log).await, shown, "what a started log shows is durable");
     log.close();
 }
 
@@ -409,7 +409,7 @@ async fn purged_segments_leave_the_disk() {
     let bytes: usize = disk.contents().iter().map(|(_, bytes)| bytes.len()).sum();
     let log = open(&disk).unwrap();
     assert_eq!(log.extent().disk_bytes, bytes as u64);
-    assert_eq!(picture(&log).await.entries.len(), 10);
+    assert_eq!(snapshot(&log).await.entries.len(), 10);
     log.close();
 }
 
@@ -435,10 +435,10 @@ async fn real_files_behave_like_the_model() {
     log.truncate_from(35).await.unwrap();
     log.purge(log_id(1, 9)).await.unwrap();
     append(&log, vec![entry(2, 35, 1)]).await.unwrap();
-    let before = picture(&log).await;
+    let before = snapshot(&log).await;
     log.close();
     let log = open();
-    assert_eq!(picture(&log).await, before);
+    assert_eq!(snapshot(&log).await, before);
     assert_eq!(before.entries.len(), 26);
     log.close();
 }

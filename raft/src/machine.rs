@@ -34,7 +34,7 @@ pub trait Machine: Send + 'static {
 }
 
 /// A snapshot of the state, with the index of the last entry that it includes.
-pub type Picture = (LogIndex, Box<dyn Snapshot>);
+pub type IndexedSnapshot = (LogIndex, Box<dyn Snapshot>);
 
 /// An immutable snapshot of the state at one index.
 pub trait Snapshot: Send {

@@ -17,7 +17,7 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2, Snapshot};
 use tokio::sync::watch;
 
 use crate::consensus::{CommittedLeaderId, Kind, LogId, Membership, Vote};
-use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead};
+use crate::frame::{Address, Appended, Refusal, Request, Response, UploadHead};
 use crate::log::lock;
 use crate::snapshot_file::FileReader;
 use crate::snapshots::SnapshotData;
@@ -35,16 +35,16 @@ pub(crate) struct Links {
     /// The idle timeout of a snapshot transfer.
     pub(crate) snapshot_idle: Duration,
     /// The entries that followers have acknowledged as durable while this replica led.
-    pub(crate) held: Arc<Held>,
+    pub(crate) held: Arc<Acknowledgements>,
 }
 
 /// The last entry that each follower has acknowledged, with the term in which this replica led at the time. Within that
 /// term, no other leader can have truncated the entry. The map keeps one slot for each daemon that has ever been a
 /// follower.
 #[derive(Debug, Default)]
-pub(crate) struct Held(Mutex<BTreeMap<DaemonId, (u64, LogId)>>);
+pub(crate) struct Acknowledgements(Mutex<BTreeMap<DaemonId, (u64, LogId)>>);
 
-impl Held {
+impl Acknowledgements {
     fn acknowledged(&self, by: DaemonId, term: u64, last: LogId) {
         let mut held = lock(&self.0);
         let known = held.entry(by).or_insert((term, last));
@@ -64,14 +64,14 @@ impl Links {
     }
 
     /// Sends a request and waits for its response.
-    pub(crate) async fn ask(&self, to: DaemonId, request: &Request, wait: Duration) -> Result<Answer, NetError> {
+    pub(crate) async fn ask(&self, to: DaemonId, request: &Request, wait: Duration) -> Result<Response, NetError> {
         let frame = request.encode(&self.address(to));
-        let answer = self.net.call(to, frame, wait).await?;
-        let answer = Answer::decode(answer);
-        if let Ok(Answer::Refused(Refusal::Group, name)) = &answer {
+        let response = self.net.call(to, frame, wait).await?;
+        let response = Response::decode(response);
+        if let Ok(Response::Refused(Refusal::Group, name)) = &response {
             self.spoke_of(GroupId::new(name.as_str()).ok());
         }
-        answer.map_err(|error| NetError::Unanswered { daemon: to, why: error.to_string() })
+        response.map_err(|error| NetError::NoResponse { daemon: to, why: error.to_string() })
     }
 
     /// Records that a peer belongs to another group than this one.
@@ -100,16 +100,16 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    async fn ask(&self, request: &Request, kind: RPCTypes, wait: Duration) -> Result<Answer, RPCError<Kind>> {
+    async fn ask(&self, request: &Request, kind: RPCTypes, wait: Duration) -> Result<Response, RPCError<Kind>> {
         // The transport enforces the timeout; this one only guards against a transport that does not.
-        let answer = tokio::time::timeout(wait * 2, self.links.ask(self.target, request, wait)).await;
-        match answer {
-            Ok(Ok(Answer::Refused(refusal, text))) => {
+        let response = tokio::time::timeout(wait * 2, self.links.ask(self.target, request, wait)).await;
+        match response {
+            Ok(Ok(Response::Refused(refusal, text))) => {
                 Err(Unreachable::from_string(format!("daemon {} refuses: {refusal:?}: {text}", self.target)).into())
             }
-            Ok(Ok(answer)) => Ok(answer),
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(error @ NetError::Unreachable { .. })) => Err(Unreachable::new(&error).into()),
-            Ok(Err(error @ NetError::Unanswered { .. })) => Err(NetworkError::new(&error).into()),
+            Ok(Err(error @ NetError::NoResponse { .. })) => Err(NetworkError::new(&error).into()),
             Err(_elapsed) => {
                 let (id, target) = (self.links.daemon, self.target);
                 Err(Timeout { action: kind, id, target, timeout: wait }.into())
@@ -136,7 +136,7 @@ impl Peer {
 
     async fn ask_for_vote(&self, request: &Request, option: &RPCOption) -> Result<VoteResponse<Kind>, RPCError<Kind>> {
         match self.ask(request, RPCTypes::Vote, option.soft_ttl()).await? {
-            Answer::Vote(response) => Ok(response),
+            Response::Vote(response) => Ok(response),
             _ => Err(self.unfit()),
         }
     }
@@ -156,7 +156,8 @@ impl RaftNetworkV2<Kind> for Peer {
         // Read before the request: acknowledgements may advance while it is in flight, and a late response describes an
         // older log.
         let should_have = self.links.held.should_have(self.target, term, previous);
-        let Answer::Append(appended) = self.ask(&Request::Append(append), RPCTypes::AppendEntries, wait).await? else {
+        let Response::Append(appended) = self.ask(&Request::Append(append), RPCTypes::AppendEntries, wait).await?
+        else {
             return Err(self.unfit());
         };
         let held = match (appended, previous) {
@@ -204,14 +205,16 @@ impl RaftNetworkV2<Kind> for Peer {
         let (body, bytes) = body.map_err(|error| Unreachable::new(&error))?;
         let head = UploadHead { vote, bytes }.encode(&self.links.address(self.target));
         let upload = self.links.net.upload(self.target, head, Box::new(body), self.links.snapshot_idle);
-        let answer = tokio::select! {
-            answer = upload => answer,
+        let response = tokio::select! {
+            response = upload => response,
             closed = cancel => return Err(closed.into()),
         };
         // Every failure maps to `Unreachable`, so that openraft backs off: sending a snapshot is expensive.
-        match answer.map(Answer::decode) {
-            Ok(Ok(Answer::Snapshot(vote))) => Ok(SnapshotResponse::new(vote)),
-            Ok(Ok(answer)) => Err(Unreachable::from_string(format!("the snapshot was not taken: {answer:?}")).into()),
+        match response.map(Response::decode) {
+            Ok(Ok(Response::Snapshot(vote))) => Ok(SnapshotResponse::new(vote)),
+            Ok(Ok(response)) => {
+                Err(Unreachable::from_string(format!("the snapshot was not taken: {response:?}")).into())
+            }
             Ok(Err(error)) => Err(Unreachable::new(&error).into()),
             Err(error) => Err(Unreachable::new(&error).into()),
         }
@@ -225,7 +228,7 @@ impl RaftNetworkV2<Kind> for Peer {
         let last = request.last_log_id().copied();
         let request = Request::TakeOver { vote: *request.from_leader(), to: *request.to_node_id(), last };
         match self.ask(&request, RPCTypes::TransferLeader, option.soft_ttl()).await? {
-            Answer::Done => Ok(Ok(())),
+            Response::Done => Ok(Ok(())),
             _ => Err(self.unfit()),
         }
     }

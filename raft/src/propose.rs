@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::consensus::Commands;
 use crate::error::ProposeError;
-use crate::frame::{Answer, Request};
+use crate::frame::{Request, Response};
 use crate::replica::{Attempt, Replica, Route};
 
 /// A command that was applied.
@@ -29,7 +29,7 @@ pub struct Proposed {
 /// A command that waits to be put into an entry.
 pub(crate) struct Proposal {
     pub(crate) command: Bytes,
-    pub(crate) answer: oneshot::Sender<Result<Proposed, ProposeError>>,
+    pub(crate) response: oneshot::Sender<Result<Proposed, ProposeError>>,
 }
 
 /// Batches proposals into entries until the replica stops. While the limit of in-flight entries is reached, new
@@ -58,7 +58,7 @@ pub(crate) async fn run(replica: Arc<Replica>, mut proposals: mpsc::Receiver<Pro
     }
     for proposal in waiting {
         // A caller that has gone needs no response, here and below.
-        drop(proposal.answer.send(Err(ProposeError::ShuttingDown)));
+        drop(proposal.response.send(Err(ProposeError::ShuttingDown)));
     }
     while flights.join_next().await.is_some() {}
 }
@@ -96,15 +96,15 @@ fn fill(
 
 /// Sends one batch to the leader and returns the outcomes to the callers.
 async fn fly(replica: Arc<Replica>, batch: Vec<Proposal>) {
-    let (commands, answers): (Vec<_>, Vec<_>) =
-        batch.into_iter().map(|proposal| (proposal.command, proposal.answer)).unzip();
+    let (commands, responses): (Vec<_>, Vec<_>) =
+        batch.into_iter().map(|proposal| (proposal.command, proposal.response)).unzip();
     match send(&replica, commands.into()).await {
         Ok((index, outcomes)) => {
-            for (answer, outcome) in answers.into_iter().zip(outcomes) {
-                drop(answer.send(Ok(Proposed { index, outcome })));
+            for (response, outcome) in responses.into_iter().zip(outcomes) {
+                drop(response.send(Ok(Proposed { index, outcome })));
             }
         }
-        Err(error) => answers.into_iter().for_each(|answer| drop(answer.send(Err(error.clone())))),
+        Err(error) => responses.into_iter().for_each(|response| drop(response.send(Err(error.clone())))),
     }
 }
 
@@ -162,24 +162,24 @@ async fn forward(replica: &Replica, leader: DaemonId, commands: &Commands) -> At
     let request = Request::Forward(commands.0.to_vec());
     // The leader responds within its own `outcome_wait`; the round trip adds a little.
     let wait = replica.config.limits.outcome_wait + replica.links.append_wait;
-    let answer = tokio::select! {
+    let response = tokio::select! {
         biased;
-        answer = replica.unless_closing(replica.links.ask(leader, &request, wait)) => answer,
+        response = replica.unless_closing(replica.links.ask(leader, &request, wait)) => response,
         () = replaced(replica, leader) => {
             return Attempt::Unknown(format!("another daemon leads now, and daemon {leader} does not answer"));
         }
     };
-    let Some(answer) = answer else { return Attempt::Unknown("this replica stopped on the way".to_owned()) };
-    match answer {
-        Ok(Answer::Applied { index, outcomes }) => Attempt::Done { index, outcomes },
-        Ok(Answer::Refused(refusal, why)) => {
+    let Some(response) = response else { return Attempt::Unknown("this replica stopped on the way".to_owned()) };
+    match response {
+        Ok(Response::Applied { index, outcomes }) => Attempt::Done { index, outcomes },
+        Ok(Response::Refused(refusal, why)) => {
             tracing::debug!(%leader, ?refusal, why, "a forwarded batch was refused");
             Attempt::Again
         }
-        Ok(Answer::Unknown(why)) => Attempt::Unknown(why),
+        Ok(Response::Unknown(why)) => Attempt::Unknown(why),
         Ok(_) => Attempt::Unknown("the leader gave an answer that does not fit".to_owned()),
         Err(NetError::Unreachable { .. }) => Attempt::Again,
-        Err(NetError::Unanswered { .. }) if Mutant::ForwardTwice.lives() => Attempt::Again,
-        Err(error @ NetError::Unanswered { .. }) => Attempt::Unknown(error.to_string()),
+        Err(NetError::NoResponse { .. }) if Mutant::ForwardTwice.lives() => Attempt::Again,
+        Err(error @ NetError::NoResponse { .. }) => Attempt::Unknown(error.to_string()),
     }
 }

@@ -11,8 +11,8 @@ use hanse_base::mutant::Mutant;
 
 use crate::codec::{Malformed, Reader};
 use crate::consensus::{LogId, Vote};
+use crate::encoding::{get_log_id, get_option, get_vote, number};
 use crate::error::StartError;
-use crate::form::{get_log_id, get_option, get_vote, number};
 use crate::record::{Record, RecordError, RecordKind};
 use crate::segment::{End, HEADER_BYTES, Header, HeaderError, Identity, Segment, judge, sequence_of, walk};
 
@@ -21,7 +21,7 @@ pub(crate) const FIRST_SEQUENCE: u64 = 1;
 
 /// The location of an entry on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct EntryLocation {
     /// First sequence of the segment.
     pub(crate) segment: u64,
     pub(crate) offset: u64,
@@ -38,7 +38,7 @@ pub(crate) struct Replay {
     /// Index of the first entry in `entries`.
     pub(crate) first: u64,
     /// The term and location of each entry.
-    pub(crate) entries: VecDeque<(u64, Place)>,
+    pub(crate) entries: VecDeque<(u64, EntryLocation)>,
 }
 
 /// The result of recovering a log.
@@ -304,7 +304,7 @@ impl Replay {
                     return Err(damaged(format!("entry {} stands where entry {next} belongs", id.index)));
                 }
                 let bytes = u32::try_from(record.bytes()).unwrap_or(u32::MAX);
-                let place = Place { segment: origin.first_sequence, offset: origin.offset as u64, bytes };
+                let place = EntryLocation { segment: origin.first_sequence, offset: origin.offset as u64, bytes };
                 self.entries.push_back((id.leader_id.term, place));
             }
             RecordKind::Vote => self.vote = Some(get_vote(&mut reader).map_err(malformed)?),
@@ -338,7 +338,7 @@ impl Replay {
 }
 
 pub(crate) fn put_base(to: &mut crate::codec::Writer, base: &Base) {
-    use crate::form::{put_log_id, put_option, put_vote};
+    use crate::encoding::{put_log_id, put_option, put_vote};
     put_option(to, base.vote.as_ref(), put_vote);
     put_option(to, base.committed.as_ref(), put_log_id);
     put_option(to, base.purged.as_ref(), put_log_id);

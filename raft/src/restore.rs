@@ -10,9 +10,9 @@ use openraft::LogIdOptionExt;
 
 use crate::config::GroupConfig;
 use crate::consensus::{Membership, Payload, SnapshotMeta, StoredMembership, Vote, log_id};
+use crate::encoding::NUMBER_MAX;
 use crate::error::StartError;
-use crate::form::NUMBER_MAX;
-use crate::group::{Opened, open};
+use crate::group::{OpenedGroup, open};
 use crate::log::Log;
 use crate::machine::{Machine, Snapshot};
 use crate::segment::Identity;
@@ -60,7 +60,7 @@ pub fn log_directory(group_directory: &Path) -> PathBuf {
 /// # Errors
 /// [`StartError`]: the disk fails, or the directory is damaged, foreign or outdated.
 pub async fn salvage(config: &GroupConfig, disk: Arc<dyn Disk>, machine: impl Machine) -> Result<Remains, StartError> {
-    let Opened { log, snapshots, mut machine } = open(config, Box::new(machine), &disk, 0).await?;
+    let OpenedGroup { log, snapshots, mut machine } = open(config, Box::new(machine), &disk, 0).await?;
     let snapshot = snapshots.current().and_then(|current| current.meta.last_log_id);
     let applied = apply_all(config, &log, snapshot.next_index(), &mut *machine).await;
     let extent = log.extent();

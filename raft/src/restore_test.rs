@@ -14,7 +14,7 @@ use openraft::type_config::TypeConfigExt;
 use crate::config::GroupConfig;
 use crate::consensus::{Commands, Entry, Kind, Payload, Vote, log_id};
 use crate::error::{ProposeError, ReadError, StartError};
-use crate::frame::{Address, Answer, Refusal, Request};
+use crate::frame::{Address, Refusal, Request, Response};
 use crate::group::{Environment, Group};
 use crate::log::Log;
 use crate::machine::Machine;
@@ -133,8 +133,8 @@ async fn a_replica_of_the_group_that_was_replaced_is_refused_both_ways_and_both_
     begun.propose(Bytes::from_static(b"new")).await.unwrap();
     assert_eq!((seen.len(), begun.status().voters.len()), (4, 1));
     let frame = Request::Ping.encode(&Address { group: successor().group, target: DaemonId(2) });
-    let answer = Answer::decode(old[0].receive_call(DaemonId(1), frame).await);
-    assert!(matches!(answer, Ok(Answer::Refused(Refusal::Group, _))), "{answer:?}");
+    let response = Response::decode(old[0].receive_call(DaemonId(1), frame).await);
+    assert!(matches!(response, Ok(Response::Refused(Refusal::Group, _))), "{response:?}");
     // One that was told so does nothing more, though it has a majority; nor for others, who hear of it.
     leader.retire(successor().group);
     for group in &old {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use hanse_base::disk::{Disk, DiskFile};
 use hanse_base::id::{DaemonId, GroupId};
 
-use crate::form::NUMBER_MAX;
+use crate::encoding::NUMBER_MAX;
 use crate::record::{HEAD, Record, RecordError, claimed_sequence, decode, le_u32, le_u64};
 
 /// The size of the header.

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::consensus::{Commands, Kind, LogId, SnapshotMeta, Vote};
 use crate::error::Failure;
-use crate::frame::{Address, Answer, Appended, Refusal, Request, UploadHead, group_of};
+use crate::frame::{Address, Appended, Refusal, Request, Response, UploadHead, group_of};
 use crate::read::index::{self, Witness};
 use crate::replica::{Attempt, Replica, Route};
 use crate::snapshots::{SnapshotData, Unfinished, check};
@@ -27,17 +27,17 @@ type Refused = (Refusal, String);
 
 /// Handles one request.
 pub(crate) async fn call(replica: &Replica, from: DaemonId, request: Bytes) -> Bytes {
-    let answer = match admitted(replica, from, request.clone()) {
-        Ok(request) => carry_out(replica, from, request).await,
+    let response = match admitted(replica, from, request.clone()) {
+        Ok(request) => execute(replica, from, request).await,
         Err((refusal, why)) => {
             if refusal == Refusal::Group {
                 replica.links.spoke_of(group_of(&request));
             }
             tracing::debug!(%from, ?refusal, why, "a request was refused");
-            Answer::Refused(refusal, why)
+            Response::Refused(refusal, why)
         }
     };
-    answer.encode()
+    response.encode()
 }
 
 fn here(replica: &Replica) -> Address {
@@ -100,8 +100,8 @@ fn disk_refuses(replica: &Replica, request: &Request) -> Option<&'static str> {
     }
 }
 
-async fn carry_out(replica: &Replica, from: DaemonId, request: Request) -> Answer {
-    let stopped = |error: String| Answer::Refused(Refusal::Stopped, error);
+async fn execute(replica: &Replica, from: DaemonId, request: Request) -> Response {
+    let stopped = |error: String| Response::Refused(Refusal::Stopped, error);
     match request {
         Request::Append(append) => {
             if let Some(entry) = overruled(replica, &append) {
@@ -109,7 +109,7 @@ async fn carry_out(replica: &Replica, from: DaemonId, request: Request) -> Answe
             }
             replica.hear(append.vote);
             let last = append.last_log_id();
-            Answer::Append(match replica.raft.append_entries(append).await {
+            Response::Append(match replica.raft.append_entries(append).await {
                 Ok(Ok(held)) if held == last => Appended::Success,
                 Ok(Ok(held)) => Appended::PartialSuccess(held),
                 Ok(Err(AppendError::Conflict { .. })) => Appended::Conflict,
@@ -122,34 +122,34 @@ async fn carry_out(replica: &Replica, from: DaemonId, request: Request) -> Answe
             let followed = replica.with_metrics(|metrics| metrics.vote);
             let succeeds = followed.leader_id.term.checked_add(1) == Some(vote.vote.leader_id.term);
             vote.leadership_transfer_from = vote.leadership_transfer_from.and(succeeds.then_some(followed));
-            replica.raft.vote(vote).await.map_or_else(|error| stopped(error.to_string()), Answer::Vote)
+            replica.raft.vote(vote).await.map_or_else(|error| stopped(error.to_string()), Response::Vote)
         }
         Request::PreVote(vote) => {
-            replica.raft.pre_vote(vote).await.map_or_else(|error| stopped(error.to_string()), Answer::Vote)
+            replica.raft.pre_vote(vote).await.map_or_else(|error| stopped(error.to_string()), Response::Vote)
         }
         Request::TakeOver { vote, to, last } => {
             let request = TransferLeaderRequest::new(vote, to, last);
             match replica.raft.handle_transfer_leader(request).await {
-                Ok(Ok(())) => Answer::Done,
-                Ok(Err(error)) => Answer::Refused(Refusal::Busy, error.to_string()),
+                Ok(Ok(())) => Response::Done,
+                Ok(Err(error)) => Response::Refused(Refusal::Busy, error.to_string()),
                 Err(error) => stopped(error.to_string()),
             }
         }
         Request::Forward(commands) => forwarded(replica, commands).await,
         Request::ReadIndex => read_index(replica, None).await,
         Request::WitnessedReadIndex { term } => read_index(replica, Some(Witness { daemon: from, term })).await,
-        Request::Ping => Answer::Done,
+        Request::Ping => Response::Done,
         Request::Lost { vote, acknowledged } => lost(replica, vote, acknowledged),
     }
 }
 
-async fn read_index(replica: &Replica, witness: Option<Witness>) -> Answer {
+async fn read_index(replica: &Replica, witness: Option<Witness>) -> Response {
     if replica.route() != Route::Here {
-        return Answer::Refused(Refusal::NotLeader, "this replica does not lead".to_owned());
+        return Response::Refused(Refusal::NotLeader, "this replica does not lead".to_owned());
     }
     match index::as_leader(replica, witness).await {
-        Some(index) => Answer::ReadIndex(index.0),
-        None => Answer::Refused(Refusal::NotLeader, "this replica does not lead a majority".to_owned()),
+        Some(index) => Response::ReadIndex(index.0),
+        None => Response::Refused(Refusal::NotLeader, "this replica does not lead a majority".to_owned()),
     }
 }
 
@@ -179,11 +179,11 @@ fn rewritten(replica: &Replica, entry: LogId) -> String {
 
 /// Stops this replica permanently if its log really ends before the acknowledged entry. Ignores the report unless it
 /// comes from the leader that this replica currently follows.
-fn lost(replica: &Replica, vote: Vote, acknowledged: LogId) -> Answer {
+fn lost(replica: &Replica, vote: Vote, acknowledged: LogId) -> Response {
     let last = replica.log.extent().last;
     let is_leader = replica.with_metrics(|metrics| metrics.vote == vote);
     if !is_leader || last >= Some(acknowledged) {
-        return Answer::Done;
+        return Response::Done;
     }
     let why = format!(
         "its log ends before entry {}, and this daemon had acknowledged entry {}: its disk was put back to an older state, or \
@@ -194,30 +194,30 @@ fn lost(replica: &Replica, vote: Vote, acknowledged: LogId) -> Answer {
     );
     tracing::error!(why, "this replica stops");
     replica.fail(Failure::new(&why));
-    Answer::Done
+    Response::Done
 }
 
-async fn forwarded(replica: &Replica, commands: Vec<Bytes>) -> Answer {
+async fn forwarded(replica: &Replica, commands: Vec<Bytes>) -> Response {
     let limits = &replica.config.limits;
     let longest = commands.iter().map(Bytes::len).max().unwrap_or(0);
     let commands = Commands::from(commands);
     let is_too_large = commands.bytes() > limits.batch_bytes_max && commands.0.len() > 1;
     if longest > limits.command_bytes_max || is_too_large || commands.0.len() > limits.batch_commands_max {
-        return Answer::Refused(Refusal::Malformed, "the batch is larger than the limits here".to_owned());
+        return Response::Refused(Refusal::Malformed, "the batch is larger than the limits here".to_owned());
     }
     if !commands.0.iter().all(replica.config.is_readable) {
-        return Answer::Refused(Refusal::Malformed, "this replica does not know what a command means".to_owned());
+        return Response::Refused(Refusal::Malformed, "this replica does not know what a command means".to_owned());
     }
     if replica.route() != Route::Here {
-        return Answer::Refused(Refusal::NotLeader, "this replica does not lead".to_owned());
+        return Response::Refused(Refusal::NotLeader, "this replica does not lead".to_owned());
     }
     let Ok(_room) = replica.forwards.try_acquire() else {
-        return Answer::Refused(Refusal::Busy, "too many batches are on their way".to_owned());
+        return Response::Refused(Refusal::Busy, "too many batches are on their way".to_owned());
     };
     match replica.write(commands).await {
-        Attempt::Done { index, outcomes } => Answer::Applied { index, outcomes },
-        Attempt::Again => Answer::Refused(Refusal::NotLeader, "this replica cannot write now".to_owned()),
-        Attempt::Unknown(why) => Answer::Unknown(why),
+        Attempt::Done { index, outcomes } => Response::Applied { index, outcomes },
+        Attempt::Again => Response::Refused(Refusal::NotLeader, "this replica cannot write now".to_owned()),
+        Attempt::Unknown(why) => Response::Unknown(why),
     }
 }
 
@@ -228,11 +228,11 @@ pub(crate) async fn upload(
     head: Bytes,
     body: Box<dyn AsyncRead + Send + Unpin>,
 ) -> Bytes {
-    let answer = receive(replica, from, head, body).await.unwrap_or_else(|(refusal, why)| {
+    let response = receive(replica, from, head, body).await.unwrap_or_else(|(refusal, why)| {
         tracing::warn!(%from, ?refusal, why, "a snapshot was refused");
-        Answer::Refused(refusal, why)
+        Response::Refused(refusal, why)
     });
-    answer.encode()
+    response.encode()
 }
 
 async fn receive(
@@ -240,7 +240,7 @@ async fn receive(
     from: DaemonId,
     head: Bytes,
     mut body: Box<dyn AsyncRead + Send + Unpin>,
-) -> Result<Answer, Refused> {
+) -> Result<Response, Refused> {
     let head = UploadHead::decode(head, &here(replica), from)?;
     not_ourselves(replica, from)?;
     if replica.is_closing() || replica.failure.borrow().is_some() {
@@ -248,7 +248,7 @@ async fn receive(
     }
     let vote = replica.with_metrics(|metrics| metrics.vote);
     if vote > head.vote {
-        return Ok(Answer::Snapshot(vote));
+        return Ok(Response::Snapshot(vote));
     }
     let Ok(_receiving) = replica.receiving.try_lock() else {
         return Err((Refusal::Busy, "another snapshot is being received".to_owned()));
@@ -298,7 +298,7 @@ async fn install(
     meta: SnapshotMeta,
     file: Arc<dyn DiskFile>,
     unfinished: Unfinished,
-) -> Result<Answer, Refused> {
+) -> Result<Response, Refused> {
     // openraft assumes these conditions and does not check them.
     let committed = replica.with_metrics(|metrics| metrics.local_committed);
     let is_sound = meta.last_log_id.is_some_and(|last| {
@@ -312,7 +312,7 @@ async fn install(
     match replica.raft.install_full_snapshot(head.vote, snapshot).await {
         Ok(response) => {
             replica.log.measures().snapshots_received.count();
-            Ok(Answer::Snapshot(response.vote))
+            Ok(Response::Snapshot(response.vote))
         }
         Err(error) => Err((Refusal::Stopped, error.to_string())),
     }

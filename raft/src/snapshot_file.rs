@@ -18,7 +18,7 @@ use hanse_base::id::GroupId;
 
 use crate::codec::{Reader as FormReader, Writer as Form};
 use crate::consensus::SnapshotMeta;
-use crate::form::{get_meta, put_meta};
+use crate::encoding::{get_meta, put_meta};
 use crate::record::{le_u32, le_u64};
 
 const MAGIC: &[u8; 8] = b"hansnap\n";

@@ -186,7 +186,7 @@ impl Snapshots {
     pub(crate) fn write(
         &self,
         meta: &SnapshotMeta,
-        picture: &dyn Snapshot,
+        snapshot: &dyn Snapshot,
     ) -> io::Result<(Arc<dyn DiskFile>, Unfinished)> {
         // Estimates the size from the previous snapshot.
         let (file, unfinished) = self.begin(self.current().map_or(0, |current| current.bytes))?;
@@ -197,7 +197,7 @@ impl Snapshots {
             self.has_room(0)
         };
         let mut writer = SnapshotWriter::new(&*file, &self.group, meta, &may_go_on)?;
-        picture.write(&mut writer)?;
+        snapshot.write(&mut writer)?;
         writer.flush()?;
         writer.finish()?;
         self.written.count();
@@ -284,9 +284,9 @@ mod tests {
         Snapshots::open(Arc::new(disk.clone()), &config, &mut ListMachine::default()).unwrap()
     }
 
-    fn take(snapshots: &Snapshots, index: u64, picture: &dyn Snapshot) -> io::Result<()> {
+    fn take(snapshots: &Snapshots, index: u64, snapshot: &dyn Snapshot) -> io::Result<()> {
         let meta = SnapshotMeta { last_log_id: Some(log_id(1, index)), ..SnapshotMeta::default() };
-        let (file, unfinished) = snapshots.write(&meta, picture)?;
+        let (file, unfinished) = snapshots.write(&meta, snapshot)?;
         snapshots.adopt(&meta, file, unfinished)
     }
 
@@ -330,8 +330,8 @@ mod tests {
     fn a_snapshot_leaves_room_for_the_log() {
         let disk = FaultDisk::default();
         let snapshots = open(&disk);
-        let is_refused = |picture: &dyn Snapshot| {
-            take(&snapshots, 9, picture).is_err_and(|error| error.kind() == io::ErrorKind::StorageFull)
+        let is_refused = |snapshot: &dyn Snapshot| {
+            take(&snapshots, 9, snapshot).is_err_and(|error| error.kind() == io::ErrorKind::StorageFull)
         };
         disk.leave_free(Some(4 * FREE_BYTES_MIN));
         assert!(is_refused(&Endless(disk.clone())));

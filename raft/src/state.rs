@@ -13,7 +13,7 @@ use tokio::sync::{oneshot, watch};
 use crate::consensus::{CommittedLeaderId, Entry, Kind, LogId, Outcomes, Payload, SnapshotMeta, StoredMembership};
 use crate::error::Failure;
 use crate::log::lock;
-use crate::machine::{Machine, Picture, Snapshot};
+use crate::machine::{IndexedSnapshot, Machine, Snapshot};
 use crate::snapshots::{SnapshotData, Snapshots, restore};
 use crate::work::work;
 
@@ -32,8 +32,8 @@ pub(crate) struct StateMachine {
     published: watch::Sender<Option<LogId>>,
     failure: watch::Sender<Option<Failure>>,
     run: Vec<(Option<ApplyResponder<Kind>>, Outcomes)>,
-    /// A pending `picture_at` call: the index that it waits for, and its reply channel.
-    pub(crate) wanted: Option<(LogIndex, oneshot::Sender<Picture>)>,
+    /// A pending `snapshot_at` call: the index that it waits for, and its reply channel.
+    pub(crate) desired: Option<(LogIndex, oneshot::Sender<IndexedSnapshot>)>,
 }
 
 impl StateMachine {
@@ -54,7 +54,7 @@ impl StateMachine {
             published,
             failure,
             run: Vec::new(),
-            wanted: None,
+            desired: None,
         }
     }
 
@@ -80,15 +80,15 @@ impl StateMachine {
         };
         self.last_applied = Some(entry.log_id);
         self.run.push((responder, Outcomes(outcomes)));
-        if self.wanted.as_ref().is_some_and(|(index, _)| index.0 <= entry.log_id.index) {
-            self.give_picture();
+        if self.desired.as_ref().is_some_and(|(index, _)| index.0 <= entry.log_id.index) {
+            self.send_snapshot();
         }
         Ok(())
     }
 
     /// Sends a snapshot of the current state to the waiting caller, if there is one.
-    pub(crate) fn give_picture(&mut self) {
-        if let Some(((_, waiter), applied)) = self.wanted.take().zip(self.last_applied) {
+    pub(crate) fn send_snapshot(&mut self) {
+        if let Some(((_, waiter), applied)) = self.desired.take().zip(self.last_applied) {
             drop(waiter.send((LogIndex(applied.index), lock(&self.machine).snapshot())));
         }
     }
@@ -148,10 +148,10 @@ impl RaftStateMachine<Kind> for StateMachine {
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         let machine = self.machine.clone();
-        let picture = catch_unwind(AssertUnwindSafe(|| lock(&machine).snapshot()));
-        let picture = picture.map_err(|panic| self.fail(&format!("its snapshot: {}", words(&*panic))));
+        let snapshot = catch_unwind(AssertUnwindSafe(|| lock(&machine).snapshot()));
+        let snapshot = snapshot.map_err(|panic| self.fail(&format!("its snapshot: {}", words(&*panic))));
         let meta = SnapshotMeta { last_log_id: self.last_applied, last_membership: self.membership.clone() };
-        Builder { snapshots: self.snapshots.clone(), meta, picture: Mutex::new(Some(picture)) }
+        Builder { snapshots: self.snapshots.clone(), meta, snapshot: Mutex::new(Some(snapshot)) }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: SnapshotData) -> Result<(), io::Error> {
@@ -192,7 +192,7 @@ impl RaftStateMachine<Kind> for StateMachine {
 pub(crate) struct Builder {
     snapshots: Arc<Snapshots>,
     meta: SnapshotMeta,
-    picture: Mutex<Option<io::Result<Box<dyn Snapshot>>>>,
+    snapshot: Mutex<Option<io::Result<Box<dyn Snapshot>>>>,
 }
 
 impl RaftSnapshotBuilder<Kind> for Builder {
@@ -201,7 +201,7 @@ impl RaftSnapshotBuilder<Kind> for Builder {
     async fn build_snapshot(&mut self) -> Result<SnapshotOf, io::Error> {
         let _work = self.snapshots.work().await.ok_or_else(stopping)?;
         let picture =
-            lock(&self.picture).take().ok_or_else(|| io::Error::other("the picture was written already"))??;
+            lock(&self.snapshot).take().ok_or_else(|| io::Error::other("the picture was written already"))??;
         let (snapshots, meta) = (self.snapshots.clone(), self.meta.clone());
         let disk = self.snapshots.disk.clone();
         let write = work(&*disk, move || match snapshots.write(&meta, &*picture) {

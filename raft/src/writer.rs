@@ -17,11 +17,11 @@ use tokio::task::JoinSet;
 
 use crate::codec::Writer as Form;
 use crate::consensus::{Kind, LogId, Vote};
-use crate::form::{put_log_id, put_vote};
+use crate::encoding::{put_log_id, put_vote};
 use crate::log::Shared;
 use crate::measure::timed;
 use crate::record::{Record, RecordKind, encode};
-use crate::recover::{Base, Place, put_base};
+use crate::recover::{Base, EntryLocation, put_base};
 use crate::segment::{HEADER_BYTES, Header, Identity, Segment};
 
 /// The time that the queue must be empty before the thread records the sync position and the commit index.
@@ -143,7 +143,7 @@ impl LogWriter {
         loop {
             let work = self.shared.next_work(self.is_marked(), IDLE, BATCH_BYTES_MAX);
             self.shared.toil.begin();
-            let done = self.carry_out(work);
+            let done = self.execute(work);
             let is_more = self.conclude(done);
             self.shared.toil.end();
             if !is_more {
@@ -159,7 +159,7 @@ impl LogWriter {
         loop {
             let work = shared.next_task_work(self.is_marked(), IDLE, BATCH_BYTES_MAX).await;
             shared.toil.begin();
-            let done = self.carry_out(work);
+            let done = self.execute(work);
             self.start.disk.settled().await;
             let is_more = self.conclude(done);
             shared.toil.end();
@@ -170,7 +170,7 @@ impl LogWriter {
     }
 
     /// Performs the work on the disk, without notifying callers yet.
-    fn carry_out(&mut self, work: Work) -> Done {
+    fn execute(&mut self, work: Work) -> Done {
         match work {
             Work::Jobs(jobs, committed) => {
                 let result = self.write(&jobs, committed);
@@ -199,20 +199,22 @@ impl LogWriter {
     }
 
     fn tell(&mut self, jobs: Vec<Job>, result: io::Result<()>) -> io::Result<()> {
-        let answer = result.as_ref().map(|_durable| ());
-        let failed = answer.is_err();
+        let response = result.as_ref().map(|_durable| ());
+        let failed = response.is_err();
         let bytes: usize = jobs.iter().map(Job::bytes).sum();
         if failed {
             // Fail the log first, so that a caller that learns of the failure cannot queue more.
-            self.shared
-                .fail(&format!("cannot write the log: {}", answer.err().map_or_else(String::new, ToString::to_string)));
+            self.shared.fail(&format!(
+                "cannot write the log: {}",
+                response.err().map_or_else(String::new, ToString::to_string)
+            ));
         }
         let mut purged = None;
         for job in jobs {
             if let Job::Purge { upto } = &job {
                 purged = Some(*upto);
             }
-            job.finish(answer);
+            job.finish(response);
         }
         self.shared.finished(bytes);
         result?;
@@ -235,7 +237,11 @@ impl LogWriter {
         for job in jobs {
             is_synced |= self.job(&mut buffer, job, &mut |index, stamp, start, end| {
                 let bytes = u32::try_from(end - start).unwrap_or(u32::MAX);
-                places.push((index, stamp, Place { segment: first_sequence, offset: offset + start as u64, bytes }));
+                places.push((
+                    index,
+                    stamp,
+                    EntryLocation { segment: first_sequence, offset: offset + start as u64, bytes },
+                ));
             });
         }
         self.committed(&mut buffer, committed);

@@ -16,10 +16,10 @@ use hanse_base::id::DaemonId;
 use tokio::sync::{mpsc, watch};
 
 use crate::error::MeshError;
-use crate::lane::Class;
 use crate::link::Link;
 use crate::peer::{Guests, Peer, PeerId};
-use crate::way::View;
+use crate::peer_connection::View;
+use crate::stream_kind::Class;
 
 /// Maximum number of peers of one mesh. At this limit no further guest is accepted.
 pub(crate) const PEERS_MAX: usize = 255;
@@ -33,13 +33,13 @@ pub(crate) struct Directory {
 
 #[derive(Debug, Default)]
 struct List {
-    peers: BTreeMap<DaemonId, Known>,
+    peers: BTreeMap<DaemonId, KnownPeer>,
     guests: Guests,
 }
 
 /// A peer, and the connections to it.
 #[derive(Debug)]
-pub(crate) struct Known {
+pub(crate) struct KnownPeer {
     pub(crate) peer: Peer,
     pub(crate) control: Handle,
     pub(crate) bulk: Handle,
@@ -52,12 +52,12 @@ pub(crate) struct Handle {
     pub(crate) view: watch::Receiver<View>,
     /// Links that the peer has dialed.
     pub(crate) accepted: mpsc::Sender<Link>,
-    pub(crate) course: watch::Sender<Course>,
+    pub(crate) peer_target: watch::Sender<PeerTarget>,
 }
 
 /// The target of a peer connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Course {
+pub(crate) enum PeerTarget {
     /// Reach the peer at this address.
     To(SocketAddr),
     /// The peer has left: close its links now.
@@ -66,7 +66,7 @@ pub(crate) enum Course {
 
 /// The reason for rejecting an incoming connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Unwelcome {
+pub(crate) enum RejectReason {
     /// The daemon is not a member. The text is sent to it for its log.
     NotAMember(String),
     /// Earlier links still wait to be processed, or a limit is reached.
@@ -94,27 +94,27 @@ impl Directory {
         let mut list = self.list.write().unwrap_or_else(PoisonError::into_inner);
         list.guests = guests;
         let List { peers: known, guests } = &mut *list;
-        let wanted: BTreeMap<DaemonId, Peer> = peers.into_iter().map(|peer| (peer.daemon, peer)).collect();
+        let desired: BTreeMap<DaemonId, Peer> = peers.into_iter().map(|peer| (peer.daemon, peer)).collect();
         known.retain(|daemon, old| {
-            let stays = match wanted.get(daemon) {
+            let stays = match desired.get(daemon) {
                 Some(peer) => peer.region == old.peer.region,
                 None => self.may_be_guest(guests, &old.peer.id()),
             };
             if !stays {
-                old.steer(Course::Left);
+                old.steer(PeerTarget::Left);
             }
             stays
         });
-        for (daemon, peer) in wanted {
+        for (daemon, peer) in desired {
             match known.get_mut(&daemon) {
                 Some(old) if old.peer.address != peer.address => {
-                    old.steer(Course::To(peer.address));
+                    old.steer(PeerTarget::To(peer.address));
                     old.peer = peer;
                 }
                 Some(_) => {}
                 None => {
                     if let Some([control, bulk]) = make(&peer) {
-                        known.insert(daemon, Known { peer, control, bulk });
+                        known.insert(daemon, KnownPeer { peer, control, bulk });
                     }
                 }
             }
@@ -126,7 +126,7 @@ impl Directory {
     ///
     /// # Errors
     /// It is not a member, or it is a guest and the peer limit is reached.
-    pub(crate) fn welcome(&self, guest: &PeerId) -> Result<(), Unwelcome> {
+    pub(crate) fn welcome(&self, guest: &PeerId) -> Result<(), RejectReason> {
         self.admit(&self.list.read().unwrap_or_else(PoisonError::into_inner), guest)
     }
 
@@ -140,7 +140,7 @@ impl Directory {
         guest: &PeerId,
         (class, link): (Class, Link),
         make: impl FnOnce(&Peer) -> Option<[Handle; 2]>,
-    ) -> Result<(), Unwelcome> {
+    ) -> Result<(), RejectReason> {
         let mut list = self.list.write().unwrap_or_else(PoisonError::into_inner);
         self.admit(&list, guest)?;
         let known = match list.peers.entry(guest.daemon) {
@@ -148,13 +148,13 @@ impl Directory {
             Entry::Vacant(place) => {
                 let address = link.connection.remote_address();
                 let peer = Peer { daemon: guest.daemon, region: guest.region.clone(), address };
-                let [control, bulk] = make(&peer).ok_or(Unwelcome::Busy)?;
+                let [control, bulk] = make(&peer).ok_or(RejectReason::Busy)?;
                 tracing::info!(peer = %peer.daemon, region = %peer.region, %address, "a guest: a daemon of the region that is not known here yet");
-                place.insert(Known { peer, control, bulk })
+                place.insert(KnownPeer { peer, control, bulk })
             }
         };
         let given = known.handle(class).accepted.try_send(link).is_ok();
-        if given { Ok(()) } else { Err(Unwelcome::Busy) }
+        if given { Ok(()) } else { Err(RejectReason::Busy) }
     }
 
     /// Subscribes to the state of the connection to a peer.
@@ -164,22 +164,22 @@ impl Directory {
     }
 
     /// Maps each peer with `f`, in the order of their ids.
-    pub(crate) fn map<T>(&self, f: impl Fn(&Known) -> T) -> Vec<T> {
+    pub(crate) fn map<T>(&self, f: impl Fn(&KnownPeer) -> T) -> Vec<T> {
         self.list.read().unwrap_or_else(PoisonError::into_inner).peers.values().map(f).collect()
     }
 
-    fn admit(&self, list: &List, guest: &PeerId) -> Result<(), Unwelcome> {
+    fn admit(&self, list: &List, guest: &PeerId) -> Result<(), RejectReason> {
         let PeerId { daemon, region } = guest;
         match list.peers.get(daemon) {
             Some(known) if known.peer.region == *region => Ok(()),
-            Some(known) => Err(Unwelcome::NotAMember(format!(
+            Some(known) => Err(RejectReason::NotAMember(format!(
                 "daemon {daemon} is a member in region {}, not in region {region}",
                 known.peer.region
             ))),
-            None if !self.may_be_guest(&list.guests, guest) => Err(Unwelcome::NotAMember(format!(
+            None if !self.may_be_guest(&list.guests, guest) => Err(RejectReason::NotAMember(format!(
                 "daemon {daemon} of region {region} is not a member of the federation"
             ))),
-            None if list.peers.len() >= PEERS_MAX => Err(Unwelcome::Busy),
+            None if list.peers.len() >= PEERS_MAX => Err(RejectReason::Busy),
             None => Ok(()),
         }
     }
@@ -193,7 +193,7 @@ impl Directory {
     }
 }
 
-impl Known {
+impl KnownPeer {
     pub(crate) const fn handle(&self, class: Class) -> &Handle {
         match class {
             Class::Control => &self.control,
@@ -201,9 +201,9 @@ impl Known {
         }
     }
 
-    fn steer(&self, course: Course) {
+    fn steer(&self, peer_target: PeerTarget) {
         for class in Class::ALL {
-            self.handle(class).course.send_replace(course);
+            self.handle(class).peer_target.send_replace(peer_target);
         }
     }
 }
@@ -230,9 +230,9 @@ mod tests {
     use hanse_base::id::{DaemonId, RegionName};
     use tokio::sync::{mpsc, watch};
 
-    use super::{Course, Directory, Handle, PEERS_MAX, Unwelcome};
+    use super::{Directory, Handle, PEERS_MAX, PeerTarget, RejectReason};
     use crate::peer::{Guests, Peer};
-    use crate::way::View;
+    use crate::peer_connection::View;
 
     fn peer(daemon: u64, region: &str, port: u16) -> Peer {
         let address = SocketAddr::from(([127, 0, 0, 1], port));
@@ -242,7 +242,7 @@ mod tests {
     /// A directory, and the course of the first way to each peer that ever came.
     struct Case {
         directory: Directory,
-        courses: Vec<(u64, watch::Receiver<Course>)>,
+        courses: Vec<(u64, watch::Receiver<PeerTarget>)>,
     }
 
     impl Case {
@@ -258,36 +258,36 @@ mod tests {
         fn set_with(&mut self, peers: Vec<Peer>, guests: Guests) -> bool {
             let courses = &mut self.courses;
             let mut made = |peer: &Peer| {
-                let (course, seen) = watch::channel(Course::To(peer.address));
+                let (peer_target, seen) = watch::channel(PeerTarget::To(peer.address));
                 courses.push((peer.daemon.0, seen));
-                Some([course, watch::channel(Course::To(peer.address)).0].map(|course| Handle {
+                Some([peer_target, watch::channel(PeerTarget::To(peer.address)).0].map(|peer_target| Handle {
                     view: watch::channel(View::Dialing).1,
                     accepted: mpsc::channel(1).0,
-                    course,
+                    peer_target,
                 }))
             };
             self.directory.set(peers, guests, &mut made).is_ok()
         }
 
-        fn seen(&self) -> Vec<(u64, Course)> {
-            self.courses.iter().map(|(daemon, course)| (*daemon, *course.borrow())).collect()
+        fn seen(&self) -> Vec<(u64, PeerTarget)> {
+            self.courses.iter().map(|(daemon, peer_target)| (*daemon, *peer_target.borrow())).collect()
         }
     }
 
     #[test]
     fn ways_follow_the_peers() {
         let mut case = Case::new();
-        let to = |port| Course::To(SocketAddr::from(([127, 0, 0, 1], port)));
+        let to = |port| PeerTarget::To(SocketAddr::from(([127, 0, 0, 1], port)));
         assert!(case.set(vec![peer(2, "eu", 20), peer(3, "us", 30)]));
         assert!(case.set(vec![peer(3, "us", 31), peer(4, "us", 40)]));
-        assert_eq!(case.seen(), [(2, Course::Left), (3, to(31)), (4, to(40))]);
+        assert_eq!(case.seen(), [(2, PeerTarget::Left), (3, to(31)), (4, to(40))]);
         // Another region is another peer.
         assert!(case.set(vec![peer(3, "ap", 31), peer(4, "us", 40)]));
-        assert_eq!(case.seen()[1..], [(3, Course::Left), (4, to(40)), (3, to(31))]);
+        assert_eq!(case.seen()[1..], [(3, PeerTarget::Left), (4, to(40)), (3, to(31))]);
         let welcome = |peer: Peer| case.directory.welcome(&peer.id());
         assert_eq!(welcome(peer(3, "ap", 1)), Ok(()));
         for stranger in [peer(3, "us", 31), peer(2, "eu", 20)] {
-            assert!(matches!(welcome(stranger), Err(Unwelcome::NotAMember(_))));
+            assert!(matches!(welcome(stranger), Err(RejectReason::NotAMember(_))));
         }
         assert_eq!(case.directory.map(|known| known.peer.daemon.0), [3, 4]);
     }
@@ -311,19 +311,22 @@ mod tests {
         assert!(case.set_with(vec![peer(2, "eu", 20), peer(3, "us", 30)], all_but(&[5])));
         assert_eq!(welcome(&case, 4, "eu"), Ok(()));
         for (daemon, region) in [(5, "eu"), (1, "eu"), (4, "us"), (2, "us"), (3, "eu")] {
-            assert!(matches!(welcome(&case, daemon, region), Err(Unwelcome::NotAMember(_))), "{daemon} of {region}");
+            assert!(matches!(welcome(&case, daemon, region), Err(RejectReason::NotAMember(_))), "{daemon} of {region}");
         }
         // Who is a peer no more, and was not removed, stays as a guest; one of another region does not.
         assert!(case.set_with(vec![], all_but(&[5])));
         assert_eq!(case.directory.map(|known| known.peer.daemon.0), [2]);
         assert!(case.set_with(vec![], all_but(&[2, 5])));
-        assert_eq!(case.seen().into_iter().map(|(_, course)| course).collect::<Vec<_>>(), [Course::Left; 2]);
+        assert_eq!(
+            case.seen().into_iter().map(|(_, peer_target)| peer_target).collect::<Vec<_>>(),
+            [PeerTarget::Left; 2]
+        );
         let many = u64::try_from(PEERS_MAX).unwrap();
         assert!(case.set_with((10..10 + many).map(|daemon| peer(daemon, "eu", 9)).collect(), all_but(&[])));
-        assert_eq!(welcome(&case, 4, "eu"), Err(Unwelcome::Busy));
+        assert_eq!(welcome(&case, 4, "eu"), Err(RejectReason::Busy));
         assert!(case.set_with((11..10 + many).map(|daemon| peer(daemon, "eu", 9)).collect(), all_but(&[10])));
         assert_eq!(welcome(&case, 4, "eu"), Ok(()));
         assert!(case.set(vec![]));
-        assert!(matches!(welcome(&case, 4, "eu"), Err(Unwelcome::NotAMember(_))));
+        assert!(matches!(welcome(&case, 4, "eu"), Err(RejectReason::NotAMember(_))));
     }
 }

@@ -39,7 +39,7 @@ pub enum LinkError {
     },
     /// The request was sent, wholly or in part, and no response came: its outcome is unknown.
     #[error("no answer from daemon {daemon}: {why}")]
-    Unanswered {
+    NoResponse {
         /// The peer.
         daemon: DaemonId,
         /// The transport's error message.
@@ -94,8 +94,8 @@ impl LinkError {
     /// Converts the error for a caller that has already sent a request on the stream.
     pub(crate) fn after_sending(self, daemon: DaemonId) -> Self {
         match self {
-            Self::Refused { .. } | Self::Unanswered { .. } => self,
-            other => Self::Unanswered { daemon, why: other.to_string() },
+            Self::Refused { .. } | Self::NoResponse { .. } => self,
+            other => Self::NoResponse { daemon, why: other.to_string() },
         }
     }
 
@@ -103,11 +103,11 @@ impl LinkError {
     pub(crate) fn for_net(self, daemon: DaemonId) -> NetError {
         let nothing_done = self.nothing_done();
         let why = match self {
-            Self::Unreachable { why, .. } | Self::Unanswered { why, .. } => why,
+            Self::Unreachable { why, .. } | Self::NoResponse { why, .. } => why,
             Self::Refused { why, .. } => why.to_owned(),
             other => other.to_string(),
         };
-        if nothing_done { NetError::Unreachable { daemon, why } } else { NetError::Unanswered { daemon, why } }
+        if nothing_done { NetError::Unreachable { daemon, why } } else { NetError::NoResponse { daemon, why } }
     }
 }
 

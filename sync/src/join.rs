@@ -32,15 +32,15 @@ use rustls::version::TLS13;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::link::{CLOSE_BUSY, CLOSE_DONE, CLOSE_NO_GREETING, why_lost};
-use crate::tls::{Judge, SERVER_NAME, Server, chain_of};
+use crate::link::{CLOSE_BUSY, CLOSE_DONE, CLOSE_NO_HELLO, why_lost};
+use crate::tls::{PeerVerifier, SERVER_NAME, Server, chain_of};
 
 /// The ALPN identifier: the protocol and its version.
 pub const PROTOCOL: &[u8] = b"hanse-join/1";
 /// The longest request.
 pub const REQUEST_BYTES_MAX: usize = 64 << 10;
 /// The longest response.
-pub const ANSWER_BYTES_MAX: usize = 1 << 20;
+pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of joins served concurrently. Further ones are rejected.
 pub const JOINS_MAX: usize = 8;
 /// Burst size of the rate limit on joins.
@@ -48,11 +48,11 @@ const BURST: u32 = 16;
 /// The rate limit allows one more join after each such interval.
 const REFILL: Duration = Duration::from_millis(250);
 /// Timeout for the application's response.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(30);
 /// Timeout from the first packet to one address until its daemon is authenticated.
 const DIAL_TIME_MAX: Duration = Duration::from_secs(3);
 /// The joiner's response timeout, longer than the server's own.
-const PATIENCE: Duration = Duration::from_secs(35);
+const TIMEOUT: Duration = Duration::from_secs(35);
 /// Maximum wait for the closing packets to be sent.
 const GOODBYE_MAX: Duration = Duration::from_secs(1);
 
@@ -62,22 +62,22 @@ pub struct JoinRequest {
     pub from: SocketAddr,
     /// The request body. It is unauthenticated.
     pub request: Bytes,
-    answer: oneshot::Sender<Bytes>,
+    response: oneshot::Sender<Bytes>,
 }
 
 impl fmt::Debug for JoinRequest {
     /// Omits the body, which holds a secret that must not reach a log.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { from, request, answer: _ } = self;
+        let Self { from, request, response: _ } = self;
         f.debug_struct("JoinRequest").field("from", from).field("bytes", &request.len()).finish_non_exhaustive()
     }
 }
 
 impl JoinRequest {
-    /// Sends the response. A response longer than [`ANSWER_BYTES_MAX`] is not sent, and the request is rejected.
-    pub fn answer(self, answer: Bytes) {
+    /// Sends the response. A response longer than [`RESPONSE_BYTES_MAX`] is not sent, and the request is rejected.
+    pub fn respond(self, response: Bytes) {
         // Fails when the joiner has gone meanwhile: it will ask again.
-        drop(self.answer.send(answer));
+        drop(self.response.send(response));
     }
 }
 
@@ -129,7 +129,7 @@ pub enum JoinError {
     },
     /// The request was sent and no response came: its outcome is unknown. It may be repeated.
     #[error("no answer from {address}: {why}")]
-    Unanswered {
+    NoResponse {
         /// The address asked last.
         address: SocketAddr,
         /// The transport's error message.
@@ -153,7 +153,7 @@ pub async fn call(addresses: &[SocketAddr], target: &Target, request: Bytes) -> 
         if tried.is_ok() {
             return tried;
         }
-        if !matches!(outcome, Err(JoinError::Unanswered { .. })) {
+        if !matches!(outcome, Err(JoinError::NoResponse { .. })) {
             outcome = tried;
         }
     }
@@ -176,9 +176,9 @@ pub async fn root(address: SocketAddr, target: &Target) -> Result<Vec<u8>, JoinE
 
 async fn call_one(address: SocketAddr, config: quinn::ClientConfig, request: &Bytes) -> Result<Bytes, JoinError> {
     let endpoint = endpoint(address)?;
-    let answer = ask(&endpoint, address, config, request).await;
+    let response = ask(&endpoint, address, config, request).await;
     leave(&endpoint).await;
-    answer
+    response
 }
 
 /// A socket that reaches the address.
@@ -216,24 +216,24 @@ async fn ask(
     request: &Bytes,
 ) -> Result<Bytes, JoinError> {
     let connection = dial(endpoint, address, config).await?;
-    let unanswered = |why: String| JoinError::Unanswered {
+    let no_response = |why: String| JoinError::NoResponse {
         address,
         why: connection.close_reason().map_or(why, |reason| why_lost(&reason)),
     };
     let exchange = async {
-        let (mut send, mut receive) = connection.open_bi().await.map_err(|error| unanswered(why_lost(&error)))?;
-        send.write_all(request).await.map_err(|error| unanswered(error.to_string()))?;
-        send.finish().map_err(|error| unanswered(error.to_string()))?;
-        let answer = receive.read_to_end(ANSWER_BYTES_MAX).await;
-        answer.map(Bytes::from).map_err(|error| unanswered(error.to_string()))
+        let (mut send, mut receive) = connection.open_bi().await.map_err(|error| no_response(why_lost(&error)))?;
+        send.write_all(request).await.map_err(|error| no_response(error.to_string()))?;
+        send.finish().map_err(|error| no_response(error.to_string()))?;
+        let response = receive.read_to_end(RESPONSE_BYTES_MAX).await;
+        response.map(Bytes::from).map_err(|error| no_response(error.to_string()))
     };
-    let late = |_elapsed| Err(unanswered(format!("nothing came within {} s", PATIENCE.as_secs())));
-    timeout(PATIENCE, exchange).await.unwrap_or_else(late)
+    let late = |_elapsed| Err(no_response(format!("nothing came within {} s", TIMEOUT.as_secs())));
+    timeout(TIMEOUT, exchange).await.unwrap_or_else(late)
 }
 
 fn client_config(target: &Target) -> Result<quinn::ClientConfig, rustls::Error> {
     let provider = Arc::new(ring::default_provider());
-    let server = Server { provider: Arc::clone(&provider), judge: Judge::Below(target.clone()) };
+    let server = Server { provider: Arc::clone(&provider), judge: PeerVerifier::Below(target.clone()) };
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
@@ -270,25 +270,25 @@ pub(crate) async fn serve(
     let late = |_elapsed| Err("the request took too long".to_owned());
     let (mut send, request) = match timeout(arrival_max, arrival).await.unwrap_or_else(late) {
         Ok(arrived) => arrived,
-        Err(why) => return turn_away(CLOSE_NO_GREETING, why),
+        Err(why) => return turn_away(CLOSE_NO_HELLO, why),
     };
-    let (answer, answered) = oneshot::channel();
-    let request = JoinRequest { from: connection.remote_address(), request, answer };
+    let (response, answered) = oneshot::channel();
+    let request = JoinRequest { from: connection.remote_address(), request, response };
     if taker.try_send(request).is_err() {
         return turn_away(CLOSE_BUSY, "too many want to join: try again in a moment".to_owned());
     }
-    let answer = tokio::select! {
-        answer = timeout(ANSWER_TIME_MAX, answered) => answer,
+    let response = tokio::select! {
+        response = timeout(RESPONSE_TIME_MAX, answered) => response,
         lost = connection.closed() => return Err(why_lost(&lost)),
     };
-    let Ok(Ok(answer)) = answer else {
+    let Ok(Ok(response)) = response else {
         return turn_away(CLOSE_BUSY, "the request was not answered: try again".to_owned());
     };
-    if answer.len() > ANSWER_BYTES_MAX {
+    if response.len() > RESPONSE_BYTES_MAX {
         return turn_away(CLOSE_BUSY, "the answer is too long to be sent".to_owned());
     }
     let sent = async {
-        send.write_chunk(answer).await.map_err(|error| error.to_string())?;
+        send.write_chunk(response).await.map_err(|error| error.to_string())?;
         send.finish().map_err(|error| error.to_string())?;
         // Wait until the joiner has received everything.
         send.stopped().await.map(drop).map_err(|error| error.to_string())

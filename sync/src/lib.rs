@@ -25,16 +25,16 @@
 //!   directory.rs   the current peers: checks membership ────────────────┘
 //! ```
 //!
-//! Reading order: [`peer`], [`identity`], [`lane`] (stream kinds), [`limit`], [`error`], [`stream`], [`mesh`],
-//! [`transport`], [`pipe`]. Then the mesh's internals: `directory`, `tls`, `greeting` (hello), `door` (acceptor),
-//! `link`, `way` (peer connection). Then the protocols on top: [`net`], [`cursor`], [`message`], [`session`].
+//! Reading order: [`peer`], [`identity`], [`stream_kind`] (stream kinds), [`limit`], [`error`], [`stream`], [`mesh`],
+//! [`transport`], [`pipe`]. Then the mesh's internals: `directory`, `tls`, `hello` (hello), `acceptor` (acceptor),
+//! `link`, `connection` (peer connection). Then the protocols on top: [`net`], [`cursor`], [`message`], [`session`].
 //! Separately, [`join`] lets a daemon without a certificate request one.
 
 pub mod peer;
 
 pub mod identity;
-pub mod lane;
 pub mod limit;
+pub mod stream_kind;
 
 pub mod error;
 pub mod stream;
@@ -46,13 +46,13 @@ pub mod pipe;
 
 pub mod join;
 
+mod acceptor;
 mod directory;
-mod door;
-mod greeting;
+mod hello;
 mod link;
 mod log_limit;
+mod peer_connection;
 mod tls;
-mod way;
 
 pub mod net;
 

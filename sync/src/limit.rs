@@ -9,7 +9,7 @@ pub struct Limits {
     pub streams_max: u32,
     /// Replaces `streams_max` once a link has served many forwarded requests. QUIC reserves memory for each stream that
     /// it allows.
-    pub carried_streams_max: u32,
+    pub forwarded_streams_max: u32,
     /// Bytes of one stream that may be under way or unread. A sender beyond it waits.
     pub stream_window_bytes: u32,
     /// Bytes of all streams of one link that may be under way or unread. Senders beyond it wait.
@@ -49,7 +49,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             streams_max: 1024,
-            carried_streams_max: 16_384,
+            forwarded_streams_max: 16_384,
             stream_window_bytes: 1 << 20,
             link_window_bytes: 512 << 20,
             send_window_bytes: 8 << 20,

@@ -13,19 +13,19 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::{MissedTickBehavior, interval, sleep_until, timeout};
 
 use crate::error::LinkError;
-use crate::lane::Lane;
 use crate::limit::Limits;
 use crate::log_limit::LogLimit;
 use crate::mesh::Incoming;
 use crate::peer::PeerId;
 use crate::stream::{Stream, code};
+use crate::stream_kind::StreamKind;
 
 /// QUIC close codes, which tell the other end why a connection was closed.
 pub(crate) const CLOSE_SHUT_DOWN: VarInt = VarInt::from_u32(1);
 pub(crate) const CLOSE_REPLACED: VarInt = VarInt::from_u32(2);
 pub(crate) const CLOSE_SILENT: VarInt = VarInt::from_u32(3);
 pub(crate) const CLOSE_BUSY: VarInt = VarInt::from_u32(4);
-pub(crate) const CLOSE_NO_GREETING: VarInt = VarInt::from_u32(5);
+pub(crate) const CLOSE_NO_HELLO: VarInt = VarInt::from_u32(5);
 pub(crate) const CLOSE_NOT_A_MEMBER: VarInt = VarInt::from_u32(6);
 pub(crate) const CLOSE_EXPIRED: VarInt = VarInt::from_u32(7);
 pub(crate) const CLOSE_NOT_PROVED: VarInt = VarInt::from_u32(8);
@@ -33,7 +33,7 @@ pub(crate) const CLOSE_DONE: VarInt = VarInt::from_u32(9);
 
 const EXPIRED: &str = "a certificate has expired";
 /// Timeout for a new stream's first byte, which gives its kind.
-const LANE_TIMEOUT: Duration = Duration::from_secs(1);
+const KIND_TIMEOUT: Duration = Duration::from_secs(1);
 const SILENCE_STEPS: u32 = 5;
 const WHY_CHARACTERS_MAX: usize = 200;
 /// A link is replaced when a quarter of its lifetime is left, but at most this long before it expires.
@@ -58,26 +58,26 @@ pub(crate) struct Link {
 
 /// The reason why there is no link.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Why {
+pub(crate) struct DownReason {
     /// A description that fits one log line.
     pub(crate) text: Arc<str>,
     /// Whether the peer rejected us as not being a member of the federation.
     pub(crate) not_a_member: bool,
 }
 
-impl Why {
+impl DownReason {
     pub(crate) fn new(text: impl Into<Arc<str>>) -> Self {
         Self { text: text.into(), not_a_member: false }
     }
 }
 
-impl fmt::Display for Why {
+impl fmt::Display for DownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
 }
 
-impl From<&ConnectionError> for Why {
+impl From<&ConnectionError> for DownReason {
     fn from(error: &ConnectionError) -> Self {
         let code = if let ConnectionError::ApplicationClosed(close) = error { Some(close.error_code) } else { None };
         Self { text: why_lost(error).into(), not_a_member: code == Some(CLOSE_NOT_A_MEMBER) }
@@ -93,11 +93,16 @@ pub(crate) struct Shared {
 
 impl Link {
     /// Opens a stream without sending anything on it.
-    pub(crate) async fn open(&self, daemon: DaemonId, lane: Lane, limits: &Limits) -> Result<Stream, LinkError> {
+    pub(crate) async fn open(
+        &self,
+        daemon: DaemonId,
+        stream_kind: StreamKind,
+        limits: &Limits,
+    ) -> Result<Stream, LinkError> {
         match timeout(limits.open_timeout, self.connection.open_bi()).await {
             Ok(Ok((send, receive))) => {
                 // Fails only on a stream that has ended.
-                send.set_priority(lane.priority()).unwrap_or_default();
+                send.set_priority(stream_kind.priority()).unwrap_or_default();
                 Ok(Stream::new(daemon, limits.frame_bytes_max, send, receive))
             }
             Ok(Err(lost)) => Err(LinkError::Unreachable { daemon, why: why_lost(&lost) }),
@@ -120,38 +125,38 @@ impl Link {
 
     /// Passes the peer's streams to the application until the connection ends, at the latest when a certificate
     /// expires. Returns the reason for the end.
-    pub(crate) async fn serve(self: Arc<Self>, peer: PeerId, shared: Arc<Shared>) -> Why {
-        let mut carried = 0_u64;
-        let mut hand_on = |lane, send, receive| {
-            carried += u64::from(lane == Some(Lane::Carry.to_wire()));
-            if carried == u64::from(shared.limits.streams_max / 2) {
-                self.connection.set_max_concurrent_bi_streams(shared.limits.carried_streams_max.into());
+    pub(crate) async fn serve(self: Arc<Self>, peer: PeerId, shared: Arc<Shared>) -> DownReason {
+        let mut forwarded = 0_u64;
+        let mut hand_on = |stream_kind, send, receive| {
+            forwarded += u64::from(stream_kind == Some(StreamKind::Forward.to_wire()));
+            if forwarded == u64::from(shared.limits.streams_max / 2) {
+                self.connection.set_max_concurrent_bi_streams(shared.limits.forwarded_streams_max.into());
             }
-            shared.hand_on(&peer, lane, send, receive);
+            shared.hand_on(&peer, stream_kind, send, receive);
         };
-        let mut without_lane = FuturesUnordered::new();
+        let mut without_kind = FuturesUnordered::new();
         let mut silence = Silence::default();
         let mut ticks = interval(shared.limits.silence_max / SILENCE_STEPS);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 accepted = self.connection.accept_bi() => match accepted {
-                    Ok((send, mut receive)) => match lane_byte(&mut receive).now_or_never() {
-                        Some(lane) => hand_on(lane, send, receive),
+                    Ok((send, mut receive)) => match kind_byte(&mut receive).now_or_never() {
+                        Some(stream_kind) => hand_on(stream_kind, send, receive),
                         // Bounded by the peer's stream limit, which QUIC enforces.
-                        None => without_lane.push(late_lane(send, receive)),
+                        None => without_kind.push(late_kind(send, receive)),
                     },
-                    Err(lost) => return Why::from(&lost),
+                    Err(lost) => return DownReason::from(&lost),
                 },
-                Some((lane, send, receive)) = without_lane.next() => hand_on(lane, send, receive),
+                Some((stream_kind, send, receive)) = without_kind.next() => hand_on(stream_kind, send, receive),
                 _ = ticks.tick() => if silence.lasts(self.connection.stats().udp_rx.datagrams) {
                     let why = format!("nothing heard for {} ms", shared.limits.silence_max.as_millis());
                     self.close(CLOSE_SILENT, &why);
-                    return Why::new(why);
+                    return DownReason::new(why);
                 },
                 () = sleep_until(self.expires.into()) => {
                     self.close(CLOSE_EXPIRED, EXPIRED);
-                    return Why::new(EXPIRED);
+                    return DownReason::new(EXPIRED);
                 }
             }
         }
@@ -173,24 +178,24 @@ pub(crate) fn why_lost(error: &ConnectionError) -> String {
     why.escape_debug().take(WHY_CHARACTERS_MAX).collect()
 }
 
-async fn lane_byte(receive: &mut RecvStream) -> Option<u8> {
+async fn kind_byte(receive: &mut RecvStream) -> Option<u8> {
     let mut byte = [0];
     matches!(receive.read(&mut byte).await, Ok(Some(1))).then_some(byte[0])
 }
 
-async fn late_lane(send: SendStream, mut receive: RecvStream) -> (Option<u8>, SendStream, RecvStream) {
-    let lane = timeout(LANE_TIMEOUT, lane_byte(&mut receive)).await.unwrap_or(None);
-    (lane, send, receive)
+async fn late_kind(send: SendStream, mut receive: RecvStream) -> (Option<u8>, SendStream, RecvStream) {
+    let stream_kind = timeout(KIND_TIMEOUT, kind_byte(&mut receive)).await.unwrap_or(None);
+    (stream_kind, send, receive)
 }
 
 impl Shared {
     /// Gives the stream to the application, or refuses it: never waits, never queues beyond the limit.
-    fn hand_on(&self, peer: &PeerId, lane: Option<u8>, send: SendStream, receive: RecvStream) {
+    fn hand_on(&self, peer: &PeerId, stream_kind: Option<u8>, send: SendStream, receive: RecvStream) {
         // The peer hung up before it sent the stream kind.
-        let Some(byte) = lane else { return refuse(send, receive, code::DROPPED) };
-        let Some(lane) = Lane::from_wire(byte) else {
+        let Some(byte) = stream_kind else { return refuse(send, receive, code::DROPPED) };
+        let Some(stream_kind) = StreamKind::from_wire(byte) else {
             log_refusal(peer, byte, "unknown lane");
-            return refuse(send, receive, code::UNKNOWN_LANE);
+            return refuse(send, receive, code::UNKNOWN_KIND);
         };
         let permit = match self.incoming.try_reserve() {
             Ok(permit) => permit,
@@ -202,9 +207,9 @@ impl Shared {
             Err(TrySendError::Closed(())) => return refuse(send, receive, code::BUSY),
         };
         // Fails only on a stream that has ended.
-        send.set_priority(lane.priority()).unwrap_or_default();
+        send.set_priority(stream_kind.priority()).unwrap_or_default();
         let stream = Stream::new(peer.daemon, self.limits.frame_bytes_max, send, receive).unread();
-        permit.send(Incoming { peer: peer.clone(), lane, stream });
+        permit.send(Incoming { peer: peer.clone(), stream_kind, stream });
     }
 }
 
@@ -214,9 +219,9 @@ fn refuse(mut send: SendStream, mut receive: RecvStream, code: u32) {
     receive.stop(VarInt::from_u32(code)).unwrap_or_default();
 }
 
-fn log_refusal(peer: &PeerId, lane: u8, why: &str) {
+fn log_refusal(peer: &PeerId, stream_kind: u8, why: &str) {
     if let Some(held_back) = REFUSED.pass() {
-        tracing::warn!(peer = %peer.daemon, region = %peer.region, lane, held_back, "a stream was refused: {why}");
+        tracing::warn!(peer = %peer.daemon, region = %peer.region, stream_kind, held_back, "a stream was refused: {why}");
     }
 }
 

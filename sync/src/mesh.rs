@@ -12,18 +12,18 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::directory::{self, Course, Directory, Handle, Known};
-use crate::door::Door;
+use crate::acceptor::Acceptor;
+use crate::directory::{self, Directory, Handle, KnownPeer, PeerTarget};
 use crate::error::{LinkError, MeshError};
 use crate::identity::Identity;
 use crate::join::{JOINS_MAX, JoinRequest};
-use crate::lane::{Class, Lane};
 use crate::limit::Limits;
 use crate::link::{CLOSE_SHUT_DOWN, Link, Shared};
 use crate::peer::{Guests, Peer, PeerId};
+use crate::peer_connection::{PeerConnection, SupervisorHandle, View};
 use crate::stream::Stream;
+use crate::stream_kind::{Class, StreamKind};
 use crate::tls::Tls;
-use crate::way::{Inside, View, Way};
 
 /// Maximum number of accepted links that wait for their supervisor.
 const ACCEPTED_LINKS_MAX: usize = 4;
@@ -53,7 +53,7 @@ pub struct Incoming {
     /// The peer that opened the stream, as authenticated by its certificate.
     pub peer: PeerId,
     /// The stream kind.
-    pub lane: Lane,
+    pub stream_kind: StreamKind,
     /// The stream, positioned after its kind byte.
     pub stream: Stream,
 }
@@ -165,18 +165,18 @@ impl Mesh {
         tracing::info!(%address, daemon = %me.daemon, region = %me.region, peers = peers.len(), "mesh listens");
         let inner = Arc::new(inner);
         // The acceptor is one of the mesh's own tasks, and must not keep the mesh alive.
-        let ways = Arc::downgrade(&inner);
-        let door = Door {
+        let connections = Arc::downgrade(&inner);
+        let acceptor = Acceptor {
             endpoint,
             tls: inner.tls.subscribe(),
             limits,
             incarnation: inner.incarnation,
             directory: Arc::clone(&inner.directory),
-            make_ways: Box::new(move |peer| ways.upgrade()?.start_ways(peer)),
+            make_connections: Box::new(move |peer| connections.upgrade()?.start_connections(peer)),
             joins: inner.joins.subscribe(),
         };
         if let Ok(mut tasks) = inner.tasks.try_lock() {
-            tasks.spawn(door.run(inner.stop.subscribe()));
+            tasks.spawn(acceptor.run(inner.stop.subscribe()));
         }
         let mesh = Self { inner };
         mesh.set_peers(peers, Guests::Nobody)?;
@@ -204,7 +204,7 @@ impl Mesh {
     /// then.
     pub fn set_peers(&self, peers: Vec<Peer>, guests: Guests) -> Result<(), MeshError> {
         let inner = &self.inner;
-        inner.directory.set(peers, guests, |peer| inner.start_ways(peer))
+        inner.directory.set(peers, guests, |peer| inner.start_connections(peer))
     }
 
     /// Replaces our certificate and the trusted roots for new connections. Established links continue, and are replaced
@@ -257,10 +257,10 @@ impl Mesh {
     ///
     /// # Errors
     /// The peer is unknown, out of reach or has too many streams; nothing was sent.
-    pub async fn open(&self, to: DaemonId, lane: Lane) -> Result<Stream, LinkError> {
-        let (mut send, receive) = self.bare_stream(to, lane).await?.split();
+    pub async fn open(&self, to: DaemonId, stream_kind: StreamKind) -> Result<Stream, LinkError> {
+        let (mut send, receive) = self.bare_stream(to, stream_kind).await?.split();
         let unreachable = |error: LinkError| LinkError::Unreachable { daemon: to, why: error.to_string() };
-        send.write_lane(lane).await.map_err(unreachable)?;
+        send.write_kind(stream_kind).await.map_err(unreachable)?;
         Ok(Stream::join(send, receive))
     }
 
@@ -269,29 +269,35 @@ impl Mesh {
     /// # Errors
     /// The stream cannot be opened, the request is too long, or no response arrives. [`LinkError::nothing_done`] tells
     /// whether the peer can have processed the request.
-    pub async fn call(&self, to: DaemonId, lane: Lane, request: Bytes, timeout: Duration) -> Result<Bytes, LinkError> {
+    pub async fn call(
+        &self,
+        to: DaemonId,
+        stream_kind: StreamKind,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, LinkError> {
         let mut sent = false;
         let exchange = async {
-            let (mut send, mut receive) = self.bare_stream(to, lane).await?.split();
+            let (mut send, mut receive) = self.bare_stream(to, stream_kind).await?.split();
             let bytes_max = self.inner.shared.limits.frame_bytes_max;
             if request.len() > bytes_max {
                 return Err(LinkError::FrameTooLarge { bytes: request.len(), bytes_max });
             }
             sent = true;
-            let answer = async {
-                send.write_lane_and_frame(lane, request).await?;
+            let response = async {
+                send.write_kind_and_frame(stream_kind, request).await?;
                 send.finish()?;
-                let answer = receive.read_frame(bytes_max).await?;
+                let response = receive.read_frame(bytes_max).await?;
                 receive.settle();
-                answer.ok_or(LinkError::Truncated)
+                response.ok_or(LinkError::Truncated)
             };
-            answer.await.map_err(|error| error.after_sending(to))
+            response.await.map_err(|error| error.after_sending(to))
         };
         let outcome = tokio::time::timeout(timeout, exchange).await;
         outcome.unwrap_or_else(|_elapsed| {
             let why = format!("nothing came within {} ms", timeout.as_millis());
             Err(if sent {
-                LinkError::Unanswered { daemon: to, why }
+                LinkError::NoResponse { daemon: to, why }
             } else {
                 LinkError::Unreachable { daemon: to, why }
             })
@@ -319,13 +325,13 @@ impl Mesh {
     }
 
     /// Opens a stream without sending anything on it.
-    async fn bare_stream(&self, to: DaemonId, lane: Lane) -> Result<Stream, LinkError> {
-        let view = self.inner.directory.view(to, lane.class());
+    async fn bare_stream(&self, to: DaemonId, stream_kind: StreamKind) -> Result<Stream, LinkError> {
+        let view = self.inner.directory.view(to, stream_kind.class());
         let mut view = view.ok_or(LinkError::UnknownPeer(to))?;
         let limits = &self.inner.shared.limits;
         let (newest, other) = self.link(to, &mut view).await?;
-        let opened = match (newest.open(to, lane, limits).await, other) {
-            (Err(LinkError::Unreachable { .. }), Some(other)) => other.open(to, lane, limits).await,
+        let opened = match (newest.open(to, stream_kind, limits).await, other) {
+            (Err(LinkError::Unreachable { .. }), Some(other)) => other.open(to, stream_kind, limits).await,
             (opened, _) => opened,
         };
         if !matches!(opened, Err(LinkError::Unreachable { .. })) {
@@ -334,7 +340,7 @@ impl Mesh {
         // The links have just ended and their supervisor is about to notice. Wait for its next state.
         timeout(limits.dial_timeout, view.changed()).await.unwrap_or(Ok(())).map_err(|_ended| self.inner.ended(to))?;
         let (newest, _) = self.link(to, &mut view).await?;
-        newest.open(to, lane, limits).await
+        newest.open(to, stream_kind, limits).await
     }
 
     /// The established links, newest first. Waits for a dial that is in progress.
@@ -368,7 +374,7 @@ impl Mesh {
 
 impl Inner {
     /// Supervisors for a new peer; none once the mesh is being shut down.
-    fn start_ways(&self, peer: &Peer) -> Option<[Handle; 2]> {
+    fn start_connections(&self, peer: &Peer) -> Option<[Handle; 2]> {
         let endpoint = self.endpoint.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
         // Only a shutdown holds this lock for long: supervisors are started one at a time, under the directory's lock.
         let mut tasks = self.tasks.try_lock().ok()?;
@@ -382,8 +388,8 @@ impl Inner {
         Some([Class::Control, Class::Bulk].map(|class| {
             let (accepted, links) = mpsc::channel(ACCEPTED_LINKS_MAX);
             let (view, seen) = watch::channel(View::Dialing);
-            let (course, steered) = watch::channel(Course::To(peer.address));
-            let way = Way {
+            let (peer_target, steered) = watch::channel(PeerTarget::To(peer.address));
+            let connection = PeerConnection {
                 peer: peer.id(),
                 class,
                 incarnation: self.incarnation,
@@ -392,9 +398,9 @@ impl Inner {
                 reached: reached.clone(),
                 shared: Arc::clone(&self.shared),
             };
-            let inside = Inside { accepted: links, course: steered, tls: self.tls.subscribe(), view };
-            tasks.spawn(way.run(inside, self.stop.subscribe()));
-            Handle { view: seen, accepted, course }
+            let inside = SupervisorHandle { accepted: links, peer_target: steered, tls: self.tls.subscribe(), view };
+            tasks.spawn(connection.run(inside, self.stop.subscribe()));
+            Handle { view: seen, accepted, peer_target }
         }))
     }
 
@@ -404,7 +410,7 @@ impl Inner {
     }
 }
 
-fn status(known: &Known) -> LinkStatus {
+fn status(known: &KnownPeer) -> LinkStatus {
     let (mut bytes_in, mut bytes_out) = (0, 0);
     let mut state = |class| match &*known.handle(class).view.borrow() {
         View::Up { newest, other } => {

@@ -1,6 +1,6 @@
 //! Implements Raft's network trait on the mesh.
 //!
-//! A call is one frame each way on [`Lane::Raft`]. An upload uses [`Lane::RaftUpload`]: a header frame, then raw bytes
+//! A call is one frame each way on [`StreamKind::Raft`]. An upload uses [`StreamKind::RaftUpload`]: a header frame, then raw bytes
 //! to the end of the stream, then one frame back. The serving side may respond to an upload early; the rest is then not
 //! sent.
 
@@ -14,9 +14,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::error::LinkError;
-use crate::lane::Lane;
 use crate::mesh::Mesh;
 use crate::stream::{ReceiveHalf, SendHalf};
+use crate::stream_kind::StreamKind;
 
 const CHUNK_BYTES: usize = 256 << 10;
 
@@ -34,28 +34,28 @@ impl MeshNet {
     }
 
     async fn send_up(&self, to: DaemonId, upload: Upload) -> Result<Bytes, LinkError> {
-        let stream = self.mesh.open(to, Lane::RaftUpload).await?;
+        let stream = self.mesh.open(to, StreamKind::RaftUpload).await?;
         let (mut send, mut receive) = stream.split();
-        let patience = upload.patience;
+        let timeout = upload.timeout;
         let bytes_max = self.mesh.limits().frame_bytes_max;
-        let answer = async {
+        let response = async {
             match upload.write(&mut send).await {
                 Ok(()) => {}
                 // The other end stopped reading: it may have responded early.
                 Err(LinkError::HungUp { .. }) => {}
                 Err(error) => return Err(error),
             }
-            answer(&mut receive, bytes_max, patience).await
+            respond(&mut receive, bytes_max, timeout).await
         };
-        answer.await.map_err(|error| error.after_sending(to))
+        response.await.map_err(|error| error.after_sending(to))
     }
 }
 
 impl Net for MeshNet {
     fn call(&self, to: DaemonId, request: Bytes, timeout: Duration) -> BoxFuture<'_, Result<Bytes, NetError>> {
         Box::pin(async move {
-            let answer = self.mesh.call(to, Lane::Raft, request, timeout).await;
-            answer.map_err(|error| error.for_net(to))
+            let response = self.mesh.call(to, StreamKind::Raft, request, timeout).await;
+            response.map_err(|error| error.for_net(to))
         })
     }
 
@@ -67,7 +67,7 @@ impl Net for MeshNet {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, NetError>> {
         Box::pin(async move {
-            let upload = Upload { head, body, patience: timeout };
+            let upload = Upload { head, body, timeout };
             self.send_up(to, upload).await.map_err(|error| error.for_net(to))
         })
     }
@@ -77,13 +77,13 @@ struct Upload {
     head: Bytes,
     body: Box<dyn Read + Send>,
     /// The longest time without progress.
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Upload {
     async fn write(self, send: &mut SendHalf) -> Result<(), LinkError> {
-        let Self { head, mut body, patience } = self;
-        within(patience, send.write_frame(head)).await?;
+        let Self { head, mut body, timeout } = self;
+        within(timeout, send.write_frame(head)).await?;
         loop {
             // Reading a file blocks, so it runs on a blocking thread.
             let read = spawn_blocking(move || {
@@ -99,19 +99,19 @@ impl Upload {
             if chunk.is_empty() {
                 return send.finish();
             }
-            within(patience, send.write_chunk(chunk)).await?;
+            within(timeout, send.write_chunk(chunk)).await?;
             body = rest;
         }
     }
 }
 
-async fn answer(receive: &mut ReceiveHalf, bytes_max: usize, patience: Duration) -> Result<Bytes, LinkError> {
-    let answer = within(patience, receive.read_frame(bytes_max)).await?;
+async fn respond(receive: &mut ReceiveHalf, bytes_max: usize, timeout: Duration) -> Result<Bytes, LinkError> {
+    let response = within(timeout, receive.read_frame(bytes_max)).await?;
     receive.settle();
-    answer.ok_or(LinkError::Truncated)
+    response.ok_or(LinkError::Truncated)
 }
 
-async fn within<T>(patience: Duration, step: impl Future<Output = Result<T, LinkError>>) -> Result<T, LinkError> {
-    let late = |_elapsed| Err(LinkError::Lost { why: format!("no progress within {} ms", patience.as_millis()) });
-    timeout(patience, step).await.unwrap_or_else(late)
+async fn within<T>(time_limit: Duration, step: impl Future<Output = Result<T, LinkError>>) -> Result<T, LinkError> {
+    let late = |_elapsed| Err(LinkError::Lost { why: format!("no progress within {} ms", time_limit.as_millis()) });
+    timeout(time_limit, step).await.unwrap_or_else(late)
 }

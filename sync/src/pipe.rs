@@ -13,7 +13,7 @@ use crate::stream::{Stream, code};
 
 /// One chunk or end signal in one direction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Piece {
+pub enum Chunk {
     /// Bytes.
     Bytes(Bytes),
     /// Nothing more will come.
@@ -28,9 +28,9 @@ pub enum Piece {
 #[derive(Debug)]
 pub struct Outside {
     /// The chunks that the stream sends. Closed after the last one.
-    pub sent: mpsc::Receiver<Piece>,
+    pub sent: mpsc::Receiver<Chunk>,
     /// Delivers chunks to the stream. Closed when the stream's reader has stopped.
-    pub arrived: mpsc::Sender<Piece>,
+    pub arrived: mpsc::Sender<Chunk>,
     /// Becomes `Some` when the stream's reader stops, with its reason.
     pub stopped: watch::Receiver<Option<u32>>,
     /// To be set when the reader at the other end has stopped.
@@ -40,26 +40,26 @@ pub struct Outside {
 /// The writing end of a pipe.
 #[derive(Debug)]
 pub(crate) struct Inlet {
-    sender: Option<mpsc::Sender<Piece>>,
+    sender: Option<mpsc::Sender<Chunk>>,
     /// Capacity reserved for the last chunk, so that sending it never waits.
-    last: Option<mpsc::OwnedPermit<Piece>>,
+    last: Option<mpsc::OwnedPermit<Chunk>>,
     stopped: watch::Receiver<Option<u32>>,
 }
 
 /// The reading end of a pipe.
 #[derive(Debug)]
 pub(crate) struct Outlet {
-    receiver: mpsc::Receiver<Piece>,
+    receiver: mpsc::Receiver<Chunk>,
     /// The last chunk, which every further read returns again.
-    last: Option<Piece>,
+    last: Option<Chunk>,
     stop: watch::Sender<Option<u32>>,
 }
 
-/// Creates a stream to a peer, and its network side. Each direction buffers `pieces_max` chunks; then writes wait.
+/// Creates a stream to a peer, and its network side. Each direction buffers `chunks_max` chunks; then writes wait.
 #[must_use]
-pub fn pipe(peer: DaemonId, frame_bytes_max: usize, pieces_max: usize) -> (Stream, Outside) {
-    let (sender, sent) = mpsc::channel(pieces_max.max(1) + 1);
-    let (arrived, receiver) = mpsc::channel(pieces_max.max(1));
+pub fn pipe(peer: DaemonId, frame_bytes_max: usize, chunks_max: usize) -> (Stream, Outside) {
+    let (sender, sent) = mpsc::channel(chunks_max.max(1) + 1);
+    let (arrived, receiver) = mpsc::channel(chunks_max.max(1));
     let (stop, write_stopped) = watch::channel(None);
     let (read_stop, stopped) = watch::channel(None);
     let last = sender.clone().try_reserve_owned().ok();
@@ -76,14 +76,14 @@ impl Inlet {
             return Err(reason);
         }
         let Some(sender) = &self.sender else { return Err(code::DROPPED) };
-        sender.send(Piece::Bytes(bytes)).await.map_err(|_gone| code::DROPPED)
+        sender.send(Chunk::Bytes(bytes)).await.map_err(|_gone| code::DROPPED)
     }
 
     /// Writes the last chunk.
-    pub(crate) fn end(&mut self, piece: Piece) {
+    pub(crate) fn end(&mut self, chunk: Chunk) {
         self.sender = None;
         if let Some(last) = self.last.take() {
-            drop(last.send(piece));
+            drop(last.send(chunk));
         }
     }
 
@@ -94,15 +94,15 @@ impl Inlet {
 
 impl Outlet {
     /// Waits for a chunk. Safe to cancel.
-    pub(crate) async fn take(&mut self) -> Piece {
+    pub(crate) async fn take(&mut self) -> Chunk {
         if let Some(last) = &self.last {
             return last.clone();
         }
-        let piece = self.receiver.recv().await.unwrap_or(Piece::Lost("nobody carries the stream any more".to_owned()));
-        if !matches!(piece, Piece::Bytes(_)) {
-            self.last = Some(piece.clone());
+        let chunk = self.receiver.recv().await.unwrap_or(Chunk::Lost("nobody carries the stream any more".to_owned()));
+        if !matches!(chunk, Chunk::Bytes(_)) {
+            self.last = Some(chunk.clone());
         }
-        piece
+        chunk
     }
 
     /// Tells the other end to send no more.
@@ -123,11 +123,11 @@ mod tests {
     use bytes::Bytes;
     use hanse_base::id::DaemonId;
 
-    use super::{Outside, Piece, pipe};
+    use super::{Chunk, Outside, pipe};
     use crate::error::LinkError;
 
-    fn put(outside: &Outside, piece: Piece) {
-        outside.arrived.try_send(piece).unwrap();
+    fn put(outside: &Outside, chunk: Chunk) {
+        outside.arrived.try_send(chunk).unwrap();
     }
 
     #[tokio::test]
@@ -136,12 +136,12 @@ mod tests {
         stream.write_frame(Bytes::from_static(b"hello")).await.unwrap();
         stream.finish().unwrap();
         let mut sent = Vec::new();
-        while let Some(Piece::Bytes(bytes)) = outside.sent.recv().await {
+        while let Some(Chunk::Bytes(bytes)) = outside.sent.recv().await {
             sent.extend_from_slice(&bytes);
-            put(&outside, Piece::Bytes(bytes));
+            put(&outside, Chunk::Bytes(bytes));
         }
         assert_eq!(sent, b"\0\0\0\x05hello");
-        put(&outside, Piece::End);
+        put(&outside, Chunk::End);
         assert_eq!(stream.read_frame(100).await.unwrap().unwrap(), "hello");
         assert_eq!(stream.read_frame(100).await.unwrap(), None);
     }
@@ -149,11 +149,11 @@ mod tests {
     #[tokio::test]
     async fn what_ends_early_never_looks_complete() {
         let (mut stream, mut outside) = pipe(DaemonId(2), 1 << 20, 4);
-        put(&outside, Piece::Bytes(Bytes::from_static(b"\0\0")));
-        put(&outside, Piece::Reset(0));
+        put(&outside, Chunk::Bytes(Bytes::from_static(b"\0\0")));
+        put(&outside, Chunk::Reset(0));
         assert!(matches!(stream.read_frame(100).await, Err(LinkError::HungUp { code: 0 })));
         drop(stream);
-        assert_eq!(outside.sent.recv().await, Some(Piece::Reset(0)));
+        assert_eq!(outside.sent.recv().await, Some(Chunk::Reset(0)));
         assert_eq!(*outside.stopped.borrow(), Some(0));
     }
 }

@@ -12,10 +12,10 @@ use hanse_base::id::DaemonId;
 use quinn::{ReadError, RecvStream, SendStream, VarInt, WriteError};
 
 use crate::error::LinkError;
-use crate::lane::Lane;
 use crate::link::why_lost;
 use crate::log_limit::LogLimit;
-use crate::pipe::{Inlet, Outlet, Piece};
+use crate::pipe::{Chunk, Inlet, Outlet};
+use crate::stream_kind::StreamKind;
 
 /// Codes for resetting or stopping a stream. The other end sees them in [`LinkError::HungUp`].
 pub mod code {
@@ -24,7 +24,7 @@ pub mod code {
     /// The other end has too many streams waiting, and did nothing with this one.
     pub const BUSY: u32 = 1;
     /// The other end does not know the stream kind, and did nothing with this stream.
-    pub const UNKNOWN_LANE: u32 = 2;
+    pub const UNKNOWN_KIND: u32 = 2;
     /// The other end received a frame that exceeds its limit.
     pub const FRAME_TOO_LARGE: u32 = 3;
     /// The other end dropped the stream before it read anything, and did nothing with it.
@@ -145,7 +145,7 @@ impl Stream {
     ///
     /// # Errors
     /// The other end is gone, or the frame is too long.
-    pub async fn answer(mut self, frame: Bytes) -> Result<(), LinkError> {
+    pub async fn respond(mut self, frame: Bytes) -> Result<(), LinkError> {
         self.write_frame(frame).await?;
         let arrived = self.hung_up();
         let (mut send, mut receive) = self.split();
@@ -201,10 +201,10 @@ impl Inward {
                 Err(error) => Err(read_error(peer, &error)),
             },
             Self::Pipe(outlet) => match outlet.take().await {
-                Piece::Bytes(bytes) => Ok(Some(bytes)),
-                Piece::End => Ok(None),
-                Piece::Reset(code) => Err(hung_up(peer, VarInt::from_u32(code))),
-                Piece::Lost(why) => Err(LinkError::Lost { why }),
+                Chunk::Bytes(bytes) => Ok(Some(bytes)),
+                Chunk::End => Ok(None),
+                Chunk::Reset(code) => Err(hung_up(peer, VarInt::from_u32(code))),
+                Chunk::Lost(why) => Err(LinkError::Lost { why }),
             },
         }
     }
@@ -272,7 +272,7 @@ impl SendHalf {
         match &mut self.stream {
             Outward::Quic(stream) => stream.finish().map_err(|_ended| LinkError::Closed),
             Outward::Pipe(inlet) => {
-                inlet.end(Piece::End);
+                inlet.end(Chunk::End);
                 Ok(())
             }
         }
@@ -285,7 +285,7 @@ impl SendHalf {
             match &mut self.stream {
                 // Fails only on a stream that has ended by itself.
                 Outward::Quic(stream) => stream.reset(VarInt::from_u32(self.farewell)).unwrap_or_default(),
-                Outward::Pipe(inlet) => inlet.end(Piece::Reset(self.farewell)),
+                Outward::Pipe(inlet) => inlet.end(Chunk::Reset(self.farewell)),
             }
         }
     }
@@ -309,13 +309,17 @@ impl SendHalf {
     }
 
     /// Writes only the stream kind.
-    pub(crate) async fn write_lane(&mut self, lane: Lane) -> Result<(), LinkError> {
-        self.write_all([Bytes::copy_from_slice(&[lane.to_wire()])]).await
+    pub(crate) async fn write_kind(&mut self, stream_kind: StreamKind) -> Result<(), LinkError> {
+        self.write_all([Bytes::copy_from_slice(&[stream_kind.to_wire()])]).await
     }
 
     /// Writes the stream kind and the first frame together, so that a small call is one packet.
-    pub(crate) async fn write_lane_and_frame(&mut self, lane: Lane, frame: Bytes) -> Result<(), LinkError> {
-        let mut head = [lane.to_wire(), 0, 0, 0, 0];
+    pub(crate) async fn write_kind_and_frame(
+        &mut self,
+        stream_kind: StreamKind,
+        frame: Bytes,
+    ) -> Result<(), LinkError> {
+        let mut head = [stream_kind.to_wire(), 0, 0, 0, 0];
         head[1..].copy_from_slice(&self.head_of(&frame)?);
         self.write_all([Bytes::copy_from_slice(&head), frame]).await
     }
@@ -487,7 +491,7 @@ fn hung_up(daemon: DaemonId, code: VarInt) -> LinkError {
     let number = code.into_inner();
     if number == u64::from(code::BUSY) {
         LinkError::Refused { daemon, why: "it has too many streams waiting" }
-    } else if number == u64::from(code::UNKNOWN_LANE) {
+    } else if number == u64::from(code::UNKNOWN_KIND) {
         LinkError::Refused { daemon, why: "it does not know the lane" }
     } else if number == u64::from(code::UNREAD) {
         LinkError::Refused { daemon, why: "it gave the stream up unread" }

@@ -116,7 +116,7 @@ impl Tls {
 
     /// The client configuration for dialing one peer. It trusts no other daemon.
     pub(crate) fn dial_config(&self, expected: PeerId) -> Result<quinn::ClientConfig, MeshError> {
-        let judge = Judge::One { federation: self.federation.clone(), expected, roots: Arc::clone(&self.roots) };
+        let judge = PeerVerifier::One { federation: self.federation.clone(), expected, roots: Arc::clone(&self.roots) };
         let verifier = Server { provider: Arc::clone(&self.provider), judge };
         let mut config = rustls::ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
@@ -137,7 +137,7 @@ impl Tls {
     fn accept_config(&self, limits: &Limits) -> Result<quinn::ServerConfig, MeshError> {
         let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.roots), Arc::clone(&self.provider));
         let chain = chains.build().map_err(tls_error)?;
-        let verifier = Accepted { federation: self.federation.clone(), chain };
+        let verifier = FederationVerifier { federation: self.federation.clone(), chain };
         let mut config = rustls::ServerConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
             .map_err(tls_error)?
@@ -160,13 +160,13 @@ impl Tls {
     }
 
     /// The certificate chains that we present to peers and to joiners.
-    fn shown(&self) -> Result<Shown, MeshError> {
+    fn shown(&self) -> Result<OwnCertificates, MeshError> {
         // Refuses a key that is not the certificate's.
         let to_peers = CertifiedKey::from_der(self.certificates.clone(), self.key.clone_key(), &self.provider);
         let to_peers = to_peers.map_err(tls_error)?;
         let with_roots = self.certificates.iter().chain(&self.root_certificates).cloned().collect();
         let to_joiners = CertifiedKey::new(with_roots, Arc::clone(&to_peers.key));
-        Ok(Shown { to_peers: Arc::new(to_peers), to_joiners: Arc::new(to_joiners) })
+        Ok(OwnCertificates { to_peers: Arc::new(to_peers), to_joiners: Arc::new(to_joiners) })
     }
 
     /// The endpoint's own settings.
@@ -247,12 +247,12 @@ impl std::error::Error for NotWelcome {}
 
 /// Our certificate chains. The one for joiners includes the roots, because a joiner knows only the root's fingerprint.
 #[derive(Debug)]
-struct Shown {
+struct OwnCertificates {
     to_peers: Arc<CertifiedKey>,
     to_joiners: Arc<CertifiedKey>,
 }
 
-impl ResolvesServerCert for Shown {
+impl ResolvesServerCert for OwnCertificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let peers = hello.alpn().is_some_and(|mut protocols| protocols.any(|protocol| protocol == PROTOCOL));
         Some(Arc::clone(if peers { &self.to_peers } else { &self.to_joiners }))
@@ -263,19 +263,19 @@ impl ResolvesServerCert for Shown {
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) provider: Arc<CryptoProvider>,
-    pub(crate) judge: Judge,
+    pub(crate) judge: PeerVerifier,
 }
 
 /// The servers to trust.
 #[derive(Debug)]
-pub(crate) enum Judge {
+pub(crate) enum PeerVerifier {
     /// One daemon only.
     One { federation: String, expected: PeerId, roots: Arc<RootCertStore> },
     /// Any daemon under a root that is known by its fingerprint and presented with the chain.
     Below(Target),
 }
 
-impl Judge {
+impl PeerVerifier {
     /// `check` verifies the first certificate through the given intermediates. These must be the same certificates
     /// whose names are read. Otherwise a region's authority could vouch for a daemon of another region.
     fn judge(
@@ -353,12 +353,12 @@ impl ServerCertVerifier for Server {
 
 /// Client certificate verifier that accepts every daemon of the federation.
 #[derive(Debug)]
-struct Accepted {
+struct FederationVerifier {
     federation: String,
     chain: Arc<dyn ClientCertVerifier>,
 }
 
-impl ClientCertVerifier for Accepted {
+impl ClientCertVerifier for FederationVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.chain.root_hint_subjects()
     }

@@ -8,9 +8,9 @@ use hanse_base::id::DaemonId;
 use hanse_base::net::BoxFuture;
 
 use crate::error::LinkError;
-use crate::lane::Lane;
 use crate::mesh::{LinkStatus, Mesh};
 use crate::stream::Stream;
+use crate::stream_kind::StreamKind;
 
 /// Opens streams to other daemons.
 pub trait Transport: Send + Sync + 'static {
@@ -18,7 +18,7 @@ pub trait Transport: Send + Sync + 'static {
     ///
     /// # Errors
     /// The peer is unknown, unreachable or has too many streams. Nothing was sent.
-    fn open(&self, to: DaemonId, lane: Lane) -> BoxFuture<'_, Result<Stream, LinkError>>;
+    fn open(&self, to: DaemonId, stream_kind: StreamKind) -> BoxFuture<'_, Result<Stream, LinkError>>;
 
     /// Sends one frame and waits for one frame back, like [`Mesh::call`].
     ///
@@ -28,7 +28,7 @@ pub trait Transport: Send + Sync + 'static {
     fn call(
         &self,
         to: DaemonId,
-        lane: Lane,
+        stream_kind: StreamKind,
         request: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, LinkError>>;
@@ -43,18 +43,18 @@ pub trait Transport: Send + Sync + 'static {
 }
 
 impl Transport for Mesh {
-    fn open(&self, to: DaemonId, lane: Lane) -> BoxFuture<'_, Result<Stream, LinkError>> {
-        Box::pin(Self::open(self, to, lane))
+    fn open(&self, to: DaemonId, stream_kind: StreamKind) -> BoxFuture<'_, Result<Stream, LinkError>> {
+        Box::pin(Self::open(self, to, stream_kind))
     }
 
     fn call(
         &self,
         to: DaemonId,
-        lane: Lane,
+        stream_kind: StreamKind,
         request: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, LinkError>> {
-        Box::pin(Self::call(self, to, lane, request, timeout))
+        Box::pin(Self::call(self, to, stream_kind, request, timeout))
     }
 
     fn links(&self) -> Vec<LinkStatus> {

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hanse_base::id::{DaemonId, RegionName};
-use hanse_sync::join::{self, ANSWER_BYTES_MAX, JOINS_MAX, JoinError, JoinRequest, REQUEST_BYTES_MAX, Target};
-use hanse_sync::lane::Lane;
+use hanse_sync::join::{self, JOINS_MAX, JoinError, JoinRequest, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Target};
 use hanse_sync::limit::Limits;
 use hanse_sync::mesh::Incoming;
 use hanse_sync::peer::Guests;
+use hanse_sync::stream_kind::StreamKind;
 
 use crate::support::{Authority, Member, echo, peer, socket, start, stranger, stranger_without_certificate, until};
 use tokio::sync::mpsc;
@@ -53,8 +53,8 @@ fn answering(mut joins: mpsc::Receiver<JoinRequest>) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     tasks.spawn(async move {
         while let Some(request) = joins.recv().await {
-            let answer: Vec<u8> = request.request.iter().rev().copied().collect();
-            request.answer(Bytes::from(answer));
+            let response: Vec<u8> = request.request.iter().rev().copied().collect();
+            request.respond(Bytes::from(response));
         }
     });
     tasks
@@ -67,8 +67,8 @@ async fn a_request_is_answered_by_a_daemon_below_the_root() {
     let _answers = answering(town.joins);
     let (_silent, nobody) = socket();
     let request = Bytes::from_static(b"let me in");
-    let answer = join::call(&[nobody, address], &target, request.clone()).await;
-    assert_eq!(answer, Ok(Bytes::from_static(b"ni em tel")), "the second address is asked when the first is silent");
+    let response = join::call(&[nobody, address], &target, request.clone()).await;
+    assert_eq!(response, Ok(Bytes::from_static(b"ni em tel")), "the second address is asked when the first is silent");
     let any = Target { region: None, ..target.clone() };
     let longest = Bytes::from(vec![7; REQUEST_BYTES_MAX]);
     assert_eq!(join::call(&[address], &any, longest.clone()).await, Ok(longest));
@@ -138,13 +138,13 @@ async fn what_is_not_answered_is_turned_away() {
     tasks.spawn(ask());
     drop(town.joins.recv().await.unwrap());
     let refused = tasks.join_next().await.unwrap().unwrap();
-    assert!(matches!(&refused, Err(JoinError::Unanswered { why, .. }) if why.contains("not answered")), "{refused:?}");
+    assert!(matches!(&refused, Err(JoinError::NoResponse { why, .. }) if why.contains("not answered")), "{refused:?}");
     tasks.spawn(ask());
-    town.joins.recv().await.unwrap().answer(Bytes::from(vec![0; ANSWER_BYTES_MAX + 1]));
-    assert!(matches!(tasks.join_next().await.unwrap().unwrap(), Err(JoinError::Unanswered { .. })));
+    town.joins.recv().await.unwrap().respond(Bytes::from(vec![0; RESPONSE_BYTES_MAX + 1]));
+    assert!(matches!(tasks.join_next().await.unwrap().unwrap(), Err(JoinError::NoResponse { .. })));
     // Nobody takes joins any more.
     drop(town.joins);
-    assert!(matches!(ask().await, Err(JoinError::Unanswered { .. })));
+    assert!(matches!(ask().await, Err(JoinError::NoResponse { .. })));
 }
 
 async fn refused_at_the_door(connection: Result<quinn::Connection, String>) -> String {
@@ -212,7 +212,7 @@ async fn a_crowd_of_joiners_does_not_disturb_the_mesh() {
     let Member { mesh, incoming }: Member = town.member;
     let incoming: mpsc::Receiver<Incoming> = incoming;
     let _echo = echo(incoming);
-    let calls = async || two.mesh.call(DaemonId(1), Lane::Raft, Bytes::from_static(b"x"), LONG).await.is_ok();
+    let calls = async || two.mesh.call(DaemonId(1), StreamKind::Raft, Bytes::from_static(b"x"), LONG).await.is_ok();
     until(async || calls().await).await;
     let mut crowd = JoinSet::new();
     for number in 0..40_u8 {
@@ -226,7 +226,7 @@ async fn a_crowd_of_joiners_does_not_disturb_the_mesh() {
         tokio::select! {
             Some(request) = joins.recv() => taken.push(request),
             Some(outcome) = crowd.join_next() => {
-                assert!(matches!(outcome.unwrap(), Err(JoinError::Unanswered { .. } | JoinError::Unreachable { .. })));
+                assert!(matches!(outcome.unwrap(), Err(JoinError::NoResponse { .. } | JoinError::Unreachable { .. })));
                 turned_away += 1;
             }
         }
@@ -235,8 +235,8 @@ async fn a_crowd_of_joiners_does_not_disturb_the_mesh() {
     }
     println!("{} of a crowd were heard, {turned_away} turned away", taken.len());
     for request in taken.drain(..) {
-        let answer = request.request.clone();
-        request.answer(answer);
+        let response = request.request.clone();
+        request.respond(response);
     }
     while let Some(outcome) = crowd.join_next().await {
         assert!(outcome.unwrap().is_ok());

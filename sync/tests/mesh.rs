@@ -7,11 +7,11 @@ use bytes::Bytes;
 use hanse_base::id::DaemonId;
 use hanse_base::net::{Net, NetError};
 use hanse_sync::error::{LinkError, MeshError};
-use hanse_sync::lane::Lane;
 use hanse_sync::limit::Limits;
 use hanse_sync::mesh::{LinkState, Mesh, MeshConfig};
 use hanse_sync::net::MeshNet;
 use hanse_sync::peer::Peer;
+use hanse_sync::stream_kind::StreamKind;
 
 use crate::support::{self, Authority, Cable, Member, echo, linked, opened, peer, socket, start, until};
 
@@ -25,9 +25,9 @@ async fn calls(mesh: &Mesh, to: DaemonId) -> bool {
     calls_within(mesh, to, Duration::from_millis(500)).await
 }
 
-async fn calls_within(mesh: &Mesh, to: DaemonId, patience: Duration) -> bool {
+async fn calls_within(mesh: &Mesh, to: DaemonId, timeout: Duration) -> bool {
     let asked = Bytes::from_static(b"are you there");
-    mesh.call(to, Lane::Raft, asked.clone(), patience).await == Ok(asked)
+    mesh.call(to, StreamKind::Raft, asked.clone(), timeout).await == Ok(asked)
 }
 
 fn down(mesh: &Mesh) -> Option<String> {
@@ -46,11 +46,11 @@ async fn every_member_can_call_every_other() {
     for from in &meshes {
         for to in [ONE, TWO, THREE] {
             let asked = Bytes::from(vec![7; 100_000]);
-            let answer = from.call(to, Lane::Names, asked.clone(), LONG).await;
+            let response = from.call(to, StreamKind::Names, asked.clone(), LONG).await;
             if to == from.me() {
-                assert_eq!(answer, Err(LinkError::UnknownPeer(to)));
+                assert_eq!(response, Err(LinkError::UnknownPeer(to)));
             } else {
-                assert_eq!(answer, Ok(asked));
+                assert_eq!(response, Ok(asked));
             }
         }
         let links = from.links();
@@ -61,16 +61,21 @@ async fn every_member_can_call_every_other() {
     for mesh in &meshes {
         mesh.shutdown().await;
         mesh.shutdown().await;
-        assert!(matches!(mesh.call(ONE, Lane::Raft, Bytes::new(), LONG).await, Err(error) if error.nothing_done()));
+        assert!(
+            matches!(mesh.call(ONE, StreamKind::Raft, Bytes::new(), LONG).await, Err(error) if error.nothing_done())
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_carries_frames_and_chunks_both_ways() {
     let [one, mut two] = <[Member; 2]>::try_from(linked(2, &Limits::default()).await).ok().unwrap();
-    let mut near = one.mesh.open(TWO, Lane::Carry).await.unwrap();
+    let mut near = one.mesh.open(TWO, StreamKind::Forward).await.unwrap();
     let incoming = two.incoming.recv().await.unwrap();
-    assert_eq!((incoming.peer.daemon, incoming.peer.region.as_str(), incoming.lane), (ONE, "r1", Lane::Carry));
+    assert_eq!(
+        (incoming.peer.daemon, incoming.peer.region.as_str(), incoming.stream_kind),
+        (ONE, "r1", StreamKind::Forward)
+    );
     let mut far = incoming.stream;
     // The side that did not open the stream speaks first.
     far.write_frame(Bytes::from_static(b"welcome")).await.unwrap();
@@ -96,7 +101,7 @@ async fn a_stream_carries_frames_and_chunks_both_ways() {
 async fn a_writer_waits_for_a_reader_that_does_not_read() {
     let limits = Limits { stream_window_bytes: 64 << 10, send_window_bytes: 256 << 10, ..Limits::default() };
     let [one, mut two] = <[Member; 2]>::try_from(linked(2, &limits).await).ok().unwrap();
-    let (mut send, _receive) = one.mesh.open(TWO, Lane::Carry).await.unwrap().split();
+    let (mut send, _receive) = one.mesh.open(TWO, StreamKind::Forward).await.unwrap().split();
     let mut far = two.incoming.recv().await.unwrap().stream;
     const CHUNK: usize = 16 << 10;
     const CHUNKS: usize = 512;
@@ -129,16 +134,16 @@ async fn unread_carried_streams_do_not_stop_raft() {
     let limits = Limits { link_window_bytes: 256 << 10, ..Limits::default() };
     let [one, two] = <[Member; 2]>::try_from(linked(2, &limits).await).ok().unwrap();
     let (near, mut streams) = (one.mesh, two.incoming);
-    let mut carried = near.open(TWO, Lane::Carry).await.unwrap();
+    let mut forwarded = near.open(TWO, StreamKind::Forward).await.unwrap();
     let unread = streams.recv().await.unwrap();
     let _echo = echo(streams);
     let mut tasks = tokio::task::JoinSet::new();
-    tasks.spawn(async move { while carried.write_chunk(Bytes::from(vec![0; 64 << 10])).await.is_ok() {} });
+    tasks.spawn(async move { while forwarded.write_chunk(Bytes::from(vec![0; 64 << 10])).await.is_ok() {} });
     for _ in 0..20 {
         tokio::time::sleep(Duration::from_millis(10)).await;
-        assert_eq!(near.call(TWO, Lane::Raft, Bytes::from(vec![1; 9000]), LONG).await.unwrap().len(), 9000);
+        assert_eq!(near.call(TWO, StreamKind::Raft, Bytes::from(vec![1; 9000]), LONG).await.unwrap().len(), 9000);
     }
-    assert_eq!(unread.lane, Lane::Carry);
+    assert_eq!(unread.stream_kind, StreamKind::Forward);
 }
 
 /// Starts two meshes, `one` and `two`, with the given credentials and expectations of each other.
@@ -170,7 +175,7 @@ async fn meeting(one: (Authority, u64, &str, &str), two: (Authority, u64, &str),
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_daemon_of_another_authority_is_refused() {
     let (near, mut far) = meeting((Authority::new(), 1, "eu", "us"), (Authority::new(), 2, "us"), (1, "eu")).await;
-    assert!(matches!(near.open(TWO, Lane::Raft).await, Err(LinkError::Unreachable { .. })), "{:?}", near.links());
+    assert!(matches!(near.open(TWO, StreamKind::Raft).await, Err(LinkError::Unreachable { .. })), "{:?}", near.links());
     assert!(far.incoming.try_recv().is_err());
 }
 
@@ -186,7 +191,7 @@ async fn a_daemon_that_is_not_configured_is_refused() {
     let (near, mut far) = meeting((one, 1, "eu", "us"), (two, 2, "us"), (7, "eu")).await;
     let why = down(&near).expect("the peer is down");
     assert!(why.contains("daemon 1 of region eu is not a member"), "{why}");
-    assert!(matches!(near.open(TWO, Lane::Raft).await, Err(LinkError::NotAMember { .. })), "{why}");
+    assert!(matches!(near.open(TWO, StreamKind::Raft).await, Err(LinkError::NotAMember { .. })), "{why}");
     assert!(far.incoming.try_recv().is_err());
 }
 
@@ -245,7 +250,7 @@ async fn junk_on_the_port_does_no_harm() {
     let mut count = 0;
     while flood.try_join_next().is_none() {
         let asked = Bytes::from_static(b"still there");
-        assert_eq!(one.mesh.call(TWO, Lane::Raft, asked.clone(), LONG).await, Ok(asked));
+        assert_eq!(one.mesh.call(TWO, StreamKind::Raft, asked.clone(), LONG).await, Ok(asked));
         count += 1;
     }
     assert!(count > 0);
@@ -263,7 +268,7 @@ async fn other_protocols_greetings_and_lanes_are_refused_and_harm_nobody() {
     let target = start(socket_one, one.clone(), vec![two.clone(), three], identity, limits);
     let friend = start(socket_two, two, vec![one], authority.identity(2, "us"), Limits::default());
     let _echo = echo(target.incoming);
-    assert!(friend.mesh.call(ONE, Lane::Raft, Bytes::new(), LONG).await.is_ok());
+    assert!(friend.mesh.call(ONE, StreamKind::Raft, Bytes::new(), LONG).await.is_ok());
     let strange = authority.identity(3, "ap");
 
     let refused = support::stranger(&strange, b"hanse/9", address_one).await;
@@ -271,7 +276,7 @@ async fn other_protocols_greetings_and_lanes_are_refused_and_harm_nobody() {
 
     let unknown = authority.identity(4, "ap");
     let mut ends = Vec::new();
-    for (identity, greeting) in [
+    for (identity, hello) in [
         (&unknown, &[1, 1, 0, 0, 0, 0, 0, 0, 0, 1][..]),
         (&strange, b"junk"),
         (&strange, &[9, 1, 0, 0, 0, 0, 0, 0, 0, 1]),
@@ -280,9 +285,9 @@ async fn other_protocols_greetings_and_lanes_are_refused_and_harm_nobody() {
     ] {
         let connection = support::stranger(identity, b"hanse/1", address_one).await.unwrap();
         if let Ok(mut stream) = connection.open_uni().await
-            && !greeting.is_empty()
+            && !hello.is_empty()
         {
-            drop(stream.write_all(greeting).await);
+            drop(stream.write_all(hello).await);
             drop(stream.finish());
         }
         ends.push(connection.closed().await);
@@ -293,11 +298,11 @@ async fn other_protocols_greetings_and_lanes_are_refused_and_harm_nobody() {
     let mut stream = connection.open_uni().await.unwrap();
     stream.write_all(&[1, 1, 0, 0, 0, 0, 0, 0, 0, 1]).await.unwrap();
     stream.finish().unwrap();
-    let greeting = connection.accept_uni().await.unwrap().read_to_end(100).await.unwrap();
-    assert_eq!((greeting.len(), &greeting[..2]), (10, &[1, 1][..]));
-    for lane in [0, 7, 99, 255] {
+    let hello = connection.accept_uni().await.unwrap().read_to_end(100).await.unwrap();
+    assert_eq!((hello.len(), &hello[..2]), (10, &[1, 1][..]));
+    for stream_kind in [0, 7, 99, 255] {
         let (mut send, mut receive) = connection.open_bi().await.unwrap();
-        send.write_all(&[lane]).await.unwrap();
+        send.write_all(&[stream_kind]).await.unwrap();
         let end = receive.read_to_end(10).await;
         assert!(end.as_ref().is_err_and(|error| format!("{error:?}").contains("Reset(2)")), "{end:?}");
     }
@@ -310,14 +315,14 @@ async fn other_protocols_greetings_and_lanes_are_refused_and_harm_nobody() {
     send.write_all(&[1, 0, 0, 0, 9, 0]).await.unwrap();
     send.finish().unwrap();
     assert!(receive.read_to_end(10).await.is_err());
-    assert!(friend.mesh.call(ONE, Lane::Raft, Bytes::new(), LONG).await.is_ok());
-    assert!(target.mesh.call(TWO, Lane::Raft, Bytes::new(), Duration::from_millis(1)).await.is_err());
+    assert!(friend.mesh.call(ONE, StreamKind::Raft, Bytes::new(), LONG).await.is_ok());
+    assert!(target.mesh.call(TWO, StreamKind::Raft, Bytes::new(), Duration::from_millis(1)).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frame_that_is_too_long_ends_its_stream_only() {
     let [one, mut two] = <[Member; 2]>::try_from(linked(2, &Limits::default()).await).ok().unwrap();
-    let mut near = one.mesh.open(TWO, Lane::Names).await.unwrap();
+    let mut near = one.mesh.open(TWO, StreamKind::Names).await.unwrap();
     let mut far = two.incoming.recv().await.unwrap().stream;
     near.write_frame(Bytes::from(vec![0; 2000])).await.unwrap();
     assert_eq!(far.read_frame(1000).await, Err(LinkError::FrameTooLarge { bytes: 2000, bytes_max: 1000 }));
@@ -333,7 +338,7 @@ async fn a_frame_that_is_too_long_ends_its_stream_only() {
 async fn each_side_notices_when_the_other_hangs_up() {
     let [one, mut two] = <[Member; 2]>::try_from(linked(2, &Limits::default()).await).ok().unwrap();
     // A watch: the request is whole, and only the answer goes on.
-    let mut near = one.mesh.open(TWO, Lane::Carry).await.unwrap();
+    let mut near = one.mesh.open(TWO, StreamKind::Forward).await.unwrap();
     near.write_frame(Bytes::from_static(b"watch")).await.unwrap();
     near.finish().unwrap();
     let mut far = two.incoming.recv().await.unwrap().stream;
@@ -347,14 +352,14 @@ async fn each_side_notices_when_the_other_hangs_up() {
     assert!(far.write_frame(Bytes::from_static(b"event")).await.is_err());
     println!("the serving side noticed after {:?}", since.elapsed());
     // And the other way: an answer that is given up never looks complete.
-    let mut near = one.mesh.open(TWO, Lane::Carry).await.unwrap();
+    let mut near = one.mesh.open(TWO, StreamKind::Forward).await.unwrap();
     let mut far = two.incoming.recv().await.unwrap().stream;
     far.write_frame(Bytes::from_static(b"event")).await.unwrap();
     assert_eq!(near.read_frame(100).await.unwrap().unwrap(), "event");
     drop(far);
     assert_eq!(near.read_frame(100).await, Err(LinkError::HungUp { code: 0 }));
     // And when the whole mesh goes down.
-    let mut near = one.mesh.open(TWO, Lane::Carry).await.unwrap();
+    let mut near = one.mesh.open(TWO, StreamKind::Forward).await.unwrap();
     let _far = two.incoming.recv().await.unwrap().stream;
     two.mesh.shutdown().await;
     let end = near.read_frame(100).await;
@@ -365,10 +370,10 @@ async fn each_side_notices_when_the_other_hangs_up() {
 async fn a_stream_is_refused_when_too_many_wait() {
     let limits = Limits { incoming_streams_max: 2, ..Limits::default() };
     let [one, mut two] = <[Member; 2]>::try_from(linked(2, &limits).await).ok().unwrap();
-    let _first = one.mesh.open(TWO, Lane::Carry).await.unwrap();
-    let _second = one.mesh.open(TWO, Lane::Carry).await.unwrap();
+    let _first = one.mesh.open(TWO, StreamKind::Forward).await.unwrap();
+    let _second = one.mesh.open(TWO, StreamKind::Forward).await.unwrap();
     until(async || two.incoming.len() == 2).await;
-    let refused = one.mesh.call(TWO, Lane::Raft, Bytes::from_static(b"x"), LONG).await;
+    let refused = one.mesh.call(TWO, StreamKind::Raft, Bytes::from_static(b"x"), LONG).await;
     assert!(matches!(&refused, Err(error @ LinkError::Refused { .. }) if error.nothing_done()), "{refused:?}");
     two.incoming.recv().await.unwrap();
     two.incoming.recv().await.unwrap();
@@ -379,7 +384,7 @@ async fn a_stream_is_refused_when_too_many_wait() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_whose_stream_was_given_up_unread_can_be_made_elsewhere() {
     let [one, mut two] = <[Member; 2]>::try_from(linked(2, &Limits::default()).await).ok().unwrap();
-    let call = async || one.mesh.call(TWO, Lane::Raft, Bytes::from_static(b"x"), LONG).await;
+    let call = async || one.mesh.call(TWO, StreamKind::Raft, Bytes::from_static(b"x"), LONG).await;
     let (given_up, ()) = tokio::join!(call(), async { drop(two.incoming.recv().await.unwrap()) });
     assert!(matches!(&given_up, Err(error @ LinkError::Refused { .. }) if error.nothing_done()), "{given_up:?}");
     let read_first = async {
@@ -404,19 +409,20 @@ async fn an_answer_has_arrived_when_it_is_given() {
         let answering = async {
             let mut stream = two.incoming.recv().await.unwrap().stream;
             stream.read_frame(100).await.unwrap();
-            stream.answer(Bytes::from(vec![7; 100_000])).await.unwrap();
+            stream.respond(Bytes::from(vec![7; 100_000])).await.unwrap();
             two.mesh.shutdown().await;
         };
-        let (answer, ()) = tokio::join!(one.mesh.call(TWO, Lane::Raft, Bytes::from_static(b"x"), LONG), answering);
-        assert_eq!(answer.unwrap().len(), 100_000);
+        let (response, ()) =
+            tokio::join!(one.mesh.call(TWO, StreamKind::Raft, Bytes::from_static(b"x"), LONG), answering);
+        assert_eq!(response.unwrap().len(), 100_000);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_that_is_not_answered_ends_in_time_and_says_so() {
     let [one, mut two] = <[Member; 2]>::try_from(linked(2, &Limits::default()).await).ok().unwrap();
-    let unanswered = one.mesh.call(TWO, Lane::Raft, Bytes::from_static(b"x"), Duration::from_millis(300)).await;
-    assert!(matches!(unanswered, Err(LinkError::Unanswered { .. })), "{unanswered:?}");
+    let no_response = one.mesh.call(TWO, StreamKind::Raft, Bytes::from_static(b"x"), Duration::from_millis(300)).await;
+    assert!(matches!(no_response, Err(LinkError::NoResponse { .. })), "{no_response:?}");
     let mut stream = two.incoming.recv().await.unwrap().stream;
     stream.hung_up().await;
     assert_eq!(stream.read_frame(100).await.unwrap().unwrap(), "x");
@@ -430,11 +436,11 @@ async fn a_peer_that_is_not_there_fails_fast() {
     let peers = vec![peer(2, "us", nobody)];
     let since = Instant::now();
     let one = start(socket_one, peer(1, "eu", address), peers, authority.identity(1, "eu"), Limits::default());
-    assert!(matches!(one.mesh.open(TWO, Lane::Raft).await, Err(LinkError::Unreachable { .. })));
+    assert!(matches!(one.mesh.open(TWO, StreamKind::Raft).await, Err(LinkError::Unreachable { .. })));
     assert!(since.elapsed() >= Duration::from_millis(900), "the first one waits for the dial");
     let since = Instant::now();
     for _ in 0..100 {
-        let call = one.mesh.call(TWO, Lane::Raft, Bytes::new(), LONG).await;
+        let call = one.mesh.call(TWO, StreamKind::Raft, Bytes::new(), LONG).await;
         assert!(matches!(call, Err(LinkError::Unreachable { .. })), "{call:?}");
     }
     println!("100 calls to nobody took {:?}", since.elapsed());
@@ -445,7 +451,7 @@ async fn a_peer_that_is_not_there_fails_fast() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shutdown_leaves_no_task_behind() {
     let members = linked(3, &Limits::default()).await;
-    let _carried = members[0].mesh.open(TWO, Lane::Carry).await.unwrap();
+    let _forwarded = members[0].mesh.open(TWO, StreamKind::Forward).await.unwrap();
     for member in &members {
         member.mesh.shutdown().await;
     }
@@ -505,7 +511,7 @@ async fn a_peer_that_was_killed_and_started_again_is_usable_at_once() {
     let unreachable = peer(1, "eu", nobody);
     // In the last two rounds the peer does not dial us: its answers to packets of the dead link must do.
     for known in [me.clone(), me, unreachable.clone(), unreachable] {
-        let mut watch = opened(&one.mesh, TWO, Lane::Carry).await;
+        let mut watch = opened(&one.mesh, TWO, StreamKind::Forward).await;
         two = tokio::task::spawn_blocking(move || {
             two.kill();
             two
@@ -539,7 +545,7 @@ async fn a_link_that_is_cut_is_noticed_and_comes_back_when_it_is_healed() {
     let two = start(socket_two, peer(2, "us", address_two), far, authority.identity(2, "us"), Limits::default());
     let _echoes = (echo(one.incoming), echo(two.incoming));
     until(async || calls(&one.mesh, TWO).await && calls(&two.mesh, ONE).await).await;
-    let mut watch = opened(&one.mesh, TWO, Lane::Carry).await;
+    let mut watch = opened(&one.mesh, TWO, StreamKind::Forward).await;
     cable_one.cut();
     cable_two.cut();
     let since = Instant::now();
@@ -563,30 +569,30 @@ async fn an_upload_arrives_whole_or_fails() {
     let upload = net.upload(TWO, head, Box::new(std::io::Cursor::new(sent)), LONG);
     let serve = async {
         let incoming = two.incoming.recv().await.unwrap();
-        assert_eq!(incoming.lane, Lane::RaftUpload);
+        assert_eq!(incoming.stream_kind, StreamKind::RaftUpload);
         let mut stream = incoming.stream;
         assert_eq!(stream.read_frame(100).await.unwrap().unwrap(), "snapshot 7");
         let mut received = Vec::new();
         while let Some(chunk) = stream.read_chunk().await.unwrap() {
             received.extend_from_slice(&chunk);
         }
-        stream.answer(Bytes::from_static(b"done")).await.unwrap();
+        stream.respond(Bytes::from_static(b"done")).await.unwrap();
         received
     };
     let since = Instant::now();
-    let (answer, received) = tokio::join!(upload, serve);
+    let (response, received) = tokio::join!(upload, serve);
     println!("20 MB were uploaded in {:?}", since.elapsed());
-    assert_eq!(answer.unwrap(), "done");
+    assert_eq!(response.unwrap(), "done");
     assert!(received == body, "the bytes are the same");
 
     // The other end may answer early.
     let upload = net.upload(TWO, Bytes::new(), Box::new(std::io::repeat(1)), LONG);
     let serve = async {
         let stream = two.incoming.recv().await.unwrap().stream;
-        stream.answer(Bytes::from_static(b"no room")).await.unwrap();
+        stream.respond(Bytes::from_static(b"no room")).await.unwrap();
     };
-    let (answer, ()) = tokio::join!(upload, serve);
-    assert_eq!(answer.unwrap(), "no room");
+    let (response, ()) = tokio::join!(upload, serve);
+    assert_eq!(response.unwrap(), "no room");
 
     // A source that fails leaves an error at the other end, not a short snapshot.
     // (More than the windows hold, so that the stream has begun at the other end.)
@@ -602,8 +608,8 @@ async fn an_upload_arrives_whole_or_fails() {
             }
         }
     };
-    let (answer, end) = tokio::join!(upload, serve);
-    assert!(matches!(answer, Err(NetError::Unanswered { .. })));
+    let (response, end) = tokio::join!(upload, serve);
+    assert!(matches!(response, Err(NetError::NoResponse { .. })));
     assert_eq!(end, Err(LinkError::HungUp { code: 0 }));
     let nowhere = net.call(THREE, Bytes::new(), LONG).await;
     assert!(matches!(nowhere, Err(NetError::Unreachable { daemon: THREE, .. })));

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use hanse_base::id::DaemonId;
 use hanse_sync::error::{LinkError, MeshError};
 use hanse_sync::identity::Identity;
-use hanse_sync::lane::Lane;
 use hanse_sync::limit::Limits;
 use hanse_sync::mesh::{LinkState, Mesh};
 use hanse_sync::peer::{Guests, Peer};
+use hanse_sync::stream_kind::StreamKind;
 
 use crate::support::{Authority, Cable, Member, echo, opened, peer, socket, start, stranger, until};
 use tokio::task::JoinSet;
@@ -46,7 +46,7 @@ impl Town {
     }
 
     async fn call(&self, to: DaemonId) -> Result<Bytes, LinkError> {
-        self.mesh.call(to, Lane::Raft, Bytes::from_static(b"hello"), LONG).await
+        self.mesh.call(to, StreamKind::Raft, Bytes::from_static(b"hello"), LONG).await
     }
 }
 
@@ -71,11 +71,11 @@ async fn peers_come_and_go() {
     assert_eq!(one.mesh.links().len(), 2);
 
     // Three is removed: it sees its links end at once, with the reason, and is not let in again.
-    let mut watch = opened(&three.mesh, ONE, Lane::Carry).await;
+    let mut watch = opened(&three.mesh, ONE, StreamKind::Forward).await;
     watch.write_frame(Bytes::from_static(b"watch")).await.unwrap();
     let echoed = watch.read_frame(100).await.unwrap().unwrap();
     assert_eq!(echoed, "watch");
-    let mut standing = three.mesh.open(ONE, Lane::Carry).await.unwrap();
+    let mut standing = three.mesh.open(ONE, StreamKind::Forward).await.unwrap();
     let since = Instant::now();
     one.knows(&[&two]);
     let end = standing.read_frame(100).await;
@@ -128,7 +128,7 @@ async fn a_peer_whose_address_changed_is_dialed_there_and_nothing_fails() {
     two.mesh.set_peers(vec![Peer { address: nobody, ..one.me.clone() }], Guests::Nobody).unwrap();
     one.mesh.set_peers(vec![there], Guests::Nobody).unwrap();
     until(async || one.call(TWO).await.is_ok()).await;
-    let mut begun = opened(&one.mesh, TWO, Lane::Carry).await;
+    let mut begun = opened(&one.mesh, TWO, StreamKind::Forward).await;
     one.knows(&[&two]);
     let bulk_since = |mesh: &Mesh| match &mesh.links()[0].bulk {
         LinkState::Connected { since, .. } => Some(*since),
@@ -146,7 +146,7 @@ async fn a_peer_whose_address_changed_is_dialed_there_and_nothing_fails() {
     cable.cut();
     for _ in 0..20 {
         one.call(TWO).await.unwrap();
-        let mut stream = one.mesh.open(TWO, Lane::Carry).await.unwrap();
+        let mut stream = one.mesh.open(TWO, StreamKind::Forward).await.unwrap();
         stream.write_frame(Bytes::from_static(b"new")).await.unwrap();
         assert_eq!(stream.read_frame(100).await.unwrap().unwrap(), "new");
     }
@@ -211,13 +211,13 @@ async fn a_daemon_of_the_own_region_is_a_guest_until_it_is_named() {
     one.mesh.set_peers(vec![], all_but(&[THREE])).unwrap();
     until(async || two.call(ONE).await.is_ok() && one.call(TWO).await.is_ok()).await;
     assert_eq!(one.mesh.links()[0].peer, two.me, "it listens where it dialed from");
-    let mut standing = opened(&two.mesh, ONE, Lane::Carry).await;
+    let mut standing = opened(&two.mesh, ONE, StreamKind::Forward).await;
     // It becomes a peer, and a guest again, without losing a link.
     one.knows(&[&two]);
     one.mesh.set_peers(vec![], all_but(&[THREE])).unwrap();
     standing.write_frame(Bytes::from_static(b"still")).await.unwrap();
     assert_eq!(standing.read_frame(100).await.unwrap().unwrap(), "still");
-    let mut standing = opened(&two.mesh, ONE, Lane::Carry).await;
+    let mut standing = opened(&two.mesh, ONE, StreamKind::Forward).await;
     one.mesh.set_peers(vec![], all_but(&[TWO])).unwrap();
     let end = standing.read_frame(100).await;
     assert!(matches!(&end, Err(LinkError::Lost { why }) if why.contains("no longer a member")), "{end:?}");
@@ -253,9 +253,9 @@ async fn is_let_in(authority: &Authority, identity: &Identity) -> Result<(), Str
     let one = town(authority, 1);
     one.mesh.set_peers(vec![peer(7, "eu", "127.0.0.1:9".parse().unwrap())], Guests::Nobody).unwrap();
     let connection = stranger(identity, b"hanse/1", one.me.address).await?;
-    let mut greeting = connection.open_uni().await.map_err(|error| error.to_string())?;
-    greeting.write_all(&[1, 1, 0, 0, 0, 0, 0, 0, 0, 7]).await.map_err(|error| error.to_string())?;
-    greeting.finish().map_err(|error| error.to_string())?;
+    let mut hello = connection.open_uni().await.map_err(|error| error.to_string())?;
+    hello.write_all(&[1, 1, 0, 0, 0, 0, 0, 0, 0, 7]).await.map_err(|error| error.to_string())?;
+    hello.finish().map_err(|error| error.to_string())?;
     connection.accept_uni().await.map(drop).map_err(|error| error.to_string())
 }
 
@@ -298,17 +298,20 @@ async fn renewed_identities_fail_no_call_and_one_that_is_not_renewed_is_cut_off(
     one.knows(&[&two]);
     two.knows(&[&one]);
     until(async || one.call(TWO).await.is_ok() && two.call(ONE).await.is_ok()).await;
-    drop((opened(&one.mesh, TWO, Lane::Carry).await, opened(&two.mesh, ONE, Lane::Carry).await));
+    drop((opened(&one.mesh, TWO, StreamKind::Forward).await, opened(&two.mesh, ONE, StreamKind::Forward).await));
     let stop = Arc::new(AtomicBool::new(false));
     let mut callers = JoinSet::new();
-    for (mesh, to, lane) in [(&one.mesh, TWO, Lane::Raft), (&two.mesh, ONE, Lane::Carry), (&one.mesh, TWO, Lane::Carry)]
-    {
+    for (mesh, to, stream_kind) in [
+        (&one.mesh, TWO, StreamKind::Raft),
+        (&two.mesh, ONE, StreamKind::Forward),
+        (&one.mesh, TWO, StreamKind::Forward),
+    ] {
         let (mesh, stop) = (mesh.clone(), Arc::clone(&stop));
         callers.spawn(async move {
             let mut calls = 0;
             while !stop.load(Ordering::SeqCst) {
-                let answer = mesh.call(to, lane, Bytes::from_static(b"x"), LONG).await;
-                assert_eq!(answer, Ok(Bytes::from_static(b"x")), "call {calls} failed");
+                let response = mesh.call(to, stream_kind, Bytes::from_static(b"x"), LONG).await;
+                assert_eq!(response, Ok(Bytes::from_static(b"x")), "call {calls} failed");
                 calls += 1;
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
@@ -331,7 +334,7 @@ async fn renewed_identities_fail_no_call_and_one_that_is_not_renewed_is_cut_off(
         println!("{} calls in {:?}, none failed", calls.unwrap(), began.elapsed());
     }
     // Two renews no longer. Its certificate ends on a standing link, too.
-    let mut standing = two.mesh.open(ONE, Lane::Carry).await.unwrap();
+    let mut standing = two.mesh.open(ONE, StreamKind::Forward).await.unwrap();
     let since = Instant::now();
     while since.elapsed() < LIFE + Duration::from_secs(2) {
         one.mesh.set_identity(&identity(1)).unwrap();

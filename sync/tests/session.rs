@@ -9,12 +9,12 @@ use hanse_base::id::{DaemonId, GroupId};
 use hanse_base::net::BoxFuture;
 use hanse_sync::cursor::{Changes, Cursor, Position};
 use hanse_sync::error::LinkError;
-use hanse_sync::lane::Lane;
 use hanse_sync::limit::Limits;
 use hanse_sync::mesh::Mesh;
 use hanse_sync::message::{BATCH_BYTES_MAX, CHANGES_MAX, Message, Notice, Refusal};
 use hanse_sync::session::{Batch, Beat, ChangeSource, Pulled, Puller, SessionError, serve};
 use hanse_sync::stream::Stream;
+use hanse_sync::stream_kind::StreamKind;
 
 use crate::support::{Member, linked};
 use tokio::sync::watch;
@@ -103,7 +103,7 @@ fn group() -> GroupId {
 
 async fn streams(limits: &Limits) -> (Member, Member, Stream, Stream) {
     let [one, mut two] = <[Member; 2]>::try_from(linked(2, limits).await).ok().unwrap();
-    let near = one.mesh.open(TWO, Lane::Tree).await.unwrap();
+    let near = one.mesh.open(TWO, StreamKind::Tree).await.unwrap();
     let far = two.incoming.recv().await.unwrap().stream;
     (one, two, near, far)
 }
@@ -172,7 +172,7 @@ async fn a_session_goes_on_from_the_cursor_of_the_last() {
     let held = puller.cursor().clone();
     drop(puller);
     book.write(0, b"b".to_vec());
-    let near = one.mesh.open(TWO, Lane::Tree).await.unwrap();
+    let near = one.mesh.open(TWO, StreamKind::Tree).await.unwrap();
     let far = two.incoming.recv().await.unwrap().stream;
     tasks.spawn(serve(far, Beat::default(), move |_| ready(Some(again))));
     let mut puller = Puller::start(near, group(), held, 0, Beat::default()).await.unwrap();
@@ -200,7 +200,7 @@ async fn a_notice_comes_first_and_again_when_it_changes_and_never_twice() {
     let held = puller.cursor().clone();
     drop(puller);
     // A later session knows what is held; a source that knows less says nothing.
-    let near = one.mesh.open(TWO, Lane::Tree).await.unwrap();
+    let near = one.mesh.open(TWO, StreamKind::Tree).await.unwrap();
     let far = two.incoming.recv().await.unwrap().stream;
     tasks.spawn(serve(far, Beat::default(), move |_| ready(Some(again))));
     let mut puller = Puller::start(near, group(), held, 7, Beat::default()).await.unwrap();
@@ -210,7 +210,7 @@ async fn a_notice_comes_first_and_again_when_it_changes_and_never_twice() {
     assert!(matches!(puller.next().await, Ok(Pulled::Changes(_))));
     assert!(matches!(puller.next().await, Ok(Pulled::CaughtUp { .. })));
     // One that says the same again, or less, is at fault.
-    let near = one.mesh.open(TWO, Lane::Tree).await.unwrap();
+    let near = one.mesh.open(TWO, StreamKind::Tree).await.unwrap();
     let mut far = two.incoming.recv().await.unwrap().stream;
     let mut puller = Puller::start(near, group(), Cursor::default(), 7, Beat::default()).await.unwrap();
     let stale = Message::Notice(Notice { version: 7, bytes: Bytes::new() });
@@ -253,12 +253,12 @@ async fn heartbeats_keep_an_idle_session_and_silence_ends_it() {
     assert!(idle.is_err(), "nothing but heartbeats came: {idle:?}");
     assert!(tasks.try_join_next().is_none(), "the source hears the puller");
     // A source that says nothing, and a puller that says nothing.
-    let near = one.mesh.open(TWO, Lane::Tree).await.unwrap();
+    let near = one.mesh.open(TWO, StreamKind::Tree).await.unwrap();
     let silent_far = two.incoming.recv().await.unwrap().stream;
     let mut puller = Puller::start(near, group(), Cursor::default(), 0, beat).await.unwrap();
     assert_eq!(puller.next().await, Err(SessionError::Silent(beat.silence_max)));
     drop(silent_far);
-    let _silent_near = one.mesh.open(TWO, Lane::Tree).await.unwrap();
+    let _silent_near = one.mesh.open(TWO, StreamKind::Tree).await.unwrap();
     let far = two.incoming.recv().await.unwrap().stream;
     assert_eq!(serve(far, beat, |_| ready(None)).await.unwrap_err(), SessionError::Silent(beat.silence_max));
 }

@@ -26,7 +26,7 @@ pub enum NetError {
     },
     /// The request may have arrived: its outcome is unknown.
     #[error("no answer from daemon {daemon}: {why}")]
-    Unanswered {
+    NoResponse {
         /// The daemon that was called.
         daemon: DaemonId,
         /// The transport's error message.

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use serde_json::{Value, json};
@@ -36,7 +36,7 @@ pub(crate) fn step(state: &State, key: &Key, settings: &Settings, task: &Task, n
     let mut value = live.clone();
     fields_of(&mut value, "status").insert(field.to_owned(), content);
     let resource = ("certificates.k8s.io", "certificatesigningrequests");
-    Write { resource, part: Part::Status, manager: CONTROLLER_MANAGER, wall_ms: now.wall_ms }
+    Write { resource, part: Subresource::Status, manager: CONTROLLER_MANAGER, wall_ms: now.wall_ms }
         .update(Some(&live), &mut value);
     let mut batch = task.batch();
     batch.replace(key, object, draft(&value));
@@ -52,7 +52,7 @@ fn sign(signer: &dyn Signer, key: &Key, spec: &Value, now_s: u64) -> Result<Stri
     if request.len() > REQUEST_BYTES_MAX {
         return Err(format!("spec.request must have at most {REQUEST_BYTES_MAX} bytes"));
     }
-    let life_s = spec["expirationSeconds"].as_u64().map_or(LIFE_S_MAX, |wanted| wanted.min(LIFE_S_MAX));
+    let life_s = spec["expirationSeconds"].as_u64().map_or(LIFE_S_MAX, |desired| desired.min(LIFE_S_MAX));
     signer.sign(&key.cluster(), &request, now_s.saturating_sub(BACKDATE_S)..now_s + life_s)
 }
 

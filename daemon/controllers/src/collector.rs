@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::batch::Batch;
 use crate::misplaced;
 use crate::object::{draft, parse};
-use crate::reference::{Definitions, Owner, Reference, is_elsewhere, look, references, waits_in_foreground, without};
+use crate::reference::{Crds, Owner, Reference, is_elsewhere, look, references, waits_in_foreground, without};
 use crate::removal::{Propagation, release, remove};
 use crate::task::{Now, Step, Task, Walk};
 
@@ -29,22 +29,22 @@ const CIRCLE_DEPENDENTS_MAX: usize = 100_000;
 const CIRCLE_WAITING_MAX: usize = 1_000;
 
 /// Context of one garbage collection step: the state that it reads and the batch that it writes.
-pub(crate) struct Bench<'a> {
+pub(crate) struct Collection<'a> {
     pub(crate) state: &'a State,
-    pub(crate) definitions: &'a mut Definitions,
+    pub(crate) crds: &'a mut Crds,
     pub(crate) batch: Batch,
     pub(crate) wall_ms: u64,
 }
 
 /// An owner that is known to have been deleted.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Gone<'a> {
+pub(crate) struct DeletedOwner<'a> {
     /// Empty for a cluster-scoped owner.
     pub(crate) namespace: &'a str,
     pub(crate) uid: &'a str,
 }
 
-impl Gone<'_> {
+impl DeletedOwner<'_> {
     /// Whether a reference held by an object in `namespace` points to this owner. A namespaced owner owns nothing
     /// outside its namespace.
     fn is_meant(&self, namespace: &str, reference: &Reference<'_>) -> bool {
@@ -67,10 +67,10 @@ pub(crate) enum Verdict {
     Unresolved,
 }
 
-impl Bench<'_> {
+impl Collection<'_> {
     /// Decides about one object from the state of its owners. `gone` is an owner known to be deleted, possibly with its
     /// CRD.
-    pub(crate) fn judge(&mut self, key: &Key, gone: Option<Gone<'_>>) -> Verdict {
+    pub(crate) fn judge(&mut self, key: &Key, gone: Option<DeletedOwner<'_>>) -> Verdict {
         // An object that is already being deleted needs no decision.
         let Some(object) = self.state.get(key).filter(|object| !object.deleting()) else { return Verdict::Stays };
         let value = parse(&object.bytes());
@@ -78,7 +78,7 @@ impl Bench<'_> {
         let (mut solid, mut loose, mut waiting) = (false, Vec::new(), false);
         for reference in &references {
             let place = (&key.cluster(), key.namespace());
-            match look(self.state, place, reference, self.definitions) {
+            match look(self.state, place, reference, self.crds) {
                 Owner::Solid => solid = true,
                 Owner::Dangling => loose.push(*reference),
                 Owner::Waiting => {
@@ -147,7 +147,7 @@ impl Bench<'_> {
     fn report_misplaced(&mut self, key: &Key, value: &Value, loose: &[Reference<'_>]) {
         for reference in loose {
             let place = (&key.cluster(), key.namespace());
-            if is_elsewhere(self.state, place, reference, self.definitions) {
+            if is_elsewhere(self.state, place, reference, self.crds) {
                 misplaced::report(self.state, &mut self.batch, self.wall_ms, key, value, reference);
             }
         }
@@ -161,13 +161,13 @@ impl Bench<'_> {
 /// The next step for a deleted owner: examines its dependents in order.
 pub(crate) fn abandoned(
     state: &State,
-    definitions: &mut Definitions,
+    crds: &mut Crds,
     cluster: &ClusterId,
-    gone: Gone<'_>,
+    gone: DeletedOwner<'_>,
     task: &mut Task,
     now: Now,
 ) -> Step {
-    let mut bench = Bench { state, definitions, batch: task.batch(), wall_ms: now.wall_ms };
+    let mut bench = Collection { state, crds, batch: task.batch(), wall_ms: now.wall_ms };
     walk(&mut bench, cluster, gone.uid, &mut task.walk, |bench, key| {
         bench.judge(key, Some(gone));
         false
@@ -181,26 +181,20 @@ pub(crate) fn abandoned(
 
 /// The next step for an object that was created with owners or whose owners changed. Also returns whether the kind of
 /// one owner is unknown.
-pub(crate) fn dependent(
-    state: &State,
-    definitions: &mut Definitions,
-    key: &Key,
-    task: &Task,
-    now: Now,
-) -> (Step, bool) {
-    let mut bench = Bench { state, definitions, batch: task.batch(), wall_ms: now.wall_ms };
+pub(crate) fn dependent(state: &State, crds: &mut Crds, key: &Key, task: &Task, now: Now) -> (Step, bool) {
+    let mut bench = Collection { state, crds, batch: task.batch(), wall_ms: now.wall_ms };
     let verdict = bench.judge(key, None);
     let step = if bench.batch.is_empty() { Step::Gone } else { bench.into_step() };
     (step, verdict == Verdict::Unresolved)
 }
 
 /// The next step for an owner with the `orphan` or `foregroundDeletion` finalizer.
-pub(crate) fn waiting(state: &State, definitions: &mut Definitions, key: &Key, task: &mut Task, now: Now) -> Step {
+pub(crate) fn waiting(state: &State, crds: &mut Crds, key: &Key, task: &mut Task, now: Now) -> Step {
     let Some(object) = state.get(key).filter(|object| object.awaits_collection()) else { return Step::Gone };
     let value = parse(&object.bytes());
     let (cluster, uid) = (key.cluster(), metadata::uid(&value).to_owned());
     let orphans = metadata::finalizers(&value).any(|finalizer| finalizer == FINALIZER_ORPHAN);
-    let mut bench = Bench { state, definitions, batch: task.batch(), wall_ms: now.wall_ms };
+    let mut bench = Collection { state, crds, batch: task.batch(), wall_ms: now.wall_ms };
     walk(&mut bench, &cluster, &uid, &mut task.walk, |bench, dependent| {
         if orphans { bench.free(dependent, &uid) } else { bench.blocks(dependent, (key, &uid)) }
     });
@@ -217,7 +211,7 @@ pub(crate) fn waiting(state: &State, definitions: &mut Definitions, key: &Key, t
     if release(key, object, value, finalizer, &mut bench.batch) { bench.into_step() } else { Step::Gone }
 }
 
-impl Bench<'_> {
+impl Collection<'_> {
     /// Orphans a dependent by removing its reference to the owner. Returns false: the dependent no longer blocks.
     fn free(&mut self, key: &Key, uid: &str) -> bool {
         if let Some(object) = self.state.get(key) {
@@ -289,11 +283,11 @@ fn unblock(value: &mut Value, which: impl Fn(&Value) -> bool) {
 
 /// Examines the next dependents, until the batch is full or the slice limit is reached.
 fn walk<'a>(
-    bench: &mut Bench<'a>,
+    bench: &mut Collection<'a>,
     cluster: &ClusterId,
     uid: &str,
     walk: &mut Walk,
-    mut decide: impl FnMut(&mut Bench<'a>, &Key) -> bool,
+    mut decide: impl FnMut(&mut Collection<'a>, &Key) -> bool,
 ) {
     if walk.ended {
         return;

@@ -39,12 +39,12 @@ pub(crate) struct Expiry {
     deadlines: BTreeSet<(u64, Key)>,
     /// Every event up to this revision has been parsed.
     parsed: Revision,
-    look: Option<Look>,
+    look: Option<ExpiryScan>,
 }
 
 /// A scan in progress.
 #[derive(Debug)]
-struct Look {
+struct ExpiryScan {
     after: Option<Key>,
     /// The revision at the start of the scan. Later changes are left to the next scan.
     up_to: Revision,
@@ -59,7 +59,7 @@ impl Expiry {
 
     /// The next step.
     pub(crate) fn step(&mut self, state: &State, task: &Task, now: Now) -> Step {
-        let look = self.look.get_or_insert_with(|| Look { after: None, up_to: state.revision(), ended: false });
+        let look = self.look.get_or_insert_with(|| ExpiryScan { after: None, up_to: state.revision(), ended: false });
         if !look.ended {
             let scope = events();
             let mut seen = 0;

@@ -20,36 +20,36 @@
 //!                         └─ expiry, signing, staged ◄─ outcomes ────┘
 //! ```
 //!
-//! The work queue ([`desk`]) is pure: the same states and times give the same transactions. The loop in [`run`] does
+//! The work queue ([`work_queue`]) is pure: the same states and times give the same transactions. The loop in [`run`] does
 //! the I/O.
 //!
-//! Reading order: [`run`], [`desk`], [`task`], `notice` (event triggers), `survey` (initial scan), `sweep`,
+//! Reading order: [`run`], [`work_queue`], [`task`], `triggers` (event triggers), `initial_scan` (initial scan), `sweep`,
 //! `namespace`, `workspace`, `collector`, then the others.
 
+pub mod controller_metrics;
 pub mod run;
 pub mod settings;
-pub mod tally;
 
-pub mod desk;
 pub mod task;
+pub mod work_queue;
 
 mod namespace;
 mod workspace;
 
-mod notice;
-mod survey;
+mod initial_scan;
+mod triggers;
 
 mod certificate;
+mod cluster_path;
 mod collector;
-mod definition;
-mod essentials;
+mod crd;
+mod crd_naming;
 mod misplaced;
+mod namespace_defaults;
 mod phase;
-mod place;
 mod quota;
 mod reference;
 mod removal;
-mod rival;
 mod role;
 mod signing;
 

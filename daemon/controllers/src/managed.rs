@@ -2,7 +2,7 @@
 //! conflict on such a field names the expected manager.
 
 use hanse_schema::apply::{Force, OneVersion, Set, Shape, Writer, ignored};
-use hanse_schema::kind::{self, Kind, Part, Shape as KindShape};
+use hanse_schema::kind::{self, Kind, Shape as KindShape, Subresource};
 use serde_json::Value;
 
 use crate::object::written_time;
@@ -14,7 +14,7 @@ pub(crate) const CONTROLLER_MANAGER: &str = "kube-controller-manager";
 pub(crate) struct Write<'a> {
     /// Group and plural of the kind.
     pub(crate) resource: (&'a str, &'a str),
-    pub(crate) part: Part,
+    pub(crate) part: Subresource,
     pub(crate) manager: &'a str,
     pub(crate) wall_ms: u64,
 }

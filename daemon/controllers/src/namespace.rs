@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::batch::Batch;
 use crate::object::{Condition, draft, fields_of, parse, set_condition};
-use crate::remaining::Remaining;
+use crate::remaining::RemainingObjects;
 use crate::task::{Now, Step, Task};
 
 /// Group-resource of namespaces.
@@ -60,7 +60,8 @@ fn finalize(key: &Key, namespace: &Arc<Object>, (batch, wall_ms): (&mut Batch, u
     }
     let finalized = others.len() != listed;
     set_spec_finalizers(&mut value, others);
-    let changed = set_conditions(&mut value, &Remaining::default(), wall_ms) | mark_terminating(&mut value) | finalized;
+    let changed =
+        set_conditions(&mut value, &RemainingObjects::default(), wall_ms) | mark_terminating(&mut value) | finalized;
     if changed {
         batch.replace(key, namespace, draft(&value));
     }
@@ -68,7 +69,7 @@ fn finalize(key: &Key, namespace: &Arc<Object>, (batch, wall_ms): (&mut Batch, u
 }
 
 /// Reports the remaining content in the status. Returns whether anything changed.
-fn report(key: &Key, namespace: &Arc<Object>, remaining: &Remaining, batch: &mut Batch, wall_ms: u64) -> bool {
+fn report(key: &Key, namespace: &Arc<Object>, remaining: &RemainingObjects, batch: &mut Batch, wall_ms: u64) -> bool {
     let mut value = parse(&namespace.bytes());
     let changed = set_conditions(&mut value, remaining, wall_ms) | mark_terminating(&mut value);
     if changed {
@@ -99,7 +100,7 @@ fn set_spec_finalizers(value: &mut Value, finalizers: Vec<String>) {
 }
 
 /// Sets all five conditions. Returns whether any changed.
-fn set_conditions(value: &mut Value, remaining: &Remaining, wall_ms: u64) -> bool {
+fn set_conditions(value: &mut Value, remaining: &RemainingObjects, wall_ms: u64) -> bool {
     let condition = |kind, failed: Option<(&'static str, String)>, reason, message: &str| match failed {
         Some((reason, message)) => Condition { kind, status: "True", severity: None, reason, message },
         None => Condition { kind, status: "False", severity: None, reason, message: message.to_owned() },

@@ -6,7 +6,7 @@
 
 use hanse_base::id::ClusterId;
 use hanse_schema::export::shown_name;
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::quantity::Quantity;
 use hanse_store::history::{Event, EventKind};
 use hanse_store::key::{Key, Scope};
@@ -40,7 +40,7 @@ const UNUSED: [&str; 11] = [
 ];
 
 /// Maps a store event to the item of the namespace whose quota usage it may have changed.
-pub(crate) fn noticed(state: &State, event: &Event) -> Option<Item> {
+pub(crate) fn triggered(state: &State, event: &Event) -> Option<Item> {
     let key = &event.key;
     let counts = event.kind != EventKind::Modified || key.resource() == RESOURCE_QUOTAS;
     if !counts || key.namespace().is_empty() || state.count(&quotas(None)) == 0 {
@@ -66,7 +66,8 @@ pub(crate) fn step(state: &State, place: (&ClusterId, &str), task: &Task, now: N
             let live = value.clone();
             fields_of(&mut value, "status").extend(status);
             let resource = ("", RESOURCE_QUOTAS);
-            let write = Write { resource, part: Part::Status, manager: CONTROLLER_MANAGER, wall_ms: now.wall_ms };
+            let write =
+                Write { resource, part: Subresource::Status, manager: CONTROLLER_MANAGER, wall_ms: now.wall_ms };
             write.update(Some(&live), &mut value);
             batch.replace(key, object, draft(&value));
         }

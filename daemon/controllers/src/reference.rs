@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use hanse_base::id::{ClusterId, Revision};
-use hanse_schema::export::{self, BINDINGS, BOUND_CLUSTER, BOUND_DEFINITIONS};
+use hanse_schema::export::{self, BINDINGS, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_schema::kind;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND};
 use hanse_store::key::{Key, Scope};
@@ -73,10 +73,9 @@ pub(crate) fn look(
     state: &State,
     (cluster, namespace): (&ClusterId, &str),
     reference: &Reference<'_>,
-    definitions: &mut Definitions,
+    crds: &mut Crds,
 ) -> Owner {
-    let Some((resource, namespaced)) = definitions.resource(state, cluster, reference.api_version, reference.kind)
-    else {
+    let Some((resource, namespaced)) = crds.resource(state, cluster, reference.api_version, reference.kind) else {
         return Owner::Unresolved;
     };
     if namespaced && namespace.is_empty() {
@@ -106,9 +105,9 @@ pub(crate) fn is_elsewhere(
     state: &State,
     (cluster, namespace): (&ClusterId, &str),
     reference: &Reference<'_>,
-    definitions: &mut Definitions,
+    crds: &mut Crds,
 ) -> bool {
-    if is_named_elsewhere(state, cluster, namespace, reference, definitions) {
+    if is_named_elsewhere(state, cluster, namespace, reference, crds) {
         return true;
     }
     let others =
@@ -116,9 +115,9 @@ pub(crate) fn is_elsewhere(
     others.take(DEPENDENTS_ASKED_MAX).any(|key| {
         let Some(other) = state.get(key).map(|object| parse(&object.bytes())) else { return false };
         references(&other).iter().filter(|other| other.uid == reference.uid).any(|other| {
-            let kind = definitions.resource(state, cluster, other.api_version, other.kind);
+            let kind = crds.resource(state, cluster, other.api_version, other.kind);
             kind.is_some_and(|(_, namespaced)| namespaced)
-                && matches!(look(state, (cluster, key.namespace()), other, definitions), Owner::Solid | Owner::Waiting)
+                && matches!(look(state, (cluster, key.namespace()), other, crds), Owner::Solid | Owner::Waiting)
         })
     })
 }
@@ -128,9 +127,9 @@ fn is_named_elsewhere(
     cluster: &ClusterId,
     namespace: &str,
     reference: &Reference<'_>,
-    definitions: &mut Definitions,
+    crds: &mut Crds,
 ) -> bool {
-    let Some((resource, true)) = definitions.resource(state, cluster, reference.api_version, reference.kind) else {
+    let Some((resource, true)) = crds.resource(state, cluster, reference.api_version, reference.kind) else {
         return false;
     };
     let scope = Scope { resource: "namespaces".to_owned(), cluster: Some(cluster.clone()), namespace: None };
@@ -142,11 +141,11 @@ fn is_named_elsewhere(
 
 /// Cache of parsed CRDs, so that a large CRD is not parsed once for each of its instances.
 #[derive(Debug, Default)]
-pub(crate) struct Definitions {
-    known: BTreeMap<Key, (Revision, Option<Definition>)>,
+pub(crate) struct Crds {
+    known: BTreeMap<Key, (Revision, Option<Crd>)>,
 }
 
-impl Definitions {
+impl Crds {
     /// The group-resource that objects of a kind are stored under, and whether they live in namespaces.
     fn resource(&mut self, state: &State, cluster: &ClusterId, version: &str, kind: &str) -> Option<(String, bool)> {
         let (group, version) = match version.split_once('/') {
@@ -187,7 +186,7 @@ impl Definitions {
             let mut of_group =
                 export::bound_resources(&binding).filter(|(_, entry)| export::resource_of(entry).0 == group);
             of_group.find_map(|(storage, _)| {
-                let key = Key::new(BOUND_DEFINITIONS, &place, &storage, &export::bound_export(&binding)).ok()?;
+                let key = Key::new(BOUND_CRDS, &place, &storage, &export::bound_export(&binding)).ok()?;
                 Some((storage, self.of(state, &key, version, kind)?.1))
             })
         })
@@ -197,14 +196,14 @@ impl Definitions {
     fn of(&mut self, state: &State, key: &Key, version: &str, kind: &str) -> Option<(String, bool)> {
         let object = state.get(key)?;
         if self.known.get(key).is_none_or(|(revision, _)| *revision != object.revision()) {
-            if self.known.len() >= DEFINITIONS_KNOWN_MAX {
+            if self.known.len() >= CRDS_KNOWN_MAX {
                 self.known.clear();
             }
             let read = serde_json::from_slice(&object.bytes()).ok();
             self.known.insert(key.clone(), (object.revision(), read));
         }
-        let (_, definition) = self.known.get(key)?;
-        let spec = &definition.as_ref()?.spec;
+        let (_, crd) = self.known.get(key)?;
+        let spec = &crd.as_ref()?.spec;
         let serves = spec.versions.iter().any(|other| other.served && other.name == version);
         (serves && spec.names.kind == kind).then(|| (key.name().to_owned(), spec.scope == "Namespaced"))
     }
@@ -212,7 +211,7 @@ impl Definitions {
 
 /// The few fields of a CustomResourceDefinition that say which resource it defines.
 #[derive(Debug, Deserialize)]
-struct Definition {
+struct Crd {
     spec: Spec,
 }
 
@@ -249,7 +248,7 @@ pub(crate) fn without(object: &Object, mut goes: impl FnMut(&str) -> bool) -> Va
 }
 
 /// Maximum number of cached CRDs. The cache is cleared when it is full.
-const DEFINITIONS_KNOWN_MAX: usize = 4_096;
+const CRDS_KNOWN_MAX: usize = 4_096;
 /// Maximum number of dependents in other namespaces that are checked in search of a misplaced owner.
 const DEPENDENTS_ASKED_MAX: usize = 16;
 /// Maximum number of namespaces that are searched for a misplaced owner. The result only decides whether an Event is

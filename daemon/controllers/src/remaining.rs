@@ -6,12 +6,12 @@ use hanse_schema::export::shown_name;
 
 /// Numbers of remaining objects, by group-resource and by finalizer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Remaining {
+pub(crate) struct RemainingObjects {
     resources: BTreeMap<String, u64>,
     finalizers: BTreeMap<String, u64>,
 }
 
-impl Remaining {
+impl RemainingObjects {
     /// Counts one remaining object with its finalizers.
     pub(crate) fn add(&mut self, resource: &str, finalizers: &[String]) {
         self.add_many(resource, 1);
@@ -64,11 +64,11 @@ fn listed(entries: impl Iterator<Item = String>) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::Remaining;
+    use super::RemainingObjects;
 
     #[test]
     fn what_remains_is_told_as_upstream_tells_it() {
-        let mut remaining = Remaining::default();
+        let mut remaining = RemainingObjects::default();
         assert_eq!((remaining.resources(), remaining.finalizers()), (None, None));
         remaining.add("leases.coordination.k8s.io", &["x/y".into()]);
         remaining.add("configmaps", &["x/y".into(), "a/b".into()]);
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_message_is_bounded() {
-        let mut remaining = Remaining::default();
+        let mut remaining = RemainingObjects::default();
         let finalizers: Vec<String> = (0..50).map(|number| format!("example.com/{number}")).collect();
         remaining.add("configmaps", &finalizers);
         assert!(remaining.finalizers().unwrap().ends_with(", and 30 more"));

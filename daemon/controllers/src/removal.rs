@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hanse_schema::definition::status;
+use hanse_schema::crd::status;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_store::key::Key;
 use hanse_store::object::Object;

@@ -14,9 +14,9 @@ use hanse_store::state::State;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Region, Txn};
 use serde_json::{Value, json};
 
-use crate::desk::{Answer, Desk};
 use crate::object::{begin_deletion, draft};
 use crate::task::{Item, Now};
+use crate::work_queue::{SubmitResult, WorkQueue};
 
 /// A Sunday in 2026.
 pub(crate) const WALL_MS: u64 = 1_795_348_800_000;
@@ -25,7 +25,7 @@ pub(crate) const WALL_MS: u64 = 1_795_348_800_000;
 pub(crate) struct Group {
     pub(crate) home: Arc<MemoryHome>,
     pub(crate) now: Now,
-    pub(crate) desk: Desk,
+    pub(crate) work_queue: WorkQueue,
 }
 
 impl Group {
@@ -33,14 +33,17 @@ impl Group {
         let home = MemoryHome::new(GroupId::new("eu").unwrap());
         let url = "https://127.0.0.1:6443".to_owned();
         let region = Region { name: RegionName::new("eu").unwrap(), url, founder: GroupId::new("eu").unwrap() };
-        let group =
-            Self { home, now: Now { wall_ms: WALL_MS, monotonic: Duration::from_secs(1) }, desk: Desk::default() };
+        let group = Self {
+            home,
+            now: Now { wall_ms: WALL_MS, monotonic: Duration::from_secs(1) },
+            work_queue: WorkQueue::default(),
+        };
         group.apply(vec![Operation::Describe(region), Operation::FoundRoot(Vec::new())]);
         group
     }
 
     pub(crate) fn state(&self) -> Arc<State> {
-        self.home.view()
+        self.home.read_local()
     }
 
     pub(crate) fn delete(&self, key: &Key) {
@@ -113,13 +116,13 @@ impl Group {
         let mut submitted = 0;
         for _ in 0..10_000 {
             let state = self.state();
-            self.desk.observe(&state, self.now);
-            let work = self.desk.plan(&state, self.now);
-            self.desk.check();
+            self.work_queue.observe(&state, self.now);
+            let work = self.work_queue.plan(&state, self.now);
+            self.work_queue.check();
             let items: BTreeSet<&Item> = work.iter().map(|work| &work.item).collect();
             assert_eq!(items.len(), work.len(), "what is under way at once is for different items");
             if work.is_empty() {
-                match self.desk.due() {
+                match self.work_queue.due() {
                     Some(due) if due < self.now.monotonic + Duration::from_secs(60) => {
                         self.now.monotonic = due.max(self.now.monotonic);
                         continue;
@@ -132,24 +135,24 @@ impl Group {
                 match fate(&work.txn) {
                     Fate::Answered => {
                         let outcome = self.home.apply(&[work.txn]).remove(0);
-                        self.desk.answered(work.item, &Answer::Outcome(outcome), self.now);
+                        self.work_queue.record_result(work.item, &SubmitResult::Outcome(outcome), self.now);
                     }
-                    Fate::Lost => self.desk.answered(work.item, &Answer::None, self.now),
+                    Fate::Lost => self.work_queue.record_result(work.item, &SubmitResult::None, self.now),
                     Fate::Unknown => {
                         self.home.apply(&[work.txn]);
-                        self.desk.answered(work.item, &Answer::None, self.now);
+                        self.work_queue.record_result(work.item, &SubmitResult::None, self.now);
                     }
                     Fate::Twice => {
                         let outcome = self.home.apply(&[work.txn.clone(), work.txn]).remove(0);
-                        self.desk.answered(work.item, &Answer::Outcome(outcome), self.now);
+                        self.work_queue.record_result(work.item, &SubmitResult::Outcome(outcome), self.now);
                     }
                     Fate::Crash => {
-                        self.desk = Desk::default();
+                        self.work_queue = WorkQueue::default();
                         break;
                     }
                     Fate::CrashAfter => {
                         self.home.apply(&[work.txn]);
-                        self.desk = Desk::default();
+                        self.work_queue = WorkQueue::default();
                         break;
                     }
                 }
@@ -159,7 +162,7 @@ impl Group {
     }
 
     /// Everything that readers can see, but for revisions and versions.
-    pub(crate) fn picture(&self) -> (BTreeMap<Key, Draft>, BTreeMap<ClusterId, (bool, Bytes)>) {
+    pub(crate) fn snapshot(&self) -> (BTreeMap<Key, Draft>, BTreeMap<ClusterId, (bool, Bytes)>) {
         let state = self.state();
         let mut objects = BTreeMap::new();
         for resource in state.resources() {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::ClusterId;
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
 use hanse_store::key::{Key, Scope};
@@ -110,7 +110,7 @@ fn with_rules(role: &Value, rules: Vec<Value>, wall_ms: u64) -> Value {
         applied.insert("rules".to_owned(), rules.clone().into());
     }
     let resource = ("rbac.authorization.k8s.io", "clusterroles");
-    let write = Write { resource, part: Part::Object, manager: MANAGER, wall_ms };
+    let write = Write { resource, part: Subresource::Object, manager: MANAGER, wall_ms };
     let mut changed = write.apply(role, &applied.into()).unwrap_or_else(|| role.clone());
     let has: Vec<Value> = changed["rules"].as_array().into_iter().flatten().map(written).collect();
     if let Some(fields) = changed.as_object_mut().filter(|fields| has != rules || !fields.contains_key("rules")) {

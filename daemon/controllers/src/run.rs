@@ -10,17 +10,17 @@ use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::{Changes, Wake};
 use hanse_store::home::{Home, HomeError};
 
-use crate::desk::{Answer, Desk, Work};
+use crate::controller_metrics::ControllerMetrics;
 use crate::settings::Settings;
-use crate::tally::Tally;
 use crate::task::Now;
+use crate::work_queue::{SubmitResult, Work, WorkQueue};
 
 /// The built-in controllers of one group, for one term.
 pub struct Controllers {
     home: Arc<dyn Home>,
     clock: Arc<dyn Clock>,
-    desk: Desk,
-    tally: Arc<Tally>,
+    work_queue: WorkQueue,
+    controller_metrics: Arc<ControllerMetrics>,
     /// False in a new term and after a failure: the local replica may lack transactions that have committed.
     is_current: bool,
 }
@@ -29,19 +29,19 @@ impl Controllers {
     /// Creates controllers with an empty work queue.
     #[must_use]
     pub fn new(home: Arc<dyn Home>, clock: Arc<dyn Clock>, settings: Settings) -> Self {
-        let tally = Arc::clone(&settings.tally);
-        Self { home, clock, desk: Desk::new(settings), tally, is_current: false }
+        let controller_metrics = Arc::clone(&settings.controller_metrics);
+        Self { home, clock, work_queue: WorkQueue::new(settings), controller_metrics, is_current: false }
     }
 
     async fn step(&mut self) -> Result<Wake, ReconcileError> {
-        let state = if self.is_current { self.home.view() } else { self.home.read().await? };
+        let state = if self.is_current { self.home.read_local() } else { self.home.read_linearizable().await? };
         self.is_current = true;
         let now = Now { wall_ms: self.clock.wall_ms(), monotonic: self.clock.monotonic() };
-        self.desk.observe(&state, now);
-        let work = self.desk.plan(&state, now);
-        self.tally.wait(self.desk.waiting());
+        self.work_queue.observe(&state, now);
+        let work = self.work_queue.plan(&state, now);
+        self.controller_metrics.wait(self.work_queue.waiting());
         if work.is_empty() {
-            let timeout = self.desk.due().map(|due| due.saturating_sub(now.monotonic));
+            let timeout = self.work_queue.due().map(|due| due.saturating_sub(now.monotonic));
             return Ok(Wake { timeout, changes: Some(Changes::Any(state.revision())), ..Wake::default() });
         }
         self.submit(work, now).await.inspect_err(|_| self.is_current = false)?;
@@ -54,16 +54,16 @@ impl Controllers {
         let outcomes = join_all(txns.into_iter().map(|txn| self.home.submit(txn))).await;
         let mut result = Ok(());
         for (item, outcome) in items.into_iter().zip(outcomes) {
-            self.tally.answered(outcome.is_ok());
+            self.controller_metrics.count_transaction(outcome.is_ok());
             let submitted = match outcome {
-                Ok(outcome) => Answer::Outcome(outcome),
-                Err(HomeError::TooLarge { .. }) => Answer::TooLarge,
+                Ok(outcome) => SubmitResult::Outcome(outcome),
+                Err(HomeError::TooLarge { .. }) => SubmitResult::TooLarge,
                 Err(error) => {
                     result = Err(error);
-                    Answer::None
+                    SubmitResult::None
                 }
             };
-            self.desk.answered(item, &submitted, now);
+            self.work_queue.record_result(item, &submitted, now);
         }
         result
     }
@@ -79,7 +79,7 @@ impl Reconciler for Controllers {
 
 impl Drop for Controllers {
     fn drop(&mut self) {
-        self.tally.wait(0);
+        self.controller_metrics.wait(0);
     }
 }
 
@@ -135,7 +135,7 @@ mod tests {
             Controllers::new(Arc::<MemoryHome>::clone(&home), Arc::new(SystemClock::default()), Settings::default())
         });
         let story = async {
-            let count = || home.view().ending_namespaces().count();
+            let count = || home.read_local().ending_namespaces().count();
             applied(&home, vec![namespace("a", true)]).await;
             others_run().await;
             assert_eq!(count(), 1, "a follower leaves it to the leader");

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hanse_base::id::ClusterId;
 use serde_json::Value;
 
-use crate::tally::Tally;
+use crate::controller_metrics::ControllerMetrics;
 
 /// The controllers' configuration. By default they do not recreate the default objects of a namespace.
 #[derive(Debug, Clone, Default)]
@@ -22,7 +22,7 @@ pub struct Settings {
     /// `None`: approved signing requests wait for a signer outside the daemon.
     pub signer: Option<Arc<dyn Signer>>,
     /// The controllers' metrics.
-    pub tally: Arc<Tally>,
+    pub controller_metrics: Arc<ControllerMetrics>,
 }
 
 /// Issues client certificates.

@@ -28,11 +28,11 @@ const SLICE_REQUESTS_MAX: usize = 500;
 
 /// The position of the current scan.
 #[derive(Debug, Default)]
-pub(crate) struct Signing {
+pub(crate) struct SigningScan {
     after: Option<Key>,
 }
 
-impl Signing {
+impl SigningScan {
     /// Whether the group has any signing requests.
     pub(crate) fn is_needed(state: &State) -> bool {
         state.count(&requests()) > 0

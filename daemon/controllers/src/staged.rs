@@ -45,11 +45,11 @@ mod tests {
         group.settle();
         assert_eq!(group.state().staged(&cluster("new")), 1, "it has an hour");
         let hour = Duration::from_millis(STAGE_MS);
-        assert!(group.desk.due().is_some_and(|due| due <= group.now.monotonic + hour), "and is not forgotten");
+        assert!(group.work_queue.due().is_some_and(|due| due <= group.now.monotonic + hour), "and is not forgotten");
         group.now.wall_ms = WALL_MS + STAGE_MS;
         group.now.monotonic += hour;
         group.settle();
         assert_eq!(group.state().stages().count(), 0);
-        assert_eq!(group.desk.waiting(), 0);
+        assert_eq!(group.work_queue.waiting(), 0);
     }
 }

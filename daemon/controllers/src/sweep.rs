@@ -3,7 +3,7 @@
 //! A sweep runs in slices, one transaction each, and remembers its position. The position may be lost at any time: a
 //! new sweep from the start finds the remaining objects.
 
-use hanse_schema::definition::status;
+use hanse_schema::crd::status;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -11,7 +11,7 @@ use hanse_store::state::State;
 use crate::batch::Batch;
 use crate::object::{begin_deletion, draft, finalizers, parse, written_time};
 use crate::reference::{CUSTOM_RESOURCE_DEFINITIONS, instances};
-use crate::remaining::Remaining;
+use crate::remaining::RemainingObjects;
 
 /// Maximum number of objects that one slice examines before it yields to other items.
 const SLICE_OBJECTS_MAX: usize = 2_000;
@@ -23,7 +23,7 @@ pub(crate) struct Sweep {
     after: Option<Key>,
     ended: bool,
     looked_at: u64,
-    remaining: Remaining,
+    remaining: RemainingObjects,
 }
 
 impl Sweep {
@@ -43,7 +43,7 @@ impl Sweep {
     }
 
     /// The objects that could not be removed.
-    pub(crate) fn remaining(&self) -> &Remaining {
+    pub(crate) fn remaining(&self) -> &RemainingObjects {
         &self.remaining
     }
 

@@ -22,7 +22,7 @@ pub struct Now {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Item {
     /// Workspaces to be deleted in cascade with their parent.
-    Doomed,
+    CascadingDeletion,
     /// A logical cluster whose deletion has begun.
     Cluster(ClusterId),
     /// A namespace whose deletion has begun.
@@ -30,7 +30,7 @@ pub enum Item {
     /// Old events.
     Expiry,
     /// The initial scan of a term, for all work other than terminating namespaces and logical clusters.
-    Survey,
+    InitialScan,
     /// The dependents of an owner that is gone.
     Abandoned {
         /// The logical cluster.
@@ -50,15 +50,15 @@ pub enum Item {
         uid: String,
     },
     /// A CustomResourceDefinition whose deletion has begun.
-    Definition(Key),
+    Crd(Key),
     /// A CustomResourceDefinition that waits for a name.
-    Rival(Key),
+    CrdNaming(Key),
     /// The quotas of a namespace.
     Quotas(ClusterId, String),
     /// A namespace whose default objects are missing or altered.
-    Essentials(Key),
+    NamespaceDefaults(Key),
     /// A logical cluster whose path, owner or phase disagrees with its Workspace.
-    Place(ClusterId),
+    ClusterPath(ClusterId),
     /// The aggregated ClusterRoles of a logical cluster.
     Roles(ClusterId),
     /// A signing request that may be due for its certificate.

@@ -21,7 +21,7 @@ use crate::batch::Batch;
 use crate::namespace::{KUBERNETES, NAMESPACES, mark_terminating, spec_finalizers};
 use crate::object::{Condition, begin_deletion, draft, fields_of, finalizers, parse, set_condition};
 use crate::phase::{copy_lists, names, set_phase};
-use crate::remaining::Remaining;
+use crate::remaining::RemainingObjects;
 use crate::role::CLUSTER_ROLES;
 use crate::task::{Now, Step, Task};
 
@@ -92,15 +92,15 @@ const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.
 
 struct Frame<'a> {
     id: &'a ClusterId,
-    namespaces: Vec<Part>,
-    descriptions: Vec<Part>,
+    namespaces: Vec<FrameObject>,
+    descriptions: Vec<FrameObject>,
     /// ClusterRoles and their bindings, with their finalizers.
     access: Vec<(Key, Arc<Object>, Vec<String>)>,
     children: u64,
 }
 
 /// One object of the frame.
-struct Part {
+struct FrameObject {
     key: Key,
     object: Arc<Object>,
     value: Value,
@@ -110,8 +110,8 @@ fn scope(id: &ClusterId, resource: &str) -> Scope {
     Scope { resource: resource.to_owned(), cluster: Some(id.clone()), namespace: None }
 }
 
-fn parts(state: &State, id: &ClusterId, resource: &str) -> Vec<Part> {
-    let part = |(key, object): (&Key, &Arc<Object>)| Part {
+fn parts(state: &State, id: &ClusterId, resource: &str) -> Vec<FrameObject> {
+    let part = |(key, object): (&Key, &Arc<Object>)| FrameObject {
         key: key.clone(),
         object: Arc::clone(object),
         value: parse(&object.bytes()),
@@ -120,7 +120,7 @@ fn parts(state: &State, id: &ClusterId, resource: &str) -> Vec<Part> {
 }
 
 impl<'a> Frame<'a> {
-    fn of(state: &State, id: &'a ClusterId, descriptions: Vec<Part>) -> Self {
+    fn of(state: &State, id: &'a ClusterId, descriptions: Vec<FrameObject>) -> Self {
         let scopes = [CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS].map(|resource| scope(id, resource));
         let access = scopes.iter().flat_map(|scope| state.list(scope, None));
         let access = access.map(|(key, object)| (key.clone(), Arc::clone(object), finalizers(object))).collect();
@@ -129,7 +129,7 @@ impl<'a> Frame<'a> {
     }
 
     /// Everything that blocks the workspace's removal: remaining content, children, and other controllers' finalizers.
-    fn remaining(&self, state: &State, content: &Remaining) -> Remaining {
+    fn remaining(&self, state: &State, content: &RemainingObjects) -> RemainingObjects {
         let mut remaining = content.clone();
         if self.children > 0 {
             remaining.add_many(WORKSPACES, self.children);
@@ -173,7 +173,7 @@ impl<'a> Frame<'a> {
 
     /// Marks the namespaces, and the roles and bindings with finalizers, for deletion. Reports the remaining content on
     /// the workspace.
-    fn report(&self, state: &State, remaining: &Remaining, batch: &mut Batch, wall_ms: u64) {
+    fn report(&self, state: &State, remaining: &RemainingObjects, batch: &mut Batch, wall_ms: u64) {
         for namespace in self.namespaces.iter().filter(|namespace| !namespace.object.deleting()) {
             if batch.is_full() {
                 return;
@@ -198,7 +198,14 @@ impl<'a> Frame<'a> {
 }
 
 /// Sets the condition that explains the wait on both the LogicalCluster and the Workspace.
-fn tell(state: &State, id: &ClusterId, descriptions: &[Part], condition: &Condition, batch: &mut Batch, wall_ms: u64) {
+fn tell(
+    state: &State,
+    id: &ClusterId,
+    descriptions: &[FrameObject],
+    condition: &Condition,
+    batch: &mut Batch,
+    wall_ms: u64,
+) {
     for description in descriptions {
         let mut value = description.value.clone();
         begin_deletion(&mut value, wall_ms);
@@ -221,7 +228,7 @@ fn foreign_finalizers(value: &Value, own: &str) -> Vec<String> {
     metadata::finalizers(value).filter(|finalizer| *finalizer != own).map(str::to_owned).collect()
 }
 
-fn condition(remaining: &Remaining) -> Condition {
+fn condition(remaining: &RemainingObjects) -> Condition {
     let resources = remaining.resources().map(|list| format!("Some resources are remaining: {list}"));
     let finalizers = remaining
         .finalizers()

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_store::hub::Hub;
+use hanse_store::watch_hub::WatchHub;
 use tokio::sync::watch;
 
 use crate::metrics::RunnerMetrics;
@@ -19,7 +19,7 @@ const UNREACHABLE_BACKOFF_MAX: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub struct Runner {
     /// Publishes the group's changes.
-    pub hub: Arc<Hub>,
+    pub hub: Arc<WatchHub>,
     /// True while this daemon leads the group.
     pub leadership: watch::Receiver<bool>,
     /// Turns true when the daemon stops.

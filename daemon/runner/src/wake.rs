@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures_util::future::{OptionFuture, select_all};
 use hanse_base::id::Revision;
 use hanse_base::net::BoxFuture;
-use hanse_store::hub::Hub;
 use hanse_store::key::Scope;
+use hanse_store::watch_hub::WatchHub;
 use tokio::time::sleep;
 
 /// The next step runs after `pause`, as soon as one of the other conditions holds. The default never wakes.
@@ -40,7 +40,7 @@ impl Wake {
         Self { pause, timeout: Some(pause), ..Self::default() }
     }
 
-    pub(crate) async fn wait(self, hub: &Arc<Hub>) {
+    pub(crate) async fn wait(self, hub: &Arc<WatchHub>) {
         let Self { pause, timeout, changes, signal } = self;
         // Subscribes before the pause: a subscription keeps its events when the history window moves on.
         let changed = changes.map(|changes| changes.watch(hub));
@@ -64,7 +64,7 @@ impl Wake {
 }
 
 impl Changes {
-    fn watch(self, hub: &Arc<Hub>) -> BoxFuture<'_, ()> {
+    fn watch(self, hub: &Arc<WatchHub>) -> BoxFuture<'_, ()> {
         match self {
             Self::Any(seen) => Box::pin(hub.reached(seen.next())),
             Self::In(scopes, _) if scopes.is_empty() => Box::pin(pending()),

@@ -12,7 +12,7 @@ pub(crate) mod rbac;
 use serde_json::{Map, Value};
 
 use crate::decode::written_field;
-use crate::kind::{Kind, Part};
+use crate::kind::{Kind, Subresource};
 use crate::metadata::{self, set_field};
 
 /// Label that every namespace carries with its own name.
@@ -32,8 +32,9 @@ pub fn for_create(kind: &Kind, object: &mut Value) {
             set_field(metadata, "generation", Value::from(1));
         }
     }
-    let dropped = kind.keeps.iter().find(|(part, _)| *part == Part::Object).map_or(&[][..], |(_, fields)| *fields);
-    if kind.subresources.contains(&Part::Status) && dropped.contains(&"status") {
+    let dropped =
+        kind.keeps.iter().find(|(part, _)| *part == Subresource::Object).map_or(&[][..], |(_, fields)| *fields);
+    if kind.subresources.contains(&Subresource::Status) && dropped.contains(&"status") {
         reset(kind, object, "status", None);
     }
     (kind.rules.create)(object);
@@ -42,9 +43,9 @@ pub fn for_create(kind: &Kind, object: &mut Value) {
 /// Prepares an updated object for storage: resets the fields that a write to `part` cannot change, and increments the
 /// generation if the desired state changed. Copies an absent `uid` from the stored object, and leaves a wrong one for
 /// validation.
-pub fn for_update(kind: &Kind, part: Part, object: &mut Value, old: &Value) {
+pub fn for_update(kind: &Kind, part: Subresource, object: &mut Value, old: &Value) {
     let kept = kind.keeps.iter().find(|(of, _)| *of == part).map_or(&[][..], |(_, fields)| *fields);
-    if part == Part::Status && kind.schema().is_some() {
+    if part == Subresource::Status && kind.schema().is_some() {
         keep_all_but_status(object, old);
     }
     for field in kept {
@@ -57,7 +58,7 @@ pub fn for_update(kind: &Kind, part: Part, object: &mut Value, old: &Value) {
     keep_system_fields(object, old);
     (kind.rules.update)(object, old, part);
     if kind.generation {
-        let step = i64::from(part != Part::Status && wanted_differs(kind, object, old));
+        let step = i64::from(part != Subresource::Status && wanted_differs(kind, object, old));
         // A stored generation may have any value if it came from a backup or a manual edit.
         let generation = metadata::generation(old).saturating_add(step);
         if let (Some(metadata), true) = (metadata::of_mut(object), generation > 0) {
@@ -94,7 +95,7 @@ pub(crate) fn namespace_create(object: &mut Value) {
 }
 
 /// An update cannot remove the name label.
-pub(crate) fn namespace_update(object: &mut Value, _: &Value, _: Part) {
+pub(crate) fn namespace_update(object: &mut Value, _: &Value, _: Subresource) {
     namespace(object);
 }
 
@@ -130,7 +131,7 @@ pub(crate) fn service_account_create(object: &mut Value) {
 }
 
 /// As at creation.
-pub(crate) fn service_account_update(object: &mut Value, _: &Value, _: Part) {
+pub(crate) fn service_account_update(object: &mut Value, _: &Value, _: Subresource) {
     service_account_create(object);
 }
 
@@ -272,7 +273,7 @@ fn keep_system_fields(object: &mut Value, old: &Value) {
 /// Whether the desired state changed: any field except `metadata`, and except `status` if that is a subresource.
 fn wanted_differs(kind: &Kind, object: &Value, old: &Value) -> bool {
     let (Some(new_map), Some(old_map)) = (object.as_object(), old.as_object()) else { return true };
-    let apart = kind.subresources.contains(&Part::Status);
+    let apart = kind.subresources.contains(&Subresource::Status);
     // Writing a custom resource in another version is not a change.
     let counts = |key: &str| !(key == "metadata" || key == "apiVersion" || (apart && key == "status"));
     let wanted = |map: &'_ Map<String, Value>| map.keys().filter(|key| counts(key)).count();

@@ -1,6 +1,6 @@
 //! APIs that one workspace exports and others bind: kcp's `apis.kcp.io` group.
 //!
-//! An APIResourceSchema is served as the CustomResourceDefinition that [`definition`] builds from it.
+//! An APIResourceSchema is served as the CustomResourceDefinition that [`crd`] builds from it.
 
 pub mod change;
 pub mod conversion;
@@ -10,7 +10,7 @@ pub(crate) mod validate;
 use serde_json::{Value, json};
 
 use crate::decode::{DecodeError, decode_type};
-use crate::types::definition::resource::CUSTOM_RESOURCE_DEFINITION;
+use crate::types::crd::resource::CUSTOM_RESOURCE_DEFINITION;
 use crate::value::{items, text};
 
 /// The API group of exports and bindings.
@@ -18,7 +18,7 @@ pub const GROUP: &str = "apis.kcp.io";
 /// The group-resource under which APIBindings are stored.
 pub const BINDINGS: &str = "apibindings.apis.kcp.io";
 /// The resource under which a group stores the CRDs that it serves for exports. No URL names this resource.
-pub const BOUND_DEFINITIONS: &str = "bound/definitions";
+pub const BOUND_CRDS: &str = "bound/definitions";
 /// The logical cluster of bound CRDs. A bound CRD's namespace is its [`storage_name`], and its name is
 /// [`bound_export`].
 pub const BOUND_CLUSTER: &str = "system:bound-crds";
@@ -73,16 +73,16 @@ pub fn resource_of(entry: &Value) -> (&str, &str) {
 ///
 /// # Errors
 /// The result does not decode as a CRD, for example because a version's schema is malformed.
-pub fn definition(schema: &Value) -> Result<Value, DecodeError> {
+pub fn crd(schema: &Value) -> Result<Value, DecodeError> {
     let mut spec = schema["spec"].clone();
     let versions = spec.get_mut("versions").and_then(Value::as_array_mut).into_iter().flatten();
     for document in versions.filter_map(|version| version.get_mut("schema")) {
         *document = json!({"openAPIV3Schema": document.take()});
     }
     let sent = json!({"metadata": {"annotations": schema["metadata"]["annotations"]}, "spec": spec});
-    let mut definition = decode_type(&CUSTOM_RESOURCE_DEFINITION, sent.to_string().as_bytes())?;
-    crate::definition::default::apply(&mut definition);
-    Ok(definition)
+    let mut crd = decode_type(&CUSTOM_RESOURCE_DEFINITION, sent.to_string().as_bytes())?;
+    crate::crd::default::apply(&mut crd);
+    Ok(crd)
 }
 
 /// The v1alpha1 `resourceSelector` entries that limit a binding's accepted claim. An empty list means all objects.

@@ -37,7 +37,7 @@ pub struct Kind {
     /// Whether objects live in namespaces.
     pub namespaced: bool,
     /// The subresources.
-    pub subresources: Vec<Part>,
+    pub subresources: Vec<Subresource>,
     /// The supported verbs, in the order of discovery.
     pub verbs: &'static [Verb],
     /// The fields.
@@ -53,7 +53,7 @@ pub struct Kind {
     pub storage: (Text, Text),
     /// For the resource and each subresource, the top-level fields that a write to it preserves. `metadata` means all
     /// metadata except `resourceVersion` and `managedFields`.
-    pub keeps: &'static [(Part, &'static [&'static str])],
+    pub keeps: &'static [(Subresource, &'static [&'static str])],
     /// Whether finalizers without a domain must be Kubernetes' own.
     pub standard_finalizers: bool,
     /// Whether `metadata.generation` counts changes of the desired state.
@@ -253,7 +253,7 @@ fn qualified(name: &str, group: &str) -> String {
 
 /// The target of a write: the object, or one of its subresources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum Subresource {
     /// The object itself.
     Object,
     /// `…/status`
@@ -268,7 +268,7 @@ pub enum Part {
     Token,
 }
 
-impl Part {
+impl Subresource {
     /// The last segment of the URL, or `None` for the object itself.
     #[must_use]
     pub const fn segment(self) -> Option<&'static str> {
@@ -398,11 +398,11 @@ pub struct Rules {
     /// Sets the server-managed fields on create.
     pub create: fn(&mut Value),
     /// Sets the server-managed fields on update. Takes the new object, then the stored one.
-    pub update: fn(&mut Value, &Value, Part),
+    pub update: fn(&mut Value, &Value, Subresource),
     /// Validates an object, except for its metadata.
     pub validate: fn(&Value, &mut Vec<Cause>),
     /// Validates an update, except for metadata. Takes the new object, then the stored one.
-    pub validate_update: fn(&Value, &Value, Part, &mut Vec<Cause>),
+    pub validate_update: fn(&Value, &Value, Subresource, &mut Vec<Cause>),
     /// Returns warnings for valid but discouraged values. The arguments are the new object and the stored one.
     pub warn: fn(&Value, Option<&Value>) -> Vec<String>,
 }

@@ -3,7 +3,7 @@
 mod admission;
 mod certificate;
 mod core;
-mod definition;
+mod crd;
 mod event;
 mod export;
 mod flow_control;
@@ -47,7 +47,7 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         admission::validating_policy(),
         admission::validating_policy_binding(),
         admission::validating_webhooks(),
-        definition::custom_resource_definition(),
+        crd::custom_resource_definition(),
         lease::lease(),
         flow_control::flow_schema(),
         flow_control::priority_level(),

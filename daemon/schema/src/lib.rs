@@ -18,11 +18,11 @@
 //! A logical cluster serves the built-in kinds, which are tables of data, and the kinds of its CRDs. There is no
 //! registry beside the state: a CRD is an ordinary stored object.
 //!
-//! 1. When a CRD is written, `definition::validate` checks it, including its CEL rules and their estimated costs.
-//!    `definition::status` computes its accepted names and conditions from it and the other CRDs of the logical
+//! 1. When a CRD is written, `crd::validate` checks it, including its CEL rules and their estimated costs.
+//!    `crd::status` computes its accepted names and conditions from it and the other CRDs of the logical
 //!    cluster. The API server commits the write only if none of those has changed, so a CRD is established in the
 //!    commit that stores it.
-//! 2. `definition::compile` compiles a stored CRD and its rules. The API server finds the result by the CRD's key and
+//! 2. `crd::compile` compiles a stored CRD and its rules. The API server finds the result by the CRD's key and
 //!    revision, and shares it between CRDs of equal content. Verbs see a `Kind`, whether it is built in or not.
 //! 3. `structural::decode` reads a request body: it prunes unknown fields and applies defaults. `structural::object`
 //!    validates values, then lists, then CEL rules, which run under a cost budget. `structural::ratchet` lets values
@@ -47,7 +47,7 @@
 //!
 //! [`field`] (descriptors) and `types` (their tables), [`kind`] and [`kinds`] (the served kinds), [`decode`] and
 //! [`protobuf`], [`mod@default`], [`validate`] with [`metadata`] and [`cause`], [`patch`], [`apply`] (server-side apply
-//! and managed fields), [`selector`], [`table`], [`openapi`]. For custom resources: [`definition`] (CRDs), then
+//! and managed fields), [`selector`], [`table`], [`openapi`]. For custom resources: [`crd`] (CRDs), then
 //! [`structural`] (their schemas) and [`export`]. CEL rules and quantities are in [`hanse_cel`].
 //!
 //! Deliberately absent: code for one kind where a table suffices, and a public `format` module. Finding CRDs, caching
@@ -60,7 +60,7 @@ pub mod types;
 
 pub mod structural;
 
-pub mod definition;
+pub mod crd;
 pub mod export;
 
 pub mod kind;

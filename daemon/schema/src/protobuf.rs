@@ -20,7 +20,7 @@ use crate::field::TypeDescriptor;
 use crate::json::Malformed;
 use crate::kind::Kind;
 use crate::types::meta::LIST_META;
-use crate::types::meta::answer::{PARTIAL_OBJECT_METADATA, PARTIAL_OBJECT_METADATA_LIST};
+use crate::types::meta::partial::{PARTIAL_OBJECT_METADATA, PARTIAL_OBJECT_METADATA_LIST};
 use message::Slots;
 use wire::{Reader, Wire, WireError};
 use writer::Writer;

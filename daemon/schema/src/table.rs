@@ -16,7 +16,7 @@ use crate::validate::at;
 /// `columnDefinitions` of a table of this kind.
 #[must_use]
 pub fn column_definitions(kind: &Kind) -> Vec<Value> {
-    kind.columns.iter().map(definition).collect()
+    kind.columns.iter().map(crd).collect()
 }
 
 /// The cells of an object's row, one for each column, wide ones included. `now_ms` is the time in milliseconds since the epoch.
@@ -25,7 +25,7 @@ pub fn cells(kind: &Kind, object: &Value, now_ms: i64) -> Vec<Value> {
     kind.columns.iter().map(|column| cell(column, object, now_ms)).collect()
 }
 
-fn definition(column: &Column) -> Value {
+fn crd(column: &Column) -> Value {
     let mut map = Map::new();
     map.insert("name".to_owned(), Value::from(column.name.as_ref()));
     map.insert("type".to_owned(), Value::from(column.cell_type.as_ref()));

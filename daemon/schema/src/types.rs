@@ -11,7 +11,7 @@ pub mod autoscaling;
 pub mod certificates;
 pub mod coordination;
 pub mod core;
-pub mod definition;
+pub mod crd;
 pub mod events;
 pub mod flow_control;
 pub mod kcp;

@@ -29,7 +29,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::cause::Cause;
-use crate::kind::{Kind, Part};
+use crate::kind::{Kind, Subresource};
 use crate::metadata;
 use crate::structural;
 
@@ -55,10 +55,10 @@ fn new_names(kind: &Kind, object: &Value, old: &Value, causes: &mut Vec<Cause>) 
 
 /// Validates an updated object, after [`crate::default::for_update`].
 #[must_use]
-pub fn update(kind: &Kind, part: Part, object: &Value, old: &Value) -> Vec<Cause> {
+pub fn update(kind: &Kind, part: Subresource, object: &Value, old: &Value) -> Vec<Cause> {
     if let Some(schema) = kind.schema() {
         return match part {
-            Part::Status => structural::object::update_status(kind, schema, object, old),
+            Subresource::Status => structural::object::update_status(kind, schema, object, old),
             _ => structural::object::update(kind, schema, object, old),
         };
     }
@@ -67,7 +67,7 @@ pub fn update(kind: &Kind, part: Part, object: &Value, old: &Value) -> Vec<Cause
     (kind.rules.validate_update)(object, old, part, &mut causes);
     new_names(kind, object, old, &mut causes);
     // A CRD update has its own rules, which tolerate some existing values that a create would reject.
-    if part == Part::Object && kind.kind != "CustomResourceDefinition" {
+    if part == Subresource::Object && kind.kind != "CustomResourceDefinition" {
         let mut again = Vec::new();
         metadata::validate(kind, object, &mut again);
         (kind.rules.validate)(object, &mut again);

@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 use hanse_base::id::{DaemonId, LogIndex};
 use hanse_raft::group::Group;
 use hanse_raft::status::{GroupStatus, Role};
-use hanse_sync::lane::Lane;
+use hanse_sync::stream_kind::StreamKind;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, watch};
@@ -27,9 +27,9 @@ use crate::status::{Comparison, Question};
 
 /// Number of entries that a replica may apply before the request reaches it.
 const AHEAD: u64 = 256;
-const INDEX_PATIENCE: Duration = Duration::from_secs(1);
-const DIGEST_PATIENCE: Duration = Duration::from_secs(300);
-const VERDICT_PATIENCE: Duration = Duration::from_secs(2);
+const INDEX_TIMEOUT: Duration = Duration::from_secs(1);
+const DIGEST_TIMEOUT: Duration = Duration::from_secs(300);
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 /// The pause between rounds is this many times the duration of the local digest, so that comparing costs under 1 % of
 /// one core.
@@ -78,7 +78,7 @@ impl Agreement {
     /// Computes this replica's digest. Returns `None` while another digest is being computed.
     pub(crate) async fn digest(&self, index: u64) -> Option<StateDigest> {
         let _turn = self.turn.try_lock().ok()?;
-        let (LogIndex(index), state) = self.group.picture_at(LogIndex(index), INDEX_PATIENCE).await?;
+        let (LogIndex(index), state) = self.group.snapshot_at(LogIndex(index), INDEX_TIMEOUT).await?;
         let hashed = tokio::task::spawn_blocking(move || {
             let (begun, mut hash) = (Instant::now(), Sha256::new());
             state.write(&mut hash).ok()?;
@@ -115,8 +115,8 @@ impl Agreement {
                 return Some((daemon.0, self.digest(index).await?));
             }
             let question = serde_json::to_vec(&Question::Digest { index }).ok()?;
-            let answer = peers.mesh().call(daemon, Lane::Status, question.into(), DIGEST_PATIENCE).await.ok()?;
-            Some((daemon.0, serde_json::from_slice(&answer).ok()?))
+            let response = peers.mesh().call(daemon, StreamKind::Status, question.into(), DIGEST_TIMEOUT).await.ok()?;
+            Some((daemon.0, serde_json::from_slice(&response).ok()?))
         };
         let digests: BTreeMap<u64, StateDigest> =
             join_all(members.into_iter().map(ask)).await.into_iter().flatten().collect();
@@ -147,7 +147,7 @@ impl Agreement {
             if daemon == status.daemon {
                 self.judged(is_outvoted);
             } else if let Ok(question) = serde_json::to_vec(&Question::Verdict { is_outvoted }) {
-                drop(peers.mesh().call(daemon, Lane::Status, question.into(), VERDICT_PATIENCE).await);
+                drop(peers.mesh().call(daemon, StreamKind::Status, question.into(), VERDICT_TIMEOUT).await);
             }
         };
         join_all(compared.iter().copied().map(DaemonId).map(tell)).await;
@@ -168,9 +168,9 @@ mod tests {
 
     #[test]
     fn those_differ_that_no_majority_of_the_same_index_agrees_with() {
-        let differing = |answers: &[(u64, u8)]| {
+        let differing = |responses: &[(u64, u8)]| {
             let digest = |&(index, byte)| StateDigest { index, sha256: [byte; 32], took: Duration::ZERO };
-            compare(7, &(0..).zip(answers.iter().map(digest)).collect()).differing
+            compare(7, &(0..).zip(responses.iter().map(digest)).collect()).differing
         };
         assert!(differing(&[(7, 1), (7, 1), (6, 2)]).is_empty());
         assert_eq!(differing(&[(7, 2), (7, 1), (7, 1)]), [0]);

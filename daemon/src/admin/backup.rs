@@ -22,7 +22,7 @@ use crate::config::Config;
 
 /// The scope of a requested backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Wish {
+pub(crate) enum BackupOptions {
     /// The region of the daemon that receives the request.
     Region,
     /// One workspace whose home is that region.
@@ -35,11 +35,11 @@ pub(crate) enum Wish {
 }
 
 /// A backup being streamed.
-pub(crate) struct Outgoing {
+pub(crate) struct BackupStream {
     /// The file's header.
     pub(crate) head: Head,
     /// The file's chunks, or the error that ended it early.
-    pub(crate) pieces: mpsc::Receiver<io::Result<Bytes>>,
+    pub(crate) chunks: mpsc::Receiver<io::Result<Bytes>>,
 }
 
 /// Creates backups of this daemon's group.
@@ -60,13 +60,13 @@ impl Backups {
     /// # Errors
     /// The linearizable read fails, or the workspace is unknown, is `root` or has another home. The message says what
     /// to do.
-    pub(crate) async fn begin(&self, wish: Wish) -> Result<Outgoing, String> {
-        let state = self.home.read().await.map_err(|error| {
+    pub(crate) async fn begin(&self, options: BackupOptions) -> Result<BackupStream, String> {
+        let state = self.home.read_linearizable().await.map_err(|error| {
             format!("the region cannot be read: {error}: try again when `hanse status` shows a leader")
         })?;
         // Read after the state, so that a restored group starts after every entry that the state may contain.
         let raft = self.group.status();
-        let (subject, clusters) = subject(&state, wish)?;
+        let (subject, clusters) = subject(&state, options)?;
         let head = Head {
             federation: self.config.federation.clone(),
             region: self.config.region.to_string(),
@@ -83,17 +83,17 @@ impl Backups {
             },
             subject,
         };
-        let (sender, pieces) = mpsc::channel(PIECES_WAITING_MAX);
-        let (written, picture) = (head.clone(), Arc::clone(&state));
+        let (sender, chunks) = mpsc::channel(CHUNKS_WAITING_MAX);
+        let (written, snapshot) = (head.clone(), Arc::clone(&state));
         // The thread ends when the file is complete or the receiver is dropped.
-        drop(tokio::task::spawn_blocking(move || write(&picture, &written, clusters.as_deref(), sender)));
-        Ok(Outgoing { head, pieces })
+        drop(tokio::task::spawn_blocking(move || write(&snapshot, &written, clusters.as_deref(), sender)));
+        Ok(BackupStream { head, chunks })
     }
 }
 
 /// Resolves the backup's subject and its logical clusters; `None` for a whole region.
-fn subject(state: &State, wish: Wish) -> Result<(Subject, Option<Vec<ClusterId>>), String> {
-    let Wish::Workspace { path, recursive } = wish else { return Ok((Subject::Region, None)) };
+fn subject(state: &State, options: BackupOptions) -> Result<(Subject, Option<Vec<ClusterId>>), String> {
+    let BackupOptions::Workspace { path, recursive } = options else { return Ok((Subject::Region, None)) };
     let unknown = || format!("there is no workspace {path}: look at `hanse tree` for those that are");
     let cluster = state.resolve(&path).ok_or_else(unknown)?;
     if cluster.as_str() == ROOT {
@@ -113,8 +113,8 @@ fn subject(state: &State, wish: Wish) -> Result<(Subject, Option<Vec<ClusterId>>
 }
 
 fn write(state: &State, head: &Head, clusters: Option<&[ClusterId]>, sender: mpsc::Sender<io::Result<Bytes>>) {
-    let pieces = Pieces { sender: sender.clone(), piece: Vec::with_capacity(PIECE_BYTES) };
-    let written = Writer::new(pieces, head).and_then(|mut writer| {
+    let chunks = ChunkWriter { sender: sender.clone(), chunk: Vec::with_capacity(CHUNK_BYTES) };
+    let written = Writer::new(chunks, head).and_then(|mut writer| {
         match clusters {
             None => state.write(&mut writer)?,
             Some(clusters) => state.write_clusters(clusters, &mut writer)?,
@@ -128,32 +128,32 @@ fn write(state: &State, head: &Head, clusters: Option<&[ClusterId]>, sender: mps
 }
 
 /// A writer that sends its bytes to a channel in chunks.
-struct Pieces {
+struct ChunkWriter {
     sender: mpsc::Sender<io::Result<Bytes>>,
-    piece: Vec<u8>,
+    chunk: Vec<u8>,
 }
 
-impl Write for Pieces {
+impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let taken = bytes.len().min(PIECE_BYTES - self.piece.len());
-        self.piece.extend_from_slice(&bytes[..taken]);
-        if self.piece.len() == PIECE_BYTES {
+        let taken = bytes.len().min(CHUNK_BYTES - self.chunk.len());
+        self.chunk.extend_from_slice(&bytes[..taken]);
+        if self.chunk.len() == CHUNK_BYTES {
             self.flush()?;
         }
         Ok(taken)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if self.piece.is_empty() {
+        if self.chunk.is_empty() {
             return Ok(());
         }
-        let piece = std::mem::replace(&mut self.piece, Vec::with_capacity(PIECE_BYTES));
+        let chunk = std::mem::replace(&mut self.chunk, Vec::with_capacity(CHUNK_BYTES));
         let gone = |_gone| io::Error::new(io::ErrorKind::BrokenPipe, "nobody takes the backup");
-        self.sender.blocking_send(Ok(Bytes::from(piece))).map_err(gone)
+        self.sender.blocking_send(Ok(Bytes::from(chunk))).map_err(gone)
     }
 }
 
 /// Size of one chunk.
-const PIECE_BYTES: usize = 256 * 1024;
+const CHUNK_BYTES: usize = 256 * 1024;
 /// Chunks queued for the client; the writer blocks while the queue is full.
-const PIECES_WAITING_MAX: usize = 4;
+const CHUNKS_WAITING_MAX: usize = 4;

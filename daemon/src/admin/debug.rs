@@ -18,7 +18,7 @@ use crate::status::DaemonStatus;
 /// Builds the whole report. `status` is this daemon's own.
 pub(crate) fn debug(sources: &Sources, status: &DaemonStatus, uptime: Duration) -> Value {
     let raft = sources.group.status();
-    let view = sources.home.view();
+    let view = sources.home.read_local();
     let (topics, subscriptions) = sources.home.hub().visited();
     let api = sources.api.get().and_then(Weak::upgrade);
     let at_work = api.map(|api| api.at_work());
@@ -37,7 +37,7 @@ pub(crate) fn debug(sources: &Sources, status: &DaemonStatus, uptime: Duration) 
             "role": status.role,
             "leader": status.leader,
             "term": raft.term.0,
-            "engineAnswers": status.engine_answers,
+            "engineAnswers": status.engine_responds,
             "failure": status.failure,
             "indexes": {
                 "last": status.last_log,
@@ -71,12 +71,12 @@ pub(crate) fn debug(sources: &Sources, status: &DaemonStatus, uptime: Duration) 
         "api": {
             "requests": at_work.map(|(requests, _)| requests),
             "watches": at_work.map(|(_, watches)| watches),
-            "carriedHere": status.carried,
+            "carriedHere": status.forwarded,
         },
         "controllers": {
-            "items": sources.tally.waiting(),
-            "answered": sources.tally.done(),
-            "failed": sources.tally.failed(),
+            "items": sources.controller_metrics.waiting(),
+            "answered": sources.controller_metrics.done(),
+            "failed": sources.controller_metrics.failed(),
         },
         "certificates": status.certificates,
     })

@@ -13,7 +13,7 @@ use crate::status::{DaemonStatus, Finding, RegionStatus, Severity, TreeStatus};
 
 /// Returns all findings, the most severe first.
 pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
-    let mut found = Found { now_ms, findings: Vec::new() };
+    let mut found = Findings { now_ms, findings: Vec::new() };
     for region in regions {
         found.region(region);
         for daemon in &region.daemons {
@@ -42,12 +42,12 @@ pub(crate) fn outsider(name: &str) -> Finding {
     }
 }
 
-struct Found {
+struct Findings {
     now_ms: u64,
     findings: Vec<Finding>,
 }
 
-impl Found {
+impl Findings {
     fn error(&mut self, about: String, what: String, remedy: &str) {
         self.findings.push(Finding { severity: Severity::Error, about, what, remedy: remedy.to_owned() });
     }
@@ -214,7 +214,7 @@ impl Found {
                 format!("its group has stopped for good: {failure}"),
                 "look at its log and its disk, then start it again; the others go on while they are a majority",
             );
-        } else if daemon.engine_answers == Some(false) && daemon.disk.as_deref() != Some("stalled") {
+        } else if daemon.engine_responds == Some(false) && daemon.disk.as_deref() != Some("stalled") {
             self.error(
                 about.clone(),
                 "it answers, but its group does not move".to_owned(),
@@ -558,7 +558,7 @@ mod tests {
                 .collect(),
             skew_ms: Some(3),
             disk: Some("working".to_owned()),
-            engine_answers: Some(true),
+            engine_responds: Some(true),
             voters: voters.to_vec(),
             certificates: vec![CertificateStatus {
                 purpose: "peers".to_owned(),
@@ -700,12 +700,12 @@ mod tests {
         check(
             |regions| {
                 regions[0].daemons[1].disk = Some("stalled".to_owned());
-                regions[0].daemons[1].engine_answers = Some(false);
+                regions[0].daemons[1].engine_responds = Some(false);
             },
             &[(error, "daemon eu-2", "the disk of its log does not answer")],
         );
         check(
-            |regions| regions[0].daemons[1].engine_answers = Some(false),
+            |regions| regions[0].daemons[1].engine_responds = Some(false),
             &[(error, "daemon eu-2", "it answers, but its group does not move")],
         );
         check(

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Mutex;
 
-use crate::admin::backup::{Backups, Outgoing, Wish};
+use crate::admin::backup::{BackupOptions, BackupStream, Backups};
 use crate::admin::frames;
 use crate::admin::restore_workspace::Restorer;
 
@@ -34,12 +34,12 @@ impl Files {
     ///
     /// # Errors
     /// The client has disconnected or stopped reading.
-    pub(crate) async fn give(&self, wish: Wish, output: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        match self.backups.begin(wish).await {
-            Ok(Outgoing { head, mut pieces }) => {
+    pub(crate) async fn give(&self, options: BackupOptions, output: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+        match self.backups.begin(options).await {
+            Ok(BackupStream { head, mut chunks }) => {
                 let head = serde_json::to_value(head).map_err(io::Error::other)?;
                 line(output, &json!({ "head": head })).await?;
-                frames::send(output, &mut pieces).await
+                frames::send(output, &mut chunks).await
             }
             Err(why) => line(output, &json!({ "error": why })).await,
         }
@@ -67,13 +67,13 @@ impl Files {
             }
         };
         line(output, &json!({"ready": true})).await?;
-        let answer = match frames::receive(input, &path, FILE_BYTES_MAX).await {
+        let response = match frames::receive(input, &path, FILE_BYTES_MAX).await {
             Ok(()) => self.restorer.restore(path.clone(), to).await,
             Err(error) => Err(format!("the file did not arrive: {error}")),
         };
         // A file that cannot be removed now is removed before the next upload.
         fs::remove_file(&path).unwrap_or_default();
-        line(output, &answer.unwrap_or_else(|why| json!({ "error": why }))).await
+        line(output, &response.unwrap_or_else(|why| json!({ "error": why }))).await
     }
 
     /// Empties the upload directory and returns the path for one file.

@@ -23,14 +23,14 @@ use tokio::time::timeout;
 /// The peer has disconnected or stopped reading.
 pub(crate) async fn send(
     output: &mut (impl AsyncWrite + Unpin),
-    pieces: &mut mpsc::Receiver<io::Result<Bytes>>,
+    chunks: &mut mpsc::Receiver<io::Result<Bytes>>,
 ) -> io::Result<()> {
     let end = loop {
-        match pieces.recv().await {
-            Some(Ok(piece)) => {
-                let length = u32::try_from(piece.len()).map_err(io::Error::other)?;
+        match chunks.recv().await {
+            Some(Ok(chunk)) => {
+                let length = u32::try_from(chunk.len()).map_err(io::Error::other)?;
                 in_time(output.write_all(&length.to_le_bytes())).await?;
-                in_time(output.write_all(&piece)).await?;
+                in_time(output.write_all(&chunk)).await?;
             }
             Some(Err(error)) => break json!({"error": error.to_string()}),
             None => break json!({"done": true}),
@@ -66,7 +66,7 @@ pub(crate) async fn take_in(
     file: &mut (impl AsyncWrite + Unpin),
     bytes_max: u64,
 ) -> io::Result<()> {
-    let (mut total, mut piece) = (0_u64, Vec::new());
+    let (mut total, mut chunk) = (0_u64, Vec::new());
     loop {
         let mut length = [0; 4];
         in_time(input.read_exact(&mut length)).await?;
@@ -75,15 +75,15 @@ pub(crate) async fn take_in(
             return file.flush().await;
         }
         total += length as u64;
-        if length > PIECE_BYTES_MAX || total > bytes_max {
+        if length > CHUNK_BYTES_MAX || total > bytes_max {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("the file has more than {bytes_max} bytes"),
             ));
         }
-        piece.resize(length, 0);
-        in_time(input.read_exact(&mut piece)).await?;
-        file.write_all(&piece).await?;
+        chunk.resize(length, 0);
+        in_time(input.read_exact(&mut chunk)).await?;
+        file.write_all(&chunk).await?;
     }
 }
 
@@ -93,7 +93,7 @@ async fn in_time<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> 
 }
 
 /// The largest accepted chunk.
-const PIECE_BYTES_MAX: usize = 1 << 20;
+const CHUNK_BYTES_MAX: usize = 1 << 20;
 /// Timeout for one chunk.
 pub(crate) const IDLE_MAX: Duration = Duration::from_secs(30);
 
@@ -107,10 +107,10 @@ mod tests {
 
     use super::{receive, send};
 
-    async fn sent(pieces: Vec<io::Result<Bytes>>) -> Vec<u8> {
+    async fn sent(chunks: Vec<io::Result<Bytes>>) -> Vec<u8> {
         let (sender, mut receiver) = mpsc::channel(8);
-        for piece in pieces {
-            sender.send(piece).await.unwrap();
+        for chunk in chunks {
+            sender.send(chunk).await.unwrap();
         }
         drop(sender);
         let (mut ours, mut theirs) = tokio::io::duplex(1 << 20);

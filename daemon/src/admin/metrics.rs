@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use hanse_api_egress::HttpsEgress;
 use hanse_api_publication::copy;
 use hanse_api_server::api::Api;
-use hanse_controllers::tally::Tally;
+use hanse_controllers::controller_metrics::ControllerMetrics;
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;
 use hanse_raft::group::Group;
@@ -37,7 +37,7 @@ pub(crate) struct Sources {
     pub(crate) forwarding: Forwarding,
     pub(crate) contacts: Contacts,
     pub(crate) egress: Arc<HttpsEgress>,
-    pub(crate) tally: Arc<Tally>,
+    pub(crate) controller_metrics: Arc<ControllerMetrics>,
     pub(crate) runner: Arc<RunnerMetrics>,
     pub(crate) space: Space,
     agreement: Arc<Agreement>,
@@ -58,7 +58,7 @@ impl Sources {
             forwarding: views.forwarding.clone(),
             contacts: views.contacts.clone(),
             egress,
-            tally: Arc::default(),
+            controller_metrics: Arc::default(),
             runner: Arc::default(),
             space: views.space.clone(),
             agreement: Arc::clone(&views.agreement),
@@ -85,16 +85,16 @@ impl Sources {
             out.sample(&TREE_CONTACT, &[&lag.group], u64::from(lag.behind.is_some()));
         }
         out.sample(&TREE_MERGES, &[], self.contacts.merges());
-        out.sample(&CONTROLLERS_WAITING, &[], self.tally.waiting());
-        out.sample(&CONTROLLERS_ANSWERED, &["done"], self.tally.done());
-        out.sample(&CONTROLLERS_ANSWERED, &["failed"], self.tally.failed());
+        out.sample(&CONTROLLERS_WAITING, &[], self.controller_metrics.waiting());
+        out.sample(&CONTROLLERS_ANSWERED, &["done"], self.controller_metrics.done());
+        out.sample(&CONTROLLERS_ANSWERED, &["failed"], self.controller_metrics.failed());
         self.runner.write(out);
         self.egress.write_metrics(out);
         self.write_process(out);
     }
 
     fn write_state(&self, out: &mut Exposition) {
-        let view = self.home.view();
+        let view = self.home.read_local();
         let api = self.api.get().and_then(Weak::upgrade);
         for other in copy::groups(&view) {
             out.sample(
@@ -128,10 +128,10 @@ impl Sources {
     fn write_links(&self, out: &mut Exposition) {
         for link in self.forwarding.mesh().links() {
             let daemon = link.peer.daemon.to_string();
-            for (lane, state) in [("control", &link.state), ("bulk", &link.bulk)] {
-                out.sample(&LINK_UP, &[&daemon, lane], u64::from(matches!(state, LinkState::Connected { .. })));
+            for (stream_kind, state) in [("control", &link.state), ("bulk", &link.bulk)] {
+                out.sample(&LINK_UP, &[&daemon, stream_kind], u64::from(matches!(state, LinkState::Connected { .. })));
                 if let LinkState::Connected { rtt, .. } = state {
-                    out.fraction(&LINK_RTT, &[&daemon, lane], rtt.as_secs_f64());
+                    out.fraction(&LINK_RTT, &[&daemon, stream_kind], rtt.as_secs_f64());
                 }
             }
             out.sample(&LINK_BYTES, &[&daemon, "in"], link.bytes_in);
@@ -347,9 +347,9 @@ mod tests {
     #[test]
     fn the_reference_page_names_every_metric() {
         let mut table = String::new();
-        for (chapter, metrics) in reference() {
+        for (group_version, metrics) in reference() {
             table.push_str(&format!(
-                "\n## {chapter}\n\n| metric | kind | labels | meaning |\n| --- | --- | --- | --- |\n"
+                "\n## {group_version}\n\n| metric | kind | labels | meaning |\n| --- | --- | --- | --- |\n"
             ));
             for metric in metrics {
                 let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();

@@ -17,8 +17,8 @@ use hanse_raft::status::{FollowerStatus, GroupStatus, Role};
 use hanse_store::format;
 use hanse_store::home::Home;
 use hanse_store::state::State;
-use hanse_sync::lane::Lane;
 use hanse_sync::mesh::LinkState;
+use hanse_sync::stream_kind::StreamKind;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
@@ -36,13 +36,13 @@ use crate::keys::serving::ServingState;
 use crate::members::format::{allowed, is_held};
 use crate::members::join_token::Grant;
 use crate::members::step::{LeaderView, Step};
-use crate::members::verbs::{Verbs, Wish, leader_of};
+use crate::members::verbs::{MemberAction, Verbs, leader_of};
 use crate::peers::forwarding::Forwarding;
 use crate::peers::peer_access::PeerAccess;
-use crate::peers::peer_server::{Admitted, Questions};
+use crate::peers::peer_server::{OpenStreams, StatusHandler};
 use crate::peers::tree_exchange::Contacts;
 use crate::peers::tree_history::{HistoryCheck, Marks};
-use crate::process::disk_space::{Room, Space};
+use crate::process::disk_space::{Space, SpaceLevel};
 use crate::process::usage::rss_bytes;
 use crate::replica::first_start::Founding;
 use crate::replica::lineage;
@@ -68,17 +68,17 @@ pub(crate) struct Overview {
     random: Arc<dyn Random>,
     verbs: Arc<Verbs>,
     started: Instant,
-    admitted: Admitted,
+    admitted: OpenStreams,
     space: Space,
     /// The inputs of `hanse debug`; set once all of them exist.
     sources: OnceLock<Arc<Sources>>,
     /// The cached tree digest. Locked while a digest is computed, so that concurrent callers wait for that one.
-    digest: Mutex<Option<Digested>>,
+    digest: Mutex<Option<TreeDigest>>,
 }
 
 /// The digest of a tree.
 #[derive(Clone)]
-struct Digested {
+struct TreeDigest {
     /// The heads that the digest was computed from.
     heads: Vec<Head>,
     /// Live workspaces.
@@ -97,7 +97,7 @@ pub(crate) struct Views {
     /// Progress of pulling other groups' parts of the tree.
     pub(crate) contacts: Contacts,
     /// Requests from other daemons that are in flight.
-    pub(crate) admitted: Admitted,
+    pub(crate) admitted: OpenStreams,
     /// The state of the renewal of this daemon's peer certificate.
     pub(crate) renewal: RenewalState,
     /// The API's serving certificate.
@@ -162,7 +162,7 @@ impl Overview {
     /// The status of this daemon alone.
     pub(crate) async fn own_status(&self) -> DaemonStatus {
         let raft = self.group.status();
-        let view = self.home.view();
+        let view = self.home.read_local();
         let role = match raft.role {
             Role::Leader => "leader",
             Role::Follower => "follower",
@@ -170,8 +170,8 @@ impl Overview {
             Role::Learner => "learner",
             Role::Stopped => "stopped",
         };
-        let Digested { heads, workspaces, digest } = self.digest(&view).await;
-        let engine_answers = timeout(ENGINE_MAX, self.group.engine_answers()).await.unwrap_or(false);
+        let TreeDigest { heads, workspaces, digest } = self.digest(&view).await;
+        let engine_responds = timeout(ENGINE_MAX, self.group.engine_responds()).await.unwrap_or(false);
         let failure = self.group.failure().borrow().as_ref().map(ToString::to_string);
         let space = self.space.bytes();
         DaemonStatus {
@@ -195,7 +195,7 @@ impl Overview {
             uptime_ms: Some(milliseconds(self.started.elapsed())),
             rss_bytes: rss_bytes(),
             workspaces: Some(view.cluster_count() as u64),
-            carried: Some(self.admitted.forwarded() as u64),
+            forwarded: Some(self.admitted.forwarded() as u64),
             certificate_end_ms: self.certificate_end_ms(),
             certificate_error: self.renewal.error(),
             tree: Some(TreeStatus {
@@ -219,9 +219,9 @@ impl Overview {
             disk: Some(raft.disk.as_str().to_owned()),
             disk_free_bytes: space.map(|(free, _)| free),
             disk_total_bytes: space.map(|(_, total)| total),
-            disk_low: self.space.room() != Room::Ample,
+            disk_low: self.space.room() != SpaceLevel::Ample,
             failure,
-            engine_answers: Some(engine_answers),
+            engine_responds: Some(engine_responds),
             certificates: self.certificates().await,
             comparison: self.agreement.last(),
             credential_errors: self.credentials.load().to_vec(),
@@ -259,7 +259,7 @@ impl Overview {
 
     /// The reason why the leader's reconciler is waiting, if it is.
     fn waits(&self, raft: &GroupStatus) -> Option<String> {
-        let view = self.home.view();
+        let view = self.home.read_local();
         let roster = view.membership().roster().filter(|_| raft.role == Role::Leader)?;
         match LeaderView::of(raft, roster).step() {
             Step::Wait(why) => Some(why),
@@ -290,8 +290,8 @@ impl Overview {
 
     /// Handles another daemon's request on a status stream. Only members of the local region may send mutating
     /// requests.
-    async fn answer_peer(&self, by: DaemonId, access: PeerAccess, request: &[u8]) -> Value {
-        let answer = match (serde_json::from_slice(request), access) {
+    async fn serve_peer(&self, by: DaemonId, access: PeerAccess, request: &[u8]) -> Value {
+        let response = match (serde_json::from_slice(request), access) {
             (Ok(Question::Status {}), _) => {
                 serde_json::to_value(self.own_status().await).map_err(|error| error.to_string())
             }
@@ -302,23 +302,23 @@ impl Overview {
             (Ok(Question::Founding { group }), PeerAccess::Foreign) => {
                 Ok(json!(Founding { known: self.knows_group(&group) }))
             }
-            (Ok(Question::History { group }), _) => Ok(json!(Marks { marks: self.home.view().marks(&group) })),
+            (Ok(Question::History { group }), _) => Ok(json!(Marks { marks: self.home.read_local().marks(&group) })),
             (Ok(Question::Digest { index }), PeerAccess::Member) => Ok(json!(self.agreement.digest(index).await)),
             (Ok(Question::Verdict { is_outvoted }), PeerAccess::Member) => {
                 self.agreement.judged(is_outvoted);
                 Ok(json!({}))
             }
-            (Ok(question), PeerAccess::Member) => self.verbs.answer(question).await,
+            (Ok(question), PeerAccess::Member) => self.verbs.respond(question).await,
             (Ok(_), PeerAccess::Foreign) => Err("a daemon of another region asks for a change".to_owned()),
             (Err(error), _) => Err(format!("the question is not understood: {error}")),
         };
-        answer.unwrap_or_else(|error| json!({"error": error}))
+        response.unwrap_or_else(|error| json!({"error": error}))
     }
 
     /// Whether a daemon of the local region, whose disk is empty, has held data of the group before or is not in the
     /// roster.
     fn knows(&self, daemon: DaemonId) -> bool {
-        let view = self.home.view();
+        let view = self.home.read_local();
         let Some(roster) = view.membership().roster() else { return view.region().is_some() };
         let raft = self.group.status();
         let held = raft.followers.get(&daemon).is_some_and(|follower| follower.matched.is_some());
@@ -327,7 +327,7 @@ impl Overview {
 
     /// Whether this replica holds any changes of another region's group.
     fn knows_group(&self, group: &str) -> bool {
-        let view = self.home.view();
+        let view = self.home.read_local();
         GroupId::new(group).is_ok_and(|group| view.cursor(&group).positions().next().is_some())
     }
 
@@ -354,11 +354,11 @@ impl Overview {
         }
         match request {
             Request::RemoveRegion { name, force } => verbs.remove_region(&name, force, &statuses).await,
-            Request::Promote { name } => verbs.wish(&name, Wish::Promote, &statuses).await,
-            Request::Demote { name } => verbs.wish(&name, Wish::Demote, &statuses).await,
-            Request::Remove { name } => verbs.wish(&name, Wish::Remove, &statuses).await,
-            Request::Drain { name, undo: false } => verbs.wish(&name, Wish::Drain, &statuses).await,
-            Request::Drain { name, undo: true } => verbs.wish(&name, Wish::Undrain, &statuses).await,
+            Request::Promote { name } => verbs.options(&name, MemberAction::Promote, &statuses).await,
+            Request::Demote { name } => verbs.options(&name, MemberAction::Demote, &statuses).await,
+            Request::Remove { name } => verbs.options(&name, MemberAction::Remove, &statuses).await,
+            Request::Drain { name, undo: false } => verbs.options(&name, MemberAction::Drain, &statuses).await,
+            Request::Drain { name, undo: true } => verbs.options(&name, MemberAction::Undrain, &statuses).await,
             Request::Transfer { name } => verbs.transfer(name.as_deref(), &statuses).await,
             _ => Err("that is asked elsewhere".to_owned()),
         }
@@ -397,7 +397,7 @@ impl Overview {
 
     /// The cost of a digest is linear in the tree's size, so it runs on a blocking thread, once for each state of the
     /// tree.
-    async fn digest(&self, view: &Arc<State>) -> Digested {
+    async fn digest(&self, view: &Arc<State>) -> TreeDigest {
         let heads = heads(view);
         let mut known = self.digest.lock().await;
         if let Some(known) = known.as_ref().filter(|known| known.heads == heads) {
@@ -407,7 +407,7 @@ impl Overview {
         let made = tokio::task::spawn_blocking(move || digest(&view)).await;
         // The task fails only when the runtime shuts down.
         let (workspaces, digest) = made.unwrap_or_default();
-        let digested = Digested { heads, workspaces, digest };
+        let digested = TreeDigest { heads, workspaces, digest };
         *known = Some(digested.clone());
         digested
     }
@@ -468,10 +468,10 @@ impl Overview {
         }
         let request = Bytes::from_static(br#"{"request":"status"}"#);
         let asked_ms = self.clock.wall_ms();
-        let answer = self.forwarding.mesh().call(member.daemon, Lane::Status, request, COLLECT_MAX).await;
+        let response = self.forwarding.mesh().call(member.daemon, StreamKind::Status, request, COLLECT_MAX).await;
         let answered_ms = self.clock.wall_ms();
-        let status = answer.map_err(|error| error.to_string()).and_then(|answer| {
-            serde_json::from_slice::<DaemonStatus>(&answer)
+        let status = response.map_err(|error| error.to_string()).and_then(|response| {
+            serde_json::from_slice::<DaemonStatus>(&response)
                 .map_err(|error| format!("its answer cannot be read: {error}"))
         });
         // Name and id come from the local directory, so that a daemon cannot report as another.
@@ -491,7 +491,7 @@ impl Overview {
         let written = match request {
             Request::Status {} => serde_json::to_value(self.federation_status().await),
             Request::Tree { path, after } => {
-                serde_json::to_value(walk(&self.home.view(), &path, after.as_deref(), PAGE_NODES_MAX)?)
+                serde_json::to_value(walk(&self.home.read_local(), &path, after.as_deref(), PAGE_NODES_MAX)?)
             }
             Request::Debug {} => {
                 let sources = self.sources.get().ok_or("the daemon is still starting: try again")?;
@@ -512,14 +512,14 @@ impl Overview {
     }
 }
 
-impl Questions for Overview {
+impl StatusHandler for Overview {
     fn asked<'a>(&'a self, by: DaemonId, access: PeerAccess, request: &'a [u8]) -> BoxFuture<'a, Value> {
-        Box::pin(self.answer_peer(by, access, request))
+        Box::pin(self.serve_peer(by, access, request))
     }
 }
 
 impl Administration for Overview {
-    fn answer(&self, request: Request) -> BoxFuture<'_, Result<Value, String>> {
+    fn respond(&self, request: Request) -> BoxFuture<'_, Result<Value, String>> {
         Box::pin(async { self.respond(request).await.map_err(|why| self.forwarding.named(&why)) })
     }
 }

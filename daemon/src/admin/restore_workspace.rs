@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_api_http::federation::{Federation, Reserved};
+use hanse_api_http::federation::{Federation, NameReservation};
 use hanse_api_server::api::Api;
 use hanse_api_workspace::restore::{Plan, Rank, Target, derived_id};
 use hanse_backup::head::{Head, Subject};
@@ -59,7 +59,7 @@ impl Restorer {
         let reading = tokio::task::spawn_blocking(move || contents(&path)).await;
         let Contents { head, digest, clusters, uids } = reading.map_err(|error| error.to_string())??;
         let home = self.federation.local();
-        let view = home.read().await.map_err(|error| unread(&error))?;
+        let view = home.read_linearizable().await.map_err(|error| unread(&error))?;
         let (parent, parent_path, name) = place(&view, to)?;
         let (id, is_there) = choose(&view, &digest, (&parent, &name));
         let told = |revision| {
@@ -127,10 +127,12 @@ impl Restorer {
             return Ok(true);
         };
         match self.federation.reserve_name(home, &new.parent, &new.name, &new.id).await {
-            Ok(Reserved::Granted) => Ok(true),
-            Ok(Reserved::Taken { .. }) => Err(format!("the name {} is taken: give another one", new.name)),
-            Ok(Reserved::ParentMissing) => Err("the parent is gone: restore to another path".to_owned()),
-            Ok(Reserved::ParentDeleting) => Err("the parent is being deleted: restore to another path".to_owned()),
+            Ok(NameReservation::Granted) => Ok(true),
+            Ok(NameReservation::Taken { .. }) => Err(format!("the name {} is taken: give another one", new.name)),
+            Ok(NameReservation::ParentMissing) => Err("the parent is gone: restore to another path".to_owned()),
+            Ok(NameReservation::ParentDeleting) => {
+                Err("the parent is being deleted: restore to another path".to_owned())
+            }
             Err(error) => Err(format!("the parent's home cannot reserve the name: {error}: try again")),
         }
     }
@@ -157,7 +159,7 @@ impl Restorer {
                 Ok(Outcome::Done { last, .. }) => return Ok(last.0),
                 Ok(Outcome::Refused(refusal)) => {
                     // An earlier attempt may have created it.
-                    let view = home.read().await.map_err(|error| unread(&error))?;
+                    let view = home.read_linearizable().await.map_err(|error| unread(&error))?;
                     let made = attempts > 0 && view.cluster(&new.id).is_some();
                     let why = match refusal {
                         Refusal::Missing { what } => format!("{what} is missing"),
@@ -343,7 +345,9 @@ mod tests {
     use hanse_api_authn::token_file::TokenTable;
     use hanse_api_egress::HttpsEgress;
     use hanse_api_egress::address::AddressRules;
-    use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
+    use hanse_api_http::federation::{
+        Federation, ForwardError, ForwardedRequest, ForwardedResponse, NameReservation, RegionView,
+    };
     use hanse_api_server::api::{Api, ApiConfig};
     use hanse_backup::head::{Head, Subject};
     use hanse_backup::writer::Writer;
@@ -352,12 +356,12 @@ mod tests {
     use hanse_base::net::BoxFuture;
     use hanse_base::random::SystemRandom;
     use hanse_store::home::{Home, HomeError};
-    use hanse_store::hub::Hub;
     use hanse_store::key::{Key, Scope};
     use hanse_store::memory::MemoryHome;
     use hanse_store::object::Draft;
     use hanse_store::state::State;
     use hanse_store::txn::{Operation, Outcome, Txn};
+    use hanse_store::watch_hub::WatchHub;
     use serde_json::json;
     use tokio::time::timeout;
 
@@ -370,10 +374,10 @@ mod tests {
         let file = backup(directory.path(), 1_500);
         let home = group("eu");
         let told = restorer(mumbling(&home)).restore(file, "root:new").await.unwrap();
-        let id = home.view().resolve("root:new").unwrap();
+        let id = home.read_local().resolve("root:new").unwrap();
         assert_eq!((told["already"].as_bool(), told["cluster"].as_str()), (Some(false), Some(id.as_str())));
-        assert_eq!(home.view().count(&maps(&id)), 1_500);
-        home.view().check();
+        assert_eq!(home.read_local().count(&maps(&id)), 1_500);
+        home.read_local().check();
     }
 
     type Submitted = BoxFuture<'static, Result<Outcome, HomeError>>;
@@ -389,23 +393,23 @@ mod tests {
             self.home.group()
         }
 
-        fn view(&self) -> Arc<State> {
-            self.home.view()
+        fn read_local(&self) -> Arc<State> {
+            self.home.read_local()
         }
 
-        fn read(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
-            self.home.read()
+        fn read_linearizable(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+            self.home.read_linearizable()
         }
 
-        fn read_from(&self, revision: Revision, patience: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
-            self.home.read_from(revision, patience)
+        fn read_from(&self, revision: Revision, timeout: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+            self.home.read_from(revision, timeout)
         }
 
         fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>> {
             (self.submit)(Arc::clone(&self.home), txn)
         }
 
-        fn hub(&self) -> &Arc<Hub> {
+        fn hub(&self) -> &Arc<WatchHub> {
             self.home.hub()
         }
     }
@@ -448,12 +452,12 @@ mod tests {
             Vec::new()
         }
 
-        fn carry_to(
+        fn forward_to(
             &self,
             (region, _): (RegionName, hanse_base::id::DaemonId),
-            _: Carried,
-        ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
-            Box::pin(async { Err(CarryError::Unreachable { region, why: "it has no daemons".to_owned() }) })
+            _: ForwardedRequest,
+        ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>> {
+            Box::pin(async { Err(ForwardError::Unreachable { region, why: "it has no daemons".to_owned() }) })
         }
 
         fn local(&self) -> &Arc<dyn Home> {
@@ -464,7 +468,7 @@ mod tests {
             Vec::new()
         }
 
-        fn carry(&self, _: &GroupId, _: Carried) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
+        fn forward(&self, _: &GroupId, _: ForwardedRequest) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>> {
             Box::pin(async { Err(far()) })
         }
 
@@ -474,13 +478,13 @@ mod tests {
             _: &ClusterId,
             _: &str,
             _: &ClusterId,
-        ) -> BoxFuture<'_, Result<Reserved, CarryError>> {
+        ) -> BoxFuture<'_, Result<NameReservation, ForwardError>> {
             Box::pin(async { Err(far()) })
         }
     }
 
-    fn far() -> CarryError {
-        CarryError::Unreachable { region: RegionName::new("us").unwrap(), why: "it is far".to_owned() }
+    fn far() -> ForwardError {
+        ForwardError::Unreachable { region: RegionName::new("us").unwrap(), why: "it is far".to_owned() }
     }
 
     fn restorer(home: Arc<dyn Home>) -> Restorer {
@@ -515,7 +519,7 @@ mod tests {
             let object = json!({"metadata": {"name": key.name(), "uid": format!("uid-{number}")}});
             home.apply(&[txn(Operation::Put(key, Draft::of(&object).unwrap()))]);
         }
-        let state = home.view();
+        let state = home.read_local();
         let (path, recursive) = ("root:old".to_owned(), false);
         let head = Head {
             subject: Subject::Workspace { path, cluster: "old".to_owned(), recursive },
@@ -549,15 +553,15 @@ mod tests {
             if let Ok(told) = broken {
                 assert!(steps == 4 && told.unwrap()["already"] == false, "{steps} steps are all");
             } else {
-                assert!(home.view().resolve("root:new").is_none(), "{steps}: there is nothing to be seen");
+                assert!(home.read_local().resolve("root:new").is_none(), "{steps}: there is nothing to be seen");
             }
             let whole = restorer(Arc::<MemoryHome>::clone(&home));
             let told = whole.restore(file.clone(), "root:new").await.unwrap();
             assert_eq!(told["already"], steps == 4);
-            let id = home.view().resolve("root:new").unwrap();
+            let id = home.read_local().resolve("root:new").unwrap();
             assert_eq!(told["cluster"], id.as_str());
-            assert_eq!((home.view().count(&maps(&id)), home.view().staged(&id)), (2_500, 0), "{steps}");
-            home.view().check();
+            assert_eq!((home.read_local().count(&maps(&id)), home.read_local().staged(&id)), (2_500, 0), "{steps}");
+            home.read_local().check();
         }
     }
 
@@ -576,9 +580,9 @@ mod tests {
         let disturbed = restorer(Arc::new(Between { home: Arc::clone(&home), submit }));
         let says = disturbed.restore(file.clone(), "root:new").await.unwrap_err();
         assert!(says.contains("(0 of 3 objects wait) is missing: type the same command again"), "{says}");
-        assert!(home.view().resolve("root:new").is_none());
+        assert!(home.read_local().resolve("root:new").is_none());
         restorer(Arc::<MemoryHome>::clone(&home)).restore(file, "root:new").await.unwrap();
-        assert_eq!(home.view().count(&maps(&home.view().resolve("root:new").unwrap())), 3);
+        assert_eq!(home.read_local().count(&maps(&home.read_local().resolve("root:new").unwrap())), 3);
     }
 
     #[tokio::test]
@@ -604,6 +608,6 @@ mod tests {
         assert!(restorer.restore(file.clone(), "root:new").await.unwrap_err().contains("damaged"));
         std::fs::write(&file, Bytes::from_static(b"junk")).unwrap();
         assert!(restorer.restore(file, "root:new").await.unwrap_err().contains("not a backup"));
-        assert_eq!(home.view().clusters().count(), 2);
+        assert_eq!(home.read_local().clusters().count(), 2);
     }
 }

@@ -26,7 +26,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::admin::backup::Wish;
+use crate::admin::backup::BackupOptions;
 use crate::admin::files::Files;
 use crate::members::order::{Force, Role};
 
@@ -126,7 +126,7 @@ pub(crate) enum Request {
 /// Handles admin requests.
 pub(crate) trait Administration: Send + Sync + 'static {
     /// Returns the response, or one line that says what is wrong and what to do.
-    fn answer(&self, request: Request) -> BoxFuture<'_, Result<Value, String>>;
+    fn respond(&self, request: Request) -> BoxFuture<'_, Result<Value, String>>;
 }
 
 /// Creates the socket.
@@ -149,7 +149,7 @@ pub(crate) fn listen(path: &Path) -> io::Result<UnixListener> {
 struct Starting(&'static str);
 
 impl Administration for Starting {
-    fn answer(&self, _: Request) -> BoxFuture<'_, Result<Value, String>> {
+    fn respond(&self, _: Request) -> BoxFuture<'_, Result<Value, String>> {
         let why = format!("the daemon is starting, and {}: try again later", self.0);
         // A client that knows several daemons then tries the next.
         Box::pin(async move { Ok(json!({"error": why, "starting": true})) })
@@ -217,11 +217,11 @@ async fn converse(
     let mut line = String::new();
     let (reader, mut writer) = stream.split();
     let mut reader = BufReader::new(reader);
-    timeout(PATIENCE, (&mut reader).take(REQUEST_BYTES_MAX).read_line(&mut line)).await??;
+    timeout(TIMEOUT, (&mut reader).take(REQUEST_BYTES_MAX).read_line(&mut line)).await??;
     match (parse(&line), files) {
         (Ok(Request::Backup { workspace, recursive }), Some(files)) => {
-            let wish = workspace.map_or(Wish::Region, |path| Wish::Workspace { path, recursive });
-            files.give(wish, &mut writer).await?;
+            let options = workspace.map_or(BackupOptions::Region, |path| BackupOptions::Workspace { path, recursive });
+            files.give(options, &mut writer).await?;
             writer.shutdown().await
         }
         (Ok(Request::Restore { to }), Some(files)) => {
@@ -229,19 +229,19 @@ async fn converse(
             writer.shutdown().await
         }
         (parsed, _) => {
-            let answer = async {
-                let answer = match parsed {
+            let response = async {
+                let response = match parsed {
                     Ok(request) => tokio::select! {
                         biased;
                         () = departure(&writer) => return Ok(()),
-                        answer = administration.answer(request) => answer.unwrap_or_else(|why| json!({"error": why})),
+                        response = administration.respond(request) => response.unwrap_or_else(|why| json!({"error": why})),
                     },
                     Err(why) => json!({"error": why}),
                 };
-                writer.write_all(format!("{answer}\n").as_bytes()).await?;
+                writer.write_all(format!("{response}\n").as_bytes()).await?;
                 writer.shutdown().await
             };
-            timeout(PATIENCE, answer).await?
+            timeout(TIMEOUT, response).await?
         }
     }
 }
@@ -265,7 +265,7 @@ pub(crate) fn parse(line: &str) -> Result<Request, String> {
 const CONNECTIONS_MAX: usize = 64;
 const REQUEST_BYTES_MAX: u64 = 64 * 1024;
 /// Timeout for reading a request, and again for handling it and writing the response.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval of the check whether the client is still connected.
 const DEPARTURE_EVERY: Duration = Duration::from_millis(50);
 /// Pause after a failed accept, so that the loop does not spin.
@@ -291,7 +291,7 @@ mod tests {
     struct Echo;
 
     impl Administration for Echo {
-        fn answer(&self, request: Request) -> BoxFuture<'_, Result<Value, String>> {
+        fn respond(&self, request: Request) -> BoxFuture<'_, Result<Value, String>> {
             Box::pin(async move {
                 match request {
                     Request::Tree { path, .. } => Err(format!("no workspace {path}")),
@@ -304,10 +304,10 @@ mod tests {
     async fn ask(path: &Path, line: &str) -> Value {
         let mut stream = UnixStream::connect(path).await.unwrap();
         stream.write_all(line.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.ends_with('\n'), "{answer}");
-        serde_json::from_str(&answer).unwrap()
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.ends_with('\n'), "{response}");
+        serde_json::from_str(&response).unwrap()
     }
 
     #[tokio::test]
@@ -334,8 +334,8 @@ mod tests {
         let path = directory.path().join("admin.sock");
         let listener = listen(&path).unwrap();
         let asked = ask(&path, "{\"request\":\"status\"}\n");
-        let answer = while_starting(&listener, "waits for room on its disk", asked).await;
-        assert!(answer["error"].as_str().unwrap().contains("waits for room on its disk"), "{answer}");
+        let response = while_starting(&listener, "waits for room on its disk", asked).await;
+        assert!(response["error"].as_str().unwrap().contains("waits for room on its disk"), "{response}");
     }
 
     /// Carries out what it is asked, after a while.
@@ -345,7 +345,7 @@ mod tests {
     }
 
     impl Administration for Slow {
-        fn answer(&self, request: Request) -> BoxFuture<'_, Result<Value, String>> {
+        fn respond(&self, request: Request) -> BoxFuture<'_, Result<Value, String>> {
             Box::pin(async move {
                 if request != (Request::Tokens {}) {
                     sleep(Duration::from_millis(300)).await;
@@ -377,9 +377,9 @@ mod tests {
         waiting.shutdown().await.unwrap();
         sleep(Duration::from_millis(50)).await;
         drop(gone);
-        let mut answer = String::new();
-        waiting.read_to_string(&mut answer).await.unwrap();
-        assert_eq!(answer, "{}\n");
+        let mut response = String::new();
+        waiting.read_to_string(&mut response).await.unwrap();
+        assert_eq!(response, "{}\n");
         sleep(Duration::from_millis(100)).await;
         assert_eq!(*slow.done.lock().unwrap(), [Request::Status {}]);
     }

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use toml::Spanned;
 
-use super::Wrong;
+use super::ConfigProblem;
 
 /// Resolves `NAME:PORT`.
 pub(crate) type Lookup = fn(&str) -> io::Result<Vec<SocketAddr>>;
@@ -28,7 +28,7 @@ impl FromStr for Address {
     }
 }
 
-pub(super) fn socket(text: &Spanned<String>, lookup: Lookup) -> Result<SocketAddr, Wrong> {
+pub(super) fn socket(text: &Spanned<String>, lookup: Lookup) -> Result<SocketAddr, ConfigProblem> {
     resolve(text.as_ref(), lookup).map_err(|why| (Some(text.span()), why))
 }
 

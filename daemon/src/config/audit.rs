@@ -7,8 +7,8 @@ use hanse_api_server::audit::Overflow;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::Wrong;
-use super::place::Place;
+use super::ConfigProblem;
+use super::path::NonEmptyPath;
 
 /// The audit log. It has a file, a webhook, or both.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,16 +32,16 @@ pub(crate) struct AuditFile {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FileAudit {
-    policy: Place,
-    file: Option<Place>,
+    policy: NonEmptyPath,
+    file: Option<NonEmptyPath>,
     file_mb_max: Option<NonZeroU32>,
     files_kept: Option<NonZeroU8>,
-    webhook: Option<Place>,
+    webhook: Option<NonEmptyPath>,
     #[serde(default)]
     overflow: Overflow,
 }
 
-pub(super) fn check(given: Spanned<FileAudit>, directory: &Path) -> Result<Audit, Wrong> {
+pub(super) fn check(given: Spanned<FileAudit>, directory: &Path) -> Result<Audit, ConfigProblem> {
     let (span, given) = (given.span(), given.into_inner());
     if given.file.is_none() && given.webhook.is_none() {
         return Err((Some(span), "[audit] names no place for its events: write file, webhook or both".to_owned()));

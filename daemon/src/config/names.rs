@@ -4,13 +4,13 @@ use hanse_base::id::DaemonId;
 
 /// Replaces each `daemon <number>` in the text with that daemon's name, if it is known.
 pub(crate) fn with_names<'a>(text: &str, name_of: impl Fn(DaemonId) -> Option<&'a str>) -> String {
-    let mut pieces = text.split("daemon ");
-    let first = pieces.next().unwrap_or_default().to_owned();
-    pieces.fold(first, |named, piece| {
-        let (digits, rest) = piece.split_at(piece.find(|c: char| !c.is_ascii_digit()).unwrap_or(piece.len()));
+    let mut chunks = text.split("daemon ");
+    let first = chunks.next().unwrap_or_default().to_owned();
+    chunks.fold(first, |named, chunk| {
+        let (digits, rest) = chunk.split_at(chunk.find(|c: char| !c.is_ascii_digit()).unwrap_or(chunk.len()));
         match digits.parse().ok().and_then(|number| name_of(DaemonId(number))) {
             Some(name) => named + name + rest,
-            None => named + "daemon " + piece,
+            None => named + "daemon " + chunk,
         }
     })
 }

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::Wrong;
+use super::ConfigProblem;
 
 /// Raft's timing in milliseconds. The defaults suit the zones of one region, a few milliseconds apart. A follower waits
 /// for the leader's lease, which equals the maximum election timeout, and then for a timeout between the minimum and
@@ -32,7 +32,7 @@ pub(super) struct FileTiming {
     election_ms_max: Option<u64>,
 }
 
-pub(super) fn check_timing(timing: Spanned<FileTiming>) -> Result<Timing, Wrong> {
+pub(super) fn check_timing(timing: Spanned<FileTiming>) -> Result<Timing, ConfigProblem> {
     let span = timing.span();
     let given = timing.into_inner();
     let default = Timing::default();

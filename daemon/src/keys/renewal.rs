@@ -47,10 +47,10 @@ pub(crate) enum RenewalError {
 
 /// The result of the last renewal, and the expiry of the authority. Clones share the state.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct RenewalState(Arc<Mutex<Known>>);
+pub(crate) struct RenewalState(Arc<Mutex<RenewalStatus>>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct RenewalStatus {
     /// The error of the last attempt.
     failure: Option<String>,
     /// Expiry of the region's authority, in milliseconds since 1970; `None` if this daemon does not have it.
@@ -80,7 +80,7 @@ impl RenewalState {
         self.known().failure = failure;
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, RenewalStatus> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -47,7 +47,7 @@ impl ServingState {
 }
 
 /// The loaded files: the listener's TLS configuration and the certificate's status.
-type Read = (Arc<ServerConfig>, CertificateStatus);
+type LoadedCertificate = (Arc<ServerConfig>, CertificateStatus);
 
 /// The task that polls the files.
 pub(crate) struct Serving {
@@ -113,7 +113,7 @@ impl Serving {
         }
     }
 
-    async fn read(&self) -> Result<Read, String> {
+    async fn read(&self) -> Result<LoadedCertificate, String> {
         let (config, clients) = (Arc::clone(&self.config), Arc::clone(&self.clients));
         // A disk that hangs must not block the runtime.
         let read = tokio::task::spawn_blocking(move || read(&config, clients));
@@ -121,7 +121,7 @@ impl Serving {
     }
 }
 
-fn read(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<Read, KeyError> {
+fn read(config: &Config, clients: Arc<dyn ClientCertVerifier>) -> Result<LoadedCertificate, KeyError> {
     let tls = key_files::api_tls(config, clients)?;
     let (not_before_ms, not_after_ms) = key_files::validity(&config.api.certificate).unwrap_or_default();
     let kept = read_file(&config.api.certificate).unwrap_or_default();

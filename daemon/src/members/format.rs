@@ -12,7 +12,7 @@ use hanse_base::mutant::Mutant;
 use hanse_store::format;
 use hanse_store::home::{Home, HomeError};
 use hanse_store::txn::{Operation, Txn};
-use hanse_sync::lane::Lane;
+use hanse_sync::stream_kind::StreamKind;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -47,7 +47,7 @@ impl FormatRaiser {
     /// Runs while this daemon leads, until the group writes the newest format that this program knows or `stop` is set.
     pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
         let mut pause = FIRST_PAUSE;
-        while self.home.view().format() < self.config.reads_format {
+        while self.home.read_local().format() < self.config.reads_format {
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
                 led = leads.wait_for(|leads| *leads) => if led.is_err() { return },
@@ -63,16 +63,16 @@ impl FormatRaiser {
     }
 
     async fn raise(&self) -> Result<(), HomeError> {
-        let view = self.home.read().await?;
+        let view = self.home.read_linearizable().await?;
         let Some(roster) = view.membership().roster() else { return Ok(()) };
         let others = roster.members.iter().map(|member| member.daemon).filter(|daemon| *daemon != self.config.daemon);
-        let mut answers = join_all(others.map(|daemon| self.read_by(daemon))).await;
+        let mut responses = join_all(others.map(|daemon| self.read_by(daemon))).await;
         if Mutant::SilenceIsUpgraded.lives() {
-            answers.retain(Option::is_some);
+            responses.retain(Option::is_some);
         }
         // A member that does not respond may be an old version that comes back.
         let Some(common) =
-            answers.into_iter().try_fold(allowed(&self.config), |common, reads| Some(common.min(reads?)))
+            responses.into_iter().try_fold(allowed(&self.config), |common, reads| Some(common.min(reads?)))
         else {
             return Ok(());
         };
@@ -89,9 +89,9 @@ impl FormatRaiser {
     /// release.
     async fn read_by(&self, daemon: DaemonId) -> Option<u8> {
         let question = Bytes::from_static(br#"{"request":"format"}"#);
-        let answer = self.forwarding.mesh().call(daemon, Lane::Status, question, ASK_MAX).await.ok()?;
-        let answer: Value = serde_json::from_slice(&answer).ok()?;
-        let reads = answer["reads_format"].as_u64().and_then(|reads| u8::try_from(reads).ok());
+        let response = self.forwarding.mesh().call(daemon, StreamKind::Status, question, ASK_MAX).await.ok()?;
+        let response: Value = serde_json::from_slice(&response).ok()?;
+        let reads = response["reads_format"].as_u64().and_then(|reads| u8::try_from(reads).ok());
         Some(reads.unwrap_or(format::FIRST))
     }
 }

@@ -143,7 +143,7 @@ impl Verbs {
 
     /// Lists all tokens, without their secrets, which are not stored.
     pub(crate) fn tokens(&self) -> Value {
-        let view = self.home.view();
+        let view = self.home.read_local();
         let membership = view.membership();
         let now_ms = self.clock.wall_ms();
         let tokens = membership.tokens().map(|token| {
@@ -171,7 +171,7 @@ impl Verbs {
     /// # Errors
     /// The token is unknown or used, or the commit fails. The message is one line, as for [`Verbs::grant`].
     pub(crate) async fn revoke(&self, id: &str) -> Result<Value, String> {
-        let view = self.home.read().await.map_err(|error| error.to_string())?;
+        let view = self.home.read_linearizable().await.map_err(|error| error.to_string())?;
         let membership = view.membership();
         if let Some(why) = membership.token(id).and_then(|token| spent(membership, token)) {
             return Err(why);
@@ -276,7 +276,7 @@ mod tests {
             assert!(matches!(outcomes[..], [Outcome::Done { .. }]), "{outcomes:?}");
         };
         let says = |id: &str| {
-            let view = home.view();
+            let view = home.read_local();
             let token = view.membership().token(id).unwrap();
             (admitted(view.membership(), token).is_some(), spent(view.membership(), token))
         };

@@ -28,7 +28,7 @@ impl OwnAddress {
     pub(crate) async fn run(self, mut stop: watch::Receiver<bool>) {
         let (home, mut said) = (&self.verbs.home, None);
         loop {
-            let membership = Arc::clone(home.view().membership());
+            let membership = Arc::clone(home.read_local().membership());
             let Some(change) = moved(&self.config, &membership) else {
                 tokio::select! {
                     _ = stop.wait_for(|stop| *stop) => return,
@@ -82,13 +82,13 @@ mod tests {
     #[test]
     fn a_daemon_that_has_moved_tells_where_it_is_and_changes_nothing_else_of_the_roster() {
         let (mut config, eu) = (config(), group("eu"));
-        assert_eq!(moved(&config, eu.view().membership()), None, "there is no roster yet");
+        assert_eq!(moved(&config, eu.read_local().membership()), None, "there is no roster yet");
         let change = |change| {
             assert!(matches!(eu.apply(&[txn(Operation::Membership(change))])[..], [Outcome::Done { .. }]));
         };
         let members = founders(config.members.iter().filter(|member| member.region == config.region));
         change(MembershipChange::Seed { members: members.clone(), neighbours: vec![] });
-        assert_eq!(moved(&config, eu.view().membership()), None, "it is where it was");
+        assert_eq!(moved(&config, eu.read_local().membership()), None, "it is where it was");
         let other = Member { name: "eu-2".into(), daemon: hanse_base::id::DaemonId(9), ..members[0].clone() };
         let other = Member { peers: "10.0.0.2:6444".parse().unwrap(), ..other };
         change(MembershipChange::PutMember { version: 1, member: other.clone() });
@@ -96,10 +96,10 @@ mod tests {
         let own = config.members.iter_mut().find(|member| member.daemon == config.daemon).unwrap();
         (own.peers, own.api) = ("10.0.0.9:6444".parse().unwrap(), "https://10.0.0.9:6443".into());
         let expected = Member { drained: true, peers: own.peers, api: own.api.clone(), ..members[0].clone() };
-        change(moved(&config, eu.view().membership()).unwrap());
-        assert_eq!(eu.view().membership().roster().unwrap().members, [expected, other]);
-        assert_eq!(moved(&config, eu.view().membership()), None);
+        change(moved(&config, eu.read_local().membership()).unwrap());
+        assert_eq!(eu.read_local().membership().roster().unwrap().members, [expected, other]);
+        assert_eq!(moved(&config, eu.read_local().membership()), None);
         change(MembershipChange::RemoveMember { version: 4, daemon: config.daemon });
-        assert_eq!(moved(&config, eu.view().membership()), None, "it was removed");
+        assert_eq!(moved(&config, eu.read_local().membership()), None, "it was removed");
     }
 }

@@ -21,7 +21,7 @@ use crate::peers::peer_access::guests;
 use crate::replica::lineage;
 
 /// Reconciles Raft's membership with the roster.
-pub(crate) struct Reconciler {
+pub(crate) struct MembershipReconciler {
     /// This daemon.
     pub(crate) config: Arc<Config>,
     /// Raft.
@@ -30,7 +30,7 @@ pub(crate) struct Reconciler {
     pub(crate) home: Arc<dyn Home>,
 }
 
-impl Reconciler {
+impl MembershipReconciler {
     /// Reconciles whenever this daemon leads, until `stop` is set.
     pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
         loop {
@@ -50,7 +50,7 @@ impl Reconciler {
     async fn work(&self, mut leads: watch::Receiver<bool>) {
         let mut said = None;
         while *leads.borrow_and_update() {
-            let membership = Arc::clone(self.home.view().membership());
+            let membership = Arc::clone(self.home.read_local().membership());
             let step = match membership.roster() {
                 Some(roster) => LeaderView::of(&self.group.status(), roster).step(),
                 None => Step::Done,
@@ -97,7 +97,7 @@ impl Reconciler {
 }
 
 /// Runs on every daemon: publishes the state's members as the directory, and keeps links to them.
-pub(crate) struct Follow {
+pub(crate) struct DirectoryUpdater {
     /// This daemon.
     pub(crate) config: Arc<Config>,
     /// Raft.
@@ -112,7 +112,7 @@ pub(crate) struct Follow {
     pub(crate) api: Arc<Api>,
 }
 
-impl Follow {
+impl DirectoryUpdater {
     /// Follows the state until `stop` is set.
     pub(crate) async fn run(self, mut stop: watch::Receiver<bool>) {
         let mut linked = None;
@@ -131,7 +131,7 @@ impl Follow {
                 lineage::hand_over(&self.config, &*self.home, &self.mesh).await;
                 self.group.retire(successor);
             }
-            let state = self.home.view();
+            let state = self.home.read_local();
             let membership = Arc::clone(state.membership());
             let raft = self.group.status();
             let directory = Directory::new(&self.config, &membership, &raft.voters);
@@ -145,11 +145,11 @@ impl Follow {
             let is_settling = is_leaving || peers.len() > directory.peers(&self.config, &BTreeSet::new()).len();
             // A removed daemon keeps its peers unchanged: it learns of its removal from them, and reports nothing to
             // them.
-            let wanted = (peers, guests(&state));
+            let desired = (peers, guests(&state));
             drop(state);
-            if linked.as_ref() != Some(&wanted) && directory.removed.is_none() {
-                match self.mesh.set_peers(wanted.0.clone(), wanted.1.clone()) {
-                    Ok(()) => linked = Some(wanted),
+            if linked.as_ref() != Some(&desired) && directory.removed.is_none() {
+                match self.mesh.set_peers(desired.0.clone(), desired.1.clone()) {
+                    Ok(()) => linked = Some(desired),
                     Err(error) => tracing::error!(%error, "the links cannot follow the roster"),
                 }
             }

@@ -62,9 +62,9 @@ impl<'a> LeaderView<'a> {
         if let Some(daemon) = missing {
             return Step::Add(daemon);
         }
-        let wanted: BTreeSet<DaemonId> = self.roster.voters().map(|member| member.daemon).collect();
+        let desired: BTreeSet<DaemonId> = self.roster.voters().map(|member| member.daemon).collect();
         let mut obstacle = None;
-        for step in [self.promote(voters, &wanted), self.demote(voters, &wanted)].into_iter().flatten() {
+        for step in [self.promote(voters, &desired), self.demote(voters, &desired)].into_iter().flatten() {
             match step {
                 Step::Wait(why) => obstacle = obstacle.or(Some(why)),
                 step => return step,
@@ -80,9 +80,9 @@ impl<'a> LeaderView<'a> {
     }
 
     /// Promotes a desired voter that has caught up.
-    fn promote(&self, voters: &BTreeSet<DaemonId>, wanted: &BTreeSet<DaemonId>) -> Option<Step> {
+    fn promote(&self, voters: &BTreeSet<DaemonId>, desired: &BTreeSet<DaemonId>) -> Option<Step> {
         let mut waits = None;
-        for daemon in wanted.difference(voters) {
+        for daemon in desired.difference(voters) {
             let next: BTreeSet<DaemonId> = voters.iter().chain([daemon]).copied().collect();
             match self.keeps_up(*daemon).and_then(|()| self.can_elect(&next)) {
                 Ok(()) => return Some(Step::SetVoters(next)),
@@ -93,13 +93,13 @@ impl<'a> LeaderView<'a> {
     }
 
     /// Demotes a voter that is not desired. The leader itself comes last, and transfers leadership first.
-    fn demote(&self, voters: &BTreeSet<DaemonId>, wanted: &BTreeSet<DaemonId>) -> Option<Step> {
-        let mut surplus: Vec<DaemonId> = voters.difference(wanted).copied().collect();
+    fn demote(&self, voters: &BTreeSet<DaemonId>, desired: &BTreeSet<DaemonId>) -> Option<Step> {
+        let mut surplus: Vec<DaemonId> = voters.difference(desired).copied().collect();
         // Unreachable voters first: demoting one of them makes the remaining set safer.
         surplus.sort_by_key(|daemon| (*daemon == self.me, self.is_live(*daemon), *daemon));
         let daemon = *surplus.first()?;
         if daemon == self.me {
-            return Some(match self.successor(voters, wanted) {
+            return Some(match self.successor(voters, desired) {
                 Some(successor) => Step::HandOver(successor),
                 None => Step::Wait(format!("no voter can take over from {} yet", self.name(daemon))),
             });
@@ -112,9 +112,9 @@ impl<'a> LeaderView<'a> {
     }
 
     /// The best successor of this leader: a live voter that stays a voter and lags least.
-    pub(crate) fn successor(&self, voters: &BTreeSet<DaemonId>, wanted: &BTreeSet<DaemonId>) -> Option<DaemonId> {
+    pub(crate) fn successor(&self, voters: &BTreeSet<DaemonId>, desired: &BTreeSet<DaemonId>) -> Option<DaemonId> {
         let able = |daemon: &&DaemonId| **daemon != self.me && self.keeps_up(**daemon).is_ok();
-        voters.intersection(wanted).filter(able).min_by_key(|daemon| (self.lag(**daemon), **daemon)).copied()
+        voters.intersection(desired).filter(able).min_by_key(|daemon| (self.lag(**daemon), **daemon)).copied()
     }
 
     /// Checks that `daemon` could take over leadership at once.
@@ -235,9 +235,9 @@ mod tests {
     }
 
     /// The next step of daemon 1, which leads.
-    fn step(wanted: &str, voters: &str, learners: &str, seen: &str) -> Step {
+    fn step(desired: &str, voters: &str, learners: &str, seen: &str) -> Step {
         let sets: Vec<_> = voters.split('|').map(set).collect();
-        let (roster, learners, followers) = (roster(wanted), set(learners), followers(seen));
+        let (roster, learners, followers) = (roster(desired), set(learners), followers(seen));
         let view = LeaderView {
             me: DaemonId(1),
             roster: &roster,
@@ -285,8 +285,8 @@ mod tests {
             // A dead voter that is replaced goes even while its replacement is not there.
             ("1v 2v 4v -3", "1 2 3", "4", "2 3- 4-", votes("1 2")),
         ];
-        for (wanted, voters, learners, seen, expected) in cases {
-            assert_eq!(step(wanted, voters, learners, seen), expected, "{wanted} / {voters} / {learners} / {seen}");
+        for (desired, voters, learners, seen, expected) in cases {
+            assert_eq!(step(desired, voters, learners, seen), expected, "{desired} / {voters} / {learners} / {seen}");
         }
     }
 
@@ -329,11 +329,11 @@ mod tests {
     fn every_way_ends_where_it_should_and_never_without_a_majority() {
         let rosters = ["1v", "1v 2v 3v", "1v 2v 3v 4v 5v", "2v 3v 4v -1", "1v 2l 3d 4v 5v", "3v -1 -2", "5v 4v 1l"];
         for start in ["1", "1 2", "1 2 3", "1 2 3 4 5"] {
-            for wanted in rosters {
-                let roster = roster(wanted);
+            for desired in rosters {
+                let roster = roster(desired);
                 let (mut voters, mut learners, mut me) = (set(start), BTreeSet::new(), DaemonId(1));
                 for round in 0.. {
-                    assert!(round < 40, "{start} to {wanted} does not end");
+                    assert!(round < 40, "{start} to {desired} does not end");
                     let others = voters.union(&learners).filter(|daemon| **daemon != me);
                     let status = FollowerStatus {
                         matched: Some(LogIndex(1)),
@@ -364,12 +364,12 @@ mod tests {
                             learners.retain(|daemon| !next.contains(daemon));
                             voters = next;
                         }
-                        Step::Wait(why) => panic!("{start} to {wanted} waits: {why}"),
+                        Step::Wait(why) => panic!("{start} to {desired} waits: {why}"),
                         Step::Done => break,
                     }
                 }
-                let wanted: BTreeSet<_> = roster.voters().map(|member| member.daemon).collect();
-                assert_eq!(voters, wanted);
+                let desired: BTreeSet<_> = roster.voters().map(|member| member.daemon).collect();
+                assert_eq!(voters, desired);
                 let all: BTreeSet<_> = roster.members.iter().map(|member| member.daemon).collect();
                 assert_eq!(voters.union(&learners).copied().collect::<BTreeSet<_>>(), all);
             }

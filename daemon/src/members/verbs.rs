@@ -16,7 +16,7 @@ use hanse_store::home::Home;
 use hanse_store::roster::{Member, MemberRole, Membership, MembershipChange, Removed, Roster};
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
-use hanse_sync::lane::Lane;
+use hanse_sync::stream_kind::StreamKind;
 use serde_json::{Value, json};
 
 use crate::config::{Config, group_of};
@@ -42,7 +42,7 @@ pub(crate) struct Verbs {
 
 /// A requested change to a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wish {
+pub(crate) enum MemberAction {
     /// Make it a voter, and end any drain.
     Promote,
     /// Make it a learner.
@@ -68,17 +68,22 @@ impl Verbs {
     /// # Errors
     /// The member is unknown, the region has no leader, the change endangers the quorum, or the commit fails. The
     /// message is one line that says what to do.
-    pub(crate) async fn wish(&self, name: &str, wish: Wish, statuses: &FederationStatus) -> Result<Value, String> {
+    pub(crate) async fn options(
+        &self,
+        name: &str,
+        options: MemberAction,
+        statuses: &FederationStatus,
+    ) -> Result<Value, String> {
         for _ in 0..ATTEMPTS_MAX {
             let region = self.region(statuses).await?;
-            if wish == Wish::Remove
+            if options == MemberAction::Remove
                 && let Some(removed) = region.removed(name)
             {
                 return Ok(json!({"name": removed.name, "daemon": removed.daemon, "changed": false}));
             }
             let member = self.find(&region, name)?;
             let version = region.roster.version;
-            let change = match wanted(&member, wish) {
+            let change = match desired(&member, options) {
                 None => return Ok(json!({"name": member.name, "daemon": member.daemon, "changed": false})),
                 Some(Some(member)) => {
                     self.may_put(&region, &member)?;
@@ -91,7 +96,7 @@ impl Verbs {
             };
             match self.change(change).await? {
                 Outcome::Done { .. } => {
-                    tracing::info!(name = %member.name, ?wish, "an administrator changes a member");
+                    tracing::info!(name = %member.name, ?options, "an administrator changes a member");
                     return Ok(json!({"name": member.name, "daemon": member.daemon, "changed": true}));
                 }
                 // The roster changed after it was read: retry.
@@ -105,7 +110,7 @@ impl Verbs {
     /// Transfers leadership to another voter.
     ///
     /// # Errors
-    /// As for [`Verbs::wish`].
+    /// As for [`Verbs::options`].
     pub(crate) async fn transfer(&self, name: Option<&str>, statuses: &FederationStatus) -> Result<Value, String> {
         let region = self.region(statuses).await?;
         let to = match name {
@@ -118,37 +123,37 @@ impl Verbs {
         let leader = DaemonId(region.leader.daemon);
         let question = Question::Transfer { to: to.map(|to| to.0) };
         if leader == self.config.daemon {
-            return self.answer(question).await;
+            return self.respond(question).await;
         }
         let request = Bytes::from(serde_json::to_vec(&question).map_err(|error| error.to_string())?);
-        let answer = self.forwarding.mesh().call(leader, Lane::Status, request, TRANSFER_MAX).await;
-        let answer: Value = serde_json::from_slice(&answer.map_err(|error| error.to_string())?)
+        let response = self.forwarding.mesh().call(leader, StreamKind::Status, request, TRANSFER_MAX).await;
+        let response: Value = serde_json::from_slice(&response.map_err(|error| error.to_string())?)
             .map_err(|error| format!("the leader's answer cannot be read: {error}"))?;
-        match answer.get("error").and_then(Value::as_str) {
+        match response.get("error").and_then(Value::as_str) {
             Some(error) => Err(error.to_owned()),
-            None => Ok(answer),
+            None => Ok(response),
         }
     }
 
     /// Executes a leadership transfer on the leader, for this or another daemon of the region.
     ///
     /// # Errors
-    /// As for [`Verbs::wish`].
-    pub(crate) async fn answer(&self, question: Question) -> Result<Value, String> {
+    /// As for [`Verbs::options`].
+    pub(crate) async fn respond(&self, question: Question) -> Result<Value, String> {
         let Question::Transfer { to } = question else { return Err("that is asked elsewhere".to_owned()) };
-        let membership = Arc::clone(self.home.view().membership());
+        let membership = Arc::clone(self.home.read_local().membership());
         let roster = membership.roster().ok_or_else(no_roster)?;
         let status = self.group.status();
         if status.role != RaftRole::Leader {
             return Err(MembershipError::NotLeader { leader: status.leader }.to_string());
         }
         let view = LeaderView::of(&status, roster);
-        let wanted: BTreeSet<DaemonId> = roster.voters().map(|member| member.daemon).collect();
+        let desired: BTreeSet<DaemonId> = roster.voters().map(|member| member.daemon).collect();
         let named = to.map(DaemonId);
         let to = match named {
             Some(to) => view.can_lead(to).map(|()| to)?,
             None => view
-                .successor(&status.voters, &wanted)
+                .successor(&status.voters, &desired)
                 .ok_or_else(|| "there is no other voter that could lead now: look at `hanse members`".to_owned())?,
         };
         let name = |daemon: DaemonId| roster.member(daemon).map_or_else(|| daemon.to_string(), |it| it.name.clone());
@@ -161,7 +166,7 @@ impl Verbs {
 
     /// Lists every daemon of the federation with its desired and its actual role.
     pub(crate) fn members(&self, statuses: &FederationStatus) -> Value {
-        let membership = Arc::clone(self.home.view().membership());
+        let membership = Arc::clone(self.home.read_local().membership());
         let by_id: BTreeMap<u64, &DaemonStatus> =
             statuses.regions.iter().flat_map(|region| &region.daemons).map(|daemon| (daemon.daemon, daemon)).collect();
         let directory = self.forwarding.directories().now();
@@ -172,9 +177,9 @@ impl Verbs {
             .members
             .iter()
             .map(|member| {
-                let wanted = roster_of(&member.region).and_then(|roster| roster.member(member.daemon));
+                let desired = roster_of(&member.region).and_then(|roster| roster.member(member.daemon));
                 let leader = leader_of(statuses, &member.region);
-                row(member, wanted, leader, by_id.get(&member.daemon.0).copied())
+                row(member, desired, leader, by_id.get(&member.daemon.0).copied())
             })
             .collect();
         let leader = leader_of(statuses, &self.config.region);
@@ -202,7 +207,7 @@ impl Verbs {
 
     /// All regions, and whether they can be reached.
     pub(crate) fn regions(&self, statuses: &FederationStatus) -> Value {
-        let view = self.home.view();
+        let view = self.home.read_local();
         let membership = view.membership();
         let regions: Vec<Value> = statuses
             .regions
@@ -231,7 +236,7 @@ impl Verbs {
     /// Removes a region from the federation. With `Force::OnlyHere`, only the local region forgets it.
     ///
     /// # Errors
-    /// As for [`Verbs::wish`].
+    /// As for [`Verbs::options`].
     pub(crate) async fn remove_region(
         &self,
         name: &str,
@@ -247,7 +252,7 @@ impl Verbs {
             return Err(format!("{region} is this daemon's own region: remove it from another region"));
         }
         self.leader(statuses)?;
-        let view = self.home.read().await.map_err(|error| error.to_string())?;
+        let view = self.home.read_linearizable().await.map_err(|error| error.to_string())?;
         let living = view.tree().iter().filter(|(_, node)| node.owner == group && !node.row.deleted).count();
         may_remove(own, &self.config.founder, &region, living, force)?;
         if force == Force::Nothing && view.membership().neighbours().contains_key(&region) {
@@ -278,7 +283,7 @@ impl Verbs {
 
     async fn region(&self, statuses: &FederationStatus) -> Result<Region, String> {
         let leader = self.leader(statuses)?.clone();
-        let view = self.home.read().await.map_err(|error| error.to_string())?;
+        let view = self.home.read_linearizable().await.map_err(|error| error.to_string())?;
         let membership = Arc::clone(view.membership());
         let roster = membership.roster().cloned().ok_or_else(no_roster)?;
         Ok(Region { membership, roster, leader })
@@ -431,20 +436,20 @@ fn holds_all(state: &State, region: &RegionName, leader: Option<&DaemonStatus>) 
 }
 
 /// The member after the change: `None` if nothing changes, `Some(None)` if it is removed.
-fn wanted(member: &Member, wish: Wish) -> Option<Option<Member>> {
-    let next = match wish {
-        Wish::Remove => return Some(None),
-        Wish::Promote => Member { role: MemberRole::Voter, drained: false, ..member.clone() },
-        Wish::Demote => Member { role: MemberRole::Learner, ..member.clone() },
-        Wish::Drain => Member { drained: true, ..member.clone() },
-        Wish::Undrain => Member { drained: false, ..member.clone() },
+fn desired(member: &Member, options: MemberAction) -> Option<Option<Member>> {
+    let next = match options {
+        MemberAction::Remove => return Some(None),
+        MemberAction::Promote => Member { role: MemberRole::Voter, drained: false, ..member.clone() },
+        MemberAction::Demote => Member { role: MemberRole::Learner, ..member.clone() },
+        MemberAction::Drain => Member { drained: true, ..member.clone() },
+        MemberAction::Undrain => Member { drained: false, ..member.clone() },
     };
     (next != *member).then_some(Some(next))
 }
 
 fn row(
     member: &crate::config::Member,
-    wanted: Option<&Member>,
+    desired: Option<&Member>,
     leader: Option<&DaemonStatus>,
     status: Option<&DaemonStatus>,
 ) -> Value {
@@ -454,13 +459,13 @@ fn row(
         voter.or_else(|| leader.learners.contains(&id).then_some("learner"))
     });
     let follower = leader.and_then(|leader| leader.followers.iter().find(|follower| follower.daemon == id));
-    let role = wanted.map(|wanted| Role::of(wanted.role));
+    let role = desired.map(|desired| Role::of(desired.role));
     json!({
         "name": member.name,
         "region": member.region,
         "daemon": id,
         "role": role,
-        "drained": wanted.is_some_and(|wanted| wanted.drained),
+        "drained": desired.is_some_and(|desired| desired.drained),
         "raft": raft,
         "reachable": status.is_some_and(|status| status.reachable),
         "state": status.and_then(|status| status.role.as_ref()),
@@ -502,14 +507,14 @@ mod tests {
     use hanse_store::memory::MemoryHome;
     use hanse_store::roster::{Member, MemberRole, Membership, Roster};
 
-    use super::{Region, Wish, holds_all, may_remove, wanted};
+    use super::{MemberAction, Region, desired, holds_all, may_remove};
     use crate::members::order::Force;
     use crate::replica::workspace_tree::heads;
     use crate::status::{DaemonStatus, Follower, TreeStatus};
     use crate::testing::{create, group};
 
     /// A region of the voters `eu-1`, who leads, and so on: those that Raft counts on, and those that are there.
-    fn region(wanted: u64, voting: &[u64], there: &[u64]) -> Region {
+    fn region(desired: u64, voting: &[u64], there: &[u64]) -> Region {
         let member = |number: u64| Member {
             daemon: DaemonId(number),
             name: format!("eu-{number}"),
@@ -522,7 +527,7 @@ mod tests {
         let followers = there.iter().map(follower).collect();
         Region {
             membership: Arc::new(Membership::default()),
-            roster: Roster::new(1, (1..=wanted).map(member).collect()).unwrap(),
+            roster: Roster::new(1, (1..=desired).map(member).collect()).unwrap(),
             leader: DaemonStatus { daemon: 1, voters: voting.to_vec(), followers, ..DaemonStatus::default() },
         }
     }
@@ -547,9 +552,9 @@ mod tests {
     #[test]
     fn a_drained_voter_that_is_promoted_votes_again() {
         let voter = region(1, &[1], &[]).roster.members[0].clone();
-        let drained = wanted(&voter, Wish::Drain).unwrap();
-        assert_eq!(wanted(&drained.unwrap(), Wish::Promote), Some(Some(voter.clone())));
-        assert_eq!(wanted(&voter, Wish::Promote), None);
+        let drained = desired(&voter, MemberAction::Drain).unwrap();
+        assert_eq!(desired(&drained.unwrap(), MemberAction::Promote), Some(Some(voter.clone())));
+        assert_eq!(desired(&voter, MemberAction::Promote), None);
     }
 
     #[test]
@@ -576,10 +581,10 @@ mod tests {
         let (eu, us) = (group("eu"), group("us"));
         let name = RegionName::new("us").unwrap();
         let leader = |home: &MemoryHome| {
-            let tree = Some(TreeStatus { heads: heads(&home.view()), ..TreeStatus::default() });
+            let tree = Some(TreeStatus { heads: heads(&home.read_local()), ..TreeStatus::default() });
             DaemonStatus { tree, ..DaemonStatus::default() }
         };
-        let may_go = |leader: Option<&DaemonStatus>| holds_all(&eu.view(), &name, leader);
+        let may_go = |leader: Option<&DaemonStatus>| holds_all(&eu.read_local(), &name, leader);
         assert_eq!(may_go(Some(&leader(&us))), Ok(()));
         assert!(may_go(None).unwrap_err().contains("no leader of us answers"));
         create(&us, "root", "new", "w1");

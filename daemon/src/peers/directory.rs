@@ -183,7 +183,7 @@ mod tests {
         let (config, eu) = (config(), group("eu"));
         let names =
             |directory: &Directory| directory.members.iter().map(|member| member.name.clone()).collect::<Vec<_>>();
-        let seed = Directory::new(&config, eu.view().membership(), &BTreeSet::new());
+        let seed = Directory::new(&config, eu.read_local().membership(), &BTreeSet::new());
         assert_eq!(names(&seed), ["eu-1", "us-1"]);
         let members = founders(config.members.iter().filter(|member| member.region == config.region));
         changed(&eu, MembershipChange::Seed { members, neighbours: vec![] });
@@ -199,7 +199,7 @@ mod tests {
         let roster = Roster::new(4, vec![member(10, "us-10"), member(9, "us-9")]).unwrap();
         changed(&eu, MembershipChange::SetNeighbour { region: us.clone(), roster });
         changed(&eu, MembershipChange::PutMember { version: 1, member: member(20, "eu-2") });
-        let directory = Directory::new(&config, eu.view().membership(), &BTreeSet::new());
+        let directory = Directory::new(&config, eu.read_local().membership(), &BTreeSet::new());
         assert_eq!(names(&directory), ["eu-1", "eu-2", "us-9", "us-10"]);
         assert!(directory.elsewhere(&config).is_empty(), "nobody whom both know has moved");
         let mut edited = config.clone();
@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(directory.elsewhere(&edited), [(DaemonId(9), "10.0.0.9:6444".parse().unwrap())].into());
         changed(&eu, MembershipChange::RemoveMember { version: 2, daemon: DaemonId(20) });
         changed(&eu, MembershipChange::RemoveRegion { region: us.clone() });
-        let directory = Directory::new(&config, eu.view().membership(), &BTreeSet::new());
+        let directory = Directory::new(&config, eu.read_local().membership(), &BTreeSet::new());
         assert_eq!(names(&directory), ["eu-1"]);
         assert!(!directory.regions().contains(&us), "the file does not bring back who was removed");
         let peers = |in_raft: &[u64]| {
@@ -238,7 +238,7 @@ mod tests {
         changed(&eu, MembershipChange::RemoveMember { version: 1, daemon: config.daemon });
         let removed = |voters: &[u64]| {
             let voters = voters.iter().copied().map(DaemonId).collect();
-            Directory::new(&config, eu.view().membership(), &voters).removed.map(|removed| removed.name)
+            Directory::new(&config, eu.read_local().membership(), &voters).removed.map(|removed| removed.name)
         };
         assert_eq!(removed(&[config.daemon.0, 20]), None, "it may hold what the other lacks");
         assert_eq!(removed(&[20]).as_deref(), Some("eu-1"));
@@ -259,7 +259,7 @@ mod tests {
         let neighbours = vec![neighbour("ap", &[config.daemon.0, 20, 30, 31]), neighbour("us", &[31, 32])];
         changed(&eu, MembershipChange::Seed { members: [own.clone(), vec![other(20)]].concat(), neighbours });
         changed(&eu, MembershipChange::RemoveMember { version: 1, daemon: DaemonId(20) });
-        let directory = Directory::new(&config, eu.view().membership(), &BTreeSet::new());
+        let directory = Directory::new(&config, eu.read_local().membership(), &BTreeSet::new());
         assert_eq!(directory.member(config.daemon).unwrap().region, config.region);
         let peers = directory.peers(&config, &BTreeSet::from([DaemonId(20)]));
         let peers: Vec<_> = peers.iter().map(|peer| (peer.daemon.0, peer.region.as_str())).collect();

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
+use hanse_api_http::federation::{
+    Federation, ForwardError, ForwardedRequest, ForwardedResponse, NameReservation, RegionView,
+};
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
@@ -11,7 +13,7 @@ use hanse_store::home::Home;
 
 use crate::config::{group_of, region_of};
 use crate::peers::forwarding::Forwarding;
-use crate::peers::name_messages::Question;
+use crate::peers::name_messages::ReserveRequest;
 use crate::peers::name_reservation::reserve;
 
 /// Implements `api::Federation` on this daemon's replica and links.
@@ -28,10 +30,10 @@ impl FederationImpl {
         Self { region, home, forwarding, clock }
     }
 
-    fn unknown_group(&self, group: &GroupId) -> Option<CarryError> {
+    fn unknown_group(&self, group: &GroupId) -> Option<ForwardError> {
         let region = region_of(group);
         let is_known = self.forwarding.directories().now().regions().contains(&region);
-        (!is_known).then(|| CarryError::Unreachable {
+        (!is_known).then(|| ForwardError::Unreachable {
             region,
             why: "it is no region of the federation, or not any more".to_owned(),
         })
@@ -59,12 +61,16 @@ impl Federation for FederationImpl {
         self.forwarding.directories().now().regions().iter().map(|region| self.view(region)).collect()
     }
 
-    fn carry(&self, to: &GroupId, request: Carried) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
+    fn forward(
+        &self,
+        to: &GroupId,
+        request: ForwardedRequest,
+    ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>> {
         let to = to.clone();
         Box::pin(async move {
             match self.unknown_group(&to) {
                 Some(error) => Err(error),
-                None => self.forwarding.carry(&to, request).await,
+                None => self.forwarding.forward(&to, request).await,
             }
         })
     }
@@ -73,12 +79,12 @@ impl Federation for FederationImpl {
         self.forwarding.linked(regions)
     }
 
-    fn carry_to(
+    fn forward_to(
         &self,
         to: (RegionName, DaemonId),
-        request: Carried,
-    ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
-        Box::pin(self.forwarding.carry_to(to, request))
+        request: ForwardedRequest,
+    ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>> {
+        Box::pin(self.forwarding.forward_to(to, request))
     }
 
     fn reserve_name(
@@ -87,8 +93,9 @@ impl Federation for FederationImpl {
         parent: &ClusterId,
         name: &str,
         id: &ClusterId,
-    ) -> BoxFuture<'_, Result<Reserved, CarryError>> {
-        let question = Question { group: at.clone(), parent: parent.clone(), name: name.to_owned(), id: id.clone() };
+    ) -> BoxFuture<'_, Result<NameReservation, ForwardError>> {
+        let question =
+            ReserveRequest { group: at.clone(), parent: parent.clone(), name: name.to_owned(), id: id.clone() };
         Box::pin(async move {
             if let Some(error) = self.unknown_group(&question.group) {
                 return Err(error);
@@ -97,7 +104,7 @@ impl Federation for FederationImpl {
                 return self.forwarding.reserve_name(&question).await;
             }
             let region = region_of(&question.group);
-            reserve(&self.home, &self.clock, question).await.map_err(|why| CarryError::Unreachable { region, why })
+            reserve(&self.home, &self.clock, question).await.map_err(|why| ForwardError::Unreachable { region, why })
         })
     }
 }

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use futures_util::stream;
 use hanse_api_http::body::{Body, BodyError};
-use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Reserved};
-use hanse_api_http::limits::CARRIED_HEAD_BYTES_MAX;
+use hanse_api_http::federation::{ForwardError, ForwardedRequest, ForwardedResponse, NameReservation};
+use hanse_api_http::limits::FORWARDED_HEADER_BYTES_MAX;
 use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_sync::error::LinkError;
-use hanse_sync::lane::Lane;
 use hanse_sync::mesh::{LinkState, LinkStatus};
 use hanse_sync::stream::{ReceiveHalf, Stream};
+use hanse_sync::stream_kind::StreamKind;
 use hanse_sync::transport::Transport;
 use tokio::time::{Instant, timeout_at};
 
@@ -24,7 +24,7 @@ use crate::config::names::with_names;
 use crate::config::{Config, region_of};
 use crate::peers::directory::Directories;
 use crate::peers::long_stream::Stalls;
-use crate::peers::name_messages::{self, Question};
+use crate::peers::name_messages::{self, ReserveRequest};
 
 /// The client for requests to other regions.
 #[derive(Clone)]
@@ -54,7 +54,7 @@ impl Refusals {
 }
 
 /// The progress of a failed attempt.
-enum Failure {
+enum AttemptError {
     /// Nothing has arrived.
     NotSent(String),
     /// The request may have arrived.
@@ -85,27 +85,31 @@ impl Forwarding {
 
     /// The region's daemons, nearest first: connected ones by round-trip time, then those that refused recently, then
     /// those being dialed, then the rest. Excludes this daemon.
-    pub(crate) fn nearest(&self, region: &RegionName, lane: Lane) -> Vec<DaemonId> {
+    pub(crate) fn nearest(&self, region: &RegionName, stream_kind: StreamKind) -> Vec<DaemonId> {
         let mut links: Vec<LinkStatus> = self.mesh.links();
         links.retain(|link| link.peer.region == *region);
         let refusals = self.refusals.recent();
-        links.sort_by_key(|link| rank(state_for(link, lane), refusals.get(&link.peer.daemon).copied()));
+        links.sort_by_key(|link| rank(state_for(link, stream_kind), refusals.get(&link.peer.daemon).copied()));
         links.into_iter().map(|link| link.peer.daemon).collect()
     }
 
-    /// Forwards a request to a group's region. Implements [`hanse_api_http::federation::Federation::carry`].
-    pub(crate) async fn carry(&self, to: &GroupId, request: Carried) -> Result<CarriedAnswer, CarryError> {
+    /// Forwards a request to a group's region. Implements [`hanse_api_http::federation::Federation::forward`].
+    pub(crate) async fn forward(
+        &self,
+        to: &GroupId,
+        request: ForwardedRequest,
+    ) -> Result<ForwardedResponse, ForwardError> {
         let region = region_of(to);
         let head = request.encode_head().map_err(|error| unreachable(&region, error.to_string()))?;
         let deadline = Instant::now() + REACH_MAX;
         let changes_nothing = matches!(request.method.as_str(), "GET" | "HEAD");
         let mut why = String::from("it has no other daemon");
-        for daemon in self.nearest(&region, Lane::Carry) {
+        for daemon in self.nearest(&region, StreamKind::Forward) {
             match self.attempt(daemon, &head, &request, deadline).await {
-                Ok(answer) => return Ok(answer),
-                Err(Failure::NotSent(reason)) => why = reason,
-                Err(Failure::Sent(reason)) if changes_nothing => why = reason,
-                Err(Failure::Sent(why)) => return Err(CarryError::Unknown { region, why }),
+                Ok(response) => return Ok(response),
+                Err(AttemptError::NotSent(reason)) => why = reason,
+                Err(AttemptError::Sent(reason)) if changes_nothing => why = reason,
+                Err(AttemptError::Sent(why)) => return Err(ForwardError::Unknown { region, why }),
             }
             if Instant::now() >= deadline {
                 break;
@@ -124,36 +128,36 @@ impl Forwarding {
         links.into_iter().map(|link| (link.peer.region, link.peer.daemon)).collect()
     }
 
-    /// Forwards a request to one daemon. Implements [`hanse_api_http::federation::Federation::carry_to`].
-    pub(crate) async fn carry_to(
+    /// Forwards a request to one daemon. Implements [`hanse_api_http::federation::Federation::forward_to`].
+    pub(crate) async fn forward_to(
         &self,
         (region, daemon): (RegionName, DaemonId),
-        request: Carried,
-    ) -> Result<CarriedAnswer, CarryError> {
+        request: ForwardedRequest,
+    ) -> Result<ForwardedResponse, ForwardError> {
         let head = request.encode_head().map_err(|error| unreachable(&region, error.to_string()))?;
         self.attempt(daemon, &head, &request, Instant::now() + REACH_MAX).await.map_err(|failure| match failure {
-            Failure::NotSent(why) => CarryError::Unreachable { region, why },
-            Failure::Sent(why) => CarryError::Unknown { region, why },
+            AttemptError::NotSent(why) => ForwardError::Unreachable { region, why },
+            AttemptError::Sent(why) => ForwardError::Unknown { region, why },
         })
     }
 
     /// Implements [`hanse_api_http::federation::Federation::reserve_name`]. A reservation for the same id is
     /// idempotent, so every daemon of the region is tried.
-    pub(crate) async fn reserve_name(&self, question: &Question) -> Result<Reserved, CarryError> {
+    pub(crate) async fn reserve_name(&self, question: &ReserveRequest) -> Result<NameReservation, ForwardError> {
         let region = region_of(&question.group);
         let request = question.encode();
         let deadline = Instant::now() + REACH_MAX;
         let mut failure = unreachable(&region, String::from("it has no other daemon"));
-        for daemon in self.nearest(&region, Lane::Names) {
+        for daemon in self.nearest(&region, StreamKind::Names) {
             let left = deadline.saturating_duration_since(Instant::now());
-            failure = match self.mesh.call(daemon, Lane::Names, request.clone(), left).await {
-                Ok(answer) => match name_messages::decode_answer(&answer) {
+            failure = match self.mesh.call(daemon, StreamKind::Names, request.clone(), left).await {
+                Ok(response) => match name_messages::decode_response(&response) {
                     Ok(Ok(reserved)) => return Ok(reserved),
                     Ok(Err(why)) => unreachable(&region, why),
                     Err(error) => unreachable(&region, error.to_string()),
                 },
                 Err(error) if error.nothing_done() => unreachable(&region, self.describe(daemon, &error)),
-                Err(error) => CarryError::Unknown { region: region.clone(), why: self.describe(daemon, &error) },
+                Err(error) => ForwardError::Unknown { region: region.clone(), why: self.describe(daemon, &error) },
             };
             if Instant::now() >= deadline {
                 break;
@@ -178,7 +182,7 @@ impl Forwarding {
     fn describe(&self, daemon: DaemonId, error: &LinkError) -> String {
         let name = self.name(daemon);
         match error {
-            LinkError::Unreachable { why, .. } | LinkError::Unanswered { why, .. } => format!("{name}: {why}"),
+            LinkError::Unreachable { why, .. } | LinkError::NoResponse { why, .. } => format!("{name}: {why}"),
             LinkError::Refused { why, .. } => format!("{name}: {why}"),
             other => self.named(&format!("{name}: {other}")),
         }
@@ -188,11 +192,11 @@ impl Forwarding {
         &self,
         daemon: DaemonId,
         head: &bytes::Bytes,
-        request: &Carried,
+        request: &ForwardedRequest,
         deadline: Instant,
-    ) -> Result<CarriedAnswer, Failure> {
+    ) -> Result<ForwardedResponse, AttemptError> {
         let late = |_elapsed| {
-            Failure::NotSent(format!(
+            AttemptError::NotSent(format!(
                 "{}: it did not take the request within {} ms",
                 self.name(daemon),
                 REACH_MAX.as_millis()
@@ -202,9 +206,9 @@ impl Forwarding {
             if matches!(error, LinkError::Refused { .. }) {
                 self.refusals.note(daemon);
             }
-            Failure::NotSent(self.describe(daemon, &error))
+            AttemptError::NotSent(self.describe(daemon, &error))
         };
-        let opened = timeout_at(deadline, self.mesh.open(daemon, Lane::Carry)).await.map_err(late)?;
+        let opened = timeout_at(deadline, self.mesh.open(daemon, StreamKind::Forward)).await.map_err(late)?;
         let mut stream = opened.map_err(not_sent)?;
         // The home starts only when it has the whole body, which is written last, so a failed write has had no effect.
         stream.write_frame(head.clone()).await.map_err(not_sent)?;
@@ -213,26 +217,26 @@ impl Forwarding {
             stream.finish().map_err(not_sent)?;
         }
         let sent = |error: LinkError| {
-            if error.nothing_done() { not_sent(error) } else { Failure::Sent(self.describe(daemon, &error)) }
+            if error.nothing_done() { not_sent(error) } else { AttemptError::Sent(self.describe(daemon, &error)) }
         };
-        read_answer(stream, self.stalls.clone())
+        read_response(stream, self.stalls.clone())
             .await
-            .map_err(|error| error.map_or_else(|| Failure::Sent("no answer".into()), sent))
+            .map_err(|error| error.map_or_else(|| AttemptError::Sent("no answer".into()), sent))
     }
 }
 
 /// Waits for the response header for as long as the link is up. It needs no timeout: the home bounds its own work, and
 /// a silent link is closed within 2 seconds.
-async fn read_answer(stream: Stream, stalls: Stalls) -> Result<CarriedAnswer, Option<LinkError>> {
+async fn read_response(stream: Stream, stalls: Stalls) -> Result<ForwardedResponse, Option<LinkError>> {
     let (mut send, mut receive) = stream.split();
-    let head = receive.read_frame(CARRIED_HEAD_BYTES_MAX).await?.ok_or(None)?;
-    let answer =
-        CarriedAnswer::decode(&head, Body::empty()).map_err(|error| LinkError::Lost { why: error.to_string() })?;
-    let body = match answer.status {
+    let head = receive.read_frame(FORWARDED_HEADER_BYTES_MAX).await?.ok_or(None)?;
+    let response =
+        ForwardedResponse::decode(&head, Body::empty()).map_err(|error| LinkError::Lost { why: error.to_string() })?;
+    let body = match response.status {
         101 => Body::upgrade(|client| async move { stalls.bridge(client, &mut send, receive).await }),
         _ => body(receive),
     };
-    Ok(CarriedAnswer { body, ..answer })
+    Ok(ForwardedResponse { body, ..response })
 }
 
 /// Wraps the rest of the stream as a body. Dropping it cancels the request at the home.
@@ -247,14 +251,14 @@ fn body(receive: ReceiveHalf) -> Body {
     }))
 }
 
-fn unreachable(region: &RegionName, why: String) -> CarryError {
-    CarryError::Unreachable { region: region.clone(), why }
+fn unreachable(region: &RegionName, why: String) -> ForwardError {
+    ForwardError::Unreachable { region: region.clone(), why }
 }
 
-fn state_for(link: &LinkStatus, lane: Lane) -> &LinkState {
-    match lane.class() {
-        hanse_sync::lane::Class::Control => &link.state,
-        hanse_sync::lane::Class::Bulk => &link.bulk,
+fn state_for(link: &LinkStatus, stream_kind: StreamKind) -> &LinkState {
+    match stream_kind.class() {
+        hanse_sync::stream_kind::Class::Control => &link.state,
+        hanse_sync::stream_kind::Class::Bulk => &link.bulk,
     }
 }
 

@@ -4,12 +4,12 @@
 //! daemon, but its messages are validated like any other input.
 
 use bytes::Bytes;
-use hanse_api_http::federation::Reserved;
+use hanse_api_http::federation::NameReservation;
 use hanse_base::id::{ClusterId, GroupId, is_segment};
 
 /// A request to a parent's home to reserve a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Question {
+pub(crate) struct ReserveRequest {
     /// The group that the sender considers the parent's home.
     pub(crate) group: GroupId,
     /// The parent.
@@ -21,7 +21,7 @@ pub(crate) struct Question {
 }
 
 /// The home's decision, or the reason why it cannot decide.
-pub(crate) type Answer = Result<Reserved, String>;
+pub(crate) type ReserveResponse = Result<NameReservation, String>;
 
 /// The bytes are not a request or response of this version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,7 +52,7 @@ mod v1 {
     }
 }
 
-impl Question {
+impl ReserveRequest {
     /// Encodes the request as a frame.
     pub(crate) fn encode(&self) -> Bytes {
         let Self { group, parent, name, id } = self.clone();
@@ -70,12 +70,12 @@ impl Question {
 }
 
 /// Encodes a response as a frame.
-pub(crate) fn encode_answer(answer: Answer) -> Bytes {
-    encode(&match answer {
-        Ok(Reserved::Granted) => v1::Answer::Granted,
-        Ok(Reserved::Taken { by }) => v1::Answer::Taken(by),
-        Ok(Reserved::ParentMissing) => v1::Answer::ParentMissing,
-        Ok(Reserved::ParentDeleting) => v1::Answer::ParentDeleting,
+pub(crate) fn encode_response(response: ReserveResponse) -> Bytes {
+    encode(&match response {
+        Ok(NameReservation::Granted) => v1::Answer::Granted,
+        Ok(NameReservation::Taken { by }) => v1::Answer::Taken(by),
+        Ok(NameReservation::ParentMissing) => v1::Answer::ParentMissing,
+        Ok(NameReservation::ParentDeleting) => v1::Answer::ParentDeleting,
         Err(why) => v1::Answer::Unavailable(why),
     })
 }
@@ -84,12 +84,12 @@ pub(crate) fn encode_answer(answer: Answer) -> Bytes {
 ///
 /// # Errors
 /// The frame is not a response of this version.
-pub(crate) fn decode_answer(frame: &[u8]) -> Result<Answer, NameMessageError> {
+pub(crate) fn decode_response(frame: &[u8]) -> Result<ReserveResponse, NameMessageError> {
     Ok(match decode(frame)? {
-        v1::Answer::Granted => Ok(Reserved::Granted),
-        v1::Answer::Taken(by) => Ok(Reserved::Taken { by }),
-        v1::Answer::ParentMissing => Ok(Reserved::ParentMissing),
-        v1::Answer::ParentDeleting => Ok(Reserved::ParentDeleting),
+        v1::Answer::Granted => Ok(NameReservation::Granted),
+        v1::Answer::Taken(by) => Ok(NameReservation::Taken { by }),
+        v1::Answer::ParentMissing => Ok(NameReservation::ParentMissing),
+        v1::Answer::ParentDeleting => Ok(NameReservation::ParentDeleting),
         v1::Answer::Unavailable(why) => Err(why),
     })
 }
@@ -113,32 +113,37 @@ pub(crate) const NAME_MESSAGE_BYTES_MAX: usize = 4096;
 
 #[cfg(test)]
 mod tests {
-    use hanse_api_http::federation::Reserved;
+    use hanse_api_http::federation::NameReservation;
     use hanse_base::id::{ClusterId, GroupId};
     use proptest::prelude::{any, proptest};
 
-    use super::{NAME_MESSAGE_BYTES_MAX, Question, decode_answer, encode_answer};
+    use super::{NAME_MESSAGE_BYTES_MAX, ReserveRequest, decode_response, encode_response};
 
     fn cluster(id: &str) -> ClusterId {
         ClusterId::new(id).unwrap()
     }
 
-    fn question(name: &str) -> Question {
-        Question { group: GroupId::new("eu").unwrap(), parent: cluster("root"), name: name.into(), id: cluster("x1") }
+    fn question(name: &str) -> ReserveRequest {
+        ReserveRequest {
+            group: GroupId::new("eu").unwrap(),
+            parent: cluster("root"),
+            name: name.into(),
+            id: cluster("x1"),
+        }
     }
 
     #[test]
     fn questions_and_answers_read_back_as_they_were_written() {
-        assert_eq!(Question::decode(&question("team").encode()).unwrap(), question("team"));
-        let answers = [
-            Ok(Reserved::Granted),
-            Ok(Reserved::Taken { by: cluster("x2") }),
-            Ok(Reserved::ParentMissing),
-            Ok(Reserved::ParentDeleting),
+        assert_eq!(ReserveRequest::decode(&question("team").encode()).unwrap(), question("team"));
+        let responses = [
+            Ok(NameReservation::Granted),
+            Ok(NameReservation::Taken { by: cluster("x2") }),
+            Ok(NameReservation::ParentMissing),
+            Ok(NameReservation::ParentDeleting),
             Err("no leader".to_owned()),
         ];
-        for answer in answers {
-            assert_eq!(decode_answer(&encode_answer(answer.clone())).unwrap(), answer);
+        for response in responses {
+            assert_eq!(decode_response(&encode_response(response.clone())).unwrap(), response);
         }
     }
 
@@ -146,23 +151,23 @@ mod tests {
     fn junk_and_impossible_names_are_refused() {
         let good = question("team").encode();
         for cut in 0..good.len() {
-            assert!(Question::decode(&good[..cut]).is_err(), "{cut}");
+            assert!(ReserveRequest::decode(&good[..cut]).is_err(), "{cut}");
         }
         for frame in [&b"\x02"[..], b"\x01\xff\xff\xff\xff\xff", b"\x01\x09", &[&good[..], b"x"].concat()] {
-            assert!(Question::decode(frame).is_err() && decode_answer(frame).is_err(), "{frame:?}");
+            assert!(ReserveRequest::decode(frame).is_err() && decode_response(frame).is_err(), "{frame:?}");
         }
-        assert!(Question::decode(&question("A:b").encode()).is_err());
+        assert!(ReserveRequest::decode(&question("A:b").encode()).is_err());
     }
 
     proptest! {
         #[test]
         fn no_bytes_from_a_peer_make_a_reader_panic(bytes in proptest::collection::vec(any::<u8>(), 0..NAME_MESSAGE_BYTES_MAX)) {
             for frame in [bytes.clone(), [&[super::VERSION], &bytes[..]].concat()] {
-                if let Ok(question) = Question::decode(&frame) {
-                    assert_eq!(Question::decode(&question.encode()).unwrap(), question);
+                if let Ok(question) = ReserveRequest::decode(&frame) {
+                    assert_eq!(ReserveRequest::decode(&question.encode()).unwrap(), question);
                 }
-                if let Ok(answer) = decode_answer(&frame) {
-                    assert_eq!(decode_answer(&encode_answer(answer.clone())).unwrap(), answer);
+                if let Ok(response) = decode_response(&frame) {
+                    assert_eq!(decode_response(&encode_response(response.clone())).unwrap(), response);
                 }
             }
         }

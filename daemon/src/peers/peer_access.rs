@@ -6,8 +6,8 @@
 use hanse_base::id::DaemonId;
 use hanse_raft::group::Group;
 use hanse_store::state::State;
-use hanse_sync::lane::Lane;
 use hanse_sync::peer::{Guests, PeerId};
+use hanse_sync::stream_kind::StreamKind;
 
 use crate::config::Config;
 
@@ -33,11 +33,11 @@ impl PeerAccess {
     /// Whether the peer may open streams of this kind. A guest may use Raft, so that this daemon can catch up from it
     /// and learn that it is a member, and may query the status. Daemons of one region need nothing else from each other
     /// until then.
-    pub(crate) const fn may_open(self, lane: Lane) -> bool {
-        match lane {
-            Lane::Raft | Lane::RaftUpload => matches!(self, Self::Member | Self::Guest),
-            Lane::Carry | Lane::Tree | Lane::Names => matches!(self, Self::Member | Self::Foreign),
-            Lane::Status => matches!(self, Self::Member | Self::Guest | Self::Foreign),
+    pub(crate) const fn may_open(self, stream_kind: StreamKind) -> bool {
+        match stream_kind {
+            StreamKind::Raft | StreamKind::RaftUpload => matches!(self, Self::Member | Self::Guest),
+            StreamKind::Forward | StreamKind::Tree | StreamKind::Names => matches!(self, Self::Member | Self::Foreign),
+            StreamKind::Status => matches!(self, Self::Member | Self::Guest | Self::Foreign),
         }
     }
 
@@ -84,8 +84,8 @@ mod tests {
     use hanse_store::roster::{Member, MemberRole, MembershipChange};
     use hanse_store::state::State;
     use hanse_store::txn::{Operation, Outcome};
-    use hanse_sync::lane::Lane;
     use hanse_sync::peer::{Guests, PeerId};
+    use hanse_sync::stream_kind::StreamKind;
 
     use super::{PeerAccess, guests};
     use crate::config::Config;
@@ -119,13 +119,23 @@ mod tests {
 
     #[test]
     fn a_guest_may_speak_raft_and_look_at_the_status_and_a_stranger_nothing() {
-        let open = |access: PeerAccess| -> Vec<Lane> {
-            let lanes = [Lane::Raft, Lane::RaftUpload, Lane::Carry, Lane::Tree, Lane::Names, Lane::Status];
-            lanes.into_iter().filter(|lane| access.may_open(*lane)).collect()
+        let open = |access: PeerAccess| -> Vec<StreamKind> {
+            let stream_kinds = [
+                StreamKind::Raft,
+                StreamKind::RaftUpload,
+                StreamKind::Forward,
+                StreamKind::Tree,
+                StreamKind::Names,
+                StreamKind::Status,
+            ];
+            stream_kinds.into_iter().filter(|stream_kind| access.may_open(*stream_kind)).collect()
         };
         assert_eq!(open(PeerAccess::Member).len(), 6);
-        assert_eq!(open(PeerAccess::Foreign), [Lane::Carry, Lane::Tree, Lane::Names, Lane::Status]);
-        assert_eq!(open(PeerAccess::Guest), [Lane::Raft, Lane::RaftUpload, Lane::Status]);
+        assert_eq!(
+            open(PeerAccess::Foreign),
+            [StreamKind::Forward, StreamKind::Tree, StreamKind::Names, StreamKind::Status]
+        );
+        assert_eq!(open(PeerAccess::Guest), [StreamKind::Raft, StreamKind::RaftUpload, StreamKind::Status]);
         assert_eq!(open(PeerAccess::Stranger), []);
     }
 
@@ -133,16 +143,16 @@ mod tests {
     fn who_is_not_named_is_a_guest_and_who_was_removed_is_a_stranger_once_raft_lets_go_of_it() {
         let (config, eu) = (config(), group("eu"));
         let foreign = PeerId { daemon: DaemonId(8), region: RegionName::new("us").unwrap() };
-        assert_eq!(PeerAccess::told(&foreign, &config, &eu.view(), |_| true), PeerAccess::Foreign);
+        assert_eq!(PeerAccess::told(&foreign, &config, &eu.read_local(), |_| true), PeerAccess::Foreign);
         // Before there is a roster, the file says who is a member.
-        assert_eq!(standings(&config, &eu.view(), &[7, 5]), [PeerAccess::Member, PeerAccess::Guest]);
+        assert_eq!(standings(&config, &eu.read_local(), &[7, 5]), [PeerAccess::Member, PeerAccess::Guest]);
         let members = [4, 5, 6, 7].map(member).to_vec();
         changed(&eu, MembershipChange::Seed { members, neighbours: vec![] });
         changed(&eu, MembershipChange::RemoveMember { version: 1, daemon: DaemonId(5) });
         changed(&eu, MembershipChange::RemoveMember { version: 2, daemon: DaemonId(6) });
         let expected = [PeerAccess::Member, PeerAccess::Member, PeerAccess::Stranger, PeerAccess::Guest];
-        assert_eq!(standings(&config, &eu.view(), &[4, 5, 6, 9]), expected);
-        assert_eq!(guests(&eu.view()), Guests::AllBut([5, 6].map(DaemonId).into()));
+        assert_eq!(standings(&config, &eu.read_local(), &[4, 5, 6, 9]), expected);
+        assert_eq!(guests(&eu.read_local()), Guests::AllBut([5, 6].map(DaemonId).into()));
     }
 
     #[test]
@@ -150,7 +160,7 @@ mod tests {
         let (config, eu) = (config(), group("eu"));
         changed(&eu, MembershipChange::Seed { members: [5, 6, 7].map(member).to_vec(), neighbours: vec![] });
         changed(&eu, MembershipChange::RemoveMember { version: 1, daemon: DaemonId(6) });
-        let mut restored = (*eu.view()).clone();
+        let mut restored = (*eu.read_local()).clone();
         restored.revive(1_000, Revision(0), member(7));
         // 9 may have joined after the backup.
         let expected = [PeerAccess::Guest, PeerAccess::Stranger, PeerAccess::Member, PeerAccess::Guest];

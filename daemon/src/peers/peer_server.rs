@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hanse_api_http::body::Body;
-use hanse_api_http::federation::{Carried, CarriedAnswer};
-use hanse_api_http::limits::{CARRIED_HEAD_BYTES_MAX, REQUEST_BYTES_MAX};
+use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
+use hanse_api_http::limits::{FORWARDED_HEADER_BYTES_MAX, REQUEST_BYTES_MAX};
 use hanse_api_server::api::Api;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId};
@@ -20,11 +20,11 @@ use hanse_base::pulse::Pulse;
 use hanse_raft::group::Group;
 use hanse_store::home::Home;
 use hanse_sync::error::LinkError;
-use hanse_sync::lane::Lane;
 use hanse_sync::mesh::Incoming;
 use hanse_sync::peer::PeerId;
 use hanse_sync::session::{self, Beat, ChangeSource};
 use hanse_sync::stream::{ReceiveHalf, SendHalf, Stream};
+use hanse_sync::stream_kind::StreamKind;
 use http_body_util::BodyExt;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
@@ -34,7 +34,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::{Config, group_of};
 use crate::peers::long_stream::{BUFFER_BYTES, Stalls};
-use crate::peers::name_messages::{NAME_MESSAGE_BYTES_MAX, Question, encode_answer};
+use crate::peers::name_messages::{NAME_MESSAGE_BYTES_MAX, ReserveRequest, encode_response};
 use crate::peers::name_reservation::reserve;
 use crate::peers::peer_access::PeerAccess;
 use crate::peers::tree_exchange::CopySource;
@@ -59,33 +59,33 @@ pub(crate) struct PeerServer {
     /// For name reservations.
     pub(crate) clock: Arc<dyn Clock>,
     /// For status.
-    pub(crate) questions: Arc<dyn Questions>,
+    pub(crate) questions: Arc<dyn StatusHandler>,
     /// The concurrency limit of requests that are forwarded here.
-    pub(crate) admitted: Admitted,
+    pub(crate) admitted: OpenStreams,
 }
 
 /// Handles other daemons' requests on status streams.
-pub(crate) trait Questions: Send + Sync + 'static {
+pub(crate) trait StatusHandler: Send + Sync + 'static {
     /// Responds to a daemon's request, within the limits of its `access`.
     fn asked<'a>(&'a self, by: DaemonId, access: PeerAccess, request: &'a [u8]) -> BoxFuture<'a, Value>;
 }
 
 /// Tracks the streams being served. Clones share the state.
 #[derive(Debug, Clone)]
-pub(crate) struct Admitted {
+pub(crate) struct OpenStreams {
     places: Arc<Semaphore>,
     stalls: Stalls,
     /// The heartbeat of the loop that accepts streams from other daemons.
     pub(crate) pulse: Pulse,
 }
 
-impl Default for Admitted {
+impl Default for OpenStreams {
     fn default() -> Self {
         Self { places: Arc::new(Semaphore::new(FORWARDED_MAX)), stalls: Stalls::default(), pulse: Pulse::default() }
     }
 }
 
-impl Admitted {
+impl OpenStreams {
     /// The number of forwarded requests in flight.
     pub(crate) fn forwarded(&self) -> usize {
         FORWARDED_MAX - self.places.available_permits()
@@ -99,7 +99,7 @@ impl PeerServer {
         let mut streams = JoinSet::new();
         let late = async {
             ended(stop.clone()).await;
-            sleep(ANSWER_MAX).await;
+            sleep(RESPONSE_MAX).await;
         };
         let mut late = pin!(late);
         loop {
@@ -133,30 +133,30 @@ impl PeerServer {
     }
 
     async fn serve(&self, incoming: Incoming, stop: watch::Receiver<bool>) {
-        let Incoming { peer, lane, stream } = incoming;
-        let access = PeerAccess::of(&peer, &self.config, &self.home.view(), &self.group);
-        if !access.may_open(lane) {
+        let Incoming { peer, stream_kind, stream } = incoming;
+        let access = PeerAccess::of(&peer, &self.config, &self.home.read_local(), &self.group);
+        if !access.may_open(stream_kind) {
             // Dropping the stream notifies the peer at once.
-            tracing::warn!(peer = %peer.daemon, region = %peer.region, ?lane, ?access, "a daemon may not ask for this");
+            tracing::warn!(peer = %peer.daemon, region = %peer.region, ?stream_kind, ?access, "a daemon may not ask for this");
             return;
         }
-        let served = match lane {
-            Lane::Raft => self.raft(stream).await,
-            Lane::RaftUpload => self.raft_upload(stream).await,
-            Lane::Carry => self.carried(&group_of(&peer.region), stream).await,
-            Lane::Tree => self.tree(&peer, stream, stop).await,
-            Lane::Names => self.name(stream).await,
-            Lane::Status => self.status(access, stream).await,
+        let served = match stream_kind {
+            StreamKind::Raft => self.raft(stream).await,
+            StreamKind::RaftUpload => self.raft_upload(stream).await,
+            StreamKind::Forward => self.forwarded(&group_of(&peer.region), stream).await,
+            StreamKind::Tree => self.tree(&peer, stream, stop).await,
+            StreamKind::Names => self.name(stream).await,
+            StreamKind::Status => self.status(access, stream).await,
         };
         if let Err(error) = served {
-            tracing::debug!(peer = %peer.daemon, ?lane, %error, "a stream ended early");
+            tracing::debug!(peer = %peer.daemon, ?stream_kind, %error, "a stream ended early");
         }
     }
 
     async fn raft(&self, mut stream: Stream) -> Result<(), LinkError> {
         let Some(request) = stream.read_frame(usize::MAX).await? else { return Ok(()) };
-        let answer = self.group.receive_call(stream.peer(), request).await;
-        stream.answer(answer).await
+        let response = self.group.receive_call(stream.peer(), request).await;
+        stream.respond(response).await
     }
 
     async fn raft_upload(&self, mut stream: Stream) -> Result<(), LinkError> {
@@ -165,27 +165,27 @@ impl PeerServer {
         let (mut send, receive) = stream.split();
         let (pump, body) = tokio::io::duplex(UPLOAD_BUFFER_BYTES);
         let mut upload = pin!(self.group.receive_upload(from, head, Box::new(body)));
-        let answer = tokio::select! {
+        let response = tokio::select! {
             biased;
-            answer = &mut upload => answer,
+            response = &mut upload => response,
             // Once the body is complete or has broken off, the group reports the result.
             () = pump_body(receive, pump) => upload.await,
         };
         let arrived = send.hung_up();
-        send.write_frame(answer).await?;
+        send.write_frame(response).await?;
         send.finish()?;
         arrived.await;
         Ok(())
     }
 
-    async fn carried(&self, from: &GroupId, mut stream: Stream) -> Result<(), LinkError> {
+    async fn forwarded(&self, from: &GroupId, mut stream: Stream) -> Result<(), LinkError> {
         if self.api.is_closed() {
             // Reset unread, so that the sender tries another daemon of this region.
             stream.reset();
             return Ok(());
         }
         let read = async {
-            let head = stream.read_frame(CARRIED_HEAD_BYTES_MAX).await?;
+            let head = stream.read_frame(FORWARDED_HEADER_BYTES_MAX).await?;
             let body = stream.read_frame(REQUEST_BYTES_MAX).await?;
             head.zip(body).ok_or(LinkError::Truncated)
         };
@@ -197,24 +197,24 @@ impl PeerServer {
         tokio::select! {
             biased;
             () = &mut hung_up => return Ok(()),
-            answered = self.answer_carried(from, &head, body, (send, receive)) => answered?,
+            answered = self.serve_forwarded(from, &head, body, (send, receive)) => answered?,
         }
         // When this completes, the peer has also received the whole response.
         hung_up.await;
         Ok(())
     }
 
-    async fn answer_carried(
+    async fn serve_forwarded(
         &self,
         from: &GroupId,
         head: &[u8],
         body: Bytes,
         halves: (SendHalf, ReceiveHalf),
     ) -> Result<(), LinkError> {
-        let answer = match (self.admitted.places.try_acquire(), Carried::decode(head, body)) {
-            (Ok(_place), Ok(carried)) => {
-                let answer = self.api.answer_carried(from, carried).await;
-                return write_answer(answer, halves, &self.admitted.stalls).await;
+        let response = match (self.admitted.places.try_acquire(), ForwardedRequest::decode(head, body)) {
+            (Ok(_place), Ok(forwarded)) => {
+                let response = self.api.serve_forwarded(from, forwarded).await;
+                return write_response(response, halves, &self.admitted.stalls).await;
             }
             (Err(_), _) => refusal(503, "too many requests are carried here"),
             (_, Err(error)) => {
@@ -222,12 +222,12 @@ impl PeerServer {
                 refusal(400, "the carried request cannot be read")
             }
         };
-        write_answer(answer, halves, &self.admitted.stalls).await
+        write_response(response, halves, &self.admitted.stalls).await
     }
 
     /// Serves a tree session until either side ends it.
     async fn tree(&self, peer: &PeerId, stream: Stream, stop: watch::Receiver<bool>) -> Result<(), LinkError> {
-        let open = |wanted: GroupId| self.open_source(peer, wanted);
+        let open = |desired: GroupId| self.open_source(peer, desired);
         // The other region continues with the successor lineage, once it has this daemon's last roster.
         let replaced = async {
             lineage::succeeded(&self.config, &self.group).await;
@@ -246,10 +246,10 @@ impl PeerServer {
     /// Opens the source that another group may pull from. It gets this group's documents only after its copy of them
     /// has been checked, which after a restore from a backup includes learning from that copy. It gets the local copy
     /// of its own documents, which it needs after its own restore.
-    async fn open_source(&self, peer: &PeerId, wanted: GroupId) -> Option<Arc<dyn ChangeSource>> {
+    async fn open_source(&self, peer: &PeerId, desired: GroupId) -> Option<Arc<dyn ChangeSource>> {
         let (home, theirs) = (&self.home, group_of(&peer.region));
-        if wanted == *home.group() {
-            if home.view().must_learn_from(&theirs) {
+        if desired == *home.group() {
+            if home.read_local().must_learn_from(&theirs) {
                 return None;
             }
             let cleared = self.history.clear(&theirs, peer.daemon).await;
@@ -258,27 +258,27 @@ impl PeerServer {
                 .ok()?;
             return Some(Arc::clone(&self.source));
         }
-        if wanted != theirs {
+        if desired != theirs {
             return None;
         }
         // A linearizable read contains everything that this group has merged, whichever replica serves it.
-        let view = home.read().await.ok()?;
-        Some(Arc::new(CopySource::new(&view, &wanted)))
+        let view = home.read_linearizable().await.ok()?;
+        Some(Arc::new(CopySource::new(&view, &desired)))
     }
 
     async fn name(&self, mut stream: Stream) -> Result<(), LinkError> {
         let Some(frame) = stream.read_frame(NAME_MESSAGE_BYTES_MAX).await? else { return Ok(()) };
-        let answer = match Question::decode(&frame) {
+        let response = match ReserveRequest::decode(&frame) {
             Ok(question) => reserve(&self.home, &self.clock, question).await,
             Err(error) => Err(error.to_string()),
         };
-        stream.answer(encode_answer(answer)).await
+        stream.respond(encode_response(response)).await
     }
 
     async fn status(&self, access: PeerAccess, mut stream: Stream) -> Result<(), LinkError> {
         let Some(request) = stream.read_frame(STATUS_REQUEST_BYTES_MAX).await? else { return Ok(()) };
-        let answer = self.questions.asked(stream.peer(), access, &request).await;
-        stream.answer(Bytes::from(answer.to_string())).await
+        let response = self.questions.asked(stream.peer(), access, &request).await;
+        stream.respond(Bytes::from(response.to_string())).await
     }
 }
 
@@ -305,14 +305,14 @@ async fn pump_body(mut receive: ReceiveHalf, mut pump: tokio::io::DuplexStream) 
     }
 }
 
-async fn write_answer(
-    answer: CarriedAnswer,
+async fn write_response(
+    response: ForwardedResponse,
     (mut send, receive): (SendHalf, ReceiveHalf),
     stalls: &Stalls,
 ) -> Result<(), LinkError> {
-    let head = answer.encode_head().map_err(|error| LinkError::Lost { why: error.to_string() })?;
+    let head = response.encode_head().map_err(|error| LinkError::Lost { why: error.to_string() })?;
     send.write_frame(head).await?;
-    let mut body = answer.body;
+    let mut body = response.body;
     if let Some(serve) = body.take_upgrade() {
         let (ours, theirs) = tokio::io::duplex(BUFFER_BYTES);
         tokio::join!(serve(Box::new(theirs)), stalls.bridge(ours, &mut send, receive));
@@ -328,7 +328,7 @@ async fn write_answer(
     send.finish()
 }
 
-fn refusal(code: u16, message: &str) -> CarriedAnswer {
+fn refusal(code: u16, message: &str) -> ForwardedResponse {
     let reason = if code == 503 { "ServiceUnavailable" } else { "BadRequest" };
     let status = serde_json::json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
@@ -338,7 +338,7 @@ fn refusal(code: u16, message: &str) -> CarriedAnswer {
     if code == 503 {
         headers.push(("retry-after".to_owned(), "1".to_owned()));
     }
-    CarriedAnswer { status: code, headers, body: Body::whole(Bytes::from(status.to_string())) }
+    ForwardedResponse { status: code, headers, body: Body::whole(Bytes::from(status.to_string())) }
 }
 
 /// How long a daemon whose lineage has been replaced still serves a tree session.
@@ -349,7 +349,7 @@ const STREAMS_MAX: usize = 32_768;
 /// Retry-After.
 const FORWARDED_MAX: usize = 16_384;
 /// How long shutdown waits for responses. The group has stopped by then, so they wait only for the network.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+const RESPONSE_MAX: Duration = Duration::from_secs(1);
 /// Timeout from the opening of a stream until the whole request has arrived.
 const ARRIVAL_MAX: Duration = Duration::from_secs(30);
 /// Size of the buffer between the link and the file of an incoming snapshot.

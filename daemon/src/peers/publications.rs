@@ -6,8 +6,8 @@ use futures_util::future::{join, join_all};
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_publication::copy;
-use hanse_api_publication::follower::{CopyRemoval, Follower};
 use hanse_api_publication::lag::Lags;
+use hanse_api_publication::mirror::{CopyRemoval, PublicationMirror};
 use hanse_base::clock::Clock;
 use hanse_base::id::GroupId;
 use hanse_runner::runner::Runner;
@@ -53,12 +53,13 @@ impl Publications {
     }
 
     async fn follow_for_term(&self, runner: &Runner) {
-        let follower = |group| Follower::new(Arc::clone(&self.federation), Arc::clone(&self.clock), group, self.limits);
+        let follower =
+            |group| PublicationMirror::new(Arc::clone(&self.federation), Arc::clone(&self.clock), group, self.limits);
         let mut changes = self.directories.changes();
         loop {
             changes.mark_unchanged();
             let others = self.others();
-            let state = self.federation.local().view();
+            let state = self.federation.local().read_local();
             let gone: Vec<_> = copy::groups(&state)
                 .into_iter()
                 .filter(|group| state.membership().removed_regions().contains(&region_of(group)))

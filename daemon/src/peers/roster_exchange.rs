@@ -142,9 +142,9 @@ mod tests {
 
     /// Brings to one group what another tells; how many changes that makes.
     fn tell(from: &MemoryHome, to: &MemoryHome) -> usize {
-        let told = notice(from.view().membership(), 0).unwrap();
+        let told = notice(from.read_local().membership(), 0).unwrap();
         let own = region(to.group().as_str());
-        let changes = news(to.view().membership(), (&own, &region("eu")), from.group(), &told).unwrap();
+        let changes = news(to.read_local().membership(), (&own, &region("eu")), from.group(), &told).unwrap();
         let count = changes.len();
         apply(to, changes);
         count
@@ -159,14 +159,14 @@ mod tests {
         let roster = Roster::new(0, vec![member(3, "ap-1")]).unwrap();
         apply(&eu, vec![MembershipChange::SetNeighbour { region: region("ap"), roster }]);
         assert_eq!(tell(&eu, &us), 2, "the roster of eu, and the introduction of ap");
-        assert_eq!(us.view().membership().neighbours()[&region("ap")].version, 0);
+        assert_eq!(us.read_local().membership().neighbours()[&region("ap")].version, 0);
         assert_eq!(tell(&ap, &us), 1);
-        assert_eq!(us.view().membership().neighbours()[&region("ap")].version, 1, "ap speaks for itself");
+        assert_eq!(us.read_local().membership().neighbours()[&region("ap")].version, 1, "ap speaks for itself");
         assert_eq!(tell(&eu, &us), 0, "an introduction does not replace it");
         // Only the founding region is believed when it says that another has left.
         apply(&us, vec![MembershipChange::RemoveRegion { region: region("ap") }]);
         tell(&us, &eu);
-        assert!(eu.view().membership().neighbours().contains_key(&region("ap")));
+        assert!(eu.read_local().membership().neighbours().contains_key(&region("ap")));
         apply(&eu, vec![MembershipChange::RemoveRegion { region: region("ap") }]);
         assert_eq!(tell(&eu, &us), 0, "it was gone there already");
         assert_eq!(tell(&us, &eu), 0, "and is not introduced again");
@@ -178,7 +178,7 @@ mod tests {
         apply(&eu, vec![MembershipChange::RemoveRegion { region: region("ap") }]);
         let sa = seeded("sa", 4, vec![(region("eu"), vec![member(1, "eu-1")])]);
         assert_eq!(tell(&eu, &sa), 3, "the roster of eu, that there was ap, and that it has left");
-        let view = sa.view();
+        let view = sa.read_local();
         let (neighbours, removed) = (view.membership().neighbours(), view.membership().removed_regions());
         assert!(neighbours.keys().eq([&region("eu")]) && removed.iter().eq([&region("ap")]), "{removed:?}");
         assert_eq!(tell(&eu, &sa), 0);
@@ -211,11 +211,11 @@ mod tests {
     #[test]
     fn what_is_known_is_not_told_again() {
         let eu = seeded("eu", 1, vec![]);
-        let view = eu.view();
+        let view = eu.read_local();
         let version = view.membership().version();
         assert!(notice(view.membership(), version).is_none());
         assert!(notice(view.membership(), version - 1).is_some());
-        assert!(notice(group("us").view().membership(), 0).is_none(), "who has no roster says nothing");
+        assert!(notice(group("us").read_local().membership(), 0).is_none(), "who has no roster says nothing");
     }
 
     proptest! {
@@ -224,7 +224,7 @@ mod tests {
             let (eu, us) = (region("eu"), GroupId::new("us").unwrap());
             for bytes in [bytes.clone(), [&[super::VERSION], &bytes[..]].concat()] {
                 let told = Notice { version: 1, bytes: bytes.into() };
-                drop(news(group("eu").view().membership(), (&eu, &eu), &us, &told));
+                drop(news(group("eu").read_local().membership(), (&eu, &eu), &us, &told));
             }
         }
     }

@@ -29,14 +29,14 @@ use hanse_base::mutant::Mutant;
 use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
 use hanse_store::home::Home;
-use hanse_store::hub::Hub;
 use hanse_store::restored::Learned;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_store::watch_hub::WatchHub;
 use hanse_sync::cursor::{Changes, Cursor, Position};
-use hanse_sync::lane::Lane;
 use hanse_sync::message::{BATCH_BYTES_MAX, CHANGES_MAX, Notice};
 use hanse_sync::session::{Batch, Beat, ChangeSource, Pulled, Puller, SessionError};
+use hanse_sync::stream_kind::StreamKind;
 use hanse_tree::batch::{ChangeLog, NewChange};
 use hanse_tree::document::DocumentId;
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
@@ -50,7 +50,7 @@ use crate::peers::roster_exchange;
 use crate::status::Lag;
 
 /// Pulls the documents of all other groups.
-pub(crate) struct Follower {
+pub(crate) struct TreePuller {
     /// The local group.
     pub(crate) home: Arc<dyn Home>,
     /// The client for other regions.
@@ -126,7 +126,7 @@ impl Contacts {
     }
 }
 
-impl Follower {
+impl TreePuller {
     /// Pulls from all other groups, as they join and leave, whenever this daemon leads its own. Runs until `stop` is
     /// set.
     pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
@@ -156,17 +156,17 @@ impl Follower {
             changes.mark_unchanged();
             let directory = self.forwarding.directories().now();
             let own = self.home.group();
-            let wanted: BTreeSet<GroupId> =
+            let desired: BTreeSet<GroupId> =
                 directory.regions().iter().map(group_of).filter(|group| group != own).collect();
             followed.retain(|group, session| {
-                let stays = wanted.contains(group);
+                let stays = desired.contains(group);
                 if !stays {
                     session.abort();
                     self.contacts.forget(group);
                 }
                 stays
             });
-            for group in wanted {
+            for group in desired {
                 if let Entry::Vacant(place) = followed.entry(group) {
                     self.contacts.lost(place.key());
                     let session = sessions.spawn(Arc::clone(&self).follow(place.key().clone()));
@@ -186,7 +186,7 @@ impl Follower {
         let region = region_of(&group);
         let mut failures = 0_u32;
         loop {
-            for daemon in self.forwarding.nearest(&region, Lane::Tree) {
+            for daemon in self.forwarding.nearest(&region, StreamKind::Tree) {
                 let began = Instant::now();
                 let Err(why) = self.session(&group, daemon).await;
                 self.contacts.lost(&group);
@@ -220,11 +220,11 @@ impl Follower {
     /// Pulls from one daemon until the session ends, and returns the reason.
     async fn session(&self, group: &GroupId, daemon: DaemonId) -> Result<Infallible, String> {
         // A linearizable read contains everything that this group has merged, so nothing is requested twice.
-        let view = self.home.read().await.map_err(|error| error.to_string())?;
+        let view = self.home.read_linearizable().await.map_err(|error| error.to_string())?;
         if view.must_learn_from(group) {
             self.learn(group, daemon).await?;
         }
-        let stream = self.forwarding.mesh().open(daemon, Lane::Tree).await.map_err(|error| error.to_string())?;
+        let stream = self.forwarding.mesh().open(daemon, StreamKind::Tree).await.map_err(|error| error.to_string())?;
         let held = cursor_of(&view.cursor(group));
         let puller = Puller::start(stream, group.clone(), held, 0, Beat::default()).await;
         let mut puller = puller.map_err(|error| error.to_string())?;
@@ -250,7 +250,7 @@ impl Follower {
 
     /// Commits the membership changes in another region's notice.
     async fn take_news(&self, group: &GroupId, notice: &Notice) -> Result<(), String> {
-        let view = self.home.view();
+        let view = self.home.read_local();
         let regions = (&self.region, &self.founder);
         for change in roster_exchange::news(view.membership(), regions, group, notice)? {
             let txn = Txn {
@@ -281,7 +281,7 @@ impl Follower {
                 }
             }
         }
-        let lost = self.home.view().restored().map_or(0, |restored| restored.lost);
+        let lost = self.home.read_local().restored().map_or(0, |restored| restored.lost);
         tracing::info!(%group, rows = copy.len(), lost, "what another group holds of our documents was looked at");
         Ok(())
     }
@@ -307,7 +307,7 @@ pub(super) async fn pull_copy(
     daemon: DaemonId,
     own: &GroupId,
 ) -> Result<(Documents, hanse_tree::batch::Cursor), String> {
-    let stream = forwarding.mesh().open(daemon, Lane::Tree).await.map_err(|error| error.to_string())?;
+    let stream = forwarding.mesh().open(daemon, StreamKind::Tree).await.map_err(|error| error.to_string())?;
     let puller = Puller::start(stream, own.clone(), Cursor::default(), 0, Beat::default()).await;
     let mut puller = puller.map_err(|error| error.to_string())?;
     let mut copy = Documents::new(own.clone(), ROWS_PER_DOCUMENT_MAX);
@@ -361,12 +361,12 @@ fn gather(puller: &mut Puller, changes: &mut Changes) -> Option<Result<Pulled, S
 
 /// Serves the local group's documents to other groups, from this replica.
 pub(crate) struct Source {
-    hub: Arc<Hub>,
+    hub: Arc<WatchHub>,
 }
 
 impl Source {
     /// Serves from the hub's state.
-    pub(crate) fn new(hub: Arc<Hub>) -> Self {
+    pub(crate) fn new(hub: Arc<WatchHub>) -> Self {
         Self { hub }
     }
 
@@ -522,13 +522,13 @@ mod tests {
             let mut batches = 0;
             loop {
                 // A session that begins anew, as after every cut, asks from what is held.
-                let mut cursor = cursor_of(&us.view().cursor(&owner));
+                let mut cursor = cursor_of(&us.read_local().cursor(&owner));
                 match source.changes_after(&cursor) {
                     Batch::Changes(changes) => {
                         assert!(cursor.advance(&changes).is_ok(), "the changes follow the cursor");
                         let outcomes = us.apply(&[merge_of(&owner, &changes, 1)]);
                         assert!(matches!(outcomes[..], [Outcome::Done { .. }]), "{outcomes:?}");
-                        assert_eq!(cursor_of(&us.view().cursor(&owner)), cursor);
+                        assert_eq!(cursor_of(&us.read_local().cursor(&owner)), cursor);
                         batches += 1;
                     }
                     Batch::CaughtUp { heads } => {
@@ -538,7 +538,7 @@ mod tests {
                 }
             }
             assert!(batches > 0);
-            assert!(us.view().resolve(&format!("root:w{round}")).is_some());
+            assert!(us.read_local().resolve(&format!("root:w{round}")).is_some());
         }
     }
 
@@ -561,7 +561,7 @@ mod tests {
         let Some(Batch::Changes(first)) = first else { panic!("there is a change") };
         us.apply(&[merge_of(&owner, &first, 1)]);
 
-        let copy = CopySource::new(&us.view(), &owner);
+        let copy = CopySource::new(&us.read_local(), &owner);
         let Batch::Changes(held) = copy.changes_after(&Cursor::default()) else { panic!("there is a change") };
         assert_eq!(held, changes, "what is whole is what it shows");
         let mut cursor = Cursor::default();

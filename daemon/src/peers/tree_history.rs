@@ -15,7 +15,7 @@ use hanse_store::format;
 use hanse_store::home::Home;
 use hanse_store::restored::Learned;
 use hanse_store::txn::{Operation, Outcome, Txn};
-use hanse_sync::lane::Lane;
+use hanse_sync::stream_kind::StreamKind;
 use hanse_tree::history::{Mark, Relation};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -37,13 +37,13 @@ pub(crate) struct Marks {
 }
 
 /// The marks of the copy whose rows were compared last. Locked during a comparison.
-type Compared = Arc<tokio::sync::Mutex<Vec<Mark>>>;
+type ComparedCopy = Arc<tokio::sync::Mutex<Vec<Mark>>>;
 
 pub(crate) struct HistoryCheck {
     home: Arc<dyn Home>,
     forwarding: Forwarding,
     clock: Arc<dyn Clock>,
-    compared: Mutex<BTreeMap<GroupId, Compared>>,
+    compared: Mutex<BTreeMap<GroupId, ComparedCopy>>,
     partings: Mutex<BTreeMap<GroupId, Parting>>,
 }
 
@@ -61,9 +61,9 @@ impl HistoryCheck {
     /// Checks the copy of `group`, which `daemon` serves. Returns `Ok` if that group may pull.
     pub(crate) async fn clear(&self, group: &GroupId, daemon: DaemonId) -> Result<()> {
         let question = serde_json::to_vec(&Question::History { group: self.home.group().clone() })?;
-        let answer = self.forwarding.mesh().call(daemon, Lane::Status, question.into(), ASK_MAX).await?;
-        let Marks { marks } = serde_json::from_slice(&answer)?;
-        if self.home.view().relation(&marks) == Relation::Follows {
+        let response = self.forwarding.mesh().call(daemon, StreamKind::Status, question.into(), ASK_MAX).await?;
+        let Marks { marks } = serde_json::from_slice(&response)?;
+        if self.home.read_local().relation(&marks) == Relation::Follows {
             return Ok(());
         }
         // Comparing a large copy takes longer than the session waits. The next session finds the result here.
@@ -71,7 +71,7 @@ impl HistoryCheck {
             Arc::clone(self.compared.lock().unwrap_or_else(PoisonError::into_inner).entry(group.clone()).or_default());
         let mut compared = compared.try_lock()?;
         // This replica may merely lag behind its group.
-        let relation = self.home.read().await?.relation(&marks);
+        let relation = self.home.read_linearizable().await?.relation(&marks);
         if relation != Relation::Follows && *compared != marks {
             self.compare_rows(group, daemon, relation).await?;
             *compared = marks;
@@ -85,7 +85,7 @@ impl HistoryCheck {
         }
         let pulled = timeout(PULL_MAX, pull_copy(&self.forwarding, daemon, self.home.group())).await?;
         let (copy, heads) = pulled.map_err(Error::msg)?;
-        let view = self.home.read().await?;
+        let view = self.home.read_linearizable().await?;
         let lost = copy.rows().filter(|row| view.tree().get(&row.id).is_none()).count();
         if relation == Relation::Older && lost == 0 {
             return Ok(());
@@ -109,7 +109,7 @@ impl HistoryCheck {
     fn note(&self, group: &GroupId, healed: bool) -> Result<()> {
         let parting = Parting { group: group.to_string(), at_ms: self.clock.wall_ms(), healed };
         self.partings.lock().unwrap_or_else(PoisonError::into_inner).insert(group.clone(), parting);
-        ensure!(self.home.view().format() >= format::WITH_SALVAGE, "the upgrade is not finalized");
+        ensure!(self.home.read_local().format() >= format::WITH_SALVAGE, "the upgrade is not finalized");
         Ok(())
     }
 }

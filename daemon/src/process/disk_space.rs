@@ -26,7 +26,7 @@ use crate::process::notify::{Progress, notify};
 
 /// The level of free disk space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Room {
+pub(crate) enum SpaceLevel {
     /// At least the reserve.
     Ample,
     /// Less than the reserve.
@@ -35,7 +35,7 @@ pub(crate) enum Room {
     None,
 }
 
-impl Room {
+impl SpaceLevel {
     /// Classifies `free` bytes against the reserve.
     fn of(free: u64, reserve: u64) -> Self {
         match free {
@@ -48,10 +48,10 @@ impl Room {
 
 /// The last measurement of the disk space. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Space(Arc<Known>);
+pub(crate) struct Space(Arc<SpaceState>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct SpaceState {
     room: AtomicU8,
     free_bytes: AtomicU64,
     total_bytes: AtomicU64,
@@ -59,11 +59,11 @@ struct Known {
 
 impl Space {
     /// The level at the last measurement.
-    pub(crate) fn room(&self) -> Room {
+    pub(crate) fn room(&self) -> SpaceLevel {
         match self.0.room.load(Ordering::Relaxed) {
-            0 => Room::Ample,
-            1 => Room::Low,
-            _ => Room::None,
+            0 => SpaceLevel::Ample,
+            1 => SpaceLevel::Low,
+            _ => SpaceLevel::None,
         }
     }
 
@@ -73,8 +73,8 @@ impl Space {
         (total > 0).then(|| (self.0.free_bytes.load(Ordering::Relaxed), total))
     }
 
-    fn note(&self, (free, total): (u64, u64), reserve: u64) -> Room {
-        let room = Room::of(free, reserve);
+    fn note(&self, (free, total): (u64, u64), reserve: u64) -> SpaceLevel {
+        let room = SpaceLevel::of(free, reserve);
         self.0.room.store(room as u8, Ordering::Relaxed);
         self.0.free_bytes.store(free, Ordering::Relaxed);
         self.0.total_bytes.store(total, Ordering::Relaxed);
@@ -121,7 +121,7 @@ pub(crate) async fn wait_for_room(space: &Space, reserve: &Reserve) {
             move || measure(&directory).map(|(free, total)| (if is_over_quota(&directory) { 0 } else { free }, total));
         let measured = tokio::task::spawn_blocking(look).await.ok().flatten();
         let Some(bytes) = measured else { return };
-        if space.note(bytes, reserve.bytes) != Room::None {
+        if space.note(bytes, reserve.bytes) != SpaceLevel::None {
             return;
         }
         if waits.is_multiple_of(SAY_EVERY) {
@@ -150,15 +150,15 @@ pub(crate) async fn watch(space: Space, reserve: Reserve, group: Group, mut stop
         };
         let Some(bytes) = measured.ok().flatten() else { continue };
         let room = space.note(bytes, reserve.bytes);
-        group.set_disk_full(room == Room::None);
+        group.set_disk_full(room == SpaceLevel::None);
         if room != before {
             let (free, path) = (bytes.0, reserve.directory.display());
             match room {
-                Room::Ample => tracing::warn!(%path, free, "the disk has room again"),
-                Room::Low => {
+                SpaceLevel::Ample => tracing::warn!(%path, free, "the disk has room again"),
+                SpaceLevel::Low => {
                     tracing::error!(%path, free, "the disk is nearly full: what makes the state larger is refused")
                 }
-                Room::None => tracing::error!(%path, free, "the disk is full: nothing is written"),
+                SpaceLevel::None => tracing::error!(%path, free, "the disk is full: nothing is written"),
             }
             before = room;
         }
@@ -177,13 +177,15 @@ const SAY_EVERY: u64 = 15;
 
 #[cfg(test)]
 mod tests {
-    use super::{Room, Space, measure};
+    use super::{Space, SpaceLevel, measure};
 
     #[test]
     fn room_is_told_in_three_steps() {
         let space = Space::default();
-        assert_eq!((space.room(), space.bytes()), (Room::Ample, None));
-        for (free, expected) in [(400, Room::Ample), (399, Room::Low), (100, Room::Low), (99, Room::None)] {
+        assert_eq!((space.room(), space.bytes()), (SpaceLevel::Ample, None));
+        for (free, expected) in
+            [(400, SpaceLevel::Ample), (399, SpaceLevel::Low), (100, SpaceLevel::Low), (99, SpaceLevel::None)]
+        {
             assert_eq!(space.note((free, 1000), 400), expected);
             assert_eq!((space.room(), space.bytes()), (expected, Some((free, 1000))));
         }

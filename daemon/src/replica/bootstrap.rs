@@ -73,7 +73,7 @@ impl Bootstrap {
 
     /// Commits the parts of the configuration that the state lacks.
     async fn establish(&self) -> Result<(), ReconcileError> {
-        let operations = self.missing(&*self.home.read().await?);
+        let operations = self.missing(&*self.home.read_linearizable().await?);
         if operations.is_empty() {
             return Ok(());
         }

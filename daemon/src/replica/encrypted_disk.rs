@@ -44,7 +44,7 @@ pub(crate) struct EncryptionError {
 pub(crate) struct EncryptedDisk(Arc<DiskKeys>);
 
 /// An open file, with its derived key if it is encrypted.
-struct Opened {
+struct OpenFile {
     file: Box<dyn DiskFile>,
     key: Option<hmac::Tag>,
     /// Whether it is under the current key, or unencrypted if there is none.
@@ -54,7 +54,7 @@ struct Opened {
 struct EncryptedFile {
     disk: EncryptedDisk,
     path: PathBuf,
-    opened: ArcSwap<Opened>,
+    opened: ArcSwap<OpenFile>,
     /// Held while the length changes.
     writing: Mutex<()>,
 }
@@ -98,26 +98,26 @@ impl EncryptedDisk {
     }
 
     /// Syncs the header before any content is written, so a longer file with a wrong header is damaged, not torn.
-    fn created(&self, path: &Path) -> io::Result<Opened> {
+    fn created(&self, path: &Path) -> io::Result<OpenFile> {
         let file = RealDisk.create(path)?;
-        let Some(key) = &self.0.current else { return Ok(Opened { file, key: None, is_current: true }) };
+        let Some(key) = &self.0.current else { return Ok(OpenFile { file, key: None, is_current: true }) };
         let mut salt = [0; SALT_BYTES];
         SystemRandom.fill(&mut salt);
         file.append(&[MAGIC, &salt[..], derive(key, "check", &salt).as_ref()].concat())?;
         file.sync()?;
-        Ok(Opened { file, key: Some(derive(key, "file", &salt)), is_current: true })
+        Ok(OpenFile { file, key: Some(derive(key, "file", &salt)), is_current: true })
     }
 
     /// Rejects a file that it cannot decrypt: the log would mistake noise in its last file for a torn write, and
     /// truncate it.
-    fn opened(&self, path: &Path) -> io::Result<Opened> {
+    fn opened(&self, path: &Path) -> io::Result<OpenFile> {
         let (file, mut head) = (RealDisk.open(path)?, [0; HEAD_BYTES]);
         let length = usize::try_from(file.length()?).unwrap_or(usize::MAX);
         file.read_at(0, &mut head[..length.min(HEAD_BYTES)])?;
         let (salt, check) = head[MAGIC.len()..].split_at(SALT_BYTES);
         let fits = |key: &hmac::Key| length >= HEAD_BYTES && derive(key, "check", salt).as_ref() == check;
         if let Some(key) = self.0.all().find(|key| fits(key)) {
-            return Ok(Opened {
+            return Ok(OpenFile {
                 file,
                 key: Some(derive(key, "file", salt)),
                 is_current: self.0.current.as_ref().is_some_and(fits),
@@ -131,11 +131,11 @@ impl EncryptedDisk {
         if length > HEAD_BYTES && !head.starts_with(PLAIN) && self.0.all().next().is_some() {
             return Err(io::Error::other("its first bytes are damaged: replace this daemon as one with a lost disk"));
         }
-        Ok(Opened { file, key: None, is_current: self.0.current.is_none() })
+        Ok(OpenFile { file, key: None, is_current: self.0.current.is_none() })
     }
 
     /// Atomically replaces a file with its first `length` bytes, under a new salt.
-    fn rewrite(&self, path: &Path, old: &Opened, length: u64) -> io::Result<Opened> {
+    fn rewrite(&self, path: &Path, old: &OpenFile, length: u64) -> io::Result<OpenFile> {
         let beside = path.with_extension(UNFINISHED);
         let new = self.created(&beside)?;
         for position in (0..length).step_by(COPY_BYTES) {
@@ -149,7 +149,7 @@ impl EncryptedDisk {
         Ok(new)
     }
 
-    fn handle(&self, path: &Path, opened: Opened) -> Box<dyn DiskFile> {
+    fn handle(&self, path: &Path, opened: OpenFile) -> Box<dyn DiskFile> {
         if opened.key.is_none() {
             return opened.file;
         }
@@ -162,7 +162,7 @@ impl EncryptedDisk {
     }
 }
 
-impl Opened {
+impl OpenFile {
     fn start(&self) -> u64 {
         if self.key.is_some() { HEAD_BYTES as u64 } else { 0 }
     }

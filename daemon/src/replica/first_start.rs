@@ -24,8 +24,8 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hanse_base::id::DaemonId;
 use hanse_base::net::BoxFuture;
-use hanse_sync::lane::Lane;
 use hanse_sync::mesh::{Incoming, Mesh};
+use hanse_sync::stream_kind::StreamKind;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -104,13 +104,13 @@ pub(crate) async fn clear(
         return Err(FoundingError::Lost { data: config.data.clone(), mark, name: config.own().name.clone() });
     }
     let mut asked_by = BTreeSet::new();
-    let mut inquiry: BoxFuture<'_, Vec<(DaemonId, Founding)>> = Box::pin(inquire(config, mesh));
+    let mut authenticated: BoxFuture<'_, Vec<(DaemonId, Founding)>> = Box::pin(inquire(config, mesh));
     let mut heard = None;
     let mut told = Instant::now();
     loop {
         tokio::select! {
-            answers = &mut inquiry => {
-                let left = judge(config, &answers, &asked_by)?;
+            responses = &mut authenticated => {
+                let left = judge(config, &responses, &asked_by)?;
                 if left == 0 {
                     return Ok(());
                 }
@@ -119,9 +119,9 @@ pub(crate) async fn clear(
                     tracing::info!(%region, left, "waits for more daemons of the region before it takes part the first time");
                     (heard, told) = (Some(left), Instant::now());
                 }
-                inquiry = Box::pin(async { sleep(PAUSE).await; inquire(config, mesh).await });
+                authenticated = Box::pin(async { sleep(PAUSE).await; inquire(config, mesh).await });
             }
-            Some(opened) = incoming.recv() => answer(opened, &mut asked_by).await,
+            Some(opened) = incoming.recv() => respond(opened, &mut asked_by).await,
         }
     }
 }
@@ -145,8 +145,8 @@ async fn inquire(config: &Config, mesh: &Mesh) -> Vec<(DaemonId, Founding)> {
     let asked = others.map(|member| async move {
         let question = Question::Founding { group: config.region.to_string() };
         let request = Bytes::from(serde_json::to_vec(&question).ok()?);
-        let answer = mesh.call(member.daemon, Lane::Status, request, ASK_MAX).await.ok()?;
-        Some((member.daemon, serde_json::from_slice(&answer).ok()?))
+        let response = mesh.call(member.daemon, StreamKind::Status, request, ASK_MAX).await.ok()?;
+        Some((member.daemon, serde_json::from_slice(&response).ok()?))
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
@@ -155,11 +155,11 @@ async fn inquire(config: &Config, mesh: &Mesh) -> Vec<(DaemonId, Founding)> {
 /// while this daemon was empty. They were empty too, so whatever they know now started after that.
 fn judge(
     config: &Config,
-    answers: &[(DaemonId, Founding)],
+    responses: &[(DaemonId, Founding)],
     asked_by: &BTreeSet<DaemonId>,
 ) -> Result<usize, FoundingError> {
     let own = |daemon: DaemonId| config.member(daemon).is_some_and(|member| member.region == config.region);
-    for (daemon, Founding { known }) in answers {
+    for (daemon, Founding { known }) in responses {
         // Other regions always know a group that this daemon joins, so only its own region can tell whether a joiner is
         // new.
         if *known && !asked_by.contains(daemon) && (!config.joined || own(*daemon)) {
@@ -169,15 +169,15 @@ fn judge(
         }
     }
     let founders = config.members.iter().filter(|member| member.region == config.region).count();
-    let heard = answers.iter().filter(|(daemon, _)| own(*daemon)).count();
+    let heard = responses.iter().filter(|(daemon, _)| own(*daemon)).count();
     // This many other founders intersect every majority that included this daemon.
     let needed = if config.joined { 1 } else { founders - founders / 2 };
     Ok(needed.min(founders - 1).saturating_sub(heard))
 }
 
-async fn answer(opened: Incoming, asked_by: &mut BTreeSet<DaemonId>) {
-    let Incoming { peer, lane, mut stream } = opened;
-    if lane != Lane::Status {
+async fn respond(opened: Incoming, asked_by: &mut BTreeSet<DaemonId>) {
+    let Incoming { peer, stream_kind, mut stream } = opened;
+    if stream_kind != StreamKind::Status {
         return stream.reset();
     }
     let question = match stream.read_frame(QUESTION_BYTES_MAX).await {
@@ -187,7 +187,7 @@ async fn answer(opened: Incoming, asked_by: &mut BTreeSet<DaemonId>) {
     let Some(Question::Founding { .. }) = question else { return stream.reset() };
     asked_by.insert(peer.daemon);
     let text = serde_json::to_vec(&Founding { known: false }).unwrap_or_default();
-    if let Err(error) = stream.answer(Bytes::from(text)).await {
+    if let Err(error) = stream.respond(Bytes::from(text)).await {
         tracing::debug!(peer = %peer.daemon, %error, "an answer did not arrive");
     }
 }
@@ -238,9 +238,10 @@ mod tests {
         config
     }
 
-    fn left(config: &Config, answers: &[(u64, bool)], asked_by: &[u64]) -> Option<usize> {
-        let answers: Vec<_> = answers.iter().map(|(id, known)| (DaemonId(*id), Founding { known: *known })).collect();
-        judge(config, &answers, &asked_by.iter().copied().map(DaemonId).collect::<BTreeSet<_>>()).ok()
+    fn left(config: &Config, responses: &[(u64, bool)], asked_by: &[u64]) -> Option<usize> {
+        let responses: Vec<_> =
+            responses.iter().map(|(id, known)| (DaemonId(*id), Founding { known: *known })).collect();
+        judge(config, &responses, &asked_by.iter().copied().map(DaemonId).collect::<BTreeSet<_>>()).ok()
     }
 
     #[test]
@@ -254,8 +255,8 @@ mod tests {
             (5, &[(101, false), (102, false)], Some(1)),
             (5, &[(101, false), (102, false), (104, false)], Some(0)),
         ];
-        for (founders, answers, expected) in cases {
-            assert_eq!(left(&region(founders), answers, &[]), expected, "{founders}: {answers:?}");
+        for (founders, responses, expected) in cases {
+            assert_eq!(left(&region(founders), responses, &[]), expected, "{founders}: {responses:?}");
         }
     }
 

@@ -12,13 +12,13 @@ use hanse_raft::error::{ProposeError, ReadError};
 use hanse_raft::group::Group;
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
 use hanse_store::home::{Home, HomeError};
-use hanse_store::hub::Hub;
 use hanse_store::state::State;
 use hanse_store::txn::{Outcome, Txn};
+use hanse_store::watch_hub::WatchHub;
 use tokio::time::timeout;
 
 use crate::config::names::with_names;
-use crate::process::disk_space::{Room, Space};
+use crate::process::disk_space::{Space, SpaceLevel};
 
 /// Adapts the store's state machine to Raft's `Machine` trait.
 pub struct StoreMachine(pub hanse_store::machine::Machine);
@@ -34,7 +34,7 @@ impl Machine for StoreMachine {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        Box::new(Picture(self.0.picture()))
+        Box::new(StateSnapshot(self.0.snapshot()))
     }
 
     fn restore(&mut self, reader: &mut dyn io::Read) -> Result<(), MachineError> {
@@ -43,9 +43,9 @@ impl Machine for StoreMachine {
 }
 
 /// Adapts a state to Raft's `Snapshot` trait.
-pub(crate) struct Picture(pub(crate) State);
+pub(crate) struct StateSnapshot(pub(crate) State);
 
-impl Snapshot for Picture {
+impl Snapshot for StateSnapshot {
     fn write(&self, out: &mut dyn io::Write) -> io::Result<()> {
         self.0.write(out)
     }
@@ -56,14 +56,14 @@ impl Snapshot for Picture {
 pub struct GroupHome {
     id: GroupId,
     group: Group,
-    hub: Arc<Hub>,
+    hub: Arc<WatchHub>,
     space: Space,
 }
 
 impl GroupHome {
     /// Reads from the hub of the machine that the group drives.
     #[must_use]
-    pub fn new(id: GroupId, group: Group, hub: Arc<Hub>) -> Self {
+    pub fn new(id: GroupId, group: Group, hub: Arc<WatchHub>) -> Self {
         Self { id, group, hub, space: Space::default() }
     }
 
@@ -112,11 +112,11 @@ impl Home for GroupHome {
         &self.id
     }
 
-    fn view(&self) -> Arc<State> {
+    fn read_local(&self) -> Arc<State> {
         self.hub.view()
     }
 
-    fn read(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+    fn read_linearizable(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
         Box::pin(async move {
             if Mutant::FollowerReadsLocally.lives() {
                 return Ok(self.hub.view());
@@ -126,13 +126,13 @@ impl Home for GroupHome {
         })
     }
 
-    fn read_from(&self, revision: Revision, patience: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+    fn read_from(&self, revision: Revision, time_limit: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
         Box::pin(async move {
             // After a timeout, the error below reports the current revision.
-            drop(timeout(patience, self.hub.reached(revision)).await);
+            drop(timeout(time_limit, self.hub.reached(revision)).await);
             let view = self.hub.view();
             if view.revision() < revision {
-                return Err(HomeError::Behind { wanted: revision, current: view.revision() });
+                return Err(HomeError::Behind { desired: revision, current: view.revision() });
             }
             Ok(view)
         })
@@ -143,10 +143,10 @@ impl Home for GroupHome {
     }
 
     fn has_room(&self) -> bool {
-        self.space.room() == Room::Ample
+        self.space.room() == SpaceLevel::Ample
     }
 
-    fn hub(&self) -> &Arc<Hub> {
+    fn hub(&self) -> &Arc<WatchHub> {
         &self.hub
     }
 }

@@ -113,9 +113,9 @@ pub(crate) async fn succeeded(config: &Config, group: &Group) {
 /// all others from then on. This change lets the successor connect. Its own roster has a higher version, and replaces
 /// this one.
 pub(crate) async fn hand_over(config: &Config, home: &dyn Home, mesh: &Mesh) {
-    let version = || home.view().membership().roster().map_or(0, |roster| roster.version);
-    if home.view().restored().is_none()
-        || home.view().membership().roster().is_none_or(|roster| roster.members.len() > 1)
+    let version = || home.read_local().membership().roster().map_or(0, |roster| roster.version);
+    if home.read_local().restored().is_none()
+        || home.read_local().membership().roster().is_none_or(|roster| roster.members.len() > 1)
     {
         return;
     }

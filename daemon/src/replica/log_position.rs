@@ -38,7 +38,7 @@ pub(crate) struct PositionError {
 
 /// The file's schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-struct Kept {
+struct PositionFile {
     log: u32,
     record: u64,
 }
@@ -59,7 +59,7 @@ pub(crate) fn read(config: &Config) -> Result<Option<LogPosition>, PositionError
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(wrong(error.to_string())),
     };
-    let Kept { log, record } = toml::from_str(&text).map_err(|error| wrong(error.message().to_owned()))?;
+    let PositionFile { log, record } = toml::from_str(&text).map_err(|error| wrong(error.message().to_owned()))?;
     Ok(Some(LogPosition { log, record }))
 }
 

@@ -21,7 +21,7 @@ use crate::replica::first_start::holds_log;
 use crate::replica::home::StoreMachine;
 use crate::replica::lineage;
 use crate::replica::log_position;
-use crate::replica::restore::{Anew, End, RestoreError, begin, disk, what_next};
+use crate::replica::restore::{End, RestoreError, StagedData, begin, disk, what_next};
 
 /// Flags of `hansed recover`.
 #[derive(Debug, clap::Args)]
@@ -64,7 +64,7 @@ pub(crate) async fn recover(
     let _lock = ProcessLock::take(&config.pid_file)?;
     let place = &config.data;
     let output = || disk(Path::new("the standard output"));
-    let Left { lineage, remains, last: (term, index), state } = left(config).await?;
+    let SurvivingData { lineage, remains, last: (term, index), state } = left(config).await?;
     tell(config, &lineage, &remains, term, index, &state).map_err(output())?;
     if !args.force {
         return ask(config).map_err(output());
@@ -77,7 +77,7 @@ pub(crate) async fn recover(
 }
 
 /// The data of a region that survives on one disk.
-struct Left {
+struct SurvivingData {
     /// Its former Raft group.
     lineage: GroupId,
     remains: Remains,
@@ -86,7 +86,7 @@ struct Left {
 }
 
 /// Reads all that the daemon's disk holds.
-async fn left(config: &Config) -> Result<Left, RestoreError> {
+async fn left(config: &Config) -> Result<SurvivingData, RestoreError> {
     let place = &config.data;
     let nothing = || RestoreError::Nothing { path: place.clone() };
     if !holds_log(place)? {
@@ -105,7 +105,7 @@ async fn left(config: &Config) -> Result<Left, RestoreError> {
     // A log without a region's description belongs to a group that was never bootstrapped, or to a joiner that has
     // received nothing.
     let last = remains.last.filter(|_last| state.region().is_some()).ok_or_else(nothing)?;
-    Ok(Left { lineage, remains, last, state })
+    Ok(SurvivingData { lineage, remains, last, state })
 }
 
 fn tell(
@@ -148,7 +148,7 @@ fn ask(config: &Config) -> io::Result<()> {
     )
 }
 
-fn tell_done(config: &Config, anew: &Anew, aside: &Path) -> io::Result<()> {
+fn tell_done(config: &Config, anew: &StagedData, aside: &Path) -> io::Result<()> {
     let mut out = io::stdout().lock();
     writeln!(
         out,

@@ -30,7 +30,7 @@ use crate::process::{disk_space, owner};
 use crate::replica::divergence;
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{FoundingError, holds_log};
-use crate::replica::home::Picture;
+use crate::replica::home::StateSnapshot;
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position;
 
@@ -192,7 +192,7 @@ pub(crate) struct End {
 
 /// New data, staged inside the data directory. That directory may be a mount point, which rename(2) neither replaces
 /// nor crosses.
-pub(crate) struct Anew {
+pub(crate) struct StagedData {
     staged: PathBuf,
     /// The Raft group of the new lineage.
     pub(crate) lineage: GroupId,
@@ -200,7 +200,7 @@ pub(crate) struct Anew {
     pub(crate) revision: Revision,
 }
 
-impl Anew {
+impl StagedData {
     /// Durably moves the new data into place, owned by the daemon's user. Returns the directory that keeps the old
     /// data.
     ///
@@ -240,7 +240,7 @@ pub(crate) async fn begin(
     end: End,
     clock: &dyn Clock,
     random: &dyn Random,
-) -> Result<Anew, RestoreError> {
+) -> Result<StagedData, RestoreError> {
     let highest = state.revision().max(end.above);
     if highest.0 > REVISION_MAX {
         return Err(RestoreError::Revision(highest));
@@ -264,11 +264,11 @@ pub(crate) async fn begin(
     // Seconds since 1970: no group holds as many elections.
     let term = Term(end.term.0.saturating_add(TERM_MARGIN).max(now_ms / 1000));
     let origin = Origin { term, index: end.index, salt };
-    hanse_raft::restore::restore(&group, Arc::new(EncryptedDisk::of(config)?), origin, Box::new(Picture(state)))
+    hanse_raft::restore::restore(&group, Arc::new(EncryptedDisk::of(config)?), origin, Box::new(StateSnapshot(state)))
         .await
         .inspect_err(|_| drop(clear(&staged)))?;
     lineage::write(&staged, &lineage)?;
-    Ok(Anew { staged, lineage, revision })
+    Ok(StagedData { staged, lineage, revision })
 }
 
 /// Fails while another daemon that the state's roster lists responds: any write that it acknowledged from now on would
@@ -281,11 +281,11 @@ async fn none_runs(config: &Config, state: &State) -> Result<(), RestoreError> {
     };
     let members = state.membership().roster().into_iter().flat_map(|roster| &roster.members);
     let others: Vec<&Member> = members.filter(|member| member.daemon != config.daemon).collect();
-    let answers = join_all(others.iter().map(|member| root(member.peers, &target))).await;
+    let responses = join_all(others.iter().map(|member| root(member.peers, &target))).await;
     let running: Vec<&str> = others
         .iter()
-        .zip(answers)
-        .filter(|(_, answer)| answer.is_ok())
+        .zip(responses)
+        .filter(|(_, response)| response.is_ok())
         .map(|(member, _)| member.name.as_str())
         .collect();
     if running.is_empty() { Ok(()) } else { Err(RestoreError::Running { names: running.join(" and ") }) }

@@ -236,7 +236,7 @@ mod tests {
         for size in 1..=8 {
             let (mut found, mut after) = (Vec::new(), None);
             loop {
-                let page = walk(&home.view(), "root", after.as_deref(), size).unwrap();
+                let page = walk(&home.read_local(), "root", after.as_deref(), size).unwrap();
                 assert!(page.nodes.len() <= size);
                 found.extend(page.nodes.iter().map(|node| node.path.clone()));
                 after = page.next;
@@ -246,7 +246,7 @@ mod tests {
             }
             assert_eq!(found, expected, "pages of {size}");
         }
-        let page = walk(&home.view(), "a1", None, 10).unwrap();
+        let page = walk(&home.read_local(), "a1", None, 10).unwrap();
         let shown: Vec<_> =
             page.nodes.iter().map(|node| (node.path.as_str(), node.depth, node.phase.as_str())).collect();
         assert_eq!(shown, [("a1", 0, "Ready"), ("a1:x", 1, "Ready"), ("a1:x:z", 2, "Ready"), ("a1:y", 1, "Ready")]);
@@ -260,7 +260,7 @@ mod tests {
             create(&home, &format!("d{}", level - 1), &name, &format!("d{level}"));
         }
         create(&home, "root", "z", "z1");
-        let (state, mut found, mut after) = (home.view(), Vec::new(), None);
+        let (state, mut found, mut after) = (home.read_local(), Vec::new(), None);
         while found.is_empty() || after.is_some() {
             let page = walk(&state, "root", after.as_deref(), 7).unwrap();
             found.extend(page.nodes);
@@ -277,20 +277,20 @@ mod tests {
         let home = group("eu");
         create(&home, "root", "a", "a1");
         create(&home, "root", "c", "c1");
-        let page = walk(&home.view(), "root", Some("root:b:x"), 10).unwrap();
+        let page = walk(&home.read_local(), "root", Some("root:b:x"), 10).unwrap();
         assert_eq!(page.nodes.iter().map(|node| node.path.as_str()).collect::<Vec<_>>(), ["root:c"]);
-        assert!(walk(&home.view(), "root:x", None, 10).unwrap_err().contains("there is no workspace root:x"));
-        assert!(walk(&home.view(), "root:a", Some("elsewhere"), 10).is_err());
+        assert!(walk(&home.read_local(), "root:x", None, 10).unwrap_err().contains("there is no workspace root:x"));
+        assert!(walk(&home.read_local(), "root:a", Some("elsewhere"), 10).is_err());
     }
 
     #[test]
     fn a_digest_changes_with_the_tree_and_heads_tell_how_far_documents_are() {
         let home = group("eu");
-        let (live, before) = digest(&home.view());
+        let (live, before) = digest(&home.read_local());
         create(&home, "root", "a", "a1");
-        let (more, after) = digest(&home.view());
+        let (more, after) = digest(&home.read_local());
         assert!(before != after && after.len() == 64 && more == live + 1);
-        assert_eq!(digest(&home.view()).1, after);
-        assert_eq!(heads(&home.view()).iter().map(|head| head.group.as_str()).collect::<Vec<_>>(), ["eu"]);
+        assert_eq!(digest(&home.read_local()).1, after);
+        assert_eq!(heads(&home.read_local()).iter().map(|head| head.group.as_str()).collect::<Vec<_>>(), ["eu"]);
     }
 }

@@ -7,7 +7,7 @@ use hanse_base::id::RegionName;
 use crate::config::{Config, address};
 use crate::keys::api_certificate;
 use crate::keys::pki::{SECRET, write_file};
-use crate::members::admission::Contact;
+use crate::members::join::Contact;
 use crate::setup::machine::Machine;
 
 /// A daemon's identity within its federation.

@@ -29,7 +29,7 @@ use crate::setup::prepare::check_regions;
 use crate::setup::up::parse_region;
 
 /// Timeout from the start of the service until its region has a leader and can create a token.
-const TOKEN_PATIENCE: Duration = Duration::from_secs(30);
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Flags of `hansed init`.
 #[derive(Debug, Args)]
@@ -147,7 +147,7 @@ fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
 fn join_token(socket: &Path) -> Result<String> {
     let ask = || -> Result<Value> {
         let mut stream = UnixStream::connect(socket)?;
-        stream.set_read_timeout(Some(TOKEN_PATIENCE))?;
+        stream.set_read_timeout(Some(TOKEN_TIMEOUT))?;
         writeln!(
             stream,
             "{}",
@@ -155,12 +155,14 @@ fn join_token(socket: &Path) -> Result<String> {
         )?;
         Ok(serde_json::from_str(&BufReader::new(stream).lines().next().transpose()?.unwrap_or_default())?)
     };
-    let end = Instant::now() + TOKEN_PATIENCE;
+    let end = Instant::now() + TOKEN_TIMEOUT;
     loop {
-        let answer = ask().unwrap_or_else(|error| json!({"error": error.to_string()}));
-        match answer["token"].as_str() {
+        let response = ask().unwrap_or_else(|error| json!({"error": error.to_string()}));
+        match response["token"].as_str() {
             Some(token) => return Ok(token.to_owned()),
-            None if Instant::now() > end => bail!("the daemon makes no token: {}: see `hanse status`", answer["error"]),
+            None if Instant::now() > end => {
+                bail!("the daemon makes no token: {}: see `hanse status`", response["error"])
+            }
             None => std::thread::sleep(Duration::from_millis(100)),
         }
     }

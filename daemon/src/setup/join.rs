@@ -20,7 +20,7 @@ use rcgen::{CertificateParams, KeyPair};
 use crate::config::{CERTIFICATE_LIFE, Config, group_of};
 use crate::keys::authority::{RegionAuthority, Root};
 use crate::keys::pki::{PUBLIC, PkiError, SECRET, exists, make_signing_key, read_file, write_file};
-use crate::members::admission::{self, Admission, AdmissionError, Answer, Ask};
+use crate::members::join::{self, JoinDetails, JoinGrant, JoinRefusal, JoinResponse};
 use crate::members::join_token::Invitation;
 use crate::replica::lineage;
 use crate::setup::config_text::{self, Membership};
@@ -125,7 +125,7 @@ pub(crate) async fn join(args: JoinArgs) -> anyhow::Result<()> {
     // Check first, so that the token is not spent on a daemon that could not start.
     machine.prepare()?;
     let key = own_key(&directory.join("peer.key"))?;
-    let ask = Ask {
+    let ask = JoinDetails {
         token: invitation.id.clone(),
         secret: invitation.secret,
         request: CertificateParams::new(Vec::<String>::new())?.serialize_request(&key)?.der().to_vec(),
@@ -140,11 +140,11 @@ pub(crate) async fn join(args: JoinArgs) -> anyhow::Result<()> {
     };
     check_founder(&args, &machine, &invitation, &target).await?;
     let asked = async |request| {
-        let answer = call(&invitation.addresses, &target, request).await;
-        anyhow::Ok(admission::decode::<Answer>(&answer.map_err(|error| nobody(&error, &invitation))?)?)
+        let response = call(&invitation.addresses, &target, request).await;
+        anyhow::Ok(join::decode::<JoinResponse>(&response.map_err(|error| nobody(&error, &invitation))?)?)
     };
     let mut admission = asked(ask.encode()).await?;
-    if admission.as_ref().is_err_and(|why| *why == AdmissionError.to_string()) {
+    if admission.as_ref().is_err_and(|why| *why == JoinRefusal.to_string()) {
         // The responding daemon runs the first release.
         admission = asked(ask.encode_first()).await?;
     }
@@ -226,7 +226,7 @@ fn own_key(path: &Path) -> anyhow::Result<KeyPair> {
 }
 
 /// Writes all files of the joined daemon, the configuration last.
-fn settle(args: &JoinArgs, machine: &Machine, federation: &str, admission: &Admission) -> anyhow::Result<()> {
+fn settle(args: &JoinArgs, machine: &Machine, federation: &str, admission: &JoinGrant) -> anyhow::Result<()> {
     let directory = machine.keys();
     let renewable = |name: &str, text: &str| write_file(&machine.state.join(name), text.as_bytes(), PUBLIC);
     let secret = |name: &str, text: &str| write_file(&directory.join(name), text.as_bytes(), SECRET);

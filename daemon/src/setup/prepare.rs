@@ -28,7 +28,7 @@ use crate::setup::kubeconfig::Kubeconfig;
 
 /// The options from the command line. An omitted option comes from the directory, or else from the defaults.
 #[derive(Debug, Clone)]
-pub(crate) struct Wish {
+pub(crate) struct Options {
     /// Regions; the first founds the federation.
     pub(crate) regions: Option<Vec<RegionName>>,
     /// Daemons of each region.
@@ -42,7 +42,7 @@ pub(crate) struct Wish {
 }
 
 /// A directory that is locked by this process and ready to start daemons from.
-pub(crate) struct Prepared {
+pub(crate) struct PreparedDirectory {
     /// The directory, absolute.
     pub(crate) directory: PathBuf,
     /// The daemons in the order of their ports.
@@ -165,7 +165,7 @@ pub(crate) enum PrepareError {
 /// # Errors
 /// A [`PrepareError`] if the directory is in use, damaged, unwritable or at odds with the options, or a port is taken.
 /// Nothing is recorded until the ports have been found free.
-pub(crate) fn prepare(directory: &Path, wish: &Wish) -> Result<Prepared, PrepareError> {
+pub(crate) fn prepare(directory: &Path, options: &Options) -> Result<PreparedDirectory, PrepareError> {
     make_directory(directory)?;
     let directory =
         directory.canonicalize().map_err(|source| PrepareError::Disk { path: directory.to_owned(), source })?;
@@ -174,23 +174,23 @@ pub(crate) fn prepare(directory: &Path, wish: &Wish) -> Result<Prepared, Prepare
         LockError::Disk { path, source } => PrepareError::Disk { path, source },
     })?;
     check_disk(&directory)?;
-    let record = Record::load_or_make(&directory, wish)?;
+    let record = Record::load_or_make(&directory, options)?;
     let pki = Pki::load_or_make(&directory)?;
     let mut daemons = Vec::with_capacity(record.ids.len());
     for mut plan in record.plans() {
         // Daemons that are only prepared run without `hansed up`, and so without its balancer.
-        if wish.starts && record.daemons > 1 {
+        if options.starts && record.daemons > 1 {
             plan.shared.set_port(plan.shared.port() + balancer::PORT_OFFSET);
         }
-        let calls_here = wish.starts && record.address().is_loopback();
+        let calls_here = options.starts && record.address().is_loopback();
         daemons.push(make_daemon(&directory, &record, &plan, calls_here, &pki)?);
     }
-    for config in daemons.iter().filter(|_| wish.starts) {
+    for config in daemons.iter().filter(|_| options.starts) {
         check_ports(config.own().name.as_str(), config.api.listen, config.peers.listen, ADVICE_KEPT)?;
     }
     forget_flat_authority(&pki.directory)?;
     let kubeconfig = make_kubeconfig(&directory, &record, &daemons, &pki)?;
-    Ok(Prepared { directory, daemons, kubeconfig, token: pki.tokens.kcp_admin, _lock: lock })
+    Ok(PreparedDirectory { directory, daemons, kubeconfig, token: pki.tokens.kcp_admin, _lock: lock })
 }
 
 /// `up.toml`: the parameters that the directory was created with.
@@ -229,15 +229,15 @@ struct Pki {
 }
 
 impl Record {
-    fn load_or_make(directory: &Path, wish: &Wish) -> Result<Self, PrepareError> {
+    fn load_or_make(directory: &Path, options: &Options) -> Result<Self, PrepareError> {
         let path = directory.join("up.toml");
         match fs::read_to_string(&path) {
             Ok(text) => {
                 let damaged = |why: String| PrepareError::Record { path: path.clone(), why };
                 let record: Self = toml::from_str(&text).map_err(|error| damaged(error.message().to_owned()))?;
                 record.check().map_err(|why| damaged(why.to_owned()))?;
-                record.compare(directory, wish)?;
-                for plan in record.plans().into_iter().filter(|_| wish.starts) {
+                record.compare(directory, options)?;
+                for plan in record.plans().into_iter().filter(|_| options.starts) {
                     let pid_path = directory.join(&plan.name).join(PID_FILE);
                     let holder = ProcessLock::lasting_holder(&pid_path)
                         .map_err(|source| PrepareError::Disk { path: pid_path, source })?;
@@ -248,8 +248,8 @@ impl Record {
                 Ok(record)
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let record = Self::new(wish)?;
-                for plan in record.plans().into_iter().filter(|_| wish.starts) {
+                let record = Self::new(options)?;
+                for plan in record.plans().into_iter().filter(|_| options.starts) {
                     check_ports(&plan.name, plan.api, plan.peers, ADVICE_NEW)?;
                 }
                 let text = toml::to_string(&record)
@@ -262,10 +262,11 @@ impl Record {
         }
     }
 
-    fn new(wish: &Wish) -> Result<Self, PrepareError> {
-        let regions = wish.regions.clone().unwrap_or_else(|| DEFAULT_REGIONS.iter().map(|name| region(name)).collect());
-        let daemons = wish.daemons.unwrap_or(1);
-        let port_base = wish.port_base.unwrap_or(DEFAULT_PORT_BASE);
+    fn new(options: &Options) -> Result<Self, PrepareError> {
+        let regions =
+            options.regions.clone().unwrap_or_else(|| DEFAULT_REGIONS.iter().map(|name| region(name)).collect());
+        let daemons = options.daemons.unwrap_or(1);
+        let port_base = options.port_base.unwrap_or(DEFAULT_PORT_BASE);
         let count = regions.len() * daemons;
         let most = usize::from(u16::MAX) - (PORTS_EACH * (count - 1) + 1);
         if usize::from(port_base) > most {
@@ -276,7 +277,7 @@ impl Record {
             ids.insert(1 + SystemRandom.number() % DAEMON_ID_MAX);
         }
         let federation = SystemRandom.text(b"abcdefghijklmnopqrstuvwxyz0123456789", 8);
-        Ok(Self { federation, regions, daemons, port_base, address: wish.address, ids: ids.into_iter().collect() })
+        Ok(Self { federation, regions, daemons, port_base, address: options.address, ids: ids.into_iter().collect() })
     }
 
     /// Checks the invariants that [`Record::plans`] relies on.
@@ -294,20 +295,20 @@ impl Record {
         Ok(())
     }
 
-    fn compare(&self, directory: &Path, wish: &Wish) -> Result<(), PrepareError> {
+    fn compare(&self, directory: &Path, options: &Options) -> Result<(), PrepareError> {
         let differs = |flag: &'static str, recorded: String, wished: String| {
             Err(PrepareError::Differs { directory: directory.to_owned(), flag, recorded, wished })
         };
-        if let Some(regions) = wish.regions.as_ref().filter(|regions| **regions != self.regions) {
+        if let Some(regions) = options.regions.as_ref().filter(|regions| **regions != self.regions) {
             return differs("--regions", join(&self.regions), join(regions));
         }
-        if let Some(daemons) = wish.daemons.filter(|daemons| *daemons != self.daemons) {
+        if let Some(daemons) = options.daemons.filter(|daemons| *daemons != self.daemons) {
             return differs("--daemons", self.daemons.to_string(), daemons.to_string());
         }
-        if let Some(port_base) = wish.port_base.filter(|port_base| *port_base != self.port_base) {
+        if let Some(port_base) = options.port_base.filter(|port_base| *port_base != self.port_base) {
             return differs("--port-base", self.port_base.to_string(), port_base.to_string());
         }
-        if let Some(address) = wish.address.filter(|address| *address != self.address()) {
+        if let Some(address) = options.address.filter(|address| *address != self.address()) {
             return differs("--address", self.address().to_string(), address.to_string());
         }
         Ok(())
@@ -604,7 +605,7 @@ mod tests {
 
     use hanse_base::id::RegionName;
 
-    use super::{Wish, check_regions, prepare};
+    use super::{Options, check_regions, prepare};
 
     fn regions(names: &[&str]) -> Vec<RegionName> {
         names.iter().map(|name| RegionName::new(name).unwrap()).collect()
@@ -622,23 +623,23 @@ mod tests {
         }
     }
 
-    fn wish(port_base: Option<u16>) -> Wish {
-        Wish { regions: Some(regions(&["eu", "us"])), port_base, ..again() }
+    fn options(port_base: Option<u16>) -> Options {
+        Options { regions: Some(regions(&["eu", "us"])), port_base, ..again() }
     }
 
-    fn again() -> Wish {
-        Wish { regions: None, daemons: None, port_base: None, address: None, starts: true }
+    fn again() -> Options {
+        Options { regions: None, daemons: None, port_base: None, address: None, starts: true }
     }
 
-    fn refusal(directory: &Path, wish: &Wish) -> String {
-        prepare(directory, wish).err().unwrap().to_string()
+    fn refusal(directory: &Path, options: &Options) -> String {
+        prepare(directory, options).err().unwrap().to_string()
     }
 
     #[test]
     fn a_directory_is_made_once_and_kept() {
         let parent = tempfile::tempdir().unwrap();
         let directory = parent.path().join("a/b");
-        let first = prepare(&directory, &wish(Some(free_port()))).unwrap();
+        let first = prepare(&directory, &options(Some(free_port()))).unwrap();
         let text = |path: &str| fs::read_to_string(directory.join(path)).unwrap();
         let before = (text("eu-1/hansed.toml"), text("us-1/peer.key"), text("kubeconfig"), text("up.toml"));
         assert_eq!(first.daemons.len(), 2);
@@ -655,7 +656,7 @@ mod tests {
     #[test]
     fn a_directory_from_before_service_accounts_had_tokens_gets_a_key() {
         let directory = tempfile::tempdir().unwrap();
-        let first = prepare(directory.path(), &wish(Some(free_port()))).unwrap();
+        let first = prepare(directory.path(), &options(Some(free_port()))).unwrap();
         let (config, key) =
             (directory.path().join("eu-1/hansed.toml"), directory.path().join("pki/service-account.key"));
         let made = fs::read_to_string(&config).unwrap();
@@ -674,7 +675,7 @@ mod tests {
     fn a_directory_from_before_regions_had_authorities_is_signed_anew() {
         let directory = tempfile::tempdir().unwrap();
         let at = |path: &str| directory.path().join(path);
-        drop(prepare(directory.path(), &wish(Some(free_port()))).unwrap());
+        drop(prepare(directory.path(), &options(Some(free_port()))).unwrap());
         let (config, pki) = (at("us-1/hansed.toml"), at("pki"));
         let made = fs::read_to_string(&config).unwrap();
         let lines = super::authority_lines(&RegionName::new("us").unwrap());
@@ -706,14 +707,14 @@ mod tests {
     #[test]
     fn another_federation_than_the_recorded_one_is_refused() {
         let directory = tempfile::tempdir().unwrap();
-        drop(prepare(directory.path(), &wish(Some(free_port()))).unwrap());
-        let other = Wish { regions: Some(regions(&["eu", "ap"])), ..again() };
+        drop(prepare(directory.path(), &options(Some(free_port()))).unwrap());
+        let other = Options { regions: Some(regions(&["eu", "ap"])), ..again() };
         let error = refusal(directory.path(), &other);
         assert!(error.contains("was made with --regions eu,us, not eu,ap: leave --regions out"), "{error}");
-        let other = Wish { daemons: Some(3), ..again() };
+        let other = Options { daemons: Some(3), ..again() };
         assert!(refusal(directory.path(), &other).contains("--daemons 1, not 3"));
         fs::write(directory.path().join("up.toml"), "federation = 3").unwrap();
-        assert!(refusal(directory.path(), &wish(None)).contains("up.toml is damaged"));
+        assert!(refusal(directory.path(), &options(None)).contains("up.toml is damaged"));
     }
 
     #[test]
@@ -721,7 +722,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let port = free_port();
         let taken = TcpListener::bind(("127.0.0.1", port + 10)).unwrap();
-        let error = refusal(directory.path(), &wish(Some(port)));
+        let error = refusal(directory.path(), &options(Some(port)));
         let address = taken.local_addr().unwrap();
         assert!(
             error.contains(&format!("port {address} (TCP) of daemon us-1")) && error.contains("--port-base"),
@@ -729,7 +730,7 @@ mod tests {
         );
         assert!(!directory.path().join("up.toml").exists());
         drop(taken);
-        prepare(directory.path(), &wish(Some(port))).unwrap();
+        prepare(directory.path(), &options(Some(port))).unwrap();
     }
 
     #[test]
@@ -738,21 +739,21 @@ mod tests {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = "192.0.2.7".parse().ok();
         let port_base = taken.local_addr().ok().map(|address| address.port().min(60_000));
-        let there = Wish { address, port_base, starts: false, ..wish(None) };
+        let there = Options { address, port_base, starts: false, ..options(None) };
         let prepared = prepare(directory.path(), &there).unwrap();
         let config = &prepared.daemons[1];
         assert_eq!(config.api.listen.ip().to_string(), "192.0.2.7");
         assert_eq!((config.own().peers.ip(), config.api.url.contains("192.0.2.7:")), (config.api.listen.ip(), true));
         drop(prepared);
-        prepare(directory.path(), &Wish { starts: false, ..again() }).unwrap();
-        let here = Wish { address: "127.0.0.1".parse().ok(), ..again() };
+        prepare(directory.path(), &Options { starts: false, ..again() }).unwrap();
+        let here = Options { address: "127.0.0.1".parse().ok(), ..again() };
         assert!(refusal(directory.path(), &here).contains("--address 192.0.2.7, not 127.0.0.1"));
     }
 
     #[test]
     fn ports_and_regions_that_cannot_be_are_refused() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(refusal(directory.path(), &wish(Some(65_530))).contains("at most 65524"));
+        assert!(refusal(directory.path(), &options(Some(65_530))).contains("at most 65524"));
         for (names, word) in
             [(&[][..], "give 1 to 16"), (&["eu", "eu"], "given twice"), (&["root"], "cannot be called root")]
         {
@@ -766,6 +767,6 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("file");
         fs::write(&file, "").unwrap();
-        assert!(refusal(&file.join("data"), &wish(None)).contains("cannot be written"));
+        assert!(refusal(&file.join("data"), &options(None)).contains("cannot be written"));
     }
 }

@@ -49,18 +49,18 @@ impl Probe {
         let authorization = token.map(|token| format!("Authorization: Bearer {token}\r\n")).unwrap_or_default();
         let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n{authorization}Connection: close\r\n\r\n");
         stream.write_all(request.as_bytes())?;
-        let mut answer = Vec::new();
-        match stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer) {
+        let mut response = Vec::new();
+        match stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response) {
             // A server may close without a TLS close_notify; the bytes received until then are parsed anyway.
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
             _ => {}
         }
-        parse(&answer).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP"))
+        parse(&response).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP"))
     }
 }
 
-pub(crate) fn parse(answer: &[u8]) -> Option<(u16, String)> {
-    let text = String::from_utf8_lossy(answer);
+pub(crate) fn parse(response: &[u8]) -> Option<(u16, String)> {
+    let text = String::from_utf8_lossy(response);
     let status = text.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok()?;
     let body = text.split_once("\r\n\r\n").map_or("", |(_, body)| body);
     Some((status, body.lines().next().unwrap_or_default().to_owned()))
@@ -68,7 +68,7 @@ pub(crate) fn parse(answer: &[u8]) -> Option<(u16, String)> {
 
 /// The longest time without progress.
 const STEP: Duration = Duration::from_secs(1);
-const ANSWER_BYTES_MAX: u64 = 64 * 1024;
+const RESPONSE_BYTES_MAX: u64 = 64 * 1024;
 
 #[cfg(test)]
 mod tests {

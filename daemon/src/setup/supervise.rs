@@ -46,7 +46,7 @@ enum State {
 }
 
 /// The exit of a child.
-pub(crate) struct Ended {
+pub(crate) struct ChildExit {
     /// The daemon's index.
     pub(crate) position: usize,
     /// `exit status: 1`, or `signal: 9 (SIGKILL)`.
@@ -85,13 +85,13 @@ impl Daemons {
     }
 
     /// Waits until a child exits. Never returns if none is running.
-    pub(crate) async fn ended(&mut self) -> Ended {
+    pub(crate) async fn ended(&mut self) -> ChildExit {
         loop {
             match self.children.join_next().await {
                 Some(Ok((position, status))) => {
                     self.daemons[position].state = State::Ended;
                     let how = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-                    return Ended { position, how };
+                    return ChildExit { position, how };
                 }
                 // A task that attends a child neither panics nor is cancelled while this lives.
                 Some(Err(_)) => {}
@@ -126,7 +126,7 @@ impl Daemons {
     }
 
     /// The report on a daemon that has exited: the last lines of its log, and the command that restarts it.
-    pub(crate) fn obituary(&self, ended: &Ended) -> String {
+    pub(crate) fn obituary(&self, ended: &ChildExit) -> String {
         let daemon = &self.daemons[ended.position];
         let log = daemon.directory.join(LOG_FILE);
         let mut text = format!("{} has ended: {}\n", daemon.config.own().name, ended.how);
@@ -145,11 +145,11 @@ impl Daemons {
         last_lines(&self.daemons[position].directory.join(LOG_FILE)).pop()
     }
 
-    /// Ends all daemons: SIGTERM, and SIGKILL to those that still run after `patience` or once `hurry` is done.
-    pub(crate) async fn stop(&mut self, patience: Duration, hurry: impl Future<Output = ()>) {
+    /// Ends all daemons: SIGTERM, and SIGKILL to those that still run after `timeout` or once `hurry` is done.
+    pub(crate) async fn stop(&mut self, timeout: Duration, hurry: impl Future<Output = ()>) {
         self.notice();
         self.signal(Signal::TERM);
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         tokio::select! {
             () = self.all_ended(deadline) => {}
             () = hurry => {}

@@ -17,7 +17,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use crate::process::privacy;
 use crate::setup::balancer;
 use crate::setup::machine::parse_host;
-use crate::setup::prepare::{CONFIG_FILE, DEFAULT_PORT_BASE, PrepareError, Prepared, Wish, check_regions, prepare};
+use crate::setup::prepare::{
+    CONFIG_FILE, DEFAULT_PORT_BASE, Options, PrepareError, PreparedDirectory, check_regions, prepare,
+};
 use crate::setup::probe::Probe;
 use crate::setup::supervise::Daemons;
 
@@ -98,11 +100,11 @@ pub(crate) enum UpError {
 /// The federation cannot be started. All daemons that were started have been stopped.
 pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
     let UpArgs { regions, daemons, port_base, address, .. } = args;
-    let wish = Wish { regions, daemons, port_base, address, starts: !args.prepare_only };
-    if let Some(Err(why)) = wish.regions.as_deref().map(check_regions) {
+    let options = Options { regions, daemons, port_base, address, starts: !args.prepare_only };
+    if let Some(Err(why)) = options.regions.as_deref().map(check_regions) {
         clap::Error::raw(clap::error::ErrorKind::ValueValidation, format!("--regions: {why}\n")).exit();
     }
-    let prepared = prepare(&args.data_dir, &wish)?;
+    let prepared = prepare(&args.data_dir, &options)?;
     privacy::repair_shared(&prepared.directory);
     let (count, plural) = (prepared.daemons.len(), if prepared.daemons.len() == 1 { "" } else { "s" });
     say(format_args!("{count} daemon{plural} in {}", prepared.directory.display()));
@@ -136,7 +138,7 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
 
 /// A hint about daemons that have joined in this directory, which `hansed up` does not start. A region may lack a
 /// majority without them.
-fn joined(prepared: &Prepared) -> Option<String> {
+fn joined(prepared: &PreparedDirectory) -> Option<String> {
     let configs = std::fs::read_dir(&prepared.directory).ok()?.flatten().map(|entry| entry.path().join(CONFIG_FILE));
     let others = configs.filter(|path| path.is_file() && !prepared.daemons.iter().any(|own| own.path == *path));
     let commands: BTreeSet<_> =
@@ -152,14 +154,14 @@ fn joined(prepared: &Prepared) -> Option<String> {
 }
 
 /// Waits until every daemon is ready and can serve a request for `root`.
-async fn wait_ready(daemons: &mut Daemons, prepared: &Prepared, probe: &Probe) -> Result<(), UpError> {
+async fn wait_ready(daemons: &mut Daemons, prepared: &PreparedDirectory, probe: &Probe) -> Result<(), UpError> {
     let start = Instant::now();
     let mut waiting = JoinSet::new();
     for position in 0..daemons.count() {
         let (probe, address, token) = (probe.clone(), daemons.config(position).api.listen, prepared.token.clone());
         waiting.spawn(async move {
-            answers(&probe, address, "/readyz", None, start).await.map_err(|why| (position, why))?;
-            answers(&probe, address, ROOT_PATH, Some(token), start).await.map_err(|why| (position, why))?;
+            responses(&probe, address, "/readyz", None, start).await.map_err(|why| (position, why))?;
+            responses(&probe, address, ROOT_PATH, Some(token), start).await.map_err(|why| (position, why))?;
             Ok::<usize, (usize, String)>(position)
         });
     }
@@ -193,7 +195,7 @@ async fn wait_ready(daemons: &mut Daemons, prepared: &Prepared, probe: &Probe) -
 }
 
 /// Polls until the response is 200. On timeout returns the last response as the error.
-async fn answers(
+async fn responses(
     probe: &Probe,
     address: std::net::SocketAddr,
     path: &'static str,
@@ -262,7 +264,7 @@ impl Stops {
     }
 }
 
-fn next_steps(prepared: &Prepared) -> String {
+fn next_steps(prepared: &PreparedDirectory) -> String {
     let mut regions: Vec<&str> = prepared.daemons.iter().map(|config| config.region.as_str()).collect();
     regions.dedup();
     let other = match regions.get(1) {

@@ -18,7 +18,7 @@ use counts::{Count, Counts};
 pub(crate) struct Content {
     /// Counts for the whole group, by resource.
     totals: OrdMap<Arc<str>, u64>,
-    places: OrdMap<Place, Counts>,
+    places: OrdMap<ContentScope, Counts>,
     /// The revision at which each logical cluster last lost its last object of some resource. This one number bounds
     /// the last change of all resources of which the cluster has no objects.
     emptied: OrdMap<SmolStr, Revision>,
@@ -31,7 +31,7 @@ pub(crate) struct Content {
 const NEWEST_KEPT_MAX: usize = 1_024;
 
 /// A logical cluster, and a namespace or [`WHOLE`].
-type Place = (SmolStr, SmolStr);
+type ContentScope = (SmolStr, SmolStr);
 const WHOLE: &str = "";
 
 /// The storage that a logical cluster uses.
@@ -71,7 +71,7 @@ impl Content {
         self.newest.get(resource).copied().unwrap_or_default()
     }
 
-    fn raise(&mut self, place: Place, mut by: Count) {
+    fn raise(&mut self, place: ContentScope, mut by: Count) {
         let Some(counts) = self.places.get_mut(&place) else {
             return drop(self.places.insert(place, Counts::Few(Arc::from([by]))));
         };
@@ -120,7 +120,7 @@ impl Content {
     }
 
     /// Returns how many are left.
-    fn lower(&mut self, place: &Place, resource: &str) -> u64 {
+    fn lower(&mut self, place: &ContentScope, resource: &str) -> u64 {
         let counts = self.places.get_mut(place).expect("each object is counted");
         let count = counts.get(resource).expect("each object is counted").clone();
         let left = count.number - 1;
@@ -251,7 +251,7 @@ pub(crate) struct Changes<'a> {
     pub(crate) resources: Vec<(&'a str, Revision)>,
 }
 
-fn place(cluster: &str, namespace: &str) -> Place {
+fn place(cluster: &str, namespace: &str) -> ContentScope {
     (cluster.into(), namespace.into())
 }
 

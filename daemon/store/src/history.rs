@@ -12,9 +12,9 @@ use bytes::Bytes;
 use hanse_base::id::Revision;
 use imbl::Vector;
 
+use crate::chunk::Pool;
 use crate::key::{Key, Scope};
 use crate::object::{Draft, Object};
-use crate::piece::Pool;
 use retained::Retained;
 
 /// The kind of change to an object.
@@ -221,9 +221,9 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::{Compacted, Event, History, HistoryLimits};
+    use crate::chunk::Pool;
     use crate::key::Key;
     use crate::object::Draft;
-    use crate::piece::Pool;
     use bytes::Bytes;
     use hanse_base::id::{ClusterId, Revision};
     use std::sync::Arc;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use hanse_base::id::{GroupId, Revision};
 use hanse_base::net::BoxFuture;
 
-use crate::hub::Hub;
 use crate::state::State;
 use crate::txn::{Outcome, Txn};
+use crate::watch_hub::WatchHub;
 
 /// The reason why a read or a transaction on a group failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,10 +47,10 @@ pub enum HomeError {
         why: String,
     },
     /// The replica did not reach the revision before the timeout.
-    #[error("revision {wanted} is not reached: the replica is at {current}")]
+    #[error("revision {desired} is not reached: the replica is at {current}")]
     Behind {
         /// The requested revision.
-        wanted: Revision,
+        desired: Revision,
         /// The replica's revision.
         current: Revision,
     },
@@ -63,19 +63,19 @@ pub trait Home: Send + Sync + 'static {
     fn group(&self) -> &GroupId;
 
     /// Returns the local replica's state without waiting. Never older than a view that this daemon returned before.
-    fn view(&self) -> Arc<State>;
+    fn read_local(&self) -> Arc<State>;
 
     /// A linearizable read: returns a state with every write that any daemon acknowledged before the call.
     ///
     /// # Errors
     /// [`HomeError::Unavailable`].
-    fn read(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>>;
+    fn read_linearizable(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>>;
 
-    /// Returns a state of the local replica that is not older than the revision. Waits at most `patience` for it.
+    /// Returns a state of the local replica that is not older than the revision. Waits at most `timeout` for it.
     ///
     /// # Errors
     /// [`HomeError::Behind`].
-    fn read_from(&self, revision: Revision, patience: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>>;
+    fn read_from(&self, revision: Revision, timeout: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>>;
 
     /// Proposes a transaction and waits until it is applied and durable. On the leader, the next view includes it.
     ///
@@ -89,5 +89,5 @@ pub trait Home: Send + Sync + 'static {
     }
 
     /// The hub on which watchers wait for the local replica's events.
-    fn hub(&self) -> &Arc<Hub>;
+    fn hub(&self) -> &Arc<WatchHub>;
 }

@@ -15,7 +15,7 @@
 //! reader holds a state for as long as it likes, without a lock.
 //!
 //! An object is stored as JSON with its `resourceVersion`, and GET, LIST and all watchers share those bytes. Objects of
-//! 8 KiB and more are deduplicated by content-defined chunking (`piece`). The small objects that every workspace has
+//! 8 KiB and more are deduplicated by content-defined chunking (`chunk`). The small objects that every workspace has
 //! share a template (`skeleton`).
 //!
 //! Each event takes the group's next revision. The window of recent events (`history`) lets watches resume, and lets
@@ -24,11 +24,11 @@
 //! Reading order: [`key`], [`object`], [`format`](mod@format), [`txn`], [`state`] with [`owned`], `apply`, [`machine`],
 //! [`hub`], [`home`].
 
+mod chunk;
 mod encode;
 pub mod format;
 pub mod key;
 pub mod object;
-mod piece;
 mod skeleton;
 pub mod txn;
 
@@ -57,5 +57,5 @@ pub mod machine;
 pub mod snapshot;
 
 pub mod home;
-pub mod hub;
 pub mod memory;
+pub mod watch_hub;

@@ -27,9 +27,9 @@ pub(crate) fn object(event_type: &str, length: usize) -> Range<usize> {
 #[derive(Debug, Default)]
 pub(crate) struct InFlight(Mutex<Weak<Vec<u8>>>);
 
-struct Held(Arc<Vec<u8>>);
+struct SharedBytes(Arc<Vec<u8>>);
 
-impl AsRef<[u8]> for Held {
+impl AsRef<[u8]> for SharedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
@@ -41,7 +41,7 @@ impl InFlight {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let line = known.upgrade().unwrap_or_else(|| Arc::new(make()));
         *known = Arc::downgrade(&line);
-        Bytes::from_owner(Held(line))
+        Bytes::from_owner(SharedBytes(line))
     }
 }
 

@@ -10,17 +10,17 @@ use hanse_base::mutant::Mutant;
 use crate::apply::apply;
 use crate::format::TooNew;
 use crate::history::HistoryLimits;
-use crate::hub::{Hub, Published};
 use crate::snapshot::{SnapshotError, restore};
 use crate::state::State;
 use crate::txn::{Outcome, Refusal, Txn};
+use crate::watch_hub::{LatestState, WatchHub};
 
-/// A replica's state machine. One thread applies; readers hold a [`Published`] or the [`Hub`].
+/// A replica's state machine. One thread applies; readers hold a [`LatestState`] or the [`WatchHub`].
 #[derive(Debug)]
 pub struct Machine {
     state: State,
-    published: Published,
-    hub: Arc<Hub>,
+    published: LatestState,
+    hub: Arc<WatchHub>,
     /// The last published revision; `None` when a snapshot has replaced the state since.
     shown: Option<Revision>,
     /// Whether the group's own documents have grown since the last `publish`.
@@ -38,8 +38,8 @@ impl Machine {
     #[must_use]
     pub fn with_limits(group: GroupId, limits: HistoryLimits) -> Self {
         let state = State::new(group, limits);
-        let published = Published::new(state.clone());
-        let hub = Hub::new(published.clone());
+        let published = LatestState::new(state.clone());
+        let hub = WatchHub::new(published.clone());
         let shown = Some(state.revision());
         Self { state, published, hub, shown, grown: false }
     }
@@ -103,7 +103,7 @@ impl Machine {
     /// A cheap clone of the current state, published or not. The caller can write it as a snapshot while the machine
     /// continues.
     #[must_use]
-    pub fn picture(&self) -> State {
+    pub fn snapshot(&self) -> State {
         self.state.clone()
     }
 
@@ -115,13 +115,13 @@ impl Machine {
 
     /// The handle through which readers get the published state.
     #[must_use]
-    pub fn published(&self) -> &Published {
+    pub fn published(&self) -> &LatestState {
         &self.published
     }
 
     /// The hub on which watchers wait for events.
     #[must_use]
-    pub fn hub(&self) -> &Arc<Hub> {
+    pub fn hub(&self) -> &Arc<WatchHub> {
         &self.hub
     }
 }

@@ -9,17 +9,17 @@ use hanse_base::net::BoxFuture;
 
 use crate::history::HistoryLimits;
 use crate::home::{Home, HomeError};
-use crate::hub::Hub;
 use crate::machine::Machine;
 use crate::state::State;
 use crate::txn::{Outcome, TXN_BYTES_MAX, Txn};
+use crate::watch_hub::WatchHub;
 
 /// A group that consists of one state machine: always available, never behind, not durable.
 #[derive(Debug)]
 pub struct MemoryHome {
     group: GroupId,
     machine: Mutex<Machine>,
-    hub: Arc<Hub>,
+    hub: Arc<WatchHub>,
 }
 
 impl MemoryHome {
@@ -55,20 +55,20 @@ impl Home for MemoryHome {
         &self.group
     }
 
-    fn view(&self) -> Arc<State> {
+    fn read_local(&self) -> Arc<State> {
         self.hub.view()
     }
 
-    fn read(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
-        Box::pin(async { Ok(self.view()) })
+    fn read_linearizable(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+        Box::pin(async { Ok(self.read_local()) })
     }
 
     /// Ignores the timeout: a revision that has not been reached fails at once.
-    fn read_from(&self, revision: Revision, _patience: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+    fn read_from(&self, revision: Revision, _timeout: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
         Box::pin(async move {
-            let view = self.view();
+            let view = self.read_local();
             let current = view.revision();
-            if current < revision { Err(HomeError::Behind { wanted: revision, current }) } else { Ok(view) }
+            if current < revision { Err(HomeError::Behind { desired: revision, current }) } else { Ok(view) }
         })
     }
 
@@ -82,7 +82,7 @@ impl Home for MemoryHome {
         })
     }
 
-    fn hub(&self) -> &Arc<Hub> {
+    fn hub(&self) -> &Arc<WatchHub> {
         &self.hub
     }
 }

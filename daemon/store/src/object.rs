@@ -8,9 +8,9 @@ use hanse_base::id::Revision;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::chunk::{Body, Pool};
 use crate::history::EventKind;
 use crate::key::Key;
-use crate::piece::{Body, Pool};
 
 /// Labels as pairs, sorted by key, so that a selector need not parse the JSON.
 pub type Labels = Box<[(Box<str>, Box<str>)]>;
@@ -264,8 +264,8 @@ const BEHIND_UID: &[u8] = b"\",\"resourceVersion\":\"";
 #[cfg(test)]
 mod tests {
     use super::{Draft, Object, take_over};
+    use crate::chunk::Pool;
     use crate::history::EventKind;
-    use crate::piece::Pool;
     use bytes::Bytes;
     use hanse_base::id::Revision;
 

@@ -20,18 +20,18 @@ impl State {
         let before =
             changed.nodes.into_iter().map(|id| (self.shows_deletion(&id) && !self.awaits_terminators(&id), id));
         let before: Vec<(bool, ClusterId)> = before.collect();
-        let wanted: Vec<Option<(Key, Draft)>> = before.iter().map(|(_, id)| self.render(id)).collect();
+        let desired: Vec<Option<(Key, Draft)>> = before.iter().map(|(_, id)| self.render(id)).collect();
         // A name may pass from one workspace to another, so vacate all old keys before writing any new one.
-        for ((_, id), wanted) in before.iter().zip(&wanted) {
-            let key = wanted.as_ref().map(|(key, _)| key);
+        for ((_, id), desired) in before.iter().zip(&desired) {
+            let key = desired.as_ref().map(|(key, _)| key);
             if self.shown.get(id).is_some_and(|shown| Some(shown) != key)
                 && let Some(old) = self.shown.remove(id)
             {
                 self.remove_object(&old);
             }
         }
-        for ((_, id), wanted) in before.iter().zip(wanted) {
-            if let Some((key, draft)) = wanted {
+        for ((_, id), desired) in before.iter().zip(desired) {
+            if let Some((key, draft)) = desired {
                 self.show(id, key, draft);
             }
         }

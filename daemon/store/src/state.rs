@@ -14,6 +14,7 @@ use hanse_tree::tree::Tree;
 use imbl::{OrdMap, OrdSet};
 use sha2::{Digest, Sha256};
 
+use crate::chunk::Pool;
 use crate::content::Content;
 pub use crate::content::Usage;
 use crate::deletion::Order;
@@ -22,7 +23,6 @@ use crate::history::{Compacted, Event, History, HistoryLimits};
 use crate::key::{Key, Scope};
 use crate::object::{Draft, Object};
 use crate::owned::{Dependent, Owned};
-use crate::piece::Pool;
 use crate::reservation::Reservations;
 use crate::restored::Restored;
 use crate::roster::Membership;

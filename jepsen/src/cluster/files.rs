@@ -16,12 +16,12 @@ use crate::ground::{Ground, ip};
 #[derive(Debug, Clone)]
 pub struct Layout {
     /// The daemons, region by region.
-    pub places: Vec<Place>,
+    pub places: Vec<DaemonLocation>,
 }
 
 /// The address and directory of one daemon.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct DaemonLocation {
     /// `<region>-<n>`.
     pub name: String,
     /// The region.
@@ -34,7 +34,7 @@ pub struct Place {
     pub directory: PathBuf,
 }
 
-impl Place {
+impl DaemonLocation {
     /// Host and port of its API.
     #[must_use]
     pub fn api(&self) -> SocketAddr {
@@ -71,7 +71,7 @@ impl Layout {
                 let name = format!("{region}-{}", daemon + 1);
                 let port = ports + u16::try_from(places.len() * 10)?;
                 let directory = plan.directory.join(&name);
-                places.push(Place { name, region: region.clone(), address, port, directory });
+                places.push(DaemonLocation { name, region: region.clone(), address, port, directory });
             }
         }
         let layout = Self { places };
@@ -94,7 +94,7 @@ impl Layout {
     ///
     /// # Errors
     /// There is no such region, or no place is left.
-    pub fn another(plan: &Plan, region: &str, number: usize) -> Result<Place> {
+    pub fn another(plan: &Plan, region: &str, number: usize) -> Result<DaemonLocation> {
         ensure!(number < DAEMONS_MAX, "{DAEMONS_MAX} daemons have been there: no address is left");
         let place = plan.regions.iter().position(|other| other == region);
         let place = place.with_context(|| format!("no region {region}"))?;
@@ -103,7 +103,7 @@ impl Layout {
             NetKind::Loopback => (Ipv4Addr::LOCALHOST, free_ports(LATER_PORTS + u16::try_from(number * 10)?, 10)?),
         };
         let name = format!("{region}-{}", number + 1);
-        Ok(Place { directory: plan.directory.join(&name), name, region: region.to_owned(), address, port })
+        Ok(DaemonLocation { directory: plan.directory.join(&name), name, region: region.to_owned(), address, port })
     }
 
     /// Writes the files inside a namespace that has all addresses, so that they can be bound meanwhile.

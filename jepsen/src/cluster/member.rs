@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::clock::WallClock;
-use crate::cluster::files::Place;
+use crate::cluster::files::DaemonLocation;
 use crate::disk::image::Loss;
 use crate::disk::mount::Disk;
 use crate::ground::Ground;
@@ -20,7 +20,7 @@ use crate::random::Random;
 /// One daemon.
 pub struct Member {
     /// Its address and directory.
-    pub place: Place,
+    pub place: DaemonLocation,
     /// Its FUSE disk, if it has one.
     pub disk: Option<Arc<Disk>>,
     /// Its wall clock, if that can be skewed.
@@ -53,7 +53,7 @@ impl Process {
 impl Member {
     /// A daemon that is not running yet.
     #[must_use]
-    pub fn new(place: Place, ground: Arc<Ground>, disk: Option<Arc<Disk>>, program: PathBuf) -> Self {
+    pub fn new(place: DaemonLocation, ground: Arc<Ground>, disk: Option<Arc<Disk>>, program: PathBuf) -> Self {
         Self { place, disk, clock: None, ground, program, process: Mutex::default() }
     }
 
@@ -341,11 +341,11 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::Member;
-    use crate::cluster::files::Place;
+    use crate::cluster::files::DaemonLocation;
     use crate::ground::Ground;
 
     fn member(directory: &Path, program: PathBuf) -> Member {
-        let place = Place {
+        let place = DaemonLocation {
             name: "eu-1".to_owned(),
             region: "eu".to_owned(),
             address: Ipv4Addr::LOCALHOST,

@@ -15,7 +15,7 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::time::{sleep, timeout};
 
 use crate::consensus::Vote;
-use crate::frame::{Answer, Appended, Refusal, Request};
+use crate::frame::{Appended, Refusal, Request, Response};
 use crate::replica::Replica;
 
 /// A replica that was in a term after the read had started.
@@ -27,20 +27,20 @@ pub(crate) struct Witness {
 
 /// Requests the read index from the leader.
 pub(super) async fn from_leader(replica: &Replica, leader: DaemonId) -> Option<LogIndex> {
-    let (wait, older) = (patience(replica), &replica.read_ways.term_of_older_leader);
+    let (wait, older) = (round_timeout(replica), &replica.read_ways.term_of_older_leader);
     // The log has a vote before any other daemon learns of it. The engine's metrics may lag.
     let term = replica.log.vote().map(|vote| vote.leader_id.term);
     if let Some(term) = term.filter(|term| *term != older.load(Ordering::Relaxed) && !replica.is_retired()) {
         match replica.links.ask(leader, &Request::WitnessedReadIndex { term }, wait).await {
-            Ok(Answer::Refused(Refusal::Malformed, _)) => older.store(term, Ordering::Relaxed),
-            answer => return index_in(answer.ok()?),
+            Ok(Response::Refused(Refusal::Malformed, _)) => older.store(term, Ordering::Relaxed),
+            response => return index_in(response.ok()?),
         }
     }
     index_in(replica.links.ask(leader, &Request::ReadIndex, wait).await.ok()?)
 }
 
-fn index_in(answer: Answer) -> Option<LogIndex> {
-    if let Answer::ReadIndex(index) = answer { Some(LogIndex(index)) } else { None }
+fn index_in(response: Response) -> Option<LogIndex> {
+    if let Response::ReadIndex(index) = response { Some(LogIndex(index)) } else { None }
 }
 
 /// The read index, if this replica leads a majority.
@@ -54,7 +54,7 @@ pub(crate) async fn as_leader(replica: &Replica, witness: Option<Witness>) -> Op
         return None;
     }
     // An engine that is blocked on its disk does not respond at all.
-    let index = timeout(patience(replica), proven(replica, witness)).await.ok()??;
+    let index = timeout(round_timeout(replica), proven(replica, witness)).await.ok()??;
     if let Some(asked_ms) = asked_ms {
         lease_end_ms.store(asked_ms + 1, Ordering::Relaxed);
     }
@@ -76,7 +76,7 @@ async fn proven(replica: &Replica, witness: Option<Witness>) -> Option<LogIndex>
         return by_round(replica).await;
     };
     let late_round = async {
-        sleep(WITNESS_PATIENCE).await;
+        sleep(WITNESS_TIMEOUT).await;
         by_round(replica).await
     };
     let by_others = tokio::select! {
@@ -109,8 +109,8 @@ fn witnesses(replica: &Replica) -> Vec<DaemonId> {
 async fn follows(replica: &Replica, daemon: DaemonId, term: u64) -> bool {
     let vote = Vote::new_committed(term, replica.config.daemon);
     let heartbeat = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-    let answer = replica.links.ask(daemon, &Request::Append(heartbeat), patience(replica)).await;
-    matches!(answer, Ok(Answer::Append(Appended::Success)))
+    let response = replica.links.ask(daemon, &Request::Append(heartbeat), round_timeout(replica)).await;
+    matches!(response, Ok(Response::Append(Appended::Success)))
 }
 
 /// Confirms leadership by the engine's round to all voters.
@@ -121,9 +121,9 @@ async fn by_round(replica: &Replica) -> Option<LogIndex> {
 
 /// The timeout of one attempt. A leader that cannot reach a majority reports that when its lease expires, at the
 /// latest.
-fn patience(replica: &Replica) -> Duration {
+fn round_timeout(replica: &Replica) -> Duration {
     Duration::from_millis(replica.config.election_ms_max * 2)
 }
 
 /// The time to wait for the witness before asking all voters. If they are faster, the next read uses another witness.
-const WITNESS_PATIENCE: Duration = Duration::from_millis(5);
+const WITNESS_TIMEOUT: Duration = Duration::from_millis(5);

@@ -7,7 +7,7 @@ use tokio::time::{pause, resume, sleep};
 
 use super::{ALL, Trio, command};
 use crate::config::Limits;
-use crate::frame::{Address, Answer, Request};
+use crate::frame::{Address, Request, Response};
 
 fn calls(trio: &Trio) -> u64 {
     ALL.iter().flat_map(|from| ALL.map(|to| trio.hub.calls(*from, to))).sum()
@@ -77,8 +77,9 @@ async fn only_a_voter_in_the_leaders_term_is_a_witness() {
     trio.hub.isolate(leader, &ALL, true);
     let address = Address { group: GroupId::new("eu").unwrap(), target: leader };
     let ask = async |from, term| {
-        let answer = trio.group(leader).receive_call(from, Request::WitnessedReadIndex { term }.encode(&address)).await;
-        matches!(Answer::decode(answer), Ok(Answer::ReadIndex(_)))
+        let response =
+            trio.group(leader).receive_call(from, Request::WitnessedReadIndex { term }.encode(&address)).await;
+        matches!(Response::decode(response), Ok(Response::ReadIndex(_)))
     };
     let answered = tokio::join!(ask(voter, term), ask(voter, term + 1), ask(learner, term));
     resume();

@@ -52,7 +52,7 @@ impl Machine for ListMachine {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        Box::new(Picture(self.list.clone()))
+        Box::new(ListSnapshot(self.list.clone()))
     }
 
     fn restore(&mut self, reader: &mut dyn Read) -> Result<(), MachineError> {
@@ -70,9 +70,9 @@ impl Machine for ListMachine {
     }
 }
 
-struct Picture(Vec<Bytes>);
+struct ListSnapshot(Vec<Bytes>);
 
-impl Snapshot for Picture {
+impl Snapshot for ListSnapshot {
     fn write(&self, out: &mut dyn Write) -> std::io::Result<()> {
         for command in &self.0 {
             out.write_all(&u32::try_from(command.len()).unwrap().to_le_bytes())?;

@@ -134,19 +134,19 @@ impl Net for HubNet {
         Box::pin(async move {
             let group = self.reach(to)?;
             if self.hub.loses(&request) {
-                return Err(NetError::Unanswered { daemon: to, why: "it is lost".to_owned() });
+                return Err(NetError::NoResponse { daemon: to, why: "it is lost".to_owned() });
             }
             let request = self.hub.understood(request);
-            let answer = tokio::time::timeout(wait, group.receive_call(self.here, request)).await;
+            let response = tokio::time::timeout(wait, group.receive_call(self.here, request)).await;
             if !self.hub.is_there(to) {
-                return Err(NetError::Unanswered { daemon: to, why: "it hung up".to_owned() });
+                return Err(NetError::NoResponse { daemon: to, why: "it hung up".to_owned() });
             }
             if self.hub.is_cut(to, self.here) {
                 // The caller learns of the lost response only by its timeout.
                 tokio::time::sleep(wait).await;
-                return Err(NetError::Unanswered { daemon: to, why: "no answer".to_owned() });
+                return Err(NetError::NoResponse { daemon: to, why: "no answer".to_owned() });
             }
-            answer.map_err(|_elapsed| NetError::Unanswered { daemon: to, why: "too late".to_owned() })
+            response.map_err(|_elapsed| NetError::NoResponse { daemon: to, why: "too late".to_owned() })
         })
     }
 

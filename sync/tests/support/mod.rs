@@ -8,11 +8,11 @@ use std::time::{Duration, SystemTime};
 
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_sync::identity::Identity;
-use hanse_sync::lane::Lane;
 use hanse_sync::limit::Limits;
 use hanse_sync::mesh::{Incoming, LinkState, Mesh, MeshConfig};
 use hanse_sync::peer::Peer;
 use hanse_sync::stream::Stream;
+use hanse_sync::stream_kind::StreamKind;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose, SanType,
@@ -182,7 +182,7 @@ pub fn echo(mut incoming: mpsc::Receiver<Incoming>) -> JoinSet<()> {
         while let Some(mut incoming) = incoming.recv().await {
             streams.spawn(async move {
                 if let Ok(Some(frame)) = incoming.stream.read_frame(usize::MAX).await {
-                    drop(incoming.stream.answer(frame).await);
+                    drop(incoming.stream.respond(frame).await);
                 }
             });
             while streams.try_join_next().is_some() {}
@@ -200,9 +200,9 @@ pub async fn until(mut holds: impl AsyncFnMut() -> bool) {
 
 /// A stream, as soon as there is a link for it. That a call works says nothing of it: carried streams have a link of their
 /// own, which on a busy machine comes later.
-pub async fn opened(mesh: &Mesh, to: DaemonId, lane: Lane) -> Stream {
+pub async fn opened(mesh: &Mesh, to: DaemonId, stream_kind: StreamKind) -> Stream {
     loop {
-        match mesh.open(to, lane).await {
+        match mesh.open(to, stream_kind).await {
             Ok(stream) => return stream,
             Err(_not_yet) => tokio::time::sleep(Duration::from_millis(10)).await,
         }
@@ -293,7 +293,7 @@ impl Cable {
         let (far_socket, _) = socket();
         let cut = Arc::new(AtomicBool::new(false));
         let mut tasks = JoinSet::new();
-        tasks.spawn(carry(tokio_socket(near_socket), tokio_socket(far_socket), far, Arc::clone(&cut)));
+        tasks.spawn(forward(tokio_socket(near_socket), tokio_socket(far_socket), far, Arc::clone(&cut)));
         Self { near, cut, _tasks: tasks }
     }
 
@@ -311,7 +311,7 @@ fn tokio_socket(socket: UdpSocket) -> tokio::net::UdpSocket {
     tokio::net::UdpSocket::from_std(socket).expect("a socket of the runtime")
 }
 
-async fn carry(near: tokio::net::UdpSocket, far: tokio::net::UdpSocket, to: SocketAddr, cut: Arc<AtomicBool>) {
+async fn forward(near: tokio::net::UdpSocket, far: tokio::net::UdpSocket, to: SocketAddr, cut: Arc<AtomicBool>) {
     let (mut there, mut back) = (vec![0; 65_536], vec![0; 65_536]);
     let mut client = None;
     loop {

@@ -7,8 +7,8 @@ use hanse_api_authn::token::Issuer;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_egress::address::Network;
 use hanse_api_http::body::Body;
-use hanse_api_http::federation::{Carried, CarriedAnswer, Proof, Purpose, Secret};
-use hanse_api_http::negotiate::{self, BodyType, PatchType, Spoken};
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, ForwardedResponse, Purpose, Secret};
+use hanse_api_http::negotiate::{self, BodyType, Encodings, PatchType};
 use hanse_api_http::query::{ListOptions, Query, WriteOptions};
 use hanse_api_http::request::{ClusterText, Request};
 use hanse_base::id::ClusterId;
@@ -34,8 +34,8 @@ pub(crate) const TARGETS: &[Target] = &[
     },
     Target { name: "bearer-token", run: |bytes| api_decoders::bearer_token(&ISSUER, bytes), seeds: bearer_tokens },
     Target { name: "token-file", run: token_file, seeds: token_files },
-    Target { name: "carried-request", run: carried, seeds: heads },
-    Target { name: "webhook-answer", run: api_decoders::webhook_answer, seeds: webhook_answers },
+    Target { name: "carried-request", run: forwarded, seeds: heads },
+    Target { name: "webhook-answer", run: api_decoders::webhook_response, seeds: webhook_answers },
 ];
 
 /// Input: method, path and query, separated by zero bytes.
@@ -93,8 +93,8 @@ fn workspace_path(bytes: &[u8]) -> bool {
 /// Input: a content negotiation header, or a network of the configuration.
 fn headers(bytes: &[u8]) -> bool {
     let header = Some(bytes);
-    for spoken in [Spoken::Text, Spoken::Everything] {
-        let _answers = (negotiate::answer(header, spoken), negotiate::stream(header, spoken));
+    for spoken in [Encodings::Text, Encodings::Everything] {
+        let _answers = (negotiate::response_format(header, spoken), negotiate::stream(header, spoken));
     }
     let _forms = (negotiate::status(header), negotiate::discovery(header), negotiate::takes_json(header));
     let _flags = (negotiate::takes_gzip(header), negotiate::is_apply(header));
@@ -173,35 +173,38 @@ fn token_files() -> Vec<Vec<u8>> {
 }
 
 /// Input: the header of a forwarded request or of its response. Checks the round trip.
-fn carried(head: &[u8]) -> bool {
-    if let Ok(answer) = CarriedAnswer::decode(head, Body::empty()) {
-        let again = answer.encode_head().map(|head| CarriedAnswer::decode(&head, Body::empty()));
+fn forwarded(head: &[u8]) -> bool {
+    if let Ok(response) = ForwardedResponse::decode(head, Body::empty()) {
+        let again = response.encode_head().map(|head| ForwardedResponse::decode(&head, Body::empty()));
         let again = again.ok().and_then(Result::ok).expect("what was written is read");
-        assert_eq!((again.status, again.headers), (answer.status, answer.headers));
+        assert_eq!((again.status, again.headers), (response.status, response.headers));
     }
-    let Ok(request) = Carried::decode(head, Bytes::new()) else { return false };
+    let Ok(request) = ForwardedRequest::decode(head, Bytes::new()) else { return false };
     let written = request.encode_head().expect("what was read keeps the limits");
-    assert_eq!(Carried::decode(&written, Bytes::new()).ok(), Some(request));
+    assert_eq!(ForwardedRequest::decode(&written, Bytes::new()).ok(), Some(request));
     true
 }
 
 fn heads() -> Vec<Vec<u8>> {
     let id = names::id("w1");
-    let carried = |proof, purpose| Carried {
+    let forwarded = |credentials, purpose| ForwardedRequest {
         method: "PATCH".into(),
         target: "/clusters/root/api/v1/namespaces/default?dryRun=All".into(),
         headers: vec![("accept".into(), "application/json".into())],
         body: Bytes::new(),
-        proof,
+        credentials,
         purpose,
     };
     let requests = [
-        carried(Proof::Anonymous, Purpose::Plain),
-        carried(Proof::Token(Secret::new("secret")), Purpose::CreateWorkspace { id: id.clone() }),
-        carried(Proof::Certificate(vec![vec![1, 2]]), Purpose::WriteWorkspace { id: Some(id), version: Some(1) }),
+        forwarded(ClientCredentials::Anonymous, Purpose::Plain),
+        forwarded(ClientCredentials::Token(Secret::new("secret")), Purpose::CreateWorkspace { id: id.clone() }),
+        forwarded(
+            ClientCredentials::Certificate(vec![vec![1, 2]]),
+            Purpose::WriteWorkspace { id: Some(id), version: Some(1) },
+        ),
     ];
-    let answer = CarriedAnswer { status: 200, headers: vec![("a".into(), "b".into())], body: Body::empty() };
-    let heads = requests.iter().map(Carried::encode_head).chain([answer.encode_head()]);
+    let response = ForwardedResponse { status: 200, headers: vec![("a".into(), "b".into())], body: Body::empty() };
+    let heads = requests.iter().map(ForwardedRequest::encode_head).chain([response.encode_head()]);
     heads.map(|head| head.expect("seeds keep the limits").to_vec()).collect()
 }
 

@@ -23,13 +23,13 @@ pub(crate) fn yaml(body: &[u8]) -> bool {
 /// Fuzzes bearer tokens: the input as a token, and as a payload that the issuer itself signs.
 pub(crate) fn bearer_token(issuer: &Issuer, bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
-    let wanted = [issuer.audience().to_owned()];
-    assert!(issuer.verify(&text, &wanted, NOW_MS, &|_| None).is_err(), "the issuer has not signed it");
+    let desired = [issuer.audience().to_owned()];
+    assert!(issuer.verify(&text, &desired, NOW_MS, &|_| None).is_err(), "the issuer has not signed it");
     let named = issuer.is_named_by(&text);
     let Some(signed) = issuer.sign_payload(bytes) else { return named };
-    let verified = issuer.verify(&signed, &wanted, NOW_MS, &|_| None);
+    let verified = issuer.verify(&signed, &desired, NOW_MS, &|_| None);
     if let Ok(bearer) = &verified {
-        assert!(issuer.is_named_by(&signed) && bearer.audiences == wanted);
+        assert!(issuer.is_named_by(&signed) && bearer.audiences == desired);
         assert!(bearer.user().name.starts_with("system:serviceaccount:"));
     }
     named || verified.is_ok()
@@ -55,7 +55,7 @@ pub(crate) fn page_tokens() -> Vec<String> {
 }
 
 /// Fuzzes webhook responses, both of admission and of conversion.
-pub(crate) fn webhook_answer(body: &[u8]) -> bool {
+pub(crate) fn webhook_response(body: &[u8]) -> bool {
     let mut understood = conversion::read(body, "u", 1).is_ok();
     for version in [ReviewVersion::V1, ReviewVersion::V1Beta1] {
         for mutating in [true, false] {

@@ -7,11 +7,11 @@ use hanse_cel::environment::Environment;
 use hanse_cel::program::Program;
 use hanse_cel::ty::{FieldType, Size, Type};
 use hanse_cel::value::Value as CelValue;
+use hanse_schema::crd::compile::Crd;
 use hanse_schema::decode::{FieldValidation, decode, redecode};
 use hanse_schema::default::{defaults, for_create, for_update};
-use hanse_schema::definition::compile::Definition;
 use hanse_schema::export::conversion::Rules;
-use hanse_schema::kind::{Kind, Part};
+use hanse_schema::kind::{Kind, Subresource};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::structural::build::build;
 use hanse_schema::structural::jsonpath::JsonPath;
@@ -25,7 +25,7 @@ use crate::schema::definition_kind;
 use crate::target::Target;
 
 pub(crate) const TARGETS: &[Target] = &[
-    Target { name: "definition", run: definition, seeds: definitions },
+    Target { name: "definition", run: crd, seeds: crds },
     Target { name: "structural-schema", run: schema, seeds: schemas },
     Target { name: "custom-object", run: custom_object, seeds: custom_objects },
     Target { name: "export-versions", run: export_versions, seeds: exports },
@@ -69,15 +69,15 @@ fn boat() -> Value {
 
 /// Input: a CRD and an object, separated by a zero byte. A CRD that passes validation must compile and serve the
 /// object.
-fn definition(bytes: &[u8]) -> bool {
-    let [definition, object] = input::parts(bytes);
+fn crd(bytes: &[u8]) -> bool {
+    let [crd, object] = input::parts(bytes);
     let kind = definition_kind();
-    let Ok(decoded) = decode(kind, definition, FieldValidation::Warn) else { return false };
-    let mut definition = decoded.value;
-    defaults(kind, &mut definition);
-    for_create(kind, &mut definition);
-    let valid = validate::create(kind, &definition).is_empty();
-    let compiled = Definition::compile(&definition["spec"]);
+    let Ok(decoded) = decode(kind, crd, FieldValidation::Warn) else { return false };
+    let mut crd = decoded.value;
+    defaults(kind, &mut crd);
+    for_create(kind, &mut crd);
+    let valid = validate::create(kind, &crd).is_empty();
+    let compiled = Crd::compile(&crd["spec"]);
     assert!(compiled.is_ok() || !valid, "what is valid is compiled: {compiled:?}");
     let Ok(compiled) = compiled else { return false };
     if !valid {
@@ -91,7 +91,7 @@ fn definition(bytes: &[u8]) -> bool {
     true
 }
 
-fn definitions() -> Vec<Vec<u8>> {
+fn crds() -> Vec<Vec<u8>> {
     vec![input::joined([&boats().to_string(), &boat().to_string()])]
 }
 
@@ -149,13 +149,13 @@ fn serve(kind: &Kind, body: &[u8]) -> bool {
     let causes = validate::create(kind, &object);
     let _cells = table::cells(kind, &object, 0);
     let mut changed = sent;
-    for_update(kind, Part::Object, &mut changed, &object);
-    let _causes = validate::update(kind, Part::Object, &changed, &object);
+    for_update(kind, Subresource::Object, &mut changed, &object);
+    let _causes = validate::update(kind, Subresource::Object, &changed, &object);
     causes.is_empty()
 }
 
 static BOAT: LazyLock<Arc<Kind>> = LazyLock::new(|| {
-    let compiled = Definition::compile(&boats()["spec"]).expect("the seed is valid");
+    let compiled = Crd::compile(&boats()["spec"]).expect("the seed is valid");
     compiled.kinds().into_iter().next().expect("it has a version")
 });
 

@@ -15,8 +15,8 @@ pub(crate) const TARGETS: &[Target] = &[
     },
     Target {
         name: "raft-answer",
-        run: fuzzing::answer,
-        seeds: || fuzzing::answers().iter().map(|frame| frame.to_vec()).collect(),
+        run: fuzzing::response,
+        seeds: || fuzzing::responses().iter().map(|frame| frame.to_vec()).collect(),
     },
     Target { name: "raft-entry", run: fuzzing::entry, seeds: fuzzing::entries },
     Target { name: "raft-log", run: log, seeds: || vec![fuzzing::log_script()] },

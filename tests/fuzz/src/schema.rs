@@ -8,7 +8,7 @@ use hanse_schema::apply::{
 };
 use hanse_schema::decode::{FieldValidation, decode, decode_type, redecode};
 use hanse_schema::default::{defaults, for_create, for_update};
-use hanse_schema::kind::{Kind, Part, by_kind};
+use hanse_schema::kind::{Kind, Subresource, by_kind};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::patch::{PatchType, apply, parse_body};
 use hanse_schema::selector::{field, label};
@@ -132,8 +132,8 @@ fn live(kind: &Kind, mut object: Value) {
     let _causes = validate::create(kind, &object);
     let _cells = table::cells(kind, &object, 0);
     let mut changed = sent;
-    for_update(kind, Part::Object, &mut changed, &object);
-    let _causes = validate::update(kind, Part::Object, &changed, &object);
+    for_update(kind, Subresource::Object, &mut changed, &object);
+    let _causes = validate::update(kind, Subresource::Object, &changed, &object);
     let _warnings = validate::warnings(kind, &changed, Some(&object));
 }
 
@@ -252,9 +252,9 @@ fn managed() -> Vec<Vec<u8>> {
 fn server_side_apply(bytes: &[u8]) -> bool {
     let Some((kind, bytes)) = chosen(bytes) else { return false };
     let Some(descriptor) = kind.descriptor() else { return false };
-    let [live, wanted] = input::parts(bytes);
+    let [live, desired] = input::parts(bytes);
     let live = decode(kind, live, FieldValidation::Ignore).ok().map(|decoded| decoded.value);
-    let Ok(wanted) = serde_json::from_slice::<Value>(wanted) else { return false };
+    let Ok(desired) = serde_json::from_slice::<Value>(desired) else { return false };
     let (api_version, shape) = (kind.api_version(), Shape::Type(descriptor));
     let writer = Writer {
         shape,
@@ -266,27 +266,27 @@ fn server_side_apply(bytes: &[u8]) -> bool {
         ignored: &Set::new(),
         versions: &OneVersion { api_version: &api_version, shape },
     };
-    let mut updated = wanted.clone();
+    let mut updated = desired.clone();
     drop(writer.update(live.as_ref(), &mut updated));
-    let forced = writer.apply(live.as_ref(), &wanted, Force::Yes);
-    if let Ok(made) = writer.apply(live.as_ref(), &wanted, Force::No) {
+    let forced = writer.apply(live.as_ref(), &desired, Force::Yes);
+    if let Ok(made) = writer.apply(live.as_ref(), &desired, Force::No) {
         assert!(forced.is_ok(), "force takes away nothing but conflicts");
         let mut again = made.clone();
         keep_times(&made, &mut again);
         assert_eq!(again, made);
-        let _more = writer.apply(Some(&made), &wanted, Force::No);
+        let _more = writer.apply(Some(&made), &desired, Force::No);
     }
     forced.is_ok()
 }
 
 fn applied() -> Vec<Vec<u8>> {
     let (group, kind, mut object) = objects().remove(0);
-    let wanted =
+    let desired =
         json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "a", "finalizers": ["z/z"]}, "data": {"a": "c"}});
     object["metadata"]["managedFields"] = json!([{"manager": "other", "operation": "Apply", "apiVersion": "v1",
         "fieldsType": "FieldsV1", "fieldsV1": {"f:data": {"f:a": {}}}}]);
     let live = String::from_utf8(body(group, kind, &object)).expect("JSON is a text");
-    vec![choosing(group, kind, &input::joined([&live, &wanted.to_string()]))]
+    vec![choosing(group, kind, &input::joined([&live, &desired.to_string()]))]
 }
 
 /// A label selector.

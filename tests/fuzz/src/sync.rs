@@ -11,7 +11,7 @@ use hanse_sync::fuzzing;
 use hanse_sync::identity::{end_of, peer_of, peer_of_chain};
 use hanse_sync::message::{Message, Notice, Refusal};
 use hanse_sync::peer::PeerId;
-use hanse_sync::pipe::{Piece, pipe};
+use hanse_sync::pipe::{Chunk, pipe};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType};
 
 use crate::input;
@@ -19,7 +19,7 @@ use crate::names;
 use crate::target::Target;
 
 pub(crate) const TARGETS: &[Target] = &[
-    Target { name: "sync-greeting", run: fuzzing::greeting, seeds: fuzzing::greetings },
+    Target { name: "sync-greeting", run: fuzzing::hello, seeds: fuzzing::greetings },
     Target { name: "sync-frames", run: frames, seeds: frame_streams },
     Target { name: "sync-message", run: message, seeds: messages },
     Target { name: "sync-certificate", run: certificate, seeds: certificates },
@@ -31,14 +31,14 @@ const FEDERATION: &str = "f";
 /// Input: a stream of frames, cut into arbitrary chunks. The frames read must equal those sent, and an oversized frame
 /// ends the stream.
 fn frames(bytes: &[u8]) -> bool {
-    let pieces = input::frames(bytes);
-    let (mut stream, outside) = pipe(DaemonId(2), FRAME_BYTES_MAX, pieces.len() + 1);
-    for piece in &pieces {
-        let arrived = outside.arrived.try_send(Piece::Bytes(Bytes::copy_from_slice(piece)));
+    let chunks = input::frames(bytes);
+    let (mut stream, outside) = pipe(DaemonId(2), FRAME_BYTES_MAX, chunks.len() + 1);
+    for chunk in &chunks {
+        let arrived = outside.arrived.try_send(Chunk::Bytes(Bytes::copy_from_slice(chunk)));
         arrived.expect("there is room for all");
     }
-    outside.arrived.try_send(Piece::End).expect("there is room for the end");
-    let sent = pieces.concat();
+    outside.arrived.try_send(Chunk::End).expect("there is room for the end");
+    let sent = chunks.concat();
     let mut read = Vec::new();
     // All input is queued, so no read blocks.
     let end = loop {

@@ -74,10 +74,10 @@ impl Seat {
         let others = self.daemons.iter().filter(|daemon| Some(**daemon) != self.shunned).copied();
         let others: Vec<End> = others.collect();
         let daemon = *self.dice.pick(if others.is_empty() { &self.daemons } else { &others });
-        let answer = self.wire.call(self.end, daemon, call, PATIENCE).await;
+        let response = self.wire.call(self.end, daemon, call, TIMEOUT).await;
         // After the stop signal, a silent daemon is gone for good. Calling it repeatedly would use up the time.
-        self.shunned = answer.is_err().then_some(daemon).or(self.shunned.filter(|_| self.is_over()));
-        answer
+        self.shunned = response.is_err().then_some(daemon).or(self.shunned.filter(|_| self.is_over()));
+        response
     }
 
     /// Sends an API request to one of the daemons. `Null` means no body.
@@ -102,10 +102,10 @@ impl Seat {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         match self.call(Call::Http(Http { user, method, target, body })).await? {
             Answer::Http { status, body } => Ok((status, body.to_vec())),
-            _ => Err(Lost::Unanswered("another answer")),
+            _ => Err(Lost::NoResponse("another answer")),
         }
     }
 }
 
 /// A client's request timeout.
-const PATIENCE: Duration = Duration::from_secs(7);
+const TIMEOUT: Duration = Duration::from_secs(7);

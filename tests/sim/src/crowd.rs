@@ -52,31 +52,31 @@ impl Crowd {
     }
 
     /// Starts the clients of one region.
-    fn populate(&self, world: &World, region: usize, seat: &mut dyn FnMut() -> Seat) {
+    fn populate(&self, world: &World, region: usize, permit: &mut dyn FnMut() -> Seat) {
         let (plan, regions) = (&world.plan, world.plan.regions.len());
         for _client in 0..plan.clients {
             let (history, sent) = (self.stores[region].clone(), Arc::clone(&self.sent[region]));
-            world.client(store::Client { seat: seat(), objects: plan.objects, history, sent }.run());
+            world.client(store::Client { permit: permit(), objects: plan.objects, history, sent }.run());
         }
         if plan.writers > 0 {
-            world.client(settle(seat(), region));
+            world.client(settle(permit(), region));
         }
         for client in 0..plan.writers {
             // Some clients write to a logical cluster of their own region, some to another region's.
             let home = (region + client) % regions;
             let (cluster, history) = (cluster_of(home), self.objects[home].clone());
-            world.client(objects::Client { seat: seat(), cluster, objects: plan.objects, history }.run());
+            world.client(objects::Client { permit: permit(), cluster, objects: plan.objects, history }.run());
         }
         for client in 0..plan.watchers {
             let home = (region + client + 1) % regions;
             let (cluster, seen) = (cluster_of(home), Arc::clone(&self.stretches[home]));
-            world.client(watcher::Client { seat: seat(), cluster, seen }.run());
+            world.client(watcher::Client { permit: permit(), cluster, seen }.run());
         }
         for _client in 0..plan.movers {
             let made = Arc::clone(&self.made);
-            world.client(workspaces::Client { seat: seat(), regions, made }.run());
+            world.client(workspaces::Client { permit: permit(), regions, made }.run());
         }
-        let mut client = || exports::Client { seat: seat(), published: Arc::clone(&self.published) };
+        let mut client = || exports::Client { permit: permit(), published: Arc::clone(&self.published) };
         if plan.exports {
             world.client(client().consume(region));
         }
@@ -163,15 +163,15 @@ pub fn cluster_of(region: usize) -> String {
 }
 
 /// Creates the region's logical cluster, retrying until it exists or the run stops.
-async fn settle(mut seat: Seat, region: usize) {
+async fn settle(mut permit: Seat, region: usize) {
     let labels = json!({"region": region_name(region).to_string()});
     let workspace = json!({
         "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace", "metadata": {"name": format!("w{region}")},
         "spec": {"location": {"selector": {"matchLabels": labels}}},
     });
     let target = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces".to_owned();
-    while !seat.is_over() {
-        if let Ok((201 | 409, _)) = seat.ask("POST", target.clone(), &workspace).await {
+    while !permit.is_over() {
+        if let Ok((201 | 409, _)) = permit.ask("POST", target.clone(), &workspace).await {
             return;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;

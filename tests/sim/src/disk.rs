@@ -185,7 +185,7 @@ impl Disk for SimDisk {
     fn settled(&self) -> BoxFuture<'static, ()> {
         let disk = self.clone();
         Box::pin(async move {
-            let Ok((upto, wait)) = disk.with(|image| Ok(image.patience())) else { return };
+            let Ok((upto, wait)) = disk.with(|image| Ok(image.timeout())) else { return };
             if let Some(wait) = wait {
                 tokio::time::sleep(wait).await;
             }

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_base::net::BoxFuture;
 use hanse_sync::error::LinkError;
-use hanse_sync::lane::Lane;
 use hanse_sync::mesh::{Incoming, LinkState, LinkStatus};
 use hanse_sync::peer::{Peer, PeerId};
 use hanse_sync::pipe::{Outside, pipe};
 use hanse_sync::stream::Stream;
+use hanse_sync::stream_kind::StreamKind;
 use hanse_sync::transport::Transport;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -40,24 +40,24 @@ impl SimLinks {
 
     /// Accepts a stream that another daemon has opened.
     #[must_use]
-    pub fn accept(&self, from: End, id: PipeId, lane: Lane) -> Option<Incoming> {
+    pub fn accept(&self, from: End, id: PipeId, stream_kind: StreamKind) -> Option<Incoming> {
         let daemon = daemon_at(from);
         let region = self.regions.get(&daemon)?.clone();
         let (stream, outside) = pipe(daemon, FRAME_BYTES_MAX, PIECES_MAX);
         let tap = Tap { arrived: outside.arrived.clone(), stop: outside.stop.clone() };
         self.wire.accept_pipe(id, tap).then(|| {
             self.pump(id, 1, outside);
-            Incoming { peer: PeerId { daemon, region }, lane, stream }
+            Incoming { peer: PeerId { daemon, region }, stream_kind, stream }
         })
     }
 
-    fn stream(&self, to: DaemonId, lane: Lane) -> Result<Stream, LinkError> {
+    fn stream(&self, to: DaemonId, stream_kind: StreamKind) -> Result<Stream, LinkError> {
         if !self.regions.contains_key(&to) {
             return Err(LinkError::UnknownPeer(to));
         }
         let (stream, outside) = pipe(to, FRAME_BYTES_MAX, PIECES_MAX);
         let tap = Tap { arrived: outside.arrived.clone(), stop: outside.stop.clone() };
-        let opened = self.wire.open_pipe(self.here, end_of(to), lane, tap);
+        let opened = self.wire.open_pipe(self.here, end_of(to), stream_kind, tap);
         let id = opened.map_err(|why| LinkError::Unreachable { daemon: to, why: why.to_owned() })?;
         self.pump(id, 0, outside);
         Ok(stream)
@@ -66,7 +66,7 @@ impl SimLinks {
     fn pump(&self, id: PipeId, side: usize, outside: Outside) {
         let mut pumps = self.pumps.lock().unwrap_or_else(PoisonError::into_inner);
         while pumps.try_join_next().is_some() {}
-        pumps.spawn(carry(self.wire.clone(), id, side, outside));
+        pumps.spawn(forward(self.wire.clone(), id, side, outside));
     }
 
     fn status(&self, daemon: DaemonId, region: &RegionName) -> LinkStatus {
@@ -85,7 +85,7 @@ impl SimLinks {
     }
 }
 
-async fn carry(wire: Wire, id: PipeId, side: usize, outside: Outside) {
+async fn forward(wire: Wire, id: PipeId, side: usize, outside: Outside) {
     let Outside { mut sent, arrived, mut stopped, stop: _stop } = outside;
     drop(arrived);
     let mut has_stopped = false;
@@ -96,13 +96,13 @@ async fn carry(wire: Wire, id: PipeId, side: usize, outside: Outside) {
                 has_stopped = true;
                 wire.stop_pipe(id, side, code);
             }
-            piece = sent.recv() => {
-                let Some(piece) = piece else { break };
+            chunk = sent.recv() => {
+                let Some(chunk) = chunk else { break };
                 // Flow control: wait while the window is full.
                 while wire.pieces_on_way(id, side) >= PIECES_MAX {
                     tokio::time::sleep(Duration::from_millis(2)).await;
                 }
-                if !wire.put_piece(id, side, piece) {
+                if !wire.put_piece(id, side, chunk) {
                     break;
                 }
             }
@@ -121,29 +121,29 @@ async fn reason(stopped: &mut watch::Receiver<Option<u32>>) -> u32 {
 }
 
 impl Transport for SimLinks {
-    fn open(&self, to: DaemonId, lane: Lane) -> BoxFuture<'_, Result<Stream, LinkError>> {
-        Box::pin(std::future::ready(self.stream(to, lane)))
+    fn open(&self, to: DaemonId, stream_kind: StreamKind) -> BoxFuture<'_, Result<Stream, LinkError>> {
+        Box::pin(std::future::ready(self.stream(to, stream_kind)))
     }
 
     fn call(
         &self,
         to: DaemonId,
-        lane: Lane,
+        stream_kind: StreamKind,
         request: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, LinkError>> {
         Box::pin(async move {
             let exchange = async {
-                let mut stream = self.stream(to, lane)?;
+                let mut stream = self.stream(to, stream_kind)?;
                 stream.write_frame(request).await?;
                 stream.finish()?;
                 stream.read_frame(FRAME_BYTES_MAX).await?.ok_or(LinkError::Truncated)
             };
             match tokio::time::timeout(timeout, exchange).await {
-                Ok(Ok(answer)) => Ok(answer),
+                Ok(Ok(response)) => Ok(response),
                 Ok(Err(error)) if error.nothing_done() => Err(error),
-                Ok(Err(error)) => Err(LinkError::Unanswered { daemon: to, why: error.to_string() }),
-                Err(_elapsed) => Err(LinkError::Unanswered { daemon: to, why: "nothing came in time".to_owned() }),
+                Ok(Err(error)) => Err(LinkError::NoResponse { daemon: to, why: error.to_string() }),
+                Err(_elapsed) => Err(LinkError::NoResponse { daemon: to, why: "nothing came in time".to_owned() }),
             }
         })
     }

@@ -7,7 +7,7 @@ use hanse_base::id::Revision;
 use hanse_store::home::HomeError;
 use hanse_store::key::Key;
 use hanse_store::txn::{Outcome, Txn};
-use hanse_sync::lane::Lane;
+use hanse_sync::stream_kind::StreamKind;
 
 use crate::dice::{hash, mix};
 
@@ -28,7 +28,7 @@ pub enum Call {
     /// A client does a linearizable read.
     Read(Vec<Key>),
     /// Another daemon opens a stream.
-    Open(Lane),
+    Open(StreamKind),
     /// A client sends an API request.
     Http(Http),
     /// Requests the tree of the daemon's replica.
@@ -94,7 +94,7 @@ impl Call {
             Self::Raft(bytes) => hash(bytes),
             Self::Upload { head, body } => mix(hash(head) ^ 3) ^ hash(body),
             Self::Submit(txn) => hash(&txn.encode()),
-            Self::Open(lane) => u64::from(lane.to_wire()),
+            Self::Open(stream_kind) => u64::from(stream_kind.to_wire()),
             Self::Http(http) => hash(format!("{http:?}").as_bytes()),
             Self::Tree => 11,
             Self::Backup => 13,
@@ -121,7 +121,7 @@ impl fmt::Display for Call {
             Self::Upload { body, .. } => write!(f, "snapshot of {} bytes", body.len()),
             Self::Submit(txn) => write!(f, "submit {:?}", txn.operations),
             Self::Read(keys) => write!(f, "read {keys:?}"),
-            Self::Open(lane) => write!(f, "opens {lane:?}"),
+            Self::Open(stream_kind) => write!(f, "opens {stream_kind:?}"),
             Self::Http(Http { user, method, target, body }) => write!(f, "{user}: {method} {target} {body:.400}"),
             Self::Backup => write!(f, "backup"),
             Self::Tree => write!(f, "tree"),

@@ -16,11 +16,11 @@ use hanse_raft::config::GroupConfig;
 use hanse_raft::error::StartError;
 use hanse_raft::group::{Environment, Group};
 use hanse_store::home::{Home, HomeError};
-use hanse_store::hub::Hub;
 use hanse_store::key::Key;
 use hanse_store::state::State;
+use hanse_store::watch_hub::WatchHub;
 use hanse_sync::mesh::Incoming;
-use hansed::embed::{self, Embedded, Ground, Place};
+use hansed::embed::{self, DaemonAddress, Dependencies, Embedded};
 use hansed::replica::home::StoreMachine;
 use http_body_util::BodyExt;
 use tokio::sync::mpsc;
@@ -58,9 +58,9 @@ impl SimNet {
     async fn ask(&self, to: DaemonId, call: Call, wait: Duration) -> Result<Bytes, NetError> {
         match self.wire.call(self.here, end_of(to), call, wait).await {
             Ok(Answer::Raft(bytes)) => Ok(bytes),
-            Ok(_) => Err(NetError::Unanswered { daemon: to, why: "another answer".to_owned() }),
+            Ok(_) => Err(NetError::NoResponse { daemon: to, why: "another answer".to_owned() }),
             Err(Lost::Unreachable(why)) => Err(NetError::Unreachable { daemon: to, why: why.to_owned() }),
-            Err(Lost::Unanswered(why)) => Err(NetError::Unanswered { daemon: to, why: why.to_owned() }),
+            Err(Lost::NoResponse(why)) => Err(NetError::NoResponse { daemon: to, why: why.to_owned() }),
         }
     }
 }
@@ -80,7 +80,7 @@ impl Net for SimNet {
         Box::pin(async move {
             let mut bytes = Vec::new();
             if let Err(error) = body.read_to_end(&mut bytes) {
-                return Err(NetError::Unanswered { daemon: to, why: error.to_string() });
+                return Err(NetError::NoResponse { daemon: to, why: error.to_string() });
             }
             self.ask(to, Call::Upload { head, body: bytes.into() }, timeout).await
         })
@@ -143,14 +143,14 @@ async fn serve(birth: Birth, orders: Orders) -> Result<Infallible, Ended> {
             Some(_done) = work.join_next(), if !work.is_empty() => {}
             arrived = inbox.recv() => {
                 let Some(arrived) = arrived else { return Err(Ended::Failed("the network is gone".to_owned())) };
-                if let Call::Open(lane) = arrived.call {
+                if let Call::Open(stream_kind) = arrived.call {
                     // If the queue is full the stream is dropped, which its opener notices.
-                    if let Some(incoming) = links.accept(arrived.from, arrived.id, lane) {
+                    if let Some(incoming) = links.accept(arrived.from, arrived.id, stream_kind) {
                         drop(streams.try_send(incoming));
                     }
                 } else {
                     let daemon = (group.clone(), Arc::clone(&daemon.home), Arc::clone(&daemon.api));
-                    work.spawn(answer(wire.clone(), spec.end, daemon, arrived));
+                    work.spawn(respond(wire.clone(), spec.end, daemon, arrived));
                 }
             }
         }
@@ -172,12 +172,13 @@ fn embedded(
     orders: &Orders,
     environment: Environment,
     group: Group,
-    hub: Arc<Hub>,
+    hub: Arc<WatchHub>,
     links: Arc<SimLinks>,
     incoming: mpsc::Receiver<Incoming>,
 ) -> Result<Embedded, Ended> {
-    let places = orders.regions.iter().map(|(daemon, region)| Place { daemon: *daemon, region: region.clone() });
-    let ground = Ground {
+    let places =
+        orders.regions.iter().map(|(daemon, region)| DaemonAddress { daemon: *daemon, region: region.clone() });
+    let dependencies = Dependencies {
         daemon: spec.daemon,
         places: places.collect(),
         reads_format: spec.reads_format,
@@ -189,7 +190,7 @@ fn embedded(
         links,
         incoming,
     };
-    embed::start(ground).map_err(|error| Ended::NotStarted(error.to_string()))
+    embed::start(dependencies).map_err(|error| Ended::NotStarted(error.to_string()))
 }
 
 fn show(window: &Window, group: &Group) {
@@ -222,9 +223,9 @@ pub fn config(spec: &Spec, plan: &Plan, founders: BTreeSet<DaemonId>) -> GroupCo
 
 type Daemon = (Group, Arc<dyn Home>, Arc<Api>);
 
-async fn answer(wire: Wire, here: End, (group, home, api): Daemon, arrived: Arrived) {
+async fn respond(wire: Wire, here: End, (group, home, api): Daemon, arrived: Arrived) {
     let Arrived { from, id, call } = arrived;
-    let answer = match call {
+    let response = match call {
         Call::Raft(bytes) => Answer::Raft(group.receive_call(daemon_at(from), bytes).await),
         Call::Upload { head, body } => {
             Answer::Raft(group.receive_upload(daemon_at(from), head, Box::new(Cursor::new(body))).await)
@@ -232,15 +233,15 @@ async fn answer(wire: Wire, here: End, (group, home, api): Daemon, arrived: Arri
         Call::Submit(txn) => Answer::Submitted(home.submit(*txn).await),
         Call::Read(keys) => Answer::Shown(read(&*home, &keys).await),
         Call::Http(http) => serve_http(&api, http).await,
-        Call::Tree => Answer::Tree(Box::new(forest(&home.view()))),
-        Call::Backup => Answer::Backup(home.read().await.map(|state| snapshot(&state))),
+        Call::Tree => Answer::Tree(Box::new(forest(&home.read_local()))),
+        Call::Backup => Answer::Backup(home.read_linearizable().await.map(|state| snapshot(&state))),
         Call::Open(_) => return,
     };
-    wire.answer(here, from, id, answer);
+    wire.respond(here, from, id, response);
 }
 
 async fn read(home: &dyn Home, keys: &[Key]) -> Result<Reading, HomeError> {
-    let state = home.read().await?;
+    let state = home.read_linearizable().await?;
     let shown = |key| state.get(key).map(|object| (object.revision(), object.bytes()));
     Ok((state.revision(), keys.iter().map(shown).collect()))
 }
@@ -261,7 +262,7 @@ async fn serve_http(api: &Arc<Api>, http: Http) -> Answer {
     let Ok(request) = request.body(RequestBody::Whole(body.into())) else {
         return Answer::Http { status: 0, body: Bytes::new() };
     };
-    let (head, mut body) = api.answer(request, None).await.into_parts();
+    let (head, mut body) = api.respond(request, None).await.into_parts();
     let mut bytes = Vec::new();
     while let Some(Ok(frame)) = body.frame().await {
         if let Ok(data) = frame.into_data() {

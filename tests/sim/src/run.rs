@@ -143,7 +143,7 @@ impl Simulation {
             }
             let waited = self.world.now().saturating_sub(healed);
             let is_done = self.crowd.writes().iter().zip(&before).all(|(now, before)| *now >= before + WRITES_WANTED);
-            if let Err(broken) = live::answers("no write is acknowledged", waited, self.world.plan.heal, is_done) {
+            if let Err(broken) = live::responses("no write is acknowledged", waited, self.world.plan.heal, is_done) {
                 return Ok(Err(broken));
             }
             if is_done {

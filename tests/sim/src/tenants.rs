@@ -73,9 +73,9 @@ impl Shared {
 /// A machine cannot be started or restored.
 pub fn run(world: &mut World, chaos: &mut Chaos) -> anyhow::Result<(Option<Broken>, Counts)> {
     let (mut dice, stop) = (Dice::new(world.plan.seed).fork("life of tenants"), watch::Sender::new(false));
-    let seat = |region| Seat::new(world, region, region, dice.fork("client"), stop.subscribe());
-    let (seats, shared) = ((0..world.plan.regions.len()).map(seat).collect(), Shared::default());
-    world.client(Actor::new(seats, dice.fork("actor"), shared.clone(), world.observer.clone()).run());
+    let permit = |region| Seat::new(world, region, region, dice.fork("client"), stop.subscribe());
+    let (concurrency, shared) = ((0..world.plan.regions.len()).map(permit).collect(), Shared::default());
+    world.client(Actor::new(concurrency, dice.fork("actor"), shared.clone(), world.observer.clone()).run());
     let mut run = Run { world, chaos, shared, dice };
     let broken = run.all(&stop)?;
     Ok((broken, std::mem::take(&mut run.shared.notes().counts)))
@@ -111,8 +111,9 @@ impl Run<'_> {
         let stopped = self.world.now();
         loop {
             let (waited, is_done) = (self.world.now().saturating_sub(stopped), self.shared.notes().is_done);
-            let answers = live::answers("deletions do not end, or trees differ", waited, self.world.plan.heal, is_done);
-            let broken = self.pass(Duration::from_millis(100), false)?.or(answers.err());
+            let responses =
+                live::responses("deletions do not end, or trees differ", waited, self.world.plan.heal, is_done);
+            let broken = self.pass(Duration::from_millis(100), false)?.or(responses.err());
             if is_done || broken.is_some() {
                 return Ok(broken);
             }

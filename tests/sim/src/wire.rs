@@ -48,7 +48,7 @@ pub enum Lost {
     /// Nothing was sent.
     Unreachable(&'static str),
     /// It may have arrived.
-    Unanswered(&'static str),
+    NoResponse(&'static str),
 }
 
 /// A call that arrives at a machine.
@@ -92,7 +92,7 @@ struct State {
 
 struct Waiting {
     caller: End,
-    answer: oneshot::Sender<Result<Answer, Lost>>,
+    response: oneshot::Sender<Result<Answer, Lost>>,
 }
 
 struct Flight {
@@ -112,7 +112,7 @@ enum Packet {
     /// The process at the other end has ended.
     Reset,
     /// The next chunk of a pipe is due.
-    Piece(PipeId, usize),
+    Chunk(PipeId, usize),
 }
 
 impl PartialEq for Flight {
@@ -189,27 +189,27 @@ impl Wire {
             if let Some(why) = state.known_dead(from, to) {
                 return Err(Lost::Unreachable(why));
             }
-            let (answer, answered) = oneshot::channel();
+            let (response, answered) = oneshot::channel();
             let id = state.take_number();
-            state.waiting.insert(id, Waiting { caller: from, answer });
+            state.waiting.insert(id, Waiting { caller: from, response });
             state.send(from, to, id, Packet::Call(call));
             (id, answered)
         };
         match tokio::time::timeout(wait, answered).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(_gone)) => Err(Lost::Unanswered("the caller has ended")),
+            Ok(Ok(response)) => response,
+            Ok(Err(_gone)) => Err(Lost::NoResponse("the caller has ended")),
             Err(_elapsed) => {
                 self.state().waiting.remove(&id);
-                Err(Lost::Unanswered("nothing came in time"))
+                Err(Lost::NoResponse("nothing came in time"))
             }
         }
     }
 
     /// Sends the response to a call.
-    pub fn answer(&self, from: End, to: End, id: u64, answer: Answer) {
+    pub fn respond(&self, from: End, to: End, id: u64, response: Answer) {
         let mut state = self.state();
         if state.lives[from].is_some() {
-            state.send(from, to, id, Packet::Answer(answer));
+            state.send(from, to, id, Packet::Answer(response));
         }
     }
 
@@ -327,8 +327,8 @@ impl State {
 
     fn arrive(&mut self, flight: Flight) -> Due {
         let Flight { from, to, life, id, packet, .. } = flight;
-        if let Packet::Piece(pipe, side) = packet {
-            self.piece(pipe, side);
+        if let Packet::Chunk(pipe, side) = packet {
+            self.chunk(pipe, side);
             return Due::Nothing;
         }
         if self.cuts.contains_key(&(from, to)) {
@@ -349,8 +349,8 @@ impl State {
         }
         let what = match &packet {
             Packet::Call(call) => call.digest(),
-            Packet::Answer(answer) => answer.digest(),
-            Packet::Reset | Packet::Piece(..) => 1,
+            Packet::Answer(response) => response.digest(),
+            Packet::Reset | Packet::Chunk(..) => 1,
         };
         self.trace.note(mix(what ^ ((from as u64) << 32) ^ ((to as u64) << 48)) ^ id);
         let now = self.now;
@@ -359,23 +359,23 @@ impl State {
                 self.trace.line(now, || format!("{from} -> {to}  {call}"));
                 Due::Call(to, Arrived { from, id, call })
             }
-            Packet::Answer(answer) => {
-                self.trace.line(now, || format!("{from} -> {to}  answer {answer}"));
-                self.complete(id, Ok(answer));
+            Packet::Answer(response) => {
+                self.trace.line(now, || format!("{from} -> {to}  answer {response}"));
+                self.complete(id, Ok(response));
                 Due::Nothing
             }
             Packet::Reset => {
-                self.complete(id, Err(Lost::Unanswered("the process at the other end has ended")));
+                self.complete(id, Err(Lost::NoResponse("the process at the other end has ended")));
                 Due::Nothing
             }
-            Packet::Piece(..) => Due::Nothing,
+            Packet::Chunk(..) => Due::Nothing,
         }
     }
 
-    fn complete(&mut self, id: u64, answer: Result<Answer, Lost>) {
+    fn complete(&mut self, id: u64, response: Result<Answer, Lost>) {
         if let Some(waiting) = self.waiting.remove(&id) {
             // A caller that went away needs no response.
-            drop(waiting.answer.send(answer));
+            drop(waiting.response.send(response));
         }
     }
 }

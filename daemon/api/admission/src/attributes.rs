@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hanse_schema::kind::{Kind, Part, Shape};
+use hanse_schema::kind::{Kind, Shape, Subresource};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use crate::write_rules;
 use hanse_api_context::Context;
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_publication::copy::Origin;
 
 /// The type of an admission operation.
@@ -101,7 +101,7 @@ impl<'a> Attributes<'a> {
         origin: Origin,
         operation: &Operation,
         state: &State,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, ApiError> {
         let name = context.path.name.clone().unwrap_or_else(|| metadata::name(&operation.object).to_owned());
         let is_namespace = write_rules::is_namespace(context.kind);
         let namespace = match &context.path.namespace {
@@ -128,12 +128,12 @@ impl<'a> Attributes<'a> {
 
     /// Upstream's NamespaceLifecycle plugin runs first, so no webhook is called for an object that cannot be created.
     /// The transaction checks the namespace again at commit.
-    fn expect_live_namespace(&self) -> Result<(), Failure> {
+    fn expect_live_namespace(&self) -> Result<(), ApiError> {
         if !self.context.kind.namespaced {
             return Ok(());
         }
         match &self.namespace_object {
-            None => Err(Failure::NotFound(Subject::new("", write_rules::NAMESPACES, &self.namespace))),
+            None => Err(ApiError::NotFound(Subject::new("", write_rules::NAMESPACES, &self.namespace))),
             Some(object) if object.deleting() => Err(write_rules::terminating(self.subject(), &self.namespace)),
             Some(_) => Ok(()),
         }
@@ -147,8 +147,8 @@ impl<'a> Attributes<'a> {
     /// The group, version and kind of the request body when the request is addressed to `kind`.
     pub(crate) fn sent_kind<'k>(&self, kind: &'k Kind) -> [&'k str; 3] {
         match self.context.part {
-            Part::Scale => return ["autoscaling", "v1", "Scale"],
-            Part::Token => return ["authentication.k8s.io", "v1", "TokenRequest"],
+            Subresource::Scale => return ["autoscaling", "v1", "Scale"],
+            Subresource::Token => return ["authentication.k8s.io", "v1", "TokenRequest"],
             _ => {}
         }
         [&kind.group, &kind.version, &kind.kind]
@@ -204,25 +204,25 @@ async fn namespace_object(
     context: &Context<'_>,
     state: &State,
     namespace: &str,
-) -> Result<Option<Arc<Object>>, Failure> {
+) -> Result<Option<Arc<Object>>, ApiError> {
     let Some(cluster) = context.cluster.filter(|_| !namespace.is_empty()) else { return Ok(None) };
     let Ok(key) = Key::new(write_rules::NAMESPACES, cluster, "", namespace) else { return Ok(None) };
     match state.get(&key) {
         Some(object) => Ok(Some(Arc::clone(object))),
         // The local replica may not have it yet.
-        None => Ok(context.home.read().await?.get(&key).cloned()),
+        None => Ok(context.home.read_linearizable().await?.get(&key).cloned()),
     }
 }
 
 fn equivalents(context: &Context<'_>, state: &State) -> Vec<Arc<Kind>> {
     let all = match (&context.kind.shape, context.cluster) {
         (Shape::Structural(_), Some(cluster)) => {
-            context.services.definitions.versions(state, cluster, &context.kind.group, &context.kind.plural)
+            context.services.crds.versions(state, cluster, &context.kind.group, &context.kind.plural)
         }
         _ => KINDS.iter().filter(|kind| kind.storage == context.kind.storage).cloned().collect(),
     };
     let is_other = |kind: &Arc<Kind>| (&kind.group, &kind.version) != (&context.kind.group, &context.kind.version);
-    let has_part = |kind: &Arc<Kind>| context.part == Part::Object || kind.subresources.contains(&context.part);
+    let has_part = |kind: &Arc<Kind>| context.part == Subresource::Object || kind.subresources.contains(&context.part);
     all.into_iter().filter(|kind| is_other(kind) && has_part(kind)).collect()
 }
 

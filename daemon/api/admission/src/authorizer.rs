@@ -12,7 +12,7 @@ use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
 use hanse_api_context::services::Services;
 
-struct Asked {
+struct RequestAuthorizer {
     services: Arc<Services>,
     cluster: Option<ClusterId>,
     user: User,
@@ -20,14 +20,14 @@ struct Asked {
 
 /// The authorizer for the user and the logical cluster of a request.
 pub(crate) fn of(context: &Context<'_>) -> Arc<dyn Authorizer> {
-    Arc::new(Asked {
+    Arc::new(RequestAuthorizer {
         services: Arc::clone(context.services),
         cluster: context.cluster.cloned(),
         user: context.user.clone(),
     })
 }
 
-impl Authorizer for Asked {
+impl Authorizer for RequestAuthorizer {
     fn authorize(&self, question: &Question) -> Decision {
         let account = question.service_account.as_ref().map(|(namespace, name)| User::account(namespace, name));
         let action = match &question.target {
@@ -39,7 +39,7 @@ impl Authorizer for Asked {
             },
         };
         let allowed = self.cluster.as_ref().is_some_and(|cluster| {
-            let policy = self.services.policies.held(&self.services.federation.local().view(), cluster);
+            let policy = self.services.policies.held(&self.services.federation.local().read_local(), cluster);
             Rights::of(account.as_ref().unwrap_or(&self.user), &policy).allow(&action)
         });
         Decision { allowed, reason: Box::default(), error: None }

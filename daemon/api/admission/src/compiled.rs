@@ -12,12 +12,12 @@ use hanse_api_publication::copy::Origin;
 
 /// Compiled configurations of one kind, by key and revision. A compiled configuration takes about as much memory as its
 /// object, so the cache holds fewer large ones.
-pub(crate) struct Compiled<T> {
+pub(crate) struct CompiledCache<T> {
     small: Cache<(Key, Revision), Arc<T>>,
     large: Cache<(Key, Revision), Arc<T>>,
 }
 
-impl<T> Compiled<T> {
+impl<T> CompiledCache<T> {
     /// Creates an empty cache.
     pub(crate) fn new() -> Self {
         Self { small: Cache::new(SMALL_CACHED), large: Cache::new(LARGE_CACHED) }

@@ -6,7 +6,7 @@ use hanse_schema::cause::Cause;
 use serde_json::Value;
 
 use crate::activation::Activation;
-use crate::environment::{Given, Typed, environment};
+use crate::environment::{ObjectTypes, OptionalVariables, environment};
 use crate::expression::{CONDITIONS_COST_MAX, Expression};
 
 /// The conditions of one webhook or policy.
@@ -20,9 +20,9 @@ impl Conditions {
     /// Compiles `matchConditions`.
     pub(crate) fn compile(list: Option<&Value>, params: bool, fails_open: bool) -> Self {
         let list = list.and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        let given = Given { params, authorizer: true, mutation: false };
+        let given = OptionalVariables { params, authorizer: true, mutation: false };
         // Most have no conditions, and building the environment takes time.
-        let environment = (!list.is_empty()).then(|| environment(given, &Typed::default(), None));
+        let environment = (!list.is_empty()).then(|| environment(given, &ObjectTypes::default(), None));
         let expressions = environment.iter().flat_map(|environment| {
             let texts = list.iter().map(|condition| condition.get("expression").and_then(Value::as_str));
             texts.map(move |text| Expression::compile(environment, text.unwrap_or_default(), &[Type::Bool]))

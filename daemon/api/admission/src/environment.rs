@@ -11,7 +11,7 @@ use crate::expression::Variable;
 
 /// The optional declarations of an environment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Given {
+pub(crate) struct OptionalVariables {
     pub(crate) params: bool,
     pub(crate) authorizer: bool,
     /// Declares the types that mutations construct.
@@ -20,19 +20,23 @@ pub(crate) struct Given {
 
 /// The types of `object` and `params`, for type checking against a specific kind.
 #[derive(Debug, Clone)]
-pub(crate) struct Typed {
+pub(crate) struct ObjectTypes {
     pub(crate) object: Type,
     pub(crate) params: Type,
 }
 
-impl Default for Typed {
+impl Default for ObjectTypes {
     fn default() -> Self {
         Self { object: Type::Dyn, params: Type::Dyn }
     }
 }
 
 /// Builds the environment of an expression that may refer to the policy's `variables`.
-pub(crate) fn environment(given: Given, typed: &Typed, variables: Option<&[Variable]>) -> Environment {
+pub(crate) fn environment(
+    given: OptionalVariables,
+    typed: &ObjectTypes,
+    variables: Option<&[Variable]>,
+) -> Environment {
     let mut environment = Environment::new();
     let mut put = |name: &str, ty: Type| {
         environment = std::mem::take(&mut environment).variable(name, FieldType::unbounded(ty));

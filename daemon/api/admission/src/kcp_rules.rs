@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hanse_schema::cause::{Cause, quote};
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use hanse_store::state::ROOT;
@@ -13,7 +13,7 @@ use hanse_api_authz::identity::lifecycle_of;
 use hanse_api_authz::rule::TENANCY;
 use hanse_api_context::Context;
 use hanse_api_http::lifecycle::STAGES;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX, pending, wants_inactive};
 use hanse_api_kinds::shard::{self, CORDON};
 use hanse_api_kinds::workspace_type;
@@ -22,7 +22,7 @@ use hanse_api_kinds::workspace_type;
 ///
 /// # Errors
 /// 403 or 422, with the rule.
-pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
     match (&*context.kind.group, &*context.kind.plural) {
         ("core.kcp.io", "shards") => of_shard(context, object, old),
         ("core.kcp.io", "logicalclusters") if !old.is_null() => of_logical_cluster(context, object, old),
@@ -32,16 +32,16 @@ pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Resul
 }
 
 /// Fills in the fields derived from the rest of the object.
-pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {
+pub(crate) fn complete(context: &Context<'_>, object: &mut Value) {
     match (&*context.kind.group, &*context.kind.plural) {
         ("core.kcp.io", "shards") if metadata::name(object) == context.home.group().as_str() => {
-            shard::set_status(object, shard::used(&context.home.view()), &context.now_text());
+            shard::set_status(object, shard::used(&context.home.read_local()), &context.now_text());
         }
-        ("core.kcp.io", "logicalclusters") => logical_cluster::settle(object),
+        ("core.kcp.io", "logicalclusters") => logical_cluster::compute_status(object),
         (TENANCY, "workspacetypes") => {
             if let Some(cluster) = context.cluster {
-                let state = context.home.view();
-                workspace_type::settle(object, &state, cluster, &workspace_type::region_urls(&state));
+                let state = context.home.read_local();
+                workspace_type::compute_status(object, &state, cluster, &workspace_type::region_urls(&state));
             }
         }
         _ => {}
@@ -57,15 +57,15 @@ pub(crate) fn warning(context: &Context<'_>, object: &Value) -> Option<String> {
     Some(format!("nobody can log in by this configuration: spec.{why}"))
 }
 
-fn forbidden(context: &Context<'_>, object: &Value, why: impl Into<String>) -> Failure {
-    Failure::forbidden(context.subject(metadata::name(object)), why)
+fn forbidden(context: &Context<'_>, object: &Value, why: impl Into<String>) -> ApiError {
+    ApiError::forbidden(context.subject(metadata::name(object)), why)
 }
 
-fn invalid(context: &Context<'_>, object: &Value, cause: Cause) -> Failure {
-    Failure::invalid(&context.kind.group, &context.kind.kind, metadata::name(object), vec![cause])
+fn invalid(context: &Context<'_>, object: &Value, cause: Cause) -> ApiError {
+    ApiError::invalid(&context.kind.group, &context.kind.kind, metadata::name(object), vec![cause])
 }
 
-fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
     let fixed = [
         "/spec/baseURL",
         "/spec/externalURL",
@@ -73,7 +73,7 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Fa
         "/metadata/labels",
         "/metadata/ownerReferences",
     ];
-    if context.part != Part::Object || fixed.iter().any(|field| object.pointer(field) != old.pointer(field)) {
+    if context.part != Subresource::Object || fixed.iter().any(|field| object.pointer(field) != old.pointer(field)) {
         return Err(forbidden(
             context,
             object,
@@ -98,7 +98,7 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Fa
 
 /// In the status, clients may write conditions and remove initializers and terminators. A controller may remove only
 /// its own.
-fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
     if ["/spec", "/status/phase", "/status/URL"].iter().any(|field| object.pointer(field) != old.pointer(field)) {
         return Err(forbidden(context, object, "spec and status of a LogicalCluster are written by the system"));
     }
@@ -144,7 +144,7 @@ fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Res
     Ok(())
 }
 
-fn of_type(context: &Context<'_>, object: &Value) -> Result<(), Failure> {
+fn of_type(context: &Context<'_>, object: &Value) -> Result<(), ApiError> {
     if metadata::name(object) == ROOT && context.cluster.is_none_or(|cluster| cluster.as_str() != ROOT) {
         return Err(forbidden(context, object, "root workspace type can only be created in root cluster"));
     }

@@ -50,40 +50,40 @@ use serde_json::Value;
 
 pub use crate::attributes::Operation;
 use crate::attributes::{Action, Attributes};
-use crate::policy::Policies;
+use crate::policy::AdmissionPolicies;
 use crate::reinvocation::{Reinvocation, Round};
 use crate::warnings::Warnings;
 use crate::webhook::Webhooks;
 use hanse_api_context::Context;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::stored_object;
 use hanse_api_publication::copy::Origin;
 
 /// The admission chain. Each daemon has one.
 pub struct Admission {
-    policies: Policies,
+    policies: AdmissionPolicies,
     webhooks: Webhooks,
 }
 
 impl Admission {
     /// Creates a chain with empty caches.
     pub fn new() -> Self {
-        Self { policies: Policies::new(), webhooks: Webhooks::new() }
+        Self { policies: AdmissionPolicies::new(), webhooks: Webhooks::new() }
     }
 
     /// Whether a policy binding or webhook configuration may apply to the request. Costs a few count look-ups.
     pub fn concerns(&self, context: &Context<'_>) -> bool {
-        !origins(context, &context.home.view(), &[MUTATING, VALIDATING].concat()).is_empty()
+        !origins(context, &context.home.read_local(), &[MUTATING, VALIDATING].concat()).is_empty()
     }
 
     /// Rejects a write that grows a logical cluster at its limit. [`Admission::validate`] includes this check.
     ///
     /// # Errors
     /// 403 with the limit.
-    pub fn expect_room(context: &Context<'_>, operation: &Operation) -> Result<(), Failure> {
+    pub fn expect_room(context: &Context<'_>, operation: &Operation) -> Result<(), ApiError> {
         context
             .cluster
-            .map_or(Ok(()), |cluster| workspace_limits::check(context, cluster, operation, &context.home.view()))
+            .map_or(Ok(()), |cluster| workspace_limits::check(context, cluster, operation, &context.home.read_local()))
     }
 
     /// Runs mutating policies and webhooks on the operation's object. Returns texts for `Warning` headers, or `None` if
@@ -97,8 +97,8 @@ impl Admission {
         &self,
         context: &Context<'_>,
         operation: &mut Operation,
-    ) -> Result<Option<Vec<String>>, Failure> {
-        let state = context.home.view();
+    ) -> Result<Option<Vec<String>>, ApiError> {
+        let state = context.home.read_local();
         let mut warnings: Option<Vec<String>> = None;
         for origin in origins(context, &state, &MUTATING) {
             // Boxed, to keep the future small for writes without webhooks or policies.
@@ -115,7 +115,7 @@ impl Admission {
         origin: Origin,
         operation: &mut Operation,
         state: &State,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, ApiError> {
         if operation.action == Action::Create {
             stored_object::wipe_system_fields(&mut operation.object);
         }
@@ -139,9 +139,9 @@ impl Admission {
     }
 
     /// Computes the status of a policy, or of one of kcp's kinds, on write. Leaves other kinds unchanged.
-    pub fn settle(&self, context: &Context<'_>, object: &mut Value) {
-        policy::status::settle(context, object);
-        kcp_rules::settle(context, object);
+    pub fn complete(&self, context: &Context<'_>, object: &mut Value) {
+        policy::status::compute_status(context, object);
+        kcp_rules::complete(context, object);
     }
 
     /// Runs validating policies, webhooks and quotas on an object that has passed all other checks. Returns texts for
@@ -153,15 +153,15 @@ impl Admission {
         &self,
         context: &Context<'_>,
         operation: &Operation,
-    ) -> Result<(Vec<String>, Vec<Precondition>), Failure> {
-        let state = context.home.view();
+    ) -> Result<(Vec<String>, Vec<Precondition>), ApiError> {
+        let state = context.home.read_local();
         let Some(cluster) = context.cluster else { return Ok((Vec::new(), Vec::new())) };
         permission::check(context, operation).await?;
         workspace_limits::check(context, cluster, operation, &state)?;
         let causes = policy::check::causes(context.kind, context.part, &operation.object, &operation.old);
         if !causes.is_empty() {
             let name = metadata::name(&operation.object);
-            return Err(Failure::invalid(&context.kind.group, &context.kind.kind, name, causes));
+            return Err(ApiError::invalid(&context.kind.group, &context.kind.kind, name, causes));
         }
         let mut warnings = Warnings::of(context);
         if let Some(why) = kcp_rules::warning(context, &operation.object) {
@@ -180,7 +180,7 @@ impl Admission {
         operation: &Operation,
         state: &State,
         warnings: &mut Warnings,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let attributes = Attributes::of(context, origin, operation, state).await?;
         self.policies.validate(&attributes, operation, state, warnings).await?;
         self.webhooks.validate(&attributes, operation, state, warnings).await

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use crate::attributes::{Action, Attributes, Operation};
 use crate::write_rules::NAMESPACES;
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::status::{ApiError, Subject};
 
 /// The match criteria of a webhook, policy or binding.
 #[derive(Debug)]
@@ -22,12 +22,12 @@ pub(crate) struct Criteria {
     equivalent: bool,
     /// Whether an empty rule list matches everything.
     all_without_rules: bool,
-    namespaces: Selected,
-    objects: Selected,
+    namespaces: ParsedSelector,
+    objects: ParsedSelector,
 }
 
 /// A selector, or its parse error.
-type Selected = Result<Selector, String>;
+type ParsedSelector = Result<Selector, String>;
 
 /// One rule.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Criteria {
         &self,
         attributes: &Attributes<'_>,
         operation: &Operation,
-    ) -> Result<Option<Arc<Kind>>, Failure> {
+    ) -> Result<Option<Arc<Kind>>, ApiError> {
         let namespaces = self.namespace_selected(attributes, operation);
         let objects = self.object_selected(operation);
         // A selector error does not reject a request that fails to match anyway.
@@ -103,11 +103,11 @@ impl Criteria {
         Ok(matched)
     }
 
-    fn namespace_selected(&self, attributes: &Attributes<'_>, operation: &Operation) -> Result<bool, Failure> {
+    fn namespace_selected(&self, attributes: &Attributes<'_>, operation: &Operation) -> Result<bool, ApiError> {
         if attributes.namespace.is_empty() && !attributes.is_namespace() {
             return Ok(true);
         }
-        let selector = self.namespaces.as_ref().map_err(|why| Failure::Internal(why.clone()))?;
+        let selector = self.namespaces.as_ref().map_err(|why| ApiError::Internal(why.clone()))?;
         if selector.is_empty() {
             return Ok(true);
         }
@@ -116,14 +116,14 @@ impl Criteria {
             return Ok(selector.matches(metadata::labels(&operation.object)));
         }
         let Some(namespace) = &attributes.namespace_object else {
-            return Err(Failure::NotFound(Subject::new("", NAMESPACES, &attributes.namespace)));
+            return Err(ApiError::NotFound(Subject::new("", NAMESPACES, &attributes.namespace)));
         };
         let labels = namespace.labels();
         Ok(selector.matches_with(|key| labels.iter().find(|(own, _)| **own == *key).map(|(_, value)| &**value)))
     }
 
-    fn object_selected(&self, operation: &Operation) -> Result<bool, Failure> {
-        let selector = self.objects.as_ref().map_err(|why| Failure::Internal(why.clone()))?;
+    fn object_selected(&self, operation: &Operation) -> Result<bool, ApiError> {
+        let selector = self.objects.as_ref().map_err(|why| ApiError::Internal(why.clone()))?;
         let mut both = [&operation.object, &operation.old].into_iter().filter(|object| !object.is_null());
         Ok(selector.is_empty() || both.any(|object| selector.matches(metadata::labels(object))))
     }
@@ -167,7 +167,7 @@ impl Rule {
     }
 
     fn matches(&self, attributes: &Attributes<'_>, kind: &Kind) -> bool {
-        let any = |list: &[String], wanted: &str| list.iter().any(|own| own == "*" || own == wanted);
+        let any = |list: &[String], desired: &str| list.iter().any(|own| own == "*" || own == desired);
         let resource = |(resource, subresource): &(String, String)| {
             (resource == "*" || *resource == kind.plural)
                 && (subresource == "*" || *subresource == attributes.subresource())
@@ -192,7 +192,7 @@ fn rules(list: Option<&Value>) -> Vec<Rule> {
     list.and_then(Value::as_array).into_iter().flatten().map(Rule::of).collect()
 }
 
-fn selector(object: Option<&Value>) -> Selected {
+fn selector(object: Option<&Value>) -> ParsedSelector {
     let empty = Value::Object(Map::new());
     Selector::from_object(object.filter(|object| object.is_object()).unwrap_or(&empty), "")
         .map_err(|causes| aggregate(&causes))

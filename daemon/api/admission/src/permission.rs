@@ -2,7 +2,7 @@
 
 use hanse_api_kinds::type_spec::TypeSpec;
 use hanse_schema::cause::quote;
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use serde_json::Value;
@@ -15,13 +15,13 @@ use hanse_api_authz::{defaults, escalation};
 use hanse_api_context::Context;
 use hanse_api_export::maximum;
 use hanse_api_http::request::Verb;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// Checks the additional permissions of a write.
 ///
 /// # Errors
 /// 403 naming the missing permission.
-pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Result<(), Failure> {
+pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Result<(), ApiError> {
     let Operation { object, old, .. } = operation;
     if context.kind.plural == "workspacetypes" && context.kind.group == TENANCY && !context.user.is_administrator() {
         Box::pin(for_exports(context, object, old)).await?;
@@ -45,7 +45,7 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
     // authorized as updates.
     let may_replace = |may: &dyn Fn(&'static str) -> bool| {
         let is_allowed = !replaces || creates || ["update", "patch"].into_iter().any(may);
-        if is_allowed { Ok(()) } else { Err(Failure::AlreadyExists(context.subject(name))) }
+        if is_allowed { Ok(()) } else { Err(ApiError::AlreadyExists(context.subject(name))) }
     };
     // An accepted claim replaces RBAC, like kcp's warrant.
     if let Some(claim) = context.claim {
@@ -56,8 +56,8 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
             Err(create.refused(&context.user.name, DENIED))
         };
     }
-    if let Some(definition) = context.view.found().definition.as_ref().filter(|_| creates) {
-        Box::pin(maximum::check(context.services, definition, context.user, cluster.as_str(), &create)).await?;
+    if let Some(crd) = context.view.found().crd.as_ref().filter(|_| creates) {
+        Box::pin(maximum::check(context.services, crd, context.user, cluster.as_str(), &create)).await?;
     }
     let decide = |rights: &Rights<'_>| {
         if creates {
@@ -77,10 +77,10 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
 }
 
 /// Upstream's admission plugins CertificateApproval and CertificateSigning.
-fn for_signer(rights: &Rights<'_>, context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+fn for_signer(rights: &Rights<'_>, context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
     let verb = match context.part {
-        Part::Approval => "approve",
-        Part::Status if object["status"] != old["status"] => "sign",
+        Subresource::Approval => "approve",
+        Subresource::Status if object["status"] != old["status"] => "sign",
         _ => return Ok(()),
     };
     let signer = text(&old["spec"]["signerName"]);
@@ -90,20 +90,20 @@ fn for_signer(rights: &Rights<'_>, context: &Context<'_>, object: &Value, old: &
         return Ok(());
     }
     let why = format!("user not permitted to {verb} requests with signerName {}", quote(signer));
-    Err(Failure::forbidden(context.subject(metadata::name(old)), why))
+    Err(ApiError::forbidden(context.subject(metadata::name(old)), why))
 }
 
 /// A user who adds a default binding to a WorkspaceType needs `bind` on the export.
-async fn for_exports(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
+async fn for_exports(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
     let [new, old] = [object, old].map(|object| TypeSpec::of(object).default_bindings);
     for added in new.iter().filter(|reference| !old.contains(reference)) {
         let (path, export) = (&*added.path, &*added.name);
         let refused = || {
             let why =
                 format!("unable to create or update WorkspaceType: no permission to bind to export {path}:{export}");
-            Failure::forbidden(context.subject(metadata::name(object)), why)
+            ApiError::forbidden(context.subject(metadata::name(object)), why)
         };
-        let cluster = if path.is_empty() { context.cluster.cloned() } else { context.home.view().resolve(path) };
+        let cluster = if path.is_empty() { context.cluster.cloned() } else { context.home.read_local().resolve(path) };
         let may = |rights: &Rights<'_>| if rights.grant(&Action::bind(export)) { Ok(()) } else { Err(refused()) };
         context.services.policies.decide(&cluster.ok_or_else(refused)?, context.user, may).await?;
     }

@@ -17,9 +17,9 @@ use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::attributes::{Attributes, Operation};
-use crate::compiled::Compiled;
+use crate::compiled::CompiledCache;
 use crate::condition::Conditions;
-use crate::environment::{Given, Typed, environment};
+use crate::environment::{ObjectTypes, OptionalVariables, environment};
 use crate::expression::{Expression, Variable};
 use crate::matching::Criteria;
 use crate::policy::mutating::Mutation;
@@ -37,9 +37,9 @@ pub(crate) const MUTATING: &str = "mutatingadmissionpolicies.admissionregistrati
 pub(crate) const MUTATING_BINDINGS: &str = "mutatingadmissionpolicybindings.admissionregistration.k8s.io";
 
 /// The cache of compiled policies and bindings, shared by all logical clusters.
-pub(crate) struct Policies {
-    policies: Compiled<Policy>,
-    bindings: Compiled<Binding>,
+pub(crate) struct AdmissionPolicies {
+    policies: CompiledCache<Policy>,
+    bindings: CompiledCache<PolicyBinding>,
 }
 
 /// A compiled policy.
@@ -58,7 +58,7 @@ pub(crate) struct Policy {
 }
 
 /// A compiled policy binding.
-pub(crate) struct Binding {
+pub(crate) struct PolicyBinding {
     name: String,
     policy: String,
     /// Narrows the requests that the policy matches. `None` selects all of them.
@@ -67,10 +67,10 @@ pub(crate) struct Binding {
     actions: Vec<String>,
 }
 
-impl Policies {
+impl AdmissionPolicies {
     /// Creates an empty cache.
     pub(crate) fn new() -> Self {
-        Self { policies: Compiled::new(), bindings: Compiled::new() }
+        Self { policies: CompiledCache::new(), bindings: CompiledCache::new() }
     }
 
     /// The policies that have bindings, each with its bindings, sorted by name.
@@ -80,8 +80,8 @@ impl Policies {
         origin: &Origin,
         policies: &str,
         bindings: &str,
-    ) -> Vec<(Arc<Policy>, Vec<Arc<Binding>>)> {
-        let mut by_policy: BTreeMap<String, Vec<Arc<Binding>>> = BTreeMap::new();
+    ) -> Vec<(Arc<Policy>, Vec<Arc<PolicyBinding>>)> {
+        let mut by_policy: BTreeMap<String, Vec<Arc<PolicyBinding>>> = BTreeMap::new();
         for binding in self.bindings.all(state, origin, bindings, compile_binding) {
             by_policy.entry(binding.policy.clone()).or_default().push(binding);
         }
@@ -100,20 +100,22 @@ impl Policy {
         let list = |field: &str| spec.get(field).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         let param_kind = ParamKind::of(spec.get("paramKind"));
         let fails_open = text("failurePolicy") == "Ignore";
-        let given = Given { params: param_kind.is_some(), authorizer: true, mutation: false };
-        let variables = compile_variables(list("variables"), given, &Typed::default());
-        let plain = environment(given, &Typed::default(), Some(&variables));
-        let told = environment(Given { authorizer: false, ..given }, &Typed::default(), Some(&variables));
+        let given = OptionalVariables { params: param_kind.is_some(), authorizer: true, mutation: false };
+        let variables = compile_variables(list("variables"), given, &ObjectTypes::default());
+        let plain = environment(given, &ObjectTypes::default(), Some(&variables));
+        let warnings =
+            environment(OptionalVariables { authorizer: false, ..given }, &ObjectTypes::default(), Some(&variables));
         let mutations = list("mutations");
-        let mutation = (!mutations.is_empty())
-            .then(|| environment(Given { mutation: true, ..given }, &Typed::default(), Some(&variables)));
+        let mutation = (!mutations.is_empty()).then(|| {
+            environment(OptionalVariables { mutation: true, ..given }, &ObjectTypes::default(), Some(&variables))
+        });
         let mutations = mutation.iter().flat_map(|environment| {
             mutations.iter().filter_map(move |mutation| Mutation::compile(mutation, environment))
         });
         Self {
             criteria: Criteria::of_policy(spec.get("matchConstraints").unwrap_or(&Value::Null)),
             conditions: Conditions::compile(spec.get("matchConditions"), given.params, fails_open),
-            validations: list("validations").iter().map(|one| Validation::compile(one, &plain, &told)).collect(),
+            validations: list("validations").iter().map(|one| Validation::compile(one, &plain, &warnings)).collect(),
             annotations: list("auditAnnotations").iter().map(|one| Annotation::compile(one, &plain)).collect(),
             mutations: mutations.collect(),
             reinvoked: text("reinvocationPolicy") == "IfNeeded",
@@ -126,7 +128,7 @@ impl Policy {
 }
 
 /// Compiles the variables of a policy, each of which may refer to those before it.
-fn compile_variables(list: &[Value], given: Given, typed: &Typed) -> Vec<Variable> {
+fn compile_variables(list: &[Value], given: OptionalVariables, typed: &ObjectTypes) -> Vec<Variable> {
     let mut variables: Vec<Variable> = Vec::with_capacity(list.len());
     for variable in list.iter().take(VARIABLES_MAX) {
         let text = |field: &str| variable.get(field).and_then(Value::as_str).unwrap_or_default();
@@ -142,11 +144,11 @@ fn compile_policy(key: &Key, object: &Object) -> Policy {
     Policy::compile(key.name(), &value["spec"])
 }
 
-fn compile_binding(key: &Key, object: &Object) -> Binding {
+fn compile_binding(key: &Key, object: &Object) -> PolicyBinding {
     let value: Value = hanse_schema::json::parse(&object.bytes()).unwrap_or_default();
     let spec = &value["spec"];
     let actions = spec["validationActions"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    Binding {
+    PolicyBinding {
         name: key.name().to_owned(),
         policy: spec["policyName"].as_str().unwrap_or_default().to_owned(),
         criteria: spec.get("matchResources").filter(|resources| resources.is_object()).map(Criteria::of_policy),
@@ -159,7 +161,7 @@ fn compile_binding(key: &Key, object: &Object) -> Binding {
 ///
 /// # Errors
 /// A selector cannot be evaluated.
-fn binds(binding: &Binding, attributes: &Attributes<'_>, operation: &Operation) -> Result<bool, String> {
+fn binds(binding: &PolicyBinding, attributes: &Attributes<'_>, operation: &Operation) -> Result<bool, String> {
     let Some(criteria) = &binding.criteria else { return Ok(true) };
     let matched = criteria.matches(attributes, operation).map_err(|failure| failure.message())?;
     Ok(matched.is_some())

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::attributes::Attributes;
-use hanse_api_http::status::{Denial, Failure};
+use hanse_api_http::status::{ApiError, Denial};
 
 /// The AdmissionReview version sent to a webhook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ struct Request<'a> {
 
 /// The objects of an operation, converted to the version that the webhook or policy matched.
 #[derive(Debug)]
-pub(crate) struct Shown {
+pub(crate) struct VersionedObjects {
     pub(crate) object: Option<Value>,
     pub(crate) old: Option<Value>,
 }
@@ -69,7 +69,7 @@ pub(crate) fn question(
     uid: &str,
     attributes: &Attributes<'_>,
     matched: &Kind,
-    shown: &Shown,
+    shown: &VersionedObjects,
 ) -> Bytes {
     let request = Request {
         uid,
@@ -95,7 +95,7 @@ pub struct Verdict {
 
 /// An unusable webhook response. The message follows "failed calling webhook".
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AnswerError {
+pub enum ResponseError {
     /// The response cannot be decoded as an AdmissionReview.
     #[error("failed to call webhook: {0}")]
     Unreadable(String),
@@ -111,19 +111,19 @@ impl Verdict {
     /// Parses the response to the request with this `uid`.
     ///
     /// # Errors
-    /// [`AnswerError`]: the response is undecodable, violates the protocol, or has an invalid patch.
-    pub fn read(version: ReviewVersion, uid: &str, mutating: bool, body: &[u8]) -> Result<Self, AnswerError> {
+    /// [`ResponseError`]: the response is undecodable, violates the protocol, or has an invalid patch.
+    pub fn read(version: ReviewVersion, uid: &str, mutating: bool, body: &[u8]) -> Result<Self, ResponseError> {
         let review: Value = hanse_schema::json::parse(body).map_err(|error| {
-            AnswerError::Unreadable(format!("couldn't get version/kind; json parse error: {error}"))
+            ResponseError::Unreadable(format!("couldn't get version/kind; json parse error: {error}"))
         })?;
         let text = |value: &Value, field: &str| value.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
         let (api_version, kind) = (text(&review, "apiVersion"), text(&review, "kind"));
         for (field, own) in [("Kind", &kind), ("apiVersion", &api_version)] {
             if own.is_empty() {
-                return Err(AnswerError::Unreadable(format!("Object '{field}' is missing in the answer")));
+                return Err(ResponseError::Unreadable(format!("Object '{field}' is missing in the answer")));
             }
         }
-        let invalid = |why: String| Err(AnswerError::Invalid(why));
+        let invalid = |why: String| Err(ResponseError::Invalid(why));
         let Some(response) = review.get("response").filter(|response| response.is_object()) else {
             return invalid("webhook response was absent".to_owned());
         };
@@ -151,7 +151,7 @@ impl Verdict {
 
     /// Converts the webhook's status to a denial. As upstream, the result is always a failure, whatever code the
     /// webhook sent.
-    pub fn refusal(self, webhook: &str) -> Failure {
+    pub fn refusal(self, webhook: &str) -> ApiError {
         let status = self.status.unwrap_or_default();
         let text = |field: &str| status.get(field).and_then(Value::as_str).unwrap_or_default();
         let code = status.get("code").and_then(Value::as_u64).and_then(|code| u16::try_from(code).ok());
@@ -161,7 +161,7 @@ impl Verdict {
             ("", reason) => format!("{denied}: {reason}"),
             (message, _) => format!("{denied}: {message}"),
         };
-        Failure::Denied(Box::new(Denial {
+        ApiError::Denied(Box::new(Denial {
             code: code.filter(|code| (400..600).contains(code)).unwrap_or(400),
             reason: text("reason").to_owned(),
             message,
@@ -177,7 +177,7 @@ fn group_version_kind(api_version: &str, kind: &str) -> String {
     }
 }
 
-fn patch(version: ReviewVersion, mutating: bool, response: &Value) -> Result<Option<Value>, AnswerError> {
+fn patch(version: ReviewVersion, mutating: bool, response: &Value) -> Result<Option<Value>, ResponseError> {
     let present = |field: &str| response.get(field).filter(|value| !value.is_null());
     let encoded = match present("patch") {
         None => "",
@@ -187,7 +187,7 @@ fn patch(version: ReviewVersion, mutating: bool, response: &Value) -> Result<Opt
         None => None,
         Some(patch_type) => Some(patch_type.as_str().ok_or_else(|| mistyped("patchType", "a string"))?),
     };
-    let invalid = |why: &str| Err(AnswerError::Invalid(why.to_owned()));
+    let invalid = |why: &str| Err(ResponseError::Invalid(why.to_owned()));
     match (version, mutating) {
         (ReviewVersion::V1Beta1, false) => return Ok(None),
         (ReviewVersion::V1, false) if !encoded.is_empty() => {
@@ -211,30 +211,30 @@ fn patch(version: ReviewVersion, mutating: bool, response: &Value) -> Result<Opt
         return Ok(None);
     }
     let decoded = STANDARD.decode(encoded).map_err(|error| mistyped("patch", &format!("base64: {error}")))?;
-    let patch: Value = hanse_schema::json::parse(&decoded).map_err(AnswerError::Patch)?;
+    let patch: Value = hanse_schema::json::parse(&decoded).map_err(ResponseError::Patch)?;
     match (&patch, patch_type) {
         (_, Some(other)) if version == ReviewVersion::V1 && other != "JSONPatch" => {
-            Err(AnswerError::Unreadable(format!("unsupported patch type {}", quote(other))))
+            Err(ResponseError::Unreadable(format!("unsupported patch type {}", quote(other))))
         }
         (Value::Array(operations), _) if operations.is_empty() => Ok(None),
         (Value::Array(_), _) => Ok(Some(patch)),
         (Value::Null, _) => Ok(None),
-        _ => Err(AnswerError::Patch("a JSON patch is a list of operations".to_owned())),
+        _ => Err(ResponseError::Patch("a JSON patch is a list of operations".to_owned())),
     }
 }
 
-fn mistyped(field: &str, expected: &str) -> AnswerError {
-    AnswerError::Unreadable(format!("response.{field} must be {expected}"))
+fn mistyped(field: &str, expected: &str) -> ResponseError {
+    ResponseError::Unreadable(format!("response.{field} must be {expected}"))
 }
 
-fn boolean(response: &Value, field: &str) -> Result<bool, AnswerError> {
+fn boolean(response: &Value, field: &str) -> Result<bool, ResponseError> {
     match response.get(field) {
         None | Some(Value::Null) => Ok(false),
         Some(value) => value.as_bool().ok_or_else(|| mistyped(field, "a boolean")),
     }
 }
 
-fn strings(response: &Value, field: &str) -> Result<Vec<String>, AnswerError> {
+fn strings(response: &Value, field: &str) -> Result<Vec<String>, ResponseError> {
     let list = match response.get(field) {
         None | Some(Value::Null) => return Ok(Vec::new()),
         Some(value) => value.as_array().ok_or_else(|| mistyped(field, "a list of strings"))?,
@@ -243,7 +243,7 @@ fn strings(response: &Value, field: &str) -> Result<Vec<String>, AnswerError> {
     texts.collect::<Option<_>>().ok_or_else(|| mistyped(field, "a list of strings"))
 }
 
-fn annotations(response: &Value) -> Result<Vec<(String, String)>, AnswerError> {
+fn annotations(response: &Value) -> Result<Vec<(String, String)>, ResponseError> {
     const FIELD: &str = "auditAnnotations";
     let map = match response.get(FIELD) {
         None | Some(Value::Null) => return Ok(Vec::new()),

@@ -4,22 +4,22 @@ use std::sync::Arc;
 
 use hanse_schema::convert::{from_stored, to_stored};
 use hanse_schema::decode::{FieldValidation, redecode};
-use hanse_schema::kind::{Kind, Part, Scale, Shape};
+use hanse_schema::kind::{Kind, Scale, Shape, Subresource};
 use hanse_schema::kinds::TOKEN_REQUEST;
 use hanse_schema::{default, structural};
 use serde_json::Value;
 
 use crate::attributes::{Attributes, Operation};
-use crate::review::Shown;
+use crate::review::VersionedObjects;
 use hanse_api_context::Context;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::scale;
 
 /// Converts an object to `kind`, which is the request's kind or one of its equivalents.
 ///
 /// # Errors
 /// The conversion failed.
-pub(crate) async fn shown(context: &Context<'_>, kind: &Arc<Kind>, object: &Value) -> Result<Value, Failure> {
+pub(crate) async fn shown(context: &Context<'_>, kind: &Arc<Kind>, object: &Value) -> Result<Value, ApiError> {
     let shown = match &kind.shape {
         Shape::Typed(_) => from_stored(kind, object.clone()),
         Shape::Structural(_) => converted(context, context.kind, kind, object.clone()).await?,
@@ -32,7 +32,7 @@ pub(crate) async fn shown(context: &Context<'_>, kind: &Arc<Kind>, object: &Valu
 
 /// The kind's scale paths, if the request is for the `scale` subresource. Admission then sees a Scale, not the object.
 fn scaled<'k>(context: &Context<'_>, kind: &'k Kind) -> Option<&'k Scale> {
-    kind.scale.as_ref().filter(|_| context.part == Part::Scale)
+    kind.scale.as_ref().filter(|_| context.part == Subresource::Scale)
 }
 
 /// Converts the new and the old object of an operation to `kind`.
@@ -43,7 +43,7 @@ pub(crate) async fn both(
     attributes: &Attributes<'_>,
     operation: &Operation,
     kind: &Arc<Kind>,
-) -> Result<Shown, Failure> {
+) -> Result<VersionedObjects, ApiError> {
     let mut objects = [None, None];
     for (place, object) in objects.iter_mut().zip([&operation.object, &operation.old]) {
         if !object.is_null() {
@@ -51,7 +51,7 @@ pub(crate) async fn both(
         }
     }
     let [object, old] = objects;
-    Ok(Shown { object, old })
+    Ok(VersionedObjects { object, old })
 }
 
 /// Converts the result of a mutating webhook or policy back to the verbs' representation: decodes it, drops unknown
@@ -65,10 +65,10 @@ pub(crate) async fn taken(
     object: &Value,
     shown: &Value,
     made: &Value,
-) -> Result<(bool, Value), Failure> {
+) -> Result<(bool, Value), ApiError> {
     for field in ["apiVersion", "kind"] {
         if made.get(field) != shown.get(field) {
-            return Err(Failure::Internal(format!("the {field} of an object cannot be changed by admission")));
+            return Err(ApiError::Internal(format!("the {field} of an object cannot be changed by admission")));
         }
     }
     if let Some(scale) = scaled(context, context.kind) {
@@ -76,15 +76,15 @@ pub(crate) async fn taken(
         scale::set(&mut object, &scale.spec_replicas, made["spec"]["replicas"].clone())?;
         return Ok((shown != made, object));
     }
-    if context.part == Part::Token {
+    if context.part == Subresource::Token {
         let mut object = redecode(&TOKEN_REQUEST, made, FieldValidation::Ignore)
-            .map_err(|error| Failure::Internal(error.to_string()))?
+            .map_err(|error| ApiError::Internal(error.to_string()))?
             .value;
         default::defaults(&TOKEN_REQUEST, &mut object);
         return Ok((shown != made, object));
     }
     let decoded = redecode(kind, made, FieldValidation::Ignore);
-    let decoded = decoded.map_err(|error| Failure::Internal(error.to_string()))?.value;
+    let decoded = decoded.map_err(|error| ApiError::Internal(error.to_string()))?.value;
     let changed = decoded != *shown;
     let mut object = match &kind.shape {
         Shape::Typed(_) => to_stored(kind, decoded),
@@ -95,14 +95,14 @@ pub(crate) async fn taken(
 }
 
 /// Converts a custom resource between versions.
-async fn converted(context: &Context<'_>, from: &Kind, to: &Kind, object: Value) -> Result<Value, Failure> {
+async fn converted(context: &Context<'_>, from: &Kind, to: &Kind, object: Value) -> Result<Value, ApiError> {
     let Shape::Structural(custom) = &to.shape else { return Ok(object) };
     if from.version == to.version {
         return Ok(object);
     }
     let converter = context.converter();
     let mut values = converter.convert(custom, &to.api_version(), vec![object]).await?;
-    let mut value = values.pop().ok_or_else(|| Failure::Internal("a conversion gave no object".to_owned()))?;
+    let mut value = values.pop().ok_or_else(|| ApiError::Internal("a conversion gave no object".to_owned()))?;
     structural::decode::restore(&mut value, &custom.schema);
     Ok(value)
 }

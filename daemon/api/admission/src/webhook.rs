@@ -17,14 +17,14 @@ use serde_json::Value;
 use crate::activation::{Activation, Props, resource_target};
 use crate::attributes::{Attributes, Operation};
 use crate::authorizer;
-use crate::compiled::Compiled;
+use crate::compiled::CompiledCache;
 use crate::condition::Conditions;
 use crate::matching::Criteria;
-use crate::review::{self, ReviewVersion, Shown, Verdict};
+use crate::review::{self, ReviewVersion, Verdict, VersionedObjects};
 use crate::warnings::Warnings;
 use hanse_api_egress::Post;
 use hanse_api_egress::endpoint::{Endpoint, EndpointError};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::stored_object;
 use hanse_api_publication::copy::Origin;
 
@@ -35,8 +35,8 @@ pub(crate) const VALIDATING: &str = "validatingwebhookconfigurations.admissionre
 
 /// Calls admission webhooks and caches their compiled configurations.
 pub(crate) struct Webhooks {
-    mutating: Compiled<Vec<Webhook>>,
-    validating: Compiled<Vec<Webhook>>,
+    mutating: CompiledCache<Vec<Webhook>>,
+    validating: CompiledCache<Vec<Webhook>>,
 }
 
 /// One webhook of a configuration.
@@ -52,7 +52,7 @@ pub(crate) struct Webhook {
     harmless: bool,
     /// Whether it has `reinvocationPolicy: IfNeeded`.
     reinvoked: bool,
-    patience: Duration,
+    timeout: Duration,
     version: Option<ReviewVersion>,
 }
 
@@ -61,13 +61,13 @@ pub(crate) enum CallError {
     /// The webhook returned no verdict. Its `failurePolicy` decides whether the request is rejected.
     Failed(String),
     /// The request is rejected regardless of `failurePolicy`.
-    Refused(Failure),
+    Refused(ApiError),
 }
 
 impl Webhooks {
     /// Starts with empty caches.
     pub(crate) fn new() -> Self {
-        Self { mutating: Compiled::new(), validating: Compiled::new() }
+        Self { mutating: CompiledCache::new(), validating: CompiledCache::new() }
     }
 
     fn of(&self, state: &State, origin: &Origin, mutating: bool) -> Vec<Arc<Vec<Webhook>>> {
@@ -81,13 +81,13 @@ impl Webhooks {
         webhook: &Webhook,
         attributes: &Attributes<'_>,
         matched: &Kind,
-        shown: &Shown,
+        shown: &VersionedObjects,
         mutating: bool,
     ) -> Result<Verdict, CallError> {
         let failed = |why: String| CallError::Failed(format!("failed calling webhook {}: {why}", quote(&webhook.name)));
         if attributes.dry_run && !webhook.harmless {
             let why = format!("admission webhook {} does not support dry run", quote(&webhook.name));
-            return Err(CallError::Refused(Failure::BadRequest(why)));
+            return Err(CallError::Refused(ApiError::BadRequest(why)));
         }
         let Some(version) = webhook.version else {
             return Err(failed(
@@ -100,14 +100,14 @@ impl Webhooks {
             webhook.endpoint.as_ref().map_err(|error| failed(format!("could not get REST client: {error}")))?;
         let uid = stored_object::uuid(&*attributes.context.services.random);
         let Some(cluster) = attributes.context.cluster else {
-            return Err(CallError::Refused(Failure::MethodNotServed));
+            return Err(CallError::Refused(ApiError::MethodNotServed));
         };
         let body = review::question(version, &uid, attributes, matched, shown);
         let (endpoint, cluster) = (Arc::clone(endpoint), cluster.clone());
-        let post = Post { endpoint, cluster, body, patience: webhook.patience, tells_patience: true };
-        let answer = attributes.context.services.egress.post(post).await;
-        let answer = answer.map_err(|error| failed(format!("failed to call webhook: {error}")))?;
-        Verdict::read(version, &uid, mutating, &answer).map_err(|error| failed(error.to_string()))
+        let post = Post { endpoint, cluster, body, timeout: webhook.timeout, reports_timeout: true };
+        let response = attributes.context.services.egress.post(post).await;
+        let response = response.map_err(|error| failed(format!("failed to call webhook: {error}")))?;
+        Verdict::read(version, &uid, mutating, &response).map_err(|error| failed(error.to_string()))
     }
 }
 
@@ -116,7 +116,7 @@ impl Webhook {
         let text = |field: &str| webhook.get(field).and_then(Value::as_str).unwrap_or_default();
         let name = text("name").to_owned();
         let fails_open = text("failurePolicy") == "Ignore";
-        let seconds = webhook.get("timeoutSeconds").and_then(Value::as_u64).unwrap_or(PATIENCE_SECONDS);
+        let seconds = webhook.get("timeoutSeconds").and_then(Value::as_u64).unwrap_or(TIMEOUT_SECONDS);
         Self {
             id: format!("{configuration}/{name}/{number}"),
             endpoint: Endpoint::of(webhook.get("clientConfig").unwrap_or(&Value::Null)).map(Arc::new),
@@ -125,19 +125,19 @@ impl Webhook {
             fails_open,
             harmless: matches!(text("sideEffects"), "None" | "NoneOnDryRun"),
             reinvoked: text("reinvocationPolicy") == "IfNeeded",
-            patience: Duration::from_secs(seconds.clamp(1, PATIENCE_SECONDS_MAX)),
+            timeout: Duration::from_secs(seconds.clamp(1, TIMEOUT_SECONDS_MAX)),
             version: ReviewVersion::choose(webhook.get("admissionReviewVersions")),
             name,
         }
     }
 
     /// The kind in whose version to present the operation, if the webhook's rules and selectors match.
-    fn matches(&self, attributes: &Attributes<'_>, operation: &Operation) -> Result<Option<Arc<Kind>>, Failure> {
+    fn matches(&self, attributes: &Attributes<'_>, operation: &Operation) -> Result<Option<Arc<Kind>>, ApiError> {
         self.criteria.matches(attributes, operation)
     }
 
     /// Whether the conditions of the webhook hold for an operation that matches it.
-    fn wants(&self, attributes: &Attributes<'_>, kind: &Kind, shown: &Shown) -> Result<bool, Failure> {
+    fn wants(&self, attributes: &Attributes<'_>, kind: &Kind, shown: &VersionedObjects) -> Result<bool, ApiError> {
         if self.conditions.is_empty() {
             return Ok(true);
         }
@@ -153,17 +153,17 @@ impl Webhook {
             resource: resource_target(attributes),
         };
         let met = self.conditions.met(&Activation::new(&props, &[]));
-        met.map_err(|why| Failure::forbidden(attributes.context.subject(&attributes.name), why))
+        met.map_err(|why| ApiError::forbidden(attributes.context.subject(&attributes.name), why))
     }
 
     /// Applies `failurePolicy` to a failed call.
-    fn failed(&self, error: CallError) -> Result<(), Failure> {
+    fn failed(&self, error: CallError) -> Result<(), ApiError> {
         match error {
             CallError::Failed(why) if self.fails_open => {
                 tracing::warn!(webhook = self.id, why, "failing open");
                 Ok(())
             }
-            CallError::Failed(why) => Err(Failure::Internal(why)),
+            CallError::Failed(why) => Err(ApiError::Internal(why)),
             CallError::Refused(failure) => Err(failure),
         }
     }
@@ -192,5 +192,5 @@ fn note(warnings: &mut Warnings, webhook: &Webhook, verdict: &mut Verdict) {
 }
 
 /// Upstream's default for `timeoutSeconds`.
-const PATIENCE_SECONDS: u64 = 10;
-const PATIENCE_SECONDS_MAX: u64 = 30;
+const TIMEOUT_SECONDS: u64 = 10;
+const TIMEOUT_SECONDS_MAX: u64 = 30;

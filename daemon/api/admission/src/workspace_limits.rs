@@ -2,14 +2,14 @@
 //! can exceed a limit by their own size.
 
 use hanse_base::id::ClusterId;
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::attributes::Operation;
 use hanse_api_context::Context;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX};
 use hanse_api_publication::excerpt::scope;
 
@@ -22,10 +22,10 @@ pub(crate) fn check(
     cluster: &ClusterId,
     operation: &Operation,
     state: &State,
-) -> Result<(), Failure> {
+) -> Result<(), ApiError> {
     let Operation { object, old, .. } = operation;
     // The LogicalCluster holds the limits.
-    let is_exempt = object.is_null() || context.part == Part::Token || context.kind.group == "core.kcp.io";
+    let is_exempt = object.is_null() || context.part == Subresource::Token || context.kind.group == "core.kcp.io";
     let Some(stored) = logical_cluster::key(cluster).filter(|_| !is_exempt).and_then(|key| state.get(&key)) else {
         return Ok(());
     };
@@ -41,7 +41,7 @@ pub(crate) fn check(
             "the workspace has reached its total {what} limit ({limit}): delete something, or have an administrator set the annotation {key} \
              of its LogicalCluster"
         );
-        Err(Failure::forbidden(context.subject(metadata::name(object)), why))
+        Err(ApiError::forbidden(context.subject(metadata::name(object)), why))
     };
     let (usage, defaults) = (state.usage(cluster), &context.services.workspaces);
     // As in kcp, events are neither counted nor refused.

@@ -11,8 +11,8 @@ use crate::kcp_rules;
 use crate::reserved_keys::{IDLE_ANNOTATIONS, is_reserved};
 use hanse_api_authn::user::User;
 use hanse_api_context::Context;
-use hanse_api_http::status::{Cause, Failure, Subject};
-use hanse_api_kinds::definitions::{DEFINITIONS, definition_of, is_definition};
+use hanse_api_http::status::{ApiError, Cause, Subject};
+use hanse_api_kinds::crds::{CRDS, crd_of, is_crd};
 
 /// The storage name of Namespaces.
 pub const NAMESPACES: &str = "namespaces";
@@ -22,58 +22,56 @@ const IMMORTAL_NAMESPACES: [&str; 3] = ["default", "kube-system", "kube-public"]
 const RESERVED_GROUPS: &str = "apis.kcp.io";
 
 /// The preconditions for creating an object, in the order in which upstream reports their errors.
-pub fn create_preconditions(context: &Context<'_>, key: &Key) -> Result<Vec<Precondition>, Failure> {
+pub fn create_preconditions(context: &Context<'_>, key: &Key) -> Result<Vec<Precondition>, ApiError> {
     let mut preconditions = vec![Precondition::ClusterLive(key.cluster())];
     if let Some(namespace) = namespace_key(context, key)? {
         preconditions.push(Precondition::Live(namespace));
     }
     if context.kind.schema().is_some() && context.kind.bound_as().is_none() {
-        let definition = definition_of(&key.cluster(), &context.kind.group, &context.kind.plural);
-        preconditions.push(Precondition::Live(definition.ok_or(Failure::NoSuchPath)?));
+        let crd = crd_of(&key.cluster(), &context.kind.group, &context.kind.plural);
+        preconditions.push(Precondition::Live(crd.ok_or(ApiError::NoSuchPath)?));
     }
     preconditions.push(Precondition::Absent(key.clone()));
     Ok(preconditions)
 }
 
-fn namespace_key(context: &Context<'_>, key: &Key) -> Result<Option<Key>, Failure> {
+fn namespace_key(context: &Context<'_>, key: &Key) -> Result<Option<Key>, ApiError> {
     if !context.kind.namespaced {
         return Ok(None);
     }
     let namespace = key.namespace();
     let found = Key::new(NAMESPACES, &key.cluster(), "", namespace).ok();
-    found.map(Some).ok_or_else(|| Failure::NotFound(Subject::new("", NAMESPACES, namespace)))
+    found.map(Some).ok_or_else(|| ApiError::NotFound(Subject::new("", NAMESPACES, namespace)))
 }
 
 /// Translates a rejected transaction into upstream's error. The verb has already handled retryable rejections.
-pub fn refused(context: &Context<'_>, key: &Key, refusal: Refusal) -> Failure {
+pub fn refused(context: &Context<'_>, key: &Key, refusal: Refusal) -> ApiError {
     let subject = || context.subject(key.name());
     match refusal {
         // Custom resources are deleted with their CRD.
-        Refusal::Missing { what } if what.starts_with(DEFINITIONS) && context.kind.schema().is_some() => {
-            Failure::NoSuchPath
-        }
-        Refusal::Deleting { what } if what.starts_with(DEFINITIONS) && context.kind.schema().is_some() => {
+        Refusal::Missing { what } if what.starts_with(CRDS) && context.kind.schema().is_some() => ApiError::NoSuchPath,
+        Refusal::Deleting { what } if what.starts_with(CRDS) && context.kind.schema().is_some() => {
             let why = "create not allowed while custom resource definition is terminating";
-            Failure::forbidden(subject(), why.to_owned())
+            ApiError::forbidden(subject(), why.to_owned())
         }
-        Refusal::Exists { .. } => Failure::AlreadyExists(subject()),
-        Refusal::Missing { .. } if key.namespace().is_empty() => Failure::NotFound(subject()),
-        Refusal::Missing { .. } => Failure::NotFound(Subject::new("", NAMESPACES, key.namespace())),
+        Refusal::Exists { .. } => ApiError::AlreadyExists(subject()),
+        Refusal::Missing { .. } if key.namespace().is_empty() => ApiError::NotFound(subject()),
+        Refusal::Missing { .. } => ApiError::NotFound(Subject::new("", NAMESPACES, key.namespace())),
         Refusal::Changed { .. } => modified(subject()),
-        Refusal::Deleting { what } if what == key.cluster_str() => Failure::forbidden(
+        Refusal::Deleting { what } if what == key.cluster_str() => ApiError::forbidden(
             subject(),
             format!("unable to create new content in logical cluster {what} because it is being terminated"),
         ),
         Refusal::Deleting { .. } => terminating(subject(), key.namespace()),
-        Refusal::NotHome { cluster } => Failure::Unavailable(format!(
+        Refusal::NotHome { cluster } => ApiError::Unavailable(format!(
             "this group is not the home of the logical cluster {cluster}, please try again"
         )),
-        Refusal::NotEmpty { what } => Failure::Conflict(subject(), format!("{what} is not empty")),
-        Refusal::Cycle { id } => Failure::Conflict(subject(), format!("{id} would become its own ancestor")),
+        Refusal::NotEmpty { what } => ApiError::Conflict(subject(), format!("{what} is not empty")),
+        Refusal::Cycle { id } => ApiError::Conflict(subject(), format!("{id} would become its own ancestor")),
         Refusal::Malformed { why } | Refusal::Forbidden { why } => {
-            Failure::Internal(format!("the transaction was refused: {why}"))
+            ApiError::Internal(format!("the transaction was refused: {why}"))
         }
-        Refusal::OverQuota { quota, exceeded } => Failure::forbidden(subject(), over_quota(&quota, &exceeded)),
+        Refusal::OverQuota { quota, exceeded } => ApiError::forbidden(subject(), over_quota(&quota, &exceeded)),
     }
 }
 
@@ -95,8 +93,8 @@ pub fn single_owners(object: &mut Value, when: &str) -> Option<String> {
 pub const AFTER_ADMISSION: &str = " after mutating admission happens";
 
 /// The error for creating an object in a terminating namespace.
-pub(crate) fn terminating(subject: Subject, namespace: &str) -> Failure {
-    Failure::Forbidden(
+pub(crate) fn terminating(subject: Subject, namespace: &str) -> ApiError {
+    ApiError::Forbidden(
         subject,
         format!("unable to create new content in namespace {namespace} because it is being terminated"),
         vec![Cause::new(
@@ -119,8 +117,8 @@ pub fn over_quota(quota: &str, exceeded: &[Exceeded]) -> String {
 }
 
 /// Upstream's 409 for an optimistic concurrency conflict.
-pub fn modified(subject: Subject) -> Failure {
-    Failure::Conflict(
+pub fn modified(subject: Subject) -> ApiError {
+    ApiError::Conflict(
         subject,
         "the object has been modified; please apply your changes to the latest version and try again".to_owned(),
     )
@@ -128,19 +126,19 @@ pub fn modified(subject: Subject) -> Failure {
 
 /// The error for an update without `resourceVersion` on a kind that requires one. Upstream shows the version as its
 /// registry's number (0), and the resource's name in place of the kind's.
-pub fn without_version(context: &Context<'_>, name: &str) -> Failure {
+pub fn without_version(context: &Context<'_>, name: &str) -> ApiError {
     let why = "must be specified for an update";
     let cause = hanse_schema::cause::Cause::invalid_value("metadata.resourceVersion", Some(&Value::from(0)), why);
-    Failure::invalid(&context.kind.group, &context.kind.plural, name, vec![cause])
+    ApiError::invalid(&context.kind.group, &context.kind.plural, name, vec![cause])
 }
 
 /// Whether an object of the kind may be deleted by this name.
-pub fn may_delete(context: &Context<'_>, name: &str) -> Result<(), Failure> {
+pub fn may_delete(context: &Context<'_>, name: &str) -> Result<(), ApiError> {
     if is_namespace(context.kind) && IMMORTAL_NAMESPACES.contains(&name) {
-        return Err(Failure::forbidden(context.subject(name), "this namespace may not be deleted"));
+        return Err(ApiError::forbidden(context.subject(name), "this namespace may not be deleted"));
     }
     if is_logical_cluster(context.kind) {
-        return Err(Failure::forbidden(
+        return Err(ApiError::forbidden(
             context.subject(name),
             "LogicalCluster cannot be deleted directly: delete its Workspace",
         ));
@@ -149,23 +147,23 @@ pub fn may_delete(context: &Context<'_>, name: &str) -> Result<(), Failure> {
 }
 
 /// Whether users may create objects of the kind.
-pub fn may_create(context: &Context<'_>) -> Result<(), Failure> {
+pub fn may_create(context: &Context<'_>) -> Result<(), ApiError> {
     if is_logical_cluster(context.kind) {
-        return Err(Failure::forbidden(context.subject(""), "LogicalCluster cannot be created"));
+        return Err(ApiError::forbidden(context.subject(""), "LogicalCluster cannot be created"));
     }
     Ok(())
 }
 
 /// Checks that the user may make this change: reserved metadata stays unchanged, no CRD is created in kcp's reserved
 /// groups, and kcp's kinds follow their own rules.
-pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), Failure> {
+pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), ApiError> {
     let subject = || context.subject(metadata::name(object));
     kcp_rules::check(context, object, old.unwrap_or(&Value::Null))?;
     let group = object.pointer("/spec/group").and_then(Value::as_str).unwrap_or_default();
-    if is_definition(context.kind) && old.is_none() && group.ends_with(RESERVED_GROUPS) {
-        return Err(Failure::forbidden(subject(), format!("{group} is a reserved group")));
+    if is_crd(context.kind) && old.is_none() && group.ends_with(RESERVED_GROUPS) {
+        return Err(ApiError::forbidden(subject(), format!("{group} is a reserved group")));
     }
-    may_change_metadata(context.user, object, old).map_err(|why| Failure::forbidden(subject(), why))
+    may_change_metadata(context.user, object, old).map_err(|why| ApiError::forbidden(subject(), why))
 }
 
 /// kcp's admission plugin ReservedMetadata, for the keys of [`reserved_keys`](super::reserved_keys). An annotation that

@@ -9,14 +9,14 @@ use hanse_base::id::{ClusterId, GroupId};
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
 
-use crate::certificate::{self, ClientCertificate, Verified, scoped};
+use crate::certificate::{self, ClientCertificate, VerifiedChain, scoped};
 use crate::oidc::AuthenticationConfiguration;
-use crate::token::{Bearer, Issuer, PublicKeys, Refused};
+use crate::token::{Bearer, Issuer, PublicKeys, TokenError};
 use crate::token_file::TokenTable;
 use crate::token_webhook::TokenWebhook;
 use crate::user::User;
-use hanse_api_http::federation::{Proof, Secret};
-use hanse_api_http::status::Failure;
+use hanse_api_http::federation::{ClientCredentials, Secret};
+use hanse_api_http::status::ApiError;
 
 /// The result of authenticating credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,23 +119,23 @@ impl Authenticator {
         headers: &HeaderMap,
         certificate: Option<&ClientCertificate>,
         now_ms: u64,
-    ) -> Result<(Holder, Proof), Failure> {
+    ) -> Result<(Holder, ClientCredentials), ApiError> {
         if let Some(certificate) = certificate
             && let Some(user) = self.certificate_user(certificate, now_ms)
         {
-            let proof = Proof::Certificate(certificate.chain.as_ref().clone());
-            return Ok((Holder::Known(user), proof));
+            let credentials = ClientCredentials::Certificate(certificate.chain.as_ref().clone());
+            return Ok((Holder::Known(user), credentials));
         }
         let nobody = || match certificate {
-            Some(_) => Err(Failure::Unauthorized),
-            None => Ok((self.nobody(), Proof::Anonymous)),
+            Some(_) => Err(ApiError::Unauthorized),
+            None => Ok((self.nobody(), ClientCredentials::Anonymous)),
         };
         let Some(header) = headers.get(AUTHORIZATION) else { return nobody() };
-        let text = header.to_str().or(Err(Failure::Unauthorized))?.trim();
+        let text = header.to_str().or(Err(ApiError::Unauthorized))?.trim();
         match text.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
                 let token = token.trim();
-                Ok((self.holder(token, now_ms).await, Proof::Token(Secret::new(token))))
+                Ok((self.holder(token, now_ms).await, ClientCredentials::Token(Secret::new(token))))
             }
             // Other schemes are ignored, as upstream.
             _ => nobody(),
@@ -156,7 +156,7 @@ impl Authenticator {
         }
     }
 
-    /// Authenticates a bearer token and returns the audiences among `wanted` for which it is valid. `None` requests the
+    /// Authenticates a bearer token and returns the audiences among `desired` for which it is valid. `None` requests the
     /// audience of the API itself.
     ///
     /// # Errors
@@ -164,29 +164,29 @@ impl Authenticator {
     pub async fn holder_of(
         &self,
         token: &str,
-        wanted: Option<&[String]>,
+        desired: Option<&[String]>,
         now_ms: u64,
-    ) -> Result<(Holder, Vec<String>), Refused> {
+    ) -> Result<(Holder, Vec<String>), TokenError> {
         let own: Vec<String> = self.issuer.iter().map(|issuer| issuer.audience().to_owned()).collect();
         // As upstream, tokens of the file and of OIDC are for the API itself.
-        let for_api = wanted.is_none_or(|wanted| wanted.iter().any(|audience| own.contains(audience)));
+        let for_api = desired.is_none_or(|desired| desired.iter().any(|audience| own.contains(audience)));
         if for_api && let Some(user) = self.tokens.load().user(token) {
             return Ok((Holder::Known(user), own));
         }
-        let wanted = wanted.unwrap_or(&own);
+        let desired = desired.unwrap_or(&own);
         if let Some(issuer) = self.issuer.as_ref().filter(|issuer| issuer.is_named_by(token)) {
-            let bearer = issuer.verify(token, wanted, now_ms, &self.of_home)?;
+            let bearer = issuer.verify(token, desired, now_ms, &self.of_home)?;
             let audiences = bearer.audiences.clone();
             return Ok((Holder::Account(Box::new(bearer)), audiences));
         }
         if let Some(configuration) = self.configuration.load_full()
             && let Some(user) = Box::pin(configuration.jwt.user(token, now_ms)).await
         {
-            let user = user.map_err(Refused::Oidc)?;
-            return if for_api { Ok((Holder::Known(user), own)) } else { Err(Refused::Unknown) };
+            let user = user.map_err(TokenError::Oidc)?;
+            return if for_api { Ok((Holder::Known(user), own)) } else { Err(TokenError::Unknown) };
         }
-        let webhook = self.webhook.load_full().ok_or(Refused::Unknown)?;
-        let (user, audiences) = Box::pin(webhook.user(token, wanted, &own, now_ms)).await?;
+        let webhook = self.webhook.load_full().ok_or(TokenError::Unknown)?;
+        let (user, audiences) = Box::pin(webhook.user(token, desired, &own, now_ms)).await?;
         Ok((Holder::Known(user), audiences))
     }
 
@@ -210,22 +210,22 @@ impl Authenticator {
     ///
     /// # Errors
     /// 401: the certificate chain does not verify.
-    pub async fn carried_user(&self, proof: &Proof, now_ms: u64) -> Result<Holder, Failure> {
-        match proof {
-            Proof::Anonymous => Ok(self.nobody()),
-            Proof::Token(token) => Ok(self.holder(token.expose(), now_ms).await),
-            Proof::Certificate(chain) => {
-                self.verify(chain, now_ms).map(|verified| Holder::Known(verified.user)).ok_or(Failure::Unauthorized)
+    pub async fn forwarded_user(&self, credentials: &ClientCredentials, now_ms: u64) -> Result<Holder, ApiError> {
+        match credentials {
+            ClientCredentials::Anonymous => Ok(self.nobody()),
+            ClientCredentials::Token(token) => Ok(self.holder(token.expose(), now_ms).await),
+            ClientCredentials::Certificate(chain) => {
+                self.verify(chain, now_ms).map(|verified| Holder::Known(verified.user)).ok_or(ApiError::Unauthorized)
             }
         }
     }
 
-    fn verify(&self, chain: &[Vec<u8>], now_ms: u64) -> Option<Verified> {
+    fn verify(&self, chain: &[Vec<u8>], now_ms: u64) -> Option<VerifiedChain> {
         let scoped = self.issuer.as_ref().and_then(|issuer| scoped::verify(issuer, chain, now_ms, &self.of_home));
         scoped.or_else(|| certificate::verify(self.clients.as_deref()?, chain, now_ms))
     }
 
-    fn still_holds(&self, verified: &Verified, now_ms: u64) -> bool {
+    fn still_holds(&self, verified: &VerifiedChain, now_ms: u64) -> bool {
         let has_key = |(cluster, id): &(ClusterId, String)| {
             let mut keys = self.issuer.iter().map(|issuer| issuer.public_keys()).chain((self.of_home)(cluster));
             keys.any(|keys| keys.all().any(|key| key.id == *id))
@@ -247,16 +247,16 @@ mod tests {
     use proptest::prelude::proptest;
 
     use super::{Authenticator, Holder, TokenTable, User};
-    use hanse_api_http::federation::{Proof, Secret};
-    use hanse_api_http::status::Failure;
+    use hanse_api_http::federation::{ClientCredentials, Secret};
+    use hanse_api_http::status::ApiError;
 
     const FILE: &str =
         "# comment\n\nabc,kcp-admin,u1,\"system:kcp:admin, team\"\ndef,\"joe \"\"x\"\"\",,\nghi,solo,u3\n";
 
-    fn known(holder: Holder) -> Result<User, Failure> {
+    fn known(holder: Holder) -> Result<User, ApiError> {
         match holder {
             Holder::Known(user) => Ok(User::clone(&user)),
-            Holder::Stranger(_) => Err(Failure::Unauthorized),
+            Holder::Stranger(_) => Err(ApiError::Unauthorized),
             Holder::Account(bearer) => panic!("{bearer:?}"),
         }
     }
@@ -273,16 +273,16 @@ mod tests {
                 .user(headers, None, 0)
                 .now_or_never()
                 .unwrap()
-                .and_then(|(holder, proof)| Ok((known(holder)?, proof)))
+                .and_then(|(holder, credentials)| Ok((known(holder)?, credentials)))
         };
-        let (admin, proof) = user(&bearer("Bearer abc")).unwrap();
+        let (admin, credentials) = user(&bearer("Bearer abc")).unwrap();
         assert_eq!((admin.name.as_str(), admin.uid.as_str()), ("kcp-admin", "u1"));
         assert_eq!(admin.groups, ["system:kcp:admin", "team", "system:authenticated"]);
-        assert_eq!(proof, Proof::Token(Secret::new("abc")));
+        assert_eq!(credentials, ClientCredentials::Token(Secret::new("abc")));
         assert_eq!(user(&bearer("bearer  def")).unwrap().0.name, "joe \"x\"");
         assert_eq!(user(&bearer("Bearer ghi")).unwrap().0.groups, ["system:authenticated"]);
         for bad in ["Bearer nope", "Bearer ab", "Bearer abc,kcp-admin"] {
-            assert_eq!(user(&bearer(bad)), Err(Failure::Unauthorized), "{bad}");
+            assert_eq!(user(&bearer(bad)), Err(ApiError::Unauthorized), "{bad}");
         }
         assert_eq!(user(&bearer("Basic abc")).unwrap().0.name, "system:anonymous");
         assert_eq!(user(&HeaderMap::new()).unwrap().0.groups, ["system:unauthenticated"]);
@@ -291,12 +291,13 @@ mod tests {
     #[test]
     fn a_carried_proof_is_checked_again() {
         let authenticator = Authenticator::new(TokenTable::parse(FILE).unwrap(), None);
-        let carried =
-            |proof| authenticator.carried_user(&proof, 0).now_or_never().unwrap().and_then(known).map(|user| user.name);
-        assert_eq!(carried(Proof::Token(Secret::new("abc"))), Ok("kcp-admin".to_owned()));
-        assert_eq!(carried(Proof::Token(Secret::new("x"))), Err(Failure::Unauthorized));
-        assert_eq!(carried(Proof::Anonymous), Ok("system:anonymous".to_owned()));
-        assert_eq!(carried(Proof::Certificate(vec![vec![1, 2, 3]])), Err(Failure::Unauthorized));
+        let forwarded = |credentials| {
+            authenticator.forwarded_user(&credentials, 0).now_or_never().unwrap().and_then(known).map(|user| user.name)
+        };
+        assert_eq!(forwarded(ClientCredentials::Token(Secret::new("abc"))), Ok("kcp-admin".to_owned()));
+        assert_eq!(forwarded(ClientCredentials::Token(Secret::new("x"))), Err(ApiError::Unauthorized));
+        assert_eq!(forwarded(ClientCredentials::Anonymous), Ok("system:anonymous".to_owned()));
+        assert_eq!(forwarded(ClientCredentials::Certificate(vec![vec![1, 2, 3]])), Err(ApiError::Unauthorized));
     }
 
     #[test]

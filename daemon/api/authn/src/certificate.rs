@@ -23,12 +23,12 @@ use crate::user::User;
 pub struct ClientCertificate {
     pub(super) chain: Arc<Vec<Vec<u8>>>,
     /// `None` when the chain did not verify.
-    pub(super) verified: Option<Verified>,
+    pub(super) verified: Option<VerifiedChain>,
 }
 
 /// The identity and validity of a verified chain.
 #[derive(Debug, Clone)]
-pub(super) struct Verified {
+pub(super) struct VerifiedChain {
     pub(super) user: Arc<User>,
     /// The period in which all certificates of the chain are valid, in seconds since 1970.
     pub(super) valid_s: Range<u64>,
@@ -38,14 +38,14 @@ pub(super) struct Verified {
 }
 
 /// Verifies a chain, and reads the user (common name) and the groups (organizations) of its leaf.
-pub(super) fn verify(authorities: &dyn ClientCertVerifier, chain: &[Vec<u8>], now_ms: u64) -> Option<Verified> {
+pub(super) fn verify(authorities: &dyn ClientCertVerifier, chain: &[Vec<u8>], now_ms: u64) -> Option<VerifiedChain> {
     let certificates: Vec<_> = chain.iter().map(|der| CertificateDer::from(der.as_slice())).collect();
     let (leaf, intermediates) = certificates.split_first()?;
     let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
     let verified = authorities.verify_client_cert(leaf, intermediates, now);
     verified.inspect_err(|why| tracing::debug!(%why, "a client certificate does not verify")).ok()?;
     let (_, leaf) = X509Certificate::from_der(leaf).ok()?;
-    Some(Verified { user: Arc::new(user_of(leaf.subject())?), valid_s: validity(chain), signer: None })
+    Some(VerifiedChain { user: Arc::new(user_of(leaf.subject())?), valid_s: validity(chain), signer: None })
 }
 
 /// Of several common names the last one counts, as in Go's `pkix.Name`.

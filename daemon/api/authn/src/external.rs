@@ -13,28 +13,28 @@ pub(super) fn user(name: &str, uid: &str, groups: impl Iterator<Item = String>) 
 }
 
 /// A cache of token authentication results, each with its validity period. Stores hashes, never tokens.
-pub(super) struct Answers<T>(Cache<[u8; 32], (T, Range<u64>)>);
+pub(super) struct ResultCache<T>(Cache<[u8; 32], (T, Range<u64>)>);
 
-impl<T: Clone> Answers<T> {
+impl<T: Clone> ResultCache<T> {
     pub(super) fn new() -> Self {
-        Self(Cache::new(ANSWERS_CACHED))
+        Self(Cache::new(RESULTS_CACHED))
     }
 
     pub(super) fn get(&self, question: &str, now_ms: u64) -> Option<T> {
         self.0
             .get(&Sha256::digest(question).into())
             .filter(|(_, valid_ms)| valid_ms.contains(&now_ms))
-            .map(|(answer, _)| answer)
+            .map(|(response, _)| response)
     }
 
-    pub(super) fn put(&self, question: &str, answer: T, valid_ms: Range<u64>) {
-        self.0.put(Sha256::digest(question).into(), (answer, valid_ms));
+    pub(super) fn put(&self, question: &str, response: T, valid_ms: Range<u64>) {
+        self.0.put(Sha256::digest(question).into(), (response, valid_ms));
     }
 }
 
 /// Maximum number of requests, all still unauthenticated, that wait for one identity provider. Further ones get 401.
 pub(super) const WAITING_MAX: usize = 1_024;
 /// Capacity of the result cache. Results not used recently are evicted.
-const ANSWERS_CACHED: usize = 4_096;
+const RESULTS_CACHED: usize = 4_096;
 /// Group prefixes that kcp's virtual workspaces assign to initializers and terminators.
 const SERVER_GROUPS: [&str; 2] = ["system:kcp:initializer:", "system:kcp:terminator:"];

@@ -26,8 +26,9 @@ impl<'t> Compact<'t> {
     }
 
     /// The header and the signature's bytes. `None` if they are malformed or the header requires an extension.
-    pub(super) fn signature(&self) -> Option<(Head, Vec<u8>)> {
-        let head = serde_json::from_slice::<Head>(&decoded(self.head)?).ok().filter(|head| head.critical.is_none())?;
+    pub(super) fn signature(&self) -> Option<(Header, Vec<u8>)> {
+        let head =
+            serde_json::from_slice::<Header>(&decoded(self.head)?).ok().filter(|head| head.critical.is_none())?;
         Some((head, decoded(self.signature)?))
     }
 
@@ -48,7 +49,7 @@ impl<'t> Compact<'t> {
 
 /// The JOSE header, which describes the signature.
 #[derive(Deserialize)]
-pub(super) struct Head {
+pub(super) struct Header {
     #[serde(rename = "alg")]
     pub(super) algorithm: String,
     #[serde(rename = "kid", default)]

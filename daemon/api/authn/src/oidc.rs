@@ -16,7 +16,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::config_file::{self, FileError};
-use crate::external::Answers;
+use crate::external::ResultCache;
 use crate::jws::Compact;
 use crate::user::User;
 use hanse_api_egress::Caller;
@@ -53,7 +53,7 @@ impl AuthenticationConfiguration {
 /// first use.
 pub struct JwtAuthenticator {
     issuers: Vec<JwtIssuer>,
-    verified: Answers<Arc<User>>,
+    verified: ResultCache<Arc<User>>,
 }
 
 struct JwtIssuer {
@@ -76,7 +76,7 @@ impl JwtAuthenticator {
             }
             issuers.push(JwtIssuer::new(entry, caller).map_err(|why| format!("jwt[{index}].{why}"))?);
         }
-        Ok(Self { issuers, verified: Answers::new() })
+        Ok(Self { issuers, verified: ResultCache::new() })
     }
 
     /// Keeps the keys of unchanged issuers, so that a reload does not lock out the users of an issuer that is down.

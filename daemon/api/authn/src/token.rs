@@ -31,7 +31,7 @@ use tokio::sync::watch;
 use crate::config_file::FileError;
 use crate::jws::{Compact, TOKEN_BYTES_MAX};
 use crate::user::User;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 pub use claims::Reference;
 use claims::{Audiences, Claims, Private};
@@ -69,7 +69,7 @@ pub struct Grant<'a> {
 
 /// The reason for rejecting a token, with upstream's messages. Never contains the token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum TokenError {
     #[error("invalid bearer token")]
     Unknown,
     #[error("oidc: {0}")]
@@ -155,7 +155,7 @@ impl Issuer {
     ///
     /// # Errors
     /// 413 if the token is too large for a header, 500 if the system's random number generator fails.
-    pub fn sign(&self, grant: Grant<'_>) -> Result<String, Failure> {
+    pub fn sign(&self, grant: Grant<'_>) -> Result<String, ApiError> {
         let claims = Claims {
             issuer: self.name.clone(),
             subject: user_name(grant.namespace, &grant.account.name),
@@ -171,12 +171,12 @@ impl Issuer {
                 secret: grant.secret,
             },
         };
-        let failed = || Failure::Internal("failed to generate token".to_owned());
+        let failed = || ApiError::Internal("failed to generate token".to_owned());
         let payload = serde_json::to_vec(&claims).ok().ok_or_else(failed)?;
         let token = self.keys.load().signing.sign(&payload).ok_or_else(failed)?;
         if token.len() > TOKEN_BYTES_MAX {
             let bytes = token.len();
-            return Err(Failure::TooLarge(format!("the token would have {bytes} bytes, limit is {TOKEN_BYTES_MAX}")));
+            return Err(ApiError::TooLarge(format!("the token would have {bytes} bytes, limit is {TOKEN_BYTES_MAX}")));
         }
         Ok(token)
     }
@@ -195,26 +195,26 @@ impl Issuer {
     /// Checks signature, audience and time, which is everything that does not need the account.
     ///
     /// # Errors
-    /// [`Refused`]: the token is malformed, has an invalid signature, names another issuer or audience, or is outside
+    /// [`TokenError`]: the token is malformed, has an invalid signature, names another issuer or audience, or is outside
     /// its validity period.
     pub fn verify(
         &self,
         token: &str,
-        wanted: &[String],
+        desired: &[String],
         now_ms: u64,
         of_home: HomeKeys<'_>,
-    ) -> Result<Bearer, Refused> {
+    ) -> Result<Bearer, TokenError> {
         let claims = self.public_keys().claims(token).or_else(|refused| {
             named_cluster(token).and_then(|cluster| of_home(&cluster)).ok_or(refused)?.claims(token)
         })?;
-        let cluster = ClusterId::new(&claims.private.cluster).or(Err(Refused::Unknown))?;
+        let cluster = ClusterId::new(&claims.private.cluster).or(Err(TokenError::Unknown))?;
         if claims.issuer != self.name {
-            return Err(Refused::Unknown);
+            return Err(TokenError::Unknown);
         }
-        let audiences = claims.audiences.among(wanted);
+        let audiences = claims.audiences.among(desired);
         if audiences.is_empty() {
-            let Audiences::Many(own) = &claims.audiences else { return Err(Refused::Unknown) };
-            return Err(Refused::Audience(own.clone(), wanted.to_vec()));
+            let Audiences::Many(own) = &claims.audiences else { return Err(TokenError::Unknown) };
+            return Err(TokenError::Audience(own.clone(), desired.to_vec()));
         }
         check_time(&claims, now_ms)?;
         Ok(Bearer { claims, cluster, audiences })
@@ -233,15 +233,15 @@ fn named_cluster(token: &str) -> Option<ClusterId> {
     ClusterId::new(&claims.private.cluster).ok()
 }
 
-fn check_time(claims: &Claims, now_ms: u64) -> Result<(), Refused> {
+fn check_time(claims: &Claims, now_ms: u64) -> Result<(), TokenError> {
     let ms = |seconds: u64| seconds.saturating_mul(1_000);
     let latest = now_ms.saturating_add(LEEWAY_MS);
     if latest < ms(claims.not_before) {
-        Err(Refused::NotYet)
+        Err(TokenError::NotYet)
     } else if claims.expires.is_some_and(|end| now_ms.saturating_sub(LEEWAY_MS) > ms(end)) {
-        Err(Refused::Expired)
+        Err(TokenError::Expired)
     } else if latest < ms(claims.issued) {
-        Err(Refused::Future)
+        Err(TokenError::Future)
     } else {
         Ok(())
     }

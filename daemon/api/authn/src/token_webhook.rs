@@ -10,8 +10,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::external::{self, Answers, WAITING_MAX};
-use crate::token::Refused;
+use crate::external::{self, ResultCache, WAITING_MAX};
+use crate::token::TokenError;
 use crate::user::User;
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_egress::{Caller, Fault};
@@ -20,9 +20,9 @@ use hanse_api_egress::{Caller, Fault};
 pub struct TokenWebhook {
     endpoint: Arc<Endpoint>,
     caller: Caller,
-    accepted: Answers<Accepted>,
+    accepted: ResultCache<ReviewedUser>,
     /// Separate from `accepted`, so that guessed tokens do not evict users.
-    refused: Answers<()>,
+    refused: ResultCache<()>,
     waiting: Semaphore,
     /// Whether the last call failed. Only the first of consecutive failures is logged, because unauthenticated clients
     /// can cause calls.
@@ -30,7 +30,7 @@ pub struct TokenWebhook {
 }
 
 /// A user, and the audiences that the webhook has confirmed.
-type Accepted = (Arc<User>, Vec<String>);
+type ReviewedUser = (Arc<User>, Vec<String>);
 
 impl TokenWebhook {
     /// A webhook that has not been called yet.
@@ -39,40 +39,40 @@ impl TokenWebhook {
         Self {
             endpoint: Arc::new(endpoint),
             caller,
-            accepted: Answers::new(),
-            refused: Answers::new(),
+            accepted: ResultCache::new(),
+            refused: ResultCache::new(),
             waiting: Semaphore::new(WAITING_MAX),
             failing: AtomicBool::new(false),
         }
     }
 
-    /// Returns the token's user, and the audiences among `wanted` for which the token is valid. A response without
+    /// Returns the token's user, and the audiences among `desired` for which the token is valid. A response without
     /// audiences means `own`, those of the API.
     pub(super) async fn user(
         &self,
         token: &str,
-        wanted: &[String],
+        desired: &[String],
         own: &[String],
         now_ms: u64,
-    ) -> Result<Accepted, Refused> {
-        let spec = json!({"token": token, "audiences": wanted});
+    ) -> Result<ReviewedUser, TokenError> {
+        let spec = json!({"token": token, "audiences": desired});
         let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec}).to_string();
-        let (user, confirmed) = self.answer(&review, now_ms).await?;
+        let (user, confirmed) = self.interpret(&review, now_ms).await?;
         let confirmed = if confirmed.is_empty() { own } else { &confirmed };
-        let shared: Vec<String> = wanted.iter().filter(|audience| confirmed.contains(audience)).cloned().collect();
-        if shared.is_empty() && !wanted.is_empty() { Err(Refused::Unknown) } else { Ok((user, shared)) }
+        let shared: Vec<String> = desired.iter().filter(|audience| confirmed.contains(audience)).cloned().collect();
+        if shared.is_empty() && !desired.is_empty() { Err(TokenError::Unknown) } else { Ok((user, shared)) }
     }
 
-    async fn answer(&self, review: &str, now_ms: u64) -> Result<Accepted, Refused> {
+    async fn interpret(&self, review: &str, now_ms: u64) -> Result<ReviewedUser, TokenError> {
         if let Some(accepted) = self.accepted.get(review, now_ms) {
             return Ok(accepted);
         }
         if self.refused.get(review, now_ms).is_some() {
-            return Err(Refused::Unknown);
+            return Err(TokenError::Unknown);
         }
-        let answer = self.call(review).await;
-        let was_failing = self.failing.swap(answer.is_err(), Ordering::Relaxed);
-        match &answer {
+        let response = self.call(review).await;
+        let was_failing = self.failing.swap(response.is_err(), Ordering::Relaxed);
+        match &response {
             Ok(Some(accepted)) => {
                 self.accepted.put(review, accepted.clone(), now_ms..now_ms.saturating_add(ACCEPTED_MS))
             }
@@ -80,10 +80,10 @@ impl TokenWebhook {
             Err(why) if !was_failing => tracing::warn!(why, "the token webhook fails: its users get 401"),
             Err(_) => {}
         }
-        answer.or(Err(Refused::Webhook))?.ok_or(Refused::Unknown)
+        response.or(Err(TokenError::Webhook))?.ok_or(TokenError::Unknown)
     }
 
-    async fn call(&self, review: &str) -> Result<Option<Accepted>, String> {
+    async fn call(&self, review: &str) -> Result<Option<ReviewedUser>, String> {
         let _place = self.waiting.try_acquire().or(Err("too many requests wait for it"))?;
         let post = || self.caller.post(&self.endpoint, review.to_owned().into());
         let body = match post().await {
@@ -96,7 +96,7 @@ impl TokenWebhook {
     }
 }
 
-fn read(body: &[u8]) -> serde_json::Result<Option<Accepted>> {
+fn read(body: &[u8]) -> serde_json::Result<Option<ReviewedUser>> {
     #[derive(Deserialize)]
     struct UserInfo {
         username: String,

@@ -9,10 +9,10 @@ use hanse_schema::metadata;
 use crate::defaults::{CLUSTER_ADMINS, GLOBAL_GROUPS};
 use crate::identity::{Identity, lifecycle_of};
 use crate::policy::Policy;
-use crate::role::Binding;
+use crate::role::RoleBinding;
 use crate::rule::{Action, RBAC, Rule, TENANCY};
 use hanse_api_authn::user::{KCP_ADMIN, User};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{MARKED_INACTIVE, awaits};
 use hanse_api_publication::excerpt::REQUIRED_GROUPS;
 
@@ -45,7 +45,7 @@ impl<'a> Rights<'a> {
     ///
     /// # Errors
     /// 403, naming the missing permission.
-    pub fn expect(&self, action: &Action<'_>) -> Result<(), Failure> {
+    pub fn expect(&self, action: &Action<'_>) -> Result<(), ApiError> {
         if !self.may_enter() {
             return Err(action.refused(&self.user.name, NO_ENTRY));
         }
@@ -65,7 +65,7 @@ impl<'a> Rights<'a> {
     ///
     /// # Errors
     /// 403: it is inactive.
-    pub fn expect_active(&self, action: &Action<'_>) -> Result<(), Failure> {
+    pub fn expect_active(&self, action: &Action<'_>) -> Result<(), ApiError> {
         match self.policy.description()["status"]["phase"] == "Inactive" && !Mutant::InactiveProvides.lives() {
             true => Err(action.refused(&self.user.name, &format!("{MARKED_INACTIVE}: {}", self.policy.cluster))),
             false => Ok(()),
@@ -115,7 +115,7 @@ impl<'a> Rights<'a> {
     }
 
     /// The first of the user's bindings that grants the action.
-    pub fn granted_by<'b>(&'b self, action: &Action<'b>) -> Option<&'b Binding> {
+    pub fn granted_by<'b>(&'b self, action: &Action<'b>) -> Option<&'b RoleBinding> {
         self.policy.bindings_of(&self.who, action.namespace).find(|binding| grants(self.policy, binding, action))
     }
 
@@ -133,7 +133,7 @@ impl<'a> Rights<'a> {
     }
 
     /// Returns a predicate: whether the user may list bindings of the given binding's scope.
-    fn visible(&self, namespace: &str) -> impl Fn(&Binding) -> bool + use<> {
+    fn visible(&self, namespace: &str) -> impl Fn(&RoleBinding) -> bool + use<> {
         let of_cluster = self.grant(&Action::new("list", RBAC, "clusterrolebindings", ""));
         let of_namespace = self.grant(&Action { namespace, ..Action::new("list", RBAC, "rolebindings", "") });
         move |binding| if binding.namespace.is_empty() { of_cluster } else { of_namespace }
@@ -143,7 +143,7 @@ impl<'a> Rights<'a> {
     fn grantors(&self, action: &Action<'_>) -> Vec<String> {
         let resource = if action.namespace.is_empty() { "clusterrolebindings" } else { "rolebindings" };
         let (bind, visible) = (Action::new("create", RBAC, resource, ""), self.visible(action.namespace));
-        let can = |binding: &&Binding| {
+        let can = |binding: &&RoleBinding| {
             visible(binding) && [action, &bind].iter().all(|action| grants(self.policy, binding, action))
         };
         let subjects = self
@@ -151,7 +151,7 @@ impl<'a> Rights<'a> {
             .bindings()
             .filter(|binding| binding.holds_in(action.namespace))
             .filter(can)
-            .flat_map(Binding::subjects);
+            .flat_map(RoleBinding::subjects);
         let mut seen = BTreeSet::new();
         let people = subjects.filter(|subject| !GLOBAL_GROUPS.contains(&subject.1) && seen.insert(*subject));
         people.take(GRANTORS_MAX).map(|(kind, name)| format!("{kind} {}", quote(name))).collect()
@@ -159,6 +159,6 @@ impl<'a> Rights<'a> {
 }
 
 /// Whether the role of a binding has a rule for the action.
-pub fn grants(policy: &Policy, binding: &Binding, action: &Action<'_>) -> bool {
+pub fn grants(policy: &Policy, binding: &RoleBinding, action: &Action<'_>) -> bool {
     policy.rules(binding).is_some_and(|mut rules| rules.any(|rule| rule.grants(action)))
 }

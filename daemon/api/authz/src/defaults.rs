@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 use hanse_store::state::ROOT;
 use serde_json::{Value, json};
 
-use crate::role::{AGGREGATED, Binding};
+use crate::role::{AGGREGATED, RoleBinding};
 use crate::rule::{RBAC, Rule, TENANCY};
 use hanse_api_authn::user::{AUTHENTICATED, KCP_ADMIN, MASTERS};
 
@@ -81,7 +81,7 @@ pub fn is_replaced_by(cluster: &str, resource: &str, namespace: &str, name: &str
 }
 
 /// The bindings of every logical cluster.
-pub(crate) static EVERYWHERE: LazyLock<Vec<Binding>> = LazyLock::new(|| {
+pub(crate) static EVERYWHERE: LazyLock<Vec<RoleBinding>> = LazyLock::new(|| {
     let same = |role, group| binding(role, role, group);
     vec![
         same("cluster-admin", MASTERS),
@@ -99,7 +99,7 @@ pub(crate) static EVERYWHERE: LazyLock<Vec<Binding>> = LazyLock::new(|| {
 
 /// The default bindings of all authenticated users in `root`. A stored ClusterRoleBinding replaces the default of the
 /// same name.
-pub(crate) fn of_root() -> impl Iterator<Item = Binding> {
+pub(crate) fn of_root() -> impl Iterator<Item = RoleBinding> {
     [
         ("system:kcp:tenancy:authenticated:access", "system:kcp:workspace:access"),
         ("system:kcp:authenticated:tenancy:reader", "system:kcp:tenancy:reader"),
@@ -112,8 +112,8 @@ pub(crate) fn of_root() -> impl Iterator<Item = Binding> {
     .map(|(name, role)| binding(name, role, AUTHENTICATED))
 }
 
-fn binding(name: &str, role: &str, group: &str) -> Binding {
-    Binding { name: name.to_owned(), role: role.to_owned(), groups: vec![group.into()], ..Binding::default() }
+fn binding(name: &str, role: &str, group: &str) -> RoleBinding {
+    RoleBinding { name: name.to_owned(), role: role.to_owned(), groups: vec![group.into()], ..RoleBinding::default() }
 }
 
 fn of_kubernetes() -> Vec<(&'static str, Vec<Rule>)> {

@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use crate::decision::Rights;
 use crate::defaults::everything;
-use crate::role::{Binding, RoleKind};
+use crate::role::{RoleBinding, RoleKind};
 use crate::rule::{Action, RBAC, Rule};
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::status::{ApiError, Subject};
 
 /// Maximum number of name comparisons for one write; a rule expands to the product of its lists. A write above the
 /// limit gets 403.
@@ -24,14 +24,14 @@ const MISSING_MAX: usize = 256;
 ///
 /// # Errors
 /// 403 with the permissions that the user lacks; 404 for a binding to a role that does not exist.
-pub fn check(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Value) -> Result<(), Failure> {
-    let forbidden = |why| Failure::forbidden(Subject::new(RBAC, write.resource, metadata::name(object)), why);
+pub fn check(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
+    let forbidden = |why| ApiError::forbidden(Subject::new(RBAC, write.resource, metadata::name(object)), why);
     let granting = ["/rules", "/aggregationRule", "/subjects", "/roleRef", "/metadata/labels"];
     if !old.is_null() && granting.iter().all(|field| object.pointer(field) == old.pointer(field)) {
         return Ok(());
     }
     if write.resource.ends_with("bindings") {
-        let binding = Binding::of(write.namespace, object);
+        let binding = RoleBinding::of(write.namespace, object);
         let resource = if binding.role_kind == RoleKind::Role { "roles" } else { "clusterroles" };
         if rights.grant(&Action { verb: "bind", resource, name: &binding.role, ..*write }) {
             return Ok(());
@@ -39,7 +39,7 @@ pub fn check(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Valu
         let rules = rights
             .policy
             .rules(&binding)
-            .ok_or_else(|| Failure::NotFound(Subject::new(RBAC, resource, &binding.role)))?;
+            .ok_or_else(|| ApiError::NotFound(Subject::new(RBAC, resource, &binding.role)))?;
         return holds(rights, write.namespace, &rules.cloned().collect::<Vec<_>>()).map_err(forbidden);
     }
     if rights.grant(&Action { verb: "escalate", ..*write }) {
@@ -53,11 +53,11 @@ pub fn check(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Valu
     Ok(())
 }
 
-fn holds(rights: &Rights<'_>, namespace: &str, wanted: &[Rule]) -> Result<(), String> {
+fn holds(rights: &Rights<'_>, namespace: &str, desired: &[Rule]) -> Result<(), String> {
     let held: Vec<&Rule> = rights.rules(namespace).collect();
     let names = |rule: &&Rule| [&rule.verbs, &rule.groups, &rule.resources, &rule.names, &rule.paths].map(Vec::len);
     let actions_max = COMPARISONS_MAX / held.iter().flat_map(names).sum::<usize>().max(1);
-    let all = || wanted.iter().flat_map(actions);
+    let all = || desired.iter().flat_map(actions);
     if all().nth(actions_max).is_some() {
         return Err(
             "the role has too many permissions to compare with yours: split it, or ask for the verbs escalate and bind"

@@ -19,17 +19,17 @@ use crate::policy::{Entry, Policy, ROLE_BINDINGS, ROLES};
 use hanse_api_authn::user::User;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::federation::Federation;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::{DECIDING, excerpt, published, scope};
 use hanse_api_publication::lag::Lags;
-use hanse_api_publication::message::{PublicationError, Question, ask};
+use hanse_api_publication::message::{PublicationError, PublicationRequest, ask};
 
 /// Capacity of the caches of parsed policies, in logical clusters. An evicted policy is parsed again on its next use.
 const POLICIES_CACHED: usize = 8_192;
 /// Timeout for fetching from the home when the local copy is usable.
-const HOME_PATIENCE: Duration = Duration::from_millis(1_500);
+const HOME_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The required freshness of a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,18 +41,18 @@ pub enum Freshness {
 }
 
 /// The policies of all logical clusters. One for each daemon.
-pub struct Policies {
+pub struct RbacCache {
     federation: Arc<dyn Federation>,
     clock: Arc<dyn Clock>,
     copy_age_max: Duration,
     pub lags: Arc<Lags>,
-    held: Cache<ClusterId, Arc<Held>>,
+    held: Cache<ClusterId, Arc<LocalPolicy>>,
     /// Policies fetched from other homes, each with its revision at the home.
     fetched: Cache<ClusterId, (Revision, Arc<Policy>)>,
 }
 
 /// A policy built from the local replica's objects.
-struct Held {
+struct LocalPolicy {
     policy: Arc<Policy>,
     /// The revision of the last change to its source resources.
     changed: Revision,
@@ -62,7 +62,7 @@ struct Held {
     entries: HashMap<Revision, Entry>,
 }
 
-impl Policies {
+impl RbacCache {
     pub fn new(federation: Arc<dyn Federation>, clock: Arc<dyn Clock>, copy_age_max: Duration) -> Self {
         Self {
             federation,
@@ -78,14 +78,14 @@ impl Policies {
     /// read, which makes a grant effective as soon as it is acknowledged.
     ///
     /// # Errors
-    /// The error of `decide`, or those of [`Policies::of`].
+    /// The error of `decide`, or those of [`RbacCache::of`].
     pub async fn decide<T>(
         &self,
         cluster: &ClusterId,
         user: &User,
-        decide: impl Fn(&Rights<'_>) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        let view = self.federation.local().view();
+        decide: impl Fn(&Rights<'_>) -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
+        let view = self.federation.local().read_local();
         if view.home_of(cluster) == Some(view.group())
             && let Ok(decided) = decide(&Rights::of(user, &self.held(&view, cluster)))
         {
@@ -95,14 +95,14 @@ impl Policies {
         decide(&Rights::of(user, &policy))
     }
 
-    /// Like [`Policies::decide`], but a copy that is not behind may allow, so requests for an export do not wait for
+    /// Like [`RbacCache::decide`], but a copy that is not behind may allow, so requests for an export do not wait for
     /// the provider's region.
     pub async fn decide_nearby<T>(
         &self,
         cluster: &ClusterId,
         user: &User,
-        decide: impl Fn(&Rights<'_>) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        decide: impl Fn(&Rights<'_>) -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
         if let Ok(decided) = decide(&Rights::of(user, &*self.of(cluster, user, Freshness::Local).await?)) {
             return Ok(decided);
         }
@@ -114,11 +114,11 @@ impl Policies {
     /// # Errors
     /// 503: the home is unreachable, and the copy is too old or incomplete. Administrators need no grants, so any copy
     /// suffices for them.
-    pub async fn of(&self, cluster: &ClusterId, user: &User, freshness: Freshness) -> Result<Arc<Policy>, Failure> {
+    pub async fn of(&self, cluster: &ClusterId, user: &User, freshness: Freshness) -> Result<Arc<Policy>, ApiError> {
         let home = self.federation.local();
-        let view = home.view();
+        let view = home.read_local();
         let Some(group) = view.home_of(cluster).filter(|group| *group != home.group()) else {
-            let state = if freshness == Freshness::Local { view } else { home.read().await? };
+            let state = if freshness == Freshness::Local { view } else { home.read_linearizable().await? };
             return Ok(self.held(&state, cluster));
         };
         if !user.is_administrator() {
@@ -127,17 +127,17 @@ impl Policies {
             }
             if self.must_ask_home(&view, group) {
                 return match self.fetch(group, cluster).await {
-                    Err(PublicationError::Refused(why)) => Err(Failure::Unavailable(format!(
+                    Err(PublicationError::Refused(why)) => Err(ApiError::Unavailable(format!(
                         "the copy of the access rules is behind, and region {group:?} does not send them: {why}; please try again"
                     ))),
-                    Err(_) => self.expect_young(&view, group).map(|()| self.held(&home.view(), cluster)),
+                    Err(_) => self.expect_young(&view, group).map(|()| self.held(&home.read_local(), cluster)),
                     Ok(policy) => Ok(policy),
                 };
             }
         }
         if freshness == Freshness::Newest
             && self.reaches(group)
-            && let Ok(Ok(policy)) = tokio::time::timeout(HOME_PATIENCE, self.fetch(group, cluster)).await
+            && let Ok(Ok(policy)) = tokio::time::timeout(HOME_TIMEOUT, self.fetch(group, cluster)).await
         {
             return Ok(policy);
         }
@@ -158,12 +158,12 @@ impl Policies {
     ///
     /// # Errors
     /// 503: the copy is too old or incomplete.
-    pub fn expect_usable(&self, state: &State, group: &GroupId, cluster: &ClusterId) -> Result<(), Failure> {
+    pub fn expect_usable(&self, state: &State, group: &GroupId, cluster: &ClusterId) -> Result<(), ApiError> {
         self.expect_young(state, group)?;
         if copy::is_whole(state, group, cluster) {
             return Ok(());
         }
-        Err(Failure::OutOfReach(format!(
+        Err(ApiError::OutOfReach(format!(
             "region {group:?} is out of reach, and this region had no room for the access rules of the workspace: try again when it is back"
         )))
     }
@@ -172,7 +172,7 @@ impl Policies {
     ///
     /// # Errors
     /// 503, with the age of the copy.
-    pub fn expect_young(&self, state: &State, group: &GroupId) -> Result<(), Failure> {
+    pub fn expect_young(&self, state: &State, group: &GroupId) -> Result<(), ApiError> {
         let copy = match copy::age(state, group, self.clock.wall_ms()) {
             Some(age) if age <= self.copy_age_max => return Ok(()),
             Some(age) => format!(
@@ -182,7 +182,7 @@ impl Policies {
             ),
             None => "this region has no copy of its access rules yet".to_owned(),
         };
-        Err(Failure::OutOfReach(format!("region {group:?} is out of reach, and {copy}: try again when it is back")))
+        Err(ApiError::OutOfReach(format!("region {group:?} is out of reach, and {copy}: try again when it is back")))
     }
 
     /// Returns the policy according to a state of the local group: from the logical cluster's own objects, or from
@@ -217,8 +217,12 @@ impl Policies {
             }
         }
         let policy = Arc::new(Policy::new(cluster.clone(), entries.iter().map(|(_, entry)| entry.clone())));
-        let held =
-            Held { policy: Arc::clone(&policy), changed, checked: now.into(), entries: entries.into_iter().collect() };
+        let held = LocalPolicy {
+            policy: Arc::clone(&policy),
+            changed,
+            checked: now.into(),
+            entries: entries.into_iter().collect(),
+        };
         self.held.put(cluster.clone(), Arc::new(held));
         policy
     }
@@ -226,8 +230,10 @@ impl Policies {
     /// Fetches the policy from the home, which sends the objects only if they have changed since the last fetch.
     async fn fetch(&self, group: &GroupId, cluster: &ClusterId) -> Result<Arc<Policy>, PublicationError> {
         let before = self.fetched.get(cluster);
-        let question =
-            Question::Cluster { cluster: cluster.clone(), known: before.as_ref().map(|(revision, _)| *revision) };
+        let question = PublicationRequest::Cluster {
+            cluster: cluster.clone(),
+            known: before.as_ref().map(|(revision, _)| *revision),
+        };
         let page = ask(&*self.federation, group, &question).await?;
         if let Some((_, policy)) = before.filter(|(revision, _)| *revision == page.revision) {
             return Ok(policy);

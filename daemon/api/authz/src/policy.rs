@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::defaults;
 use crate::identity::Identity;
-use crate::role::{AGGREGATED, Binding, Role, RoleKind};
+use crate::role::{AGGREGATED, Role, RoleBinding, RoleKind};
 use crate::rule::Rule;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::workspace_type::{BUILT_IN, WORKSPACE_TYPES};
@@ -25,7 +25,7 @@ pub(crate) const ROLE_BINDINGS: &str = "rolebindings.rbac.authorization.k8s.io";
 pub(crate) enum Entry {
     /// A role, with its namespace and name.
     Role(Arc<str>, Arc<str>, Arc<Role>),
-    Binding(Arc<Binding>),
+    Binding(Arc<RoleBinding>),
     /// Any other object, with its resource and name.
     Other(&'static str, Arc<str>, Arc<Value>),
 }
@@ -35,7 +35,7 @@ impl Entry {
         let name = hanse_schema::metadata::name(&object).into();
         match resource {
             ROLES | CLUSTER_ROLES => Self::Role(namespace.into(), name, Arc::new(Role::of(&object))),
-            ROLE_BINDINGS | CLUSTER_ROLE_BINDINGS => Self::Binding(Arc::new(Binding::of(namespace, &object))),
+            ROLE_BINDINGS | CLUSTER_ROLE_BINDINGS => Self::Binding(Arc::new(RoleBinding::of(namespace, &object))),
             _ => Self::Other(resource, name, Arc::new(object)),
         }
     }
@@ -52,9 +52,9 @@ pub struct Policy {
     roles: ByName<ByName<Arc<Role>>>,
     /// The ClusterRoles that aggregate into default roles.
     additions: Vec<Arc<Role>>,
-    bindings: Vec<Arc<Binding>>,
-    by_user: ByName<Vec<Arc<Binding>>>,
-    by_group: ByName<Vec<Arc<Binding>>>,
+    bindings: Vec<Arc<RoleBinding>>,
+    by_user: ByName<Vec<Arc<RoleBinding>>>,
+    by_group: ByName<Vec<Arc<RoleBinding>>>,
     /// By resource and name.
     others: HashMap<&'static str, ByName<Arc<Value>>>,
 }
@@ -87,7 +87,7 @@ impl Policy {
         policy
     }
 
-    fn bind(&mut self, binding: Arc<Binding>) {
+    fn bind(&mut self, binding: Arc<RoleBinding>) {
         for (index, names) in [(&mut self.by_user, &binding.users), (&mut self.by_group, &binding.groups)] {
             for name in names {
                 let bound = index.entry(Arc::clone(name)).or_default();
@@ -118,7 +118,7 @@ impl Policy {
     }
 
     /// All bindings, the default ones last.
-    pub fn bindings(&self) -> impl Iterator<Item = &Binding> {
+    pub fn bindings(&self) -> impl Iterator<Item = &RoleBinding> {
         self.bindings.iter().map(|binding| &**binding).chain(&*defaults::EVERYWHERE)
     }
 
@@ -128,7 +128,7 @@ impl Policy {
         &'a self,
         who: &'a Identity<'a>,
         namespace: &'a str,
-    ) -> impl Iterator<Item = &'a Binding> {
+    ) -> impl Iterator<Item = &'a RoleBinding> {
         let by_name = who.names.iter().filter_map(|name| self.by_user.get(&**name));
         let by_group = who.groups.iter().filter_map(|group| self.by_group.get(&**group));
         let default = defaults::EVERYWHERE.iter().filter(|binding| binding.groups.iter().any(|group| who.is_in(group)));
@@ -141,7 +141,7 @@ impl Policy {
     }
 
     /// The rules of a binding's role; `None` if that role does not exist.
-    pub fn rules<'a>(&'a self, binding: &Binding) -> Option<impl Iterator<Item = &'a Rule> + use<'a>> {
+    pub fn rules<'a>(&'a self, binding: &RoleBinding) -> Option<impl Iterator<Item = &'a Rule> + use<'a>> {
         let stored = |namespace: &str| Some(&*self.roles.get(namespace)?.get(&*binding.role)?.rules);
         let stored = match binding.role_kind {
             RoleKind::Role => Some(

@@ -31,7 +31,7 @@ impl Role {
 
 /// A RoleBinding, or a ClusterRoleBinding.
 #[derive(Debug, Default)]
-pub struct Binding {
+pub struct RoleBinding {
     pub name: String,
     /// Empty for a ClusterRoleBinding.
     pub namespace: String,
@@ -54,7 +54,7 @@ pub enum RoleKind {
     Default,
 }
 
-impl Binding {
+impl RoleBinding {
     pub(crate) fn of(namespace: &str, object: &Value) -> Self {
         let (mut users, mut groups) = (Vec::new(), Vec::new());
         for subject in items(&object["subjects"]) {
@@ -90,7 +90,7 @@ impl Binding {
     }
 }
 
-impl fmt::Display for Binding {
+impl fmt::Display for RoleBinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.namespace {
             "" => write!(f, "ClusterRoleBinding {}", quote(&self.name))?,

@@ -6,7 +6,7 @@ use hanse_schema::value::{items, texts};
 use serde_json::Value;
 
 use hanse_api_http::request::{Request, RequestKind, Verb};
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::status::{ApiError, Subject};
 
 /// The API group of roles and bindings.
 pub const RBAC: &str = "rbac.authorization.k8s.io";
@@ -58,10 +58,10 @@ impl<'a> Action<'a> {
     }
 
     /// Builds the 403 for a user who may not perform this action, with upstream's message.
-    pub fn refused(&self, user: &str, reason: &str) -> Failure {
+    pub fn refused(&self, user: &str, reason: &str) -> ApiError {
         let (user, verb) = (quote(user), self.verb);
         if let Some(path) = self.path {
-            return Failure::ForbiddenPath(format!("User {user} cannot {verb} path {}: {reason}", quote(path)));
+            return ApiError::ForbiddenPath(format!("User {user} cannot {verb} path {}: {reason}", quote(path)));
         }
         let slash = if self.subresource.is_empty() { "" } else { "/" };
         let (resource, group) = (quote(&[self.resource, slash, self.subresource].concat()), quote(self.group));
@@ -70,7 +70,7 @@ impl<'a> Action<'a> {
             namespace => format!("in the namespace {}", quote(namespace)),
         };
         let why = format!("User {user} cannot {verb} resource {resource} in API group {group} {place}: {reason}");
-        Failure::forbidden(Subject::new(self.group, self.resource, self.name), why)
+        ApiError::forbidden(Subject::new(self.group, self.resource, self.name), why)
     }
 }
 
@@ -112,7 +112,7 @@ impl Rule {
 
     /// Whether the rule grants the action. Ignores the namespace, which the binding restricts.
     pub fn grants(&self, action: &Action<'_>) -> bool {
-        let has = |list: &[String], wanted: &str| list.iter().any(|own| own == "*" || own == wanted);
+        let has = |list: &[String], desired: &str| list.iter().any(|own| own == "*" || own == desired);
         if let Some(path) = action.path {
             let is_prefix = |own: &str| own.ends_with('*') && path.starts_with(own.trim_end_matches('*'));
             return self.paths.iter().any(|own| own == path || is_prefix(own)) && has(&self.verbs, action.verb);
@@ -120,9 +120,9 @@ impl Rule {
         let is_resource = |own: &String| match action.subresource {
             _ if own == "*" => true,
             "" => own == action.resource && !own.contains('/'),
-            wanted => own
+            desired => own
                 .split_once('/')
-                .is_some_and(|(resource, part)| part == wanted && (resource == "*" || resource == action.resource)),
+                .is_some_and(|(resource, part)| part == desired && (resource == "*" || resource == action.resource)),
         };
         has(&self.groups, action.group)
             && has(&self.verbs, action.verb)

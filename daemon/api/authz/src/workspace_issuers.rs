@@ -9,7 +9,7 @@ use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::identity::{ORIGIN, confine};
-use crate::policies::{Freshness, Policies};
+use crate::policies::{Freshness, RbacCache};
 use hanse_api_authn::oidc::JwtAuthenticator;
 use hanse_api_authn::user::{AUTHENTICATED, User};
 use hanse_api_egress::{Caller, Egress};
@@ -21,12 +21,12 @@ use hanse_api_kinds::workspace_type::{AUTHENTICATIONS, type_of};
 const CONFIGURATIONS_CACHED: usize = 1_024;
 
 /// A configuration and its compiled authenticator.
-type Compiled = (Arc<Value>, Option<Arc<JwtAuthenticator>>);
+type CompiledIssuers = (Arc<Value>, Option<Arc<JwtAuthenticator>>);
 
 /// The issuers of all workspaces. One for each daemon.
 pub struct WorkspaceIssuers {
     egress: Arc<dyn Egress>,
-    compiled: Cache<(ClusterId, String), Compiled>,
+    compiled: Cache<(ClusterId, String), CompiledIssuers>,
 }
 
 impl WorkspaceIssuers {
@@ -39,7 +39,7 @@ impl WorkspaceIssuers {
     /// if the type has issuers and the local copy is unusable or behind.
     pub async fn user(
         &self,
-        policies: &Policies,
+        policies: &RbacCache,
         state: Arc<State>,
         cluster: &ClusterId,
         token: &str,

@@ -15,7 +15,7 @@ pub mod services;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
-use hanse_schema::kind::{Kind, Part};
+use hanse_schema::kind::{Kind, Subresource};
 use hanse_schema::time::{Moment, Precision};
 use hanse_store::home::Home;
 use hanse_store::key::{Key, Scope};
@@ -29,7 +29,7 @@ use hanse_api_authn::user::User;
 use hanse_api_http::federation::Purpose;
 use hanse_api_http::query::Query;
 use hanse_api_http::request::ResourcePath;
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::binding::Claim;
 use hanse_api_kinds::conversion::Converter;
 use hanse_api_kinds::view::View;
@@ -41,7 +41,7 @@ pub struct Context<'a> {
     /// The logical cluster; `None` for a wildcard request.
     pub cluster: Option<&'a ClusterId>,
     pub kind: &'a Arc<Kind>,
-    pub part: Part,
+    pub part: Subresource,
     /// Reads and writes the kind's objects in the request's API version.
     pub view: View,
     pub path: &'a ResourcePath,
@@ -68,24 +68,24 @@ impl Context<'_> {
     }
 
     /// Returns 404 to a provider for an object that its claim does not cover.
-    pub fn expect_visible(&self, key: &Key, object: &Object) -> Result<(), Failure> {
+    pub fn expect_visible(&self, key: &Key, object: &Object) -> Result<(), ApiError> {
         match self.claim {
-            Some(claim) if !claim.opens(key, object) => Err(Failure::NotFound(self.subject(key.name()))),
+            Some(claim) if !claim.opens(key, object) => Err(ApiError::NotFound(self.subject(key.name()))),
             _ => Ok(()),
         }
     }
 
     /// The key of an object of the request's kind, logical cluster and namespace.
-    pub fn key(&self, name: &str) -> Result<Key, Failure> {
-        let missing = || Failure::NotFound(self.subject(name));
+    pub fn key(&self, name: &str) -> Result<Key, ApiError> {
+        let missing = || ApiError::NotFound(self.subject(name));
         let cluster = self.cluster.ok_or_else(missing)?;
         let namespace = self.path.namespace.as_deref().unwrap_or_default();
         Key::new(&self.storage(), cluster, namespace, name).ok().ok_or_else(missing)
     }
 
     /// The object's name from the path. Every single-object verb has one.
-    pub fn name(&self) -> Result<&str, Failure> {
-        self.path.name.as_deref().ok_or(Failure::MethodNotServed)
+    pub fn name(&self) -> Result<&str, ApiError> {
+        self.path.name.as_deref().ok_or(ApiError::MethodNotServed)
     }
 
     /// The range that a list or watch covers.

@@ -39,12 +39,12 @@ const CODES: [u16; 26] = [
 
 /// The verb and class labels of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Counted {
+pub struct RequestLabels {
     verb: usize,
     class: usize,
 }
 
-impl Counted {
+impl RequestLabels {
     /// The labels of a request that cannot be parsed.
     pub const NONE: Self = Self { verb: 8, class: 0 };
 
@@ -105,7 +105,7 @@ pub enum Origin {
 
 /// The outcome of forwarding a request to its home.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CarriedOut {
+pub enum ForwardOutcome {
     /// The home responded.
     Answered,
     /// The home was unreachable.
@@ -131,7 +131,7 @@ pub enum WatchEnd {
     Redefined,
 }
 
-const CARRIED_OUT: [&str; 3] = ["answered", "unreachable", "unknown"];
+const FORWARDED_OUT: [&str; 3] = ["answered", "unreachable", "unknown"];
 const WATCH_ENDS: [&str; 6] = ["client", "timeout", "expired", "shutdown", "failed", "redefined"];
 const ORIGINS: [&str; 2] = ["client", "daemon"];
 
@@ -142,12 +142,12 @@ pub struct Metrics {
     requests: Counters,
     /// One for each verb and class.
     durations: Box<[Histogram]>,
-    carried_out: Counters,
+    forwarded_out: Counters,
     watch_ends: Counters,
     pub watch_events: Counter,
     pub watch_bytes: Counter,
     pub request_bytes: Counter,
-    answer_bytes: Histogram,
+    response_bytes: Histogram,
     pub connections_accepted: Counter,
     pub handshakes_failed: Counter,
     pub panics: Counter,
@@ -161,12 +161,12 @@ impl Metrics {
         Self {
             requests: Counters::new(ORIGINS.len() * VERBS.len() * CLASSES.len() * CODES.len()),
             durations: (0..VERBS.len() * CLASSES.len()).map(|_| Histogram::of_durations()).collect(),
-            carried_out: Counters::new(CARRIED_OUT.len()),
+            forwarded_out: Counters::new(FORWARDED_OUT.len()),
             watch_ends: Counters::new(WATCH_ENDS.len()),
             watch_events: Counter::default(),
             watch_bytes: Counter::default(),
             request_bytes: Counter::default(),
-            answer_bytes: Histogram::new(SIZES),
+            response_bytes: Histogram::new(SIZES),
             connections_accepted: Counter::default(),
             handshakes_failed: Counter::default(),
             panics: Counter::default(),
@@ -176,7 +176,7 @@ impl Metrics {
     }
 
     /// Counts a request that got a response.
-    pub fn answered(&self, origin: Origin, counted: Counted, code: u16, took: Duration) {
+    pub fn answered(&self, origin: Origin, counted: RequestLabels, code: u16, took: Duration) {
         let code = CODES.iter().position(|known| *known == code).unwrap_or(CODES.len() - 1);
         let place = counted.verb * CLASSES.len() + counted.class;
         let origin = usize::from(origin == Origin::Daemon);
@@ -187,12 +187,12 @@ impl Metrics {
     /// Records the size of a response, if it is known in advance.
     pub fn sized(&self, bytes: Option<u64>) {
         if let Some(bytes) = bytes {
-            self.answer_bytes.observe(bytes);
+            self.response_bytes.observe(bytes);
         }
     }
 
-    pub fn carried_out(&self, outcome: CarriedOut) {
-        self.carried_out.at(outcome as usize).count();
+    pub fn forwarded_out(&self, outcome: ForwardOutcome) {
+        self.forwarded_out.at(outcome as usize).count();
     }
 
     pub fn watch_ended(&self, end: WatchEnd) {
@@ -214,11 +214,11 @@ impl Metrics {
         for (at, end) in WATCH_ENDS.iter().enumerate() {
             out.sample(&WATCHES_ENDED, &[end], self.watch_ends.at(at).value());
         }
-        for (at, outcome) in CARRIED_OUT.iter().enumerate() {
-            out.sample(&CARRIED, &[outcome], self.carried_out.at(at).value());
+        for (at, outcome) in FORWARDED_OUT.iter().enumerate() {
+            out.sample(&FORWARDED, &[outcome], self.forwarded_out.at(at).value());
         }
         out.sample(&REQUEST_BYTES, &[], self.request_bytes.value());
-        out.histogram(&ANSWER_BYTES, &[], &self.answer_bytes.observed());
+        out.histogram(&RESPONSE_BYTES, &[], &self.response_bytes.observed());
         out.sample(&CONNECTIONS, &[], gauge(self.connections.load(Ordering::Relaxed)));
         out.sample(&ACCEPTED, &[], self.connections_accepted.value());
         out.sample(&HANDSHAKES_FAILED, &[], self.handshakes_failed.value());
@@ -264,14 +264,14 @@ const WATCHES_ENDED: Metric = Metric::counter(
     &["why"],
     "Watches ended: by the client, by their time, with 410 for falling behind, by a stop, failure or new definition",
 );
-const CARRIED: Metric = Metric::counter(
+const FORWARDED: Metric = Metric::counter(
     "hanse_api_requests_carried_total",
     &["outcome"],
     "Requests that this daemon carried to their home in another region",
 );
 const REQUEST_BYTES: Metric =
     Metric::counter("hanse_api_request_bytes_total", &[], "Bytes of requests' bodies, as their senders announced them");
-const ANSWER_BYTES: Metric = Metric::histogram(
+const RESPONSE_BYTES: Metric = Metric::histogram(
     "hanse_api_answer_bytes",
     &[],
     "Bytes of answers' bodies, streams not counted, before compression",
@@ -296,9 +296,9 @@ pub const METRICS: [&Metric; 15] = [
     &WATCH_EVENTS,
     &WATCH_BYTES,
     &WATCHES_ENDED,
-    &CARRIED,
+    &FORWARDED,
     &REQUEST_BYTES,
-    &ANSWER_BYTES,
+    &RESPONSE_BYTES,
     &CONNECTIONS,
     &ACCEPTED,
     &HANDSHAKES_FAILED,
@@ -313,11 +313,11 @@ mod tests {
     use hanse_metrics::exposition::Exposition;
     use http::Method;
 
-    use super::{CLASSES, CODES, Counted, Metrics, Origin, VERBS};
+    use super::{CLASSES, CODES, Metrics, Origin, RequestLabels, VERBS};
     use hanse_api_http::request::Request;
 
     fn counted(method: Method, path: &str) -> (&'static str, &'static str) {
-        let counted = Counted::of(&Request::parse(&method, path, "").unwrap());
+        let counted = RequestLabels::of(&Request::parse(&method, path, "").unwrap());
         (VERBS[counted.verb], CLASSES[counted.class])
     }
 
@@ -345,7 +345,7 @@ mod tests {
             for verb in 0..VERBS.len() {
                 for class in 0..CLASSES.len() {
                     for code in CODES.iter().copied().chain([418, 999]) {
-                        measures.answered(origin, Counted { verb, class }, code, Duration::ZERO);
+                        measures.answered(origin, RequestLabels { verb, class }, code, Duration::ZERO);
                     }
                 }
             }

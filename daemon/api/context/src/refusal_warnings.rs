@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
+use hanse_api_http::response;
 
 /// More warnings do not fit into a response.
 const WARNINGS_MAX: usize = 256;
@@ -22,8 +22,8 @@ impl RefusalWarnings {
         }
     }
 
-    pub fn attached_to(&self, mut refusal: Answer) -> Answer {
-        answer::warn(&mut refusal, &self.0.lock().unwrap_or_else(PoisonError::into_inner));
+    pub fn attached_to(&self, mut refusal: Response) -> Response {
+        response::warn(&mut refusal, &self.0.lock().unwrap_or_else(PoisonError::into_inner));
         refusal
     }
 }

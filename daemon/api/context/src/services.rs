@@ -12,14 +12,14 @@ use crate::metrics::Metrics;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::user::User;
-use hanse_api_authz::policies::Policies;
+use hanse_api_authz::policies::RbacCache;
 use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_egress::Egress;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::{REQUESTS_IN_FLIGHT_MAX, WATCHES_MAX};
-use hanse_api_http::status::Failure;
-use hanse_api_kinds::definitions::Definitions;
-use hanse_api_mount::seats::Seats;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::crds::CrdCache;
+use hanse_api_mount::concurrency_limit::ConcurrencyLimit;
 use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::region_keys::RegionKeys;
 
@@ -36,13 +36,13 @@ pub struct Services {
     pub federation: Arc<dyn Federation>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
-    pub definitions: Definitions,
-    pub policies: Policies,
+    pub crds: CrdCache,
+    pub policies: RbacCache,
     pub workspace_issuers: WorkspaceIssuers,
     pub workspaces: hanse_api_http::limits::WorkspaceLimits,
     pub tunnels: Arc<Tunnels>,
     /// The concurrency limit of requests for mounted clusters.
-    pub seats: Seats,
+    pub concurrency: ConcurrencyLimit,
     pub metrics: Metrics,
     /// Becomes true once, when the server stops or has nothing left to serve. Watches then end and new requests are
     /// rejected.
@@ -54,7 +54,7 @@ pub struct Services {
 impl Services {
     /// Authenticates a token with the issuers that the workspace's type names.
     pub async fn workspace_user(&self, cluster: &ClusterId, token: &str) -> Option<User> {
-        let state = self.federation.local().view();
+        let state = self.federation.local().read_local();
         self.workspace_issuers.user(&self.policies, state, cluster, token, self.clock.wall_ms()).await
     }
 
@@ -67,9 +67,9 @@ impl Services {
     ///
     /// # Errors
     /// 501: the daemon has no key.
-    pub fn expect_issuer(&self) -> Result<&Arc<Issuer>, Failure> {
+    pub fn expect_issuer(&self) -> Result<&Arc<Issuer>, ApiError> {
         self.issuer().ok_or_else(|| {
-            Failure::NotImplemented(
+            ApiError::NotImplemented(
                 "this server signs no tokens of service accounts: service_account_key is not set in [api] of its configuration"
                     .to_owned(),
             )
@@ -78,25 +78,25 @@ impl Services {
 }
 
 /// A permit for one request or watch in flight. Released on drop.
-pub struct Slot {
+pub struct ConcurrencyPermit {
     services: Arc<Services>,
     watch: bool,
 }
 
-impl Slot {
-    pub fn request(services: &Arc<Services>, reserve: usize) -> Result<Self, Failure> {
+impl ConcurrencyPermit {
+    pub fn request(services: &Arc<Services>, reserve: usize) -> Result<Self, ApiError> {
         Self::take(services, false, REQUESTS_IN_FLIGHT_MAX + reserve)
     }
 
-    pub fn watch(services: &Arc<Services>) -> Result<Self, Failure> {
+    pub fn watch(services: &Arc<Services>) -> Result<Self, ApiError> {
         Self::take(services, true, WATCHES_MAX)
     }
 
-    fn take(services: &Arc<Services>, watch: bool, max: usize) -> Result<Self, Failure> {
+    fn take(services: &Arc<Services>, watch: bool, max: usize) -> Result<Self, ApiError> {
         // Create the permit first, so that its drop undoes the increment on rejection.
         let slot = Self { services: Arc::clone(services), watch };
         if slot.counter().fetch_add(1, Ordering::Relaxed) >= max {
-            return Err(Failure::TooManyRequests("too many requests, please try again later".to_owned()));
+            return Err(ApiError::TooManyRequests("too many requests, please try again later".to_owned()));
         }
         Ok(slot)
     }
@@ -106,7 +106,7 @@ impl Slot {
     }
 }
 
-impl Drop for Slot {
+impl Drop for ConcurrencyPermit {
     fn drop(&mut self) {
         self.counter().fetch_sub(1, Ordering::Relaxed);
     }

@@ -49,7 +49,7 @@ impl Sender {
         };
         ready.map_err(|error| SendError::Unprocessed(broken(&error)))?;
         let url = request.uri().clone();
-        let answer = match self {
+        let response = match self {
             Self::Http1(sender) => {
                 // HTTP/2 has `:authority` in its place, and nginx refuses a request with both.
                 let host = url.authority().and_then(|authority| HeaderValue::from_str(authority.as_str()).ok());
@@ -59,7 +59,7 @@ impl Sender {
             }
             Self::Http2(sender) => sender.try_send_request(request).await,
         };
-        answer.map_err(|mut error| match error.take_message().is_some() || is_turned_away(error.error()) {
+        response.map_err(|mut error| match error.take_message().is_some() || is_turned_away(error.error()) {
             true => SendError::Unprocessed(broken(error.error())),
             false => SendError::Unknown(broken(error.error())),
         })
@@ -121,7 +121,7 @@ pub(crate) async fn connect(
         builder.max_header_list_size(HEADER_BYTES_MAX).initial_stream_window_size(WINDOW_BYTES);
         builder.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         // Keep-alive pings stop a shared connection to a vanished server from making call after call time out.
-        builder.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_PATIENCE);
+        builder.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_TIMEOUT);
         let (sender, connection) = builder.handshake(io).await.map_err(|error| broken(&error))?;
         egress.drive(async move { drop(connection.await) });
         return Ok(Sender::Http2(sender));
@@ -162,7 +162,7 @@ async fn tcp(addresses: &[SocketAddr], rules: &AddressRules) -> Result<TcpStream
             continue;
         }
         let unreachable = |why: String| Some(Fault::Unreachable(address.to_string(), why));
-        match tokio::time::timeout(CONNECT_PATIENCE, TcpStream::connect(address)).await {
+        match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => {
                 stream.set_nodelay(true).map_err(|error| Fault::Broken(error.to_string()))?;
                 return Ok(stream);
@@ -191,10 +191,10 @@ async fn tls_stream(
 }
 
 /// The connect timeout per address, so that one unresponsive address does not use up the call's whole timeout.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval between pings while calls are in flight, and the timeout of a ping.
 const PING_INTERVAL: Duration = Duration::from_secs(4);
-const PING_PATIENCE: Duration = Duration::from_secs(4);
+const PING_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum number of addresses tried for one host name.
 const ADDRESSES_MAX: usize = 8;
 /// Maximum total size of a response's headers.

@@ -6,7 +6,7 @@
 //!   (`[egress]` in the configuration) allow.
 //! - Certificates are verified against the tenant's CA bundle or the system's roots.
 //! - The client follows no redirect and uses no proxy.
-//! - A response has at most [`EGRESS_ANSWER_BYTES_MAX`] bytes, and every call has a timeout.
+//! - A response has at most [`EGRESS_RESPONSE_BYTES_MAX`] bytes, and every call has a timeout.
 //! - Concurrency is limited per logical cluster, per host and in total.
 //! - An error never includes a response body, so tenants cannot use the client to read what other servers serve.
 //!
@@ -19,11 +19,11 @@
 //! Reading order: this file, `endpoint`, `address`, `slots`, `pool`, `connect`, `trust`, `metrics`.
 
 pub mod address;
+mod concurrency_limit;
 mod connect;
 pub mod endpoint;
 pub mod metrics;
 mod pool;
-mod slots;
 mod trust;
 
 use std::fmt;
@@ -45,11 +45,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use crate::address::AddressRules;
+use crate::concurrency_limit::{ConcurrencyLimit, Permit};
 use crate::connect::{SendError, Sender};
 use crate::endpoint::{Endpoint, Trust};
 use crate::metrics::Metrics;
 use crate::pool::Pool;
-use crate::slots::{Permit, Slots};
 
 /// One call of a webhook: a POST of a JSON document.
 #[derive(Debug, Clone)]
@@ -60,26 +60,26 @@ pub struct Post {
     pub cluster: ClusterId,
     /// The document.
     pub body: Bytes,
-    /// The timeout, from the start of the call to the last byte of the response. Capped at [`EGRESS_PATIENCE_MAX`].
-    pub patience: Duration,
+    /// The timeout, from the start of the call to the last byte of the response. Capped at [`EGRESS_TIMEOUT_MAX`].
+    pub timeout: Duration,
     /// Whether to send the timeout as a URL parameter. As upstream, admission webhooks receive it and conversion
     /// webhooks do not.
-    pub tells_patience: bool,
+    pub reports_timeout: bool,
 }
 
 impl Post {
-    fn patience(&self) -> Duration {
-        self.patience.min(EGRESS_PATIENCE_MAX)
+    fn timeout(&self) -> Duration {
+        self.timeout.min(EGRESS_TIMEOUT_MAX)
     }
 
     /// The URL with its parameters.
     fn url(&self) -> String {
         let url = self.endpoint.url();
-        if !self.tells_patience {
+        if !self.reports_timeout {
             return url.to_owned();
         }
         // As upstream, in whole seconds, rounded up.
-        format!("{url}?timeout={}s", self.patience().as_millis().div_ceil(1000))
+        format!("{url}?timeout={}s", self.timeout().as_millis().div_ceil(1000))
     }
 }
 
@@ -127,7 +127,7 @@ impl Caller {
 
     fn call(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Post {
         let (endpoint, cluster) = (Arc::clone(endpoint), self.cluster.clone());
-        Post { endpoint, cluster, body, patience: CALLER_PATIENCE, tells_patience: false }
+        Post { endpoint, cluster, body, timeout: CALLER_TIMEOUT, reports_timeout: false }
     }
 }
 
@@ -165,7 +165,7 @@ pub enum Fault {
     #[error("{0}")]
     Broken(String),
     /// The response exceeds the size limit.
-    #[error("the answer has more than {EGRESS_ANSWER_BYTES_MAX} bytes")]
+    #[error("the answer has more than {EGRESS_RESPONSE_BYTES_MAX} bytes")]
     TooLarge,
     /// The status is not 2xx. The response body is withheld.
     #[error("{}", status_text(*.0))]
@@ -211,8 +211,8 @@ fn status_text(code: u16) -> String {
 pub struct HttpsEgress {
     rules: AddressRules,
     pool: Pool,
-    clusters: Slots,
-    hosts: Slots,
+    clusters: ConcurrencyLimit,
+    hosts: ConcurrencyLimit,
     calls: Arc<Semaphore>,
     /// Limits name resolutions: each occupies a thread and cannot be cancelled.
     resolutions: Arc<Semaphore>,
@@ -230,8 +230,8 @@ impl HttpsEgress {
         Self {
             rules,
             pool: Pool::default(),
-            clusters: Slots::new(EGRESS_CALLS_PER_CLUSTER_MAX),
-            hosts: Slots::new(EGRESS_CALLS_PER_HOST_MAX),
+            clusters: ConcurrencyLimit::new(EGRESS_CALLS_PER_CLUSTER_MAX),
+            hosts: ConcurrencyLimit::new(EGRESS_CALLS_PER_HOST_MAX),
             calls: Arc::new(Semaphore::new(EGRESS_CALLS_MAX)),
             resolutions: Arc::new(Semaphore::new(EGRESS_RESOLUTIONS_MAX)),
             system: OnceCell::new(),
@@ -248,8 +248,8 @@ impl HttpsEgress {
     async fn call(&self, method: Method, call: &Post, deadline: Instant) -> Result<Bytes, Fault> {
         let slots = timeout_at(deadline, self.slots(call)).await;
         let Ok(_slots) = slots else { return Err(Fault::Busy) };
-        let answer = timeout_at(deadline, self.attempt(method, call)).await;
-        answer.unwrap_or(Err(Fault::TimedOut))
+        let response = timeout_at(deadline, self.attempt(method, call)).await;
+        response.unwrap_or(Err(Fault::TimedOut))
     }
 
     /// Waits for the three permits. Always acquires them in this order, to prevent deadlock.
@@ -275,7 +275,7 @@ impl HttpsEgress {
                 }
             };
             match sender.send(request(method.clone(), call)?).await {
-                Ok(answer) => return self.finish(sender, answer, call).await,
+                Ok(response) => return self.finish(sender, response, call).await,
                 // The server has closed the connection or is about to, as nginx does after 1,000 requests.
                 Err(SendError::Unprocessed(_)) if connections < CONNECTIONS_PER_CALL_MAX => {
                     self.pool.forget_shared(&destination)
@@ -286,9 +286,9 @@ impl HttpsEgress {
     }
 
     /// Reads the response, and returns the connection to the pool if the whole body was read.
-    async fn finish(&self, sender: Sender, answer: http::Response<Incoming>, call: &Post) -> Result<Bytes, Fault> {
-        let status = answer.status();
-        let body = Limited::new(answer.into_body(), EGRESS_ANSWER_BYTES_MAX).collect().await;
+    async fn finish(&self, sender: Sender, response: http::Response<Incoming>, call: &Post) -> Result<Bytes, Fault> {
+        let status = response.status();
+        let body = Limited::new(response.into_body(), EGRESS_RESPONSE_BYTES_MAX).collect().await;
         let body = body.map_err(|error| match error.is::<LengthLimitError>() {
             true => Fault::TooLarge,
             false => Fault::Broken(format!("the answer broke off: {error}")),
@@ -322,14 +322,14 @@ impl Egress for HttpsEgress {
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>> {
         Box::pin(async move {
             let begun = Instant::now();
-            let answer = self.call(Method::POST, &call, begun + call.patience()).await;
-            self.measures.ended(begun.elapsed(), answer.as_ref().err());
-            answer.map_err(|fault| EgressError { url: call.url(), fault })
+            let response = self.call(Method::POST, &call, begun + call.timeout()).await;
+            self.measures.ended(begun.elapsed(), response.as_ref().err());
+            response.map_err(|fault| EgressError { url: call.url(), fault })
         })
     }
 
     fn get(&self, call: Post) -> BoxFuture<'_, Result<Bytes, Fault>> {
-        Box::pin(async move { self.call(Method::GET, &call, Instant::now() + call.patience()).await })
+        Box::pin(async move { self.call(Method::GET, &call, Instant::now() + call.timeout()).await })
     }
 }
 
@@ -356,13 +356,13 @@ fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fa
 }
 
 /// Maximum size of a response body, the same as upstream's for a webhook. A larger response fails the call.
-pub const EGRESS_ANSWER_BYTES_MAX: usize = 3 * 1024 * 1024;
+pub const EGRESS_RESPONSE_BYTES_MAX: usize = 3 * 1024 * 1024;
 /// Maximum timeout of a call. It is the timeout of conversion, and the upper bound of a webhook's `timeoutSeconds`.
-pub(crate) const EGRESS_PATIENCE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const EGRESS_TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of new connections for one call, when the server keeps closing them without processing the request.
 const CONNECTIONS_PER_CALL_MAX: usize = 3;
 /// The timeout of a [`Caller`]'s calls.
-const CALLER_PATIENCE: Duration = Duration::from_secs(10);
+const CALLER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent calls. At this limit or either of the next two, a call waits until its timeout.
 pub(crate) const EGRESS_CALLS_MAX: usize = 512;
 /// Maximum number of concurrent calls for one logical cluster.

@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 
 use super::changes::{Changes, Problem, listed};
 use super::claims;
-use super::definition::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
+use super::crd::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
 use super::offer::{Offer, Resource};
 use hanse_api_http::status::qualified;
-use hanse_api_kinds::binding::{Binding, EXPORT_LABEL, definition_key, hashed};
-use hanse_api_kinds::definitions::{definition_of, names_unchanged};
+use hanse_api_kinds::binding::{Binding, EXPORT_LABEL, crd_key, hashed};
+use hanse_api_kinds::crds::{crd_of, names_unchanged};
 use hanse_api_kinds::stored_object::{set_annotation, set_label};
 use hanse_api_publication::excerpt::{EXPORTS, EXTRA};
 
@@ -31,13 +31,13 @@ struct Party<'a> {
     offer: Option<Offer>,
     /// The storage names that it should serve. `None` if they are unknown; the binding then keeps its current
     /// resources.
-    wanted: Option<BTreeSet<String>>,
+    desired: Option<BTreeSet<String>>,
     /// `status.boundResources`, by storage name.
     bound: BTreeMap<String, Value>,
 }
 
 /// Writes the status of each binding. `status.apiExportClusterName` must already be set.
-pub(super) fn settle(changes: &mut Changes<'_>, bindings: &mut [Value]) {
+pub(super) fn compute_status(changes: &mut Changes<'_>, bindings: &mut [Value]) {
     changes.txn.preconditions.extend(names_unchanged(changes.state, changes.cluster));
     let mut parties: Vec<Party<'_>> = bindings.iter_mut().map(|object| Party::of(changes, object)).collect();
     for at in 0..parties.len() {
@@ -76,12 +76,12 @@ pub(super) fn remaining(changes: &Changes<'_>, binding: &Binding) -> Vec<String>
 /// Releases the resources that a binding should no longer serve: to a successor with the same schema and identity, or
 /// once no object is left.
 fn release(changes: &mut Changes<'_>, parties: &mut [Party<'_>], at: usize) {
-    let Party { wanted: Some(wanted), bound, .. } = &parties[at] else { return };
-    for storage in bound.keys().filter(|storage| !wanted.contains(*storage)).cloned().collect::<Vec<_>>() {
+    let Party { desired: Some(desired), bound, .. } = &parties[at] else { return };
+    for storage in bound.keys().filter(|storage| !desired.contains(*storage)).cloned().collect::<Vec<_>>() {
         let schema = |party: &Party<'_>| party.schema(changes, &storage);
         let own = schema(&parties[at]).unwrap_or_else(|| text(&parties[at].bound[&storage]["schema"]["UID"]));
         let takes = |other: &Party<'_>| {
-            other.wanted.as_ref().is_some_and(|wanted| wanted.contains(&storage)) && schema(other) == Some(own)
+            other.desired.as_ref().is_some_and(|desired| desired.contains(&storage)) && schema(other) == Some(own)
         };
         if let Some(successor) = parties.iter().position(takes) {
             let entry = parties[at].bound.remove_entry(&storage);
@@ -107,14 +107,14 @@ impl<'a> Party<'a> {
         let offered = offer.as_ref().filter(|offer| !offer.identity().is_empty());
         let offered =
             offered.map(|offer| offer.resources().map(|resource| resource.key.namespace().to_owned()).collect());
-        let wanted = if metadata::is_deleting(object) { Some(BTreeSet::new()) } else { offered };
+        let desired = if metadata::is_deleting(object) { Some(BTreeSet::new()) } else { offered };
         let bound = bound_resources(object).map(|(storage, entry)| (storage, entry.clone())).collect();
-        Self { object, export, offer, wanted, bound }
+        Self { object, export, offer, desired, bound }
     }
 
     /// The uid of the schema that its export has for a storage name.
     fn schema<'s>(&self, changes: &Changes<'s>, storage: &str) -> Option<&'s str> {
-        changes.state.get(&definition_key(storage, &self.export)?)?.label(SCHEMA_UID)
+        changes.state.get(&crd_key(storage, &self.export)?)?.label(SCHEMA_UID)
     }
 
     /// Binds each resource of its export whose names are free. Returns the most important problem.
@@ -123,7 +123,7 @@ impl<'a> Party<'a> {
         let mut problems = Vec::new();
         for resource in offer.resources() {
             let (storage, schema) = (resource.key.namespace(), resource.schema);
-            let Some(definition) = changes.state.get(&resource.key) else {
+            let Some(crd) = changes.state.get(&resource.key) else {
                 problems.push((
                     "APIResourceSchemaInvalid",
                     format!("the schema {schema} is missing, or cannot be served: tell the export's owner"),
@@ -133,12 +133,12 @@ impl<'a> Party<'a> {
             if !self.bound.contains_key(storage)
                 && let Err(why) = names.take(changes, &resource, metadata::name(self.object))
             {
-                let outlook = names.outlook(storage, definition.label(SCHEMA_UID).unwrap_or_default());
+                let outlook = names.outlook(storage, crd.label(SCHEMA_UID).unwrap_or_default());
                 problems.push(("NamingConflicts", format!("unable to bind {}: {why}{outlook}", shown_name(storage))));
                 continue;
             }
             let [served, uid, versions] =
-                [SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS].map(|key| definition.label(key).unwrap_or_default());
+                [SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS].map(|key| crd.label(key).unwrap_or_default());
             if is_behind(changes.state, offer, &resource) {
                 problems.push((
                     "SchemaHeldBack",
@@ -175,7 +175,7 @@ impl<'a> Party<'a> {
             object["status"]["phase"] = if problem.is_some() { "Binding" } else { "Bound" }.into();
         }
         object["status"]["boundResources"] = listed(std::mem::take(&mut self.bound).into_values().collect());
-        claims::settle(changes, object, offer.as_ref());
+        claims::compute_status(changes, object, offer.as_ref());
         changes.set_path(object);
         set_label(object, EXPORT_LABEL, &hashed(export));
         if let Some((offer, own)) = offer.as_ref().zip(object["metadata"]["annotations"].as_object_mut()) {
@@ -207,12 +207,9 @@ impl Names {
             for (storage, entry) in &party.bound {
                 let schema = party.schema(changes, storage).unwrap_or_else(|| text(&entry["schema"]["UID"]));
                 names.bound.insert(shown_name(storage).to_owned(), (storage.clone(), schema.to_owned()));
-                let definition = definition_key(storage, &party.export)
-                    .and_then(|key| changes.services.definitions.holder(changes.state, &key));
-                let all = definition
-                    .iter()
-                    .flat_map(|definition| names_of(definition))
-                    .chain([shown_name(storage).to_owned()]);
+                let crd =
+                    crd_key(storage, &party.export).and_then(|key| changes.services.crds.holder(changes.state, &key));
+                let all = crd.iter().flat_map(|crd| names_of(crd)).chain([shown_name(storage).to_owned()]);
                 names.taken.extend(all.map(|name| (name, holder.clone())));
             }
         }
@@ -221,18 +218,18 @@ impl Names {
 
     fn take(&mut self, changes: &Changes<'_>, resource: &Resource<'_>, binding: &str) -> Result<(), String> {
         let Changes { services, state, cluster, .. } = changes;
-        if definition_of(cluster, resource.group, resource.plural).is_some_and(|key| state.get(&key).is_some()) {
+        if crd_of(cluster, resource.group, resource.plural).is_some_and(|key| state.get(&key).is_some()) {
             return Err("a CustomResourceDefinition of this workspace defines it".to_owned());
         }
         if self.groups.insert(resource.group.to_owned()) {
-            for holder in services.definitions.holders(state, cluster, resource.group, "") {
+            for holder in services.crds.holders(state, cluster, resource.group, "") {
                 self.taken.extend(
                     names_of(&holder)
                         .map(|name| (name, format!("the resource {}", holder["status"]["acceptedNames"]["plural"]))),
                 );
             }
         }
-        let own = services.definitions.holder(state, &resource.key).unwrap_or_default();
+        let own = services.crds.holder(state, &resource.key).unwrap_or_default();
         if let Some((name, holder)) = names_of(&own).find_map(|name| self.taken.get_key_value(&name)) {
             return Err(format!("{holder} has the name {name}"));
         }

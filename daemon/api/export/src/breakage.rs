@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use hanse_base::id::{ClusterId, GroupId, Revision};
-use hanse_schema::definition::compile::Definition;
+use hanse_schema::crd::compile::Crd;
 use hanse_schema::export::{BINDINGS, change, provider_of};
 use hanse_schema::value::text;
 use hanse_store::state::State;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use hanse_api_context::services::Services;
 use hanse_api_http::body::Body;
-use hanse_api_http::federation::{Carried, CarriedAnswer};
+use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::scope;
 
@@ -18,7 +18,7 @@ use hanse_api_publication::excerpt::scope;
 pub const TARGET: &str = "/exports/v1/broken";
 /// The maximum number of objects that one region reports.
 const NAMED_MAX: usize = 10;
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The first objects of the export's consumers in this group that the CRD `spec` would break, each with the reason.
 /// Skips objects that were written and bound at or before revision `after`.
@@ -33,7 +33,7 @@ pub(super) async fn here(
     if state.count(&all) == 0 {
         return broken;
     }
-    let kinds = Definition::compile(spec).map(|definition| definition.kinds()).unwrap_or_default();
+    let kinds = Crd::compile(spec).map(|crd| crd.kinds()).unwrap_or_default();
     for (key, object) in state.list(&all, None) {
         let cluster = key.cluster();
         let is_new = object.revision() > after || state.last_change(&cluster, BINDINGS) > after;
@@ -65,9 +65,9 @@ pub(super) async fn everywhere(
     let others: Vec<_> = services.federation.regions().into_iter().filter(|region| !region.local).collect();
     let question = json!({"export": export, "spec": spec}).to_string();
     let asking = join_all(others.iter().map(|region| ask(services, &region.group, &question)));
-    let (answers, mut broken) = tokio::join!(asking, here(services, state, export, spec, Revision::default()));
-    for (region, answer) in others.iter().zip(answers) {
-        match answer {
+    let (responses, mut broken) = tokio::join!(asking, here(services, state, export, spec, Revision::default()));
+    for (region, response) in others.iter().zip(responses) {
+        match response {
             Some(named) => broken.extend(named.into_iter().take(NAMED_MAX)),
             None => warnings.push(format!(
                 "region {} gave no answer: it keeps the old schema if the new one breaks its objects",
@@ -79,29 +79,29 @@ pub(super) async fn everywhere(
 }
 
 /// Handles another region's check. Serves only the provider's home, because the reasons reveal the content of objects.
-pub async fn answer(services: &Services, from: &GroupId, question: &[u8]) -> CarriedAnswer {
+pub async fn respond(services: &Services, from: &GroupId, question: &[u8]) -> ForwardedResponse {
     let question = parsed(question).unwrap_or_default();
     let provider = provider_of(text(&question["spec"]["boundAs"])).and_then(|cluster| ClusterId::new(cluster).ok());
-    let (status, broken) = match services.federation.local().read().await {
+    let (status, broken) = match services.federation.local().read_linearizable().await {
         Ok(state) if provider.is_some_and(|cluster| state.home_of(&cluster) == Some(from)) => {
             (200, here(services, &state, text(&question["export"]), &question["spec"], Revision::default()).await)
         }
         Ok(_) => (403, Vec::new()),
         Err(_) => (503, Vec::new()),
     };
-    CarriedAnswer { status, headers: Vec::new(), body: Body::whole(json!(broken).to_string().into()) }
+    ForwardedResponse { status, headers: Vec::new(), body: Body::whole(json!(broken).to_string().into()) }
 }
 
 /// Whether a logical cluster binds a storage name through this export.
 pub(super) fn binds(services: &Services, state: &State, cluster: &ClusterId, storage: &str, export: &str) -> bool {
     services
-        .definitions
+        .crds
         .bindings(state, cluster)
         .iter()
         .any(|binding| binding.export == export && binding.resources.iter().any(|own| own == storage))
 }
 
 async fn ask(services: &Services, group: &GroupId, question: &str) -> Option<Vec<String>> {
-    let request = Carried::internal(TARGET, question.to_owned());
-    services.federation.carry(group, request).await.ok()?.json(ANSWER_BYTES_MAX).await
+    let request = ForwardedRequest::internal(TARGET, question.to_owned());
+    services.federation.forward(group, request).await.ok()?.json(RESPONSE_BYTES_MAX).await
 }

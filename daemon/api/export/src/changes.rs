@@ -14,7 +14,7 @@ use hanse_store::txn::{Operation, Precondition, Txn};
 use serde_json::{Value, json};
 
 use hanse_api_context::services::Services;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::PATH_ANNOTATION;
 use hanse_api_kinds::stored_object::{self, annotate_cluster, parsed, set_annotation};
 use hanse_api_publication::excerpt::scope;
@@ -48,9 +48,9 @@ impl<'a> Changes<'a> {
 
     /// Writes an object of a built-in kind, unless it is already stored unchanged. Creates no objects in a terminating
     /// logical cluster.
-    pub(super) fn put(&mut self, resource: &str, mut object: Value) -> Result<(), Failure> {
+    pub(super) fn put(&mut self, resource: &str, mut object: Value) -> Result<(), ApiError> {
         let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
-        let kind = by_storage(group, plural).ok_or(Failure::NoSuchPath)?;
+        let kind = by_storage(group, plural).ok_or(ApiError::NoSuchPath)?;
         let key = self.key(resource, metadata::namespace(&object), metadata::name(&object))?;
         if self.state.get(&key).is_none() {
             if self.is_ending() {
@@ -119,8 +119,8 @@ impl<'a> Changes<'a> {
         self.txn.operations.len() >= self.operations_max || self.bytes >= BYTES_MAX
     }
 
-    pub(super) fn key(&self, resource: &str, namespace: &str, name: &str) -> Result<Key, Failure> {
-        Key::new(resource, self.cluster, namespace, name).map_err(|error| Failure::BadRequest(error.to_string()))
+    pub(super) fn key(&self, resource: &str, namespace: &str, name: &str) -> Result<Key, ApiError> {
+        Key::new(resource, self.cluster, namespace, name).map_err(|error| ApiError::BadRequest(error.to_string()))
     }
 
     pub(super) fn get(&self, resource: &str, namespace: &str, name: &str) -> Option<Value> {
@@ -147,7 +147,7 @@ impl<'a> Changes<'a> {
     }
 }
 
-pub(super) fn canonical(kind: &Kind, object: &Value) -> Result<Value, Failure> {
+pub(super) fn canonical(kind: &Kind, object: &Value) -> Result<Value, ApiError> {
     Ok(redecode(kind.stored(), object, FieldValidation::Ignore)?.value)
 }
 

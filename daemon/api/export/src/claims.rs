@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::changes::{Changes, Problem, listed};
 use super::offer::Offer;
 use hanse_api_http::status::qualified;
-use hanse_api_kinds::binding::{Binding, CLAIMED, Claim, definition_by_identity, hashed};
+use hanse_api_kinds::binding::{Binding, CLAIMED, Claim, crd_by_identity, hashed};
 use hanse_api_kinds::stored_object::{parsed, set_label};
 use hanse_api_publication::excerpt::scope;
 
@@ -43,7 +43,7 @@ pub(super) fn problem<'a>(
         let why = match claim.storage() {
             None if claim.export.is_object() => "the export that it names is not there",
             None => "it is no built-in resource that can be claimed; give identityHash or export",
-            Some(start) if start.ends_with(':') && definition_by_identity(state, &start).is_none() => {
+            Some(start) if start.ends_with(':') && crd_by_identity(state, &start).is_none() => {
                 "no export with this identity offers it"
             }
             Some(_) => return None,
@@ -55,7 +55,7 @@ pub(super) fn problem<'a>(
 
 /// Writes the claims that both sides agree on into a binding's status, with the verbs that both list. A rejection takes
 /// precedence over an acceptance.
-pub(super) fn settle(changes: &mut Changes<'_>, binding: &mut Value, offer: Option<&Offer>) {
+pub(super) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, offer: Option<&Offer>) {
     let asked: Vec<_> = offer.into_iter().flat_map(Offer::claims).collect();
     let decisions: Vec<_> = PermissionClaim::all(binding).collect();
     let applied = listed(asked.iter().filter_map(|claim| applied(claim, &decisions)).collect());
@@ -98,7 +98,7 @@ pub(super) fn label(bindings: &[Binding], storage: &str, object: &mut Value) {
             metadata::remove_field(object, "labels");
         }
     }
-    for (key, value) in wanted(bindings, storage, (metadata::namespace(object), metadata::name(object)), |key| {
+    for (key, value) in desired(bindings, storage, (metadata::namespace(object), metadata::name(object)), |key| {
         metadata::label(object, key)
     }) {
         set_label(object, key, value);
@@ -109,7 +109,7 @@ pub(super) fn label(bindings: &[Binding], storage: &str, object: &mut Value) {
 pub(super) fn is_mislabelled(bindings: &[Binding], key: &Key, object: &Object) -> bool {
     let own = object.labels().iter().map(|(key, value)| (&**key, &**value)).filter(|(key, _)| key.starts_with(CLAIMED));
     let plain = |label: &str| object.label(label).filter(|_| !label.starts_with(CLAIMED));
-    !own.eq(wanted(bindings, key.resource(), (key.namespace(), key.name()), plain)) && key.resource() != WORKSPACES
+    !own.eq(desired(bindings, key.resource(), (key.namespace(), key.name()), plain)) && key.resource() != WORKSPACES
 }
 
 pub(super) fn mislabelled<'a>(
@@ -151,7 +151,7 @@ fn is_of_server(finalizer: &str) -> bool {
 
 /// Corrects the claim labels of a logical cluster's objects.
 pub(super) fn relabel(changes: &mut Changes<'_>) {
-    let bindings = changes.services.definitions.bindings(changes.state, changes.cluster);
+    let bindings = changes.services.crds.bindings(changes.state, changes.cluster);
     for (key, object) in mislabelled(changes, &bindings) {
         if changes.is_full() {
             return;
@@ -163,7 +163,7 @@ pub(super) fn relabel(changes: &mut Changes<'_>) {
     }
 }
 
-fn wanted<'a, 'l>(
+fn desired<'a, 'l>(
     bindings: &'a [Binding],
     storage: &str,
     place: (&str, &str),

@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 
 use super::changes::{Changes, listed};
 use super::offer::{Offer, provider};
-use super::{binding, claims, definition, system};
+use super::{binding, claims, crd, system};
 use hanse_api_context::Context;
 use hanse_api_http::lifecycle::INITIALIZING;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};
 use hanse_api_kinds::reference::as_pinned;
 use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
@@ -37,17 +37,17 @@ pub async fn first(
     context: &Context<'_>,
     id: &ClusterId,
     exports: &[DefaultExport],
-) -> Result<(Vec<(Key, Draft)>, bool), Failure> {
+) -> Result<(Vec<(Key, Draft)>, bool), ApiError> {
     if exports.is_empty() {
         return Ok((Vec::new(), true));
     }
     for export in exports {
-        Box::pin(definition::catch_up(context.services, context.user, &export.cluster, &export.name)).await?;
+        Box::pin(crd::catch_up(context.services, context.user, &export.cluster, &export.name)).await?;
     }
-    let state = context.home.read().await?;
+    let state = context.home.read_linearizable().await?;
     let (mut changes, mut bindings) = (Changes::new(context.services, &state, id), Vec::new());
     exports.iter().for_each(|export| add(&changes, &mut bindings, export));
-    binding::settle(&mut changes, &mut bindings);
+    binding::compute_status(&mut changes, &mut bindings);
     let are_bound = are_bound(&bindings);
     bindings.into_iter().try_for_each(|binding| changes.put(BINDINGS, binding))?;
     let object = |operation| if let Operation::Put(key, draft) = operation { Some((key, draft)) } else { None };
@@ -84,11 +84,11 @@ pub(super) fn maintain(changes: &Changes<'_>, bindings: &mut Vec<Value>) {
 }
 
 /// Removes the initializer `system:apibindings` once all bindings are bound.
-pub(super) fn initialized(changes: &mut Changes<'_>, bindings: &[Value]) -> Result<(), Failure> {
+pub(super) fn initialized(changes: &mut Changes<'_>, bindings: &[Value]) -> Result<(), ApiError> {
     let Some(mut description) = waiting_description(changes).filter(|_| are_bound(bindings)) else { return Ok(()) };
     description["status"]["initializers"] =
         listed(pending(&description, &INITIALIZING).filter(|name| *name != INITIALIZER).map(Value::from).collect());
-    logical_cluster::settle(&mut description);
+    logical_cluster::compute_status(&mut description);
     changes.put(LOGICAL_CLUSTERS, description)
 }
 

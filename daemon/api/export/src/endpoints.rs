@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use super::changes::{Changes, listed, owned_by};
 use super::offer::Offer;
 use hanse_api_http::request::EXPORT_SERVICE;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::{EXPORT_LABEL, hashed};
 use hanse_api_kinds::stored_object::{parsed, set_label};
 use hanse_api_kinds::{reference, shard};
@@ -32,7 +32,7 @@ pub(super) fn regions(state: &State) -> Vec<(Value, String)> {
 }
 
 /// Creates the default slice, named after the export, if it is missing.
-pub(super) fn default_slice(changes: &mut Changes<'_>, export: &Value) -> Result<(), Failure> {
+pub(super) fn default_slice(changes: &mut Changes<'_>, export: &Value) -> Result<(), ApiError> {
     let name = metadata::name(export);
     let is_unwanted = metadata::is_deleting(export)
         || metadata::annotation(export, "apiexports.apis.kcp.io/skip-endpointslice").is_some();
@@ -45,7 +45,7 @@ pub(super) fn default_slice(changes: &mut Changes<'_>, export: &Value) -> Result
     changes.put(SLICES, slice)
 }
 
-pub(super) fn settle_slice(changes: &mut Changes<'_>, slice: &mut Value) {
+pub(super) fn compute_slice_status(changes: &mut Changes<'_>, slice: &mut Value) {
     reference::pin(changes.state, slice);
     let pinned = reference::as_pinned(changes.state, slice);
     let offer = Offer::referred(
@@ -84,7 +84,7 @@ fn write_slice(changes: &mut Changes<'_>, slice: &mut Value, export: Option<(&st
 }
 
 /// Maintains one Partition for each combination of values that the selected regions have in the set's dimensions.
-pub(super) fn settle_set(changes: &mut Changes<'_>, set: &mut Value) -> Result<(), Failure> {
+pub(super) fn compute_set_status(changes: &mut Changes<'_>, set: &mut Value) -> Result<(), ApiError> {
     if metadata::is_deleting(set) {
         return Ok(());
     }
@@ -110,17 +110,17 @@ pub(super) fn settle_set(changes: &mut Changes<'_>, set: &mut Value) -> Result<(
             selector,
         ))
     };
-    let mut wanted: BTreeMap<String, Value> = regions.iter().filter_map(partition).collect();
-    set["status"]["count"] = wanted.len().into();
+    let mut desired: BTreeMap<String, Value> = regions.iter().filter_map(partition).collect();
+    set["status"]["count"] = desired.len().into();
     for key in
         changes.state.dependents(changes.cluster, metadata::uid(set), None).filter(|key| key.resource() == PARTITIONS)
     {
-        if !wanted.contains_key(key.name()) {
+        if !desired.contains_key(key.name()) {
             changes.delete(key);
         }
     }
-    wanted.retain(|name, _| changes.get(PARTITIONS, "", name).is_none());
-    for (name, selector) in wanted {
+    desired.retain(|name, _| changes.get(PARTITIONS, "", name).is_none());
+    for (name, selector) in desired {
         changes.put(
             PARTITIONS,
             json!({"metadata": {"name": name, "ownerReferences": owned_by(set)}, "spec": {"selector": selector}}),

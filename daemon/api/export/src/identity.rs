@@ -12,15 +12,15 @@ use serde_json::{Value, json};
 
 use super::changes::Changes;
 use super::offer::Offer;
-use super::{claims, definition, endpoints};
-use hanse_api_http::status::Failure;
+use super::{claims, crd, endpoints};
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::permission_claim::identity_hash;
 
 /// The namespace of the identity Secrets that the server creates.
 const NAMESPACE: &str = "kcp-system";
 
 /// Fills in the server-computed fields of `export`. `old` is the stored export, or null for a new one.
-pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value) -> Result<(), Failure> {
+pub(super) fn compute_status(changes: &mut Changes<'_>, export: &mut Value, old: &Value) -> Result<(), ApiError> {
     if export["spec"]["identity"].get("secretRef").is_none() {
         export["spec"]["identity"] = old["spec"]["identity"].clone();
     }
@@ -57,7 +57,7 @@ pub(super) fn settle(changes: &mut Changes<'_>, export: &mut Value, old: &Value)
     }
     let problem = claims::problem(changes.state, PermissionClaim::all(export), Vec::new());
     changes.set_condition(export, "PermissionClaimsValid", problem.as_ref());
-    let problem = definition::problem(changes.state, &Offer::of(changes.state, changes.cluster, export.clone()), old);
+    let problem = crd::problem(changes.state, &Offer::of(changes.state, changes.cluster, export.clone()), old);
     changes.set_condition(export, "SchemasValid", problem.as_ref());
     changes.set_path(export);
     endpoints::default_slice(changes, export)
@@ -74,7 +74,7 @@ fn is_repointed(claim: &PermissionClaim<'_>, old: &Value) -> bool {
         })
 }
 
-fn make_secret(changes: &mut Changes<'_>, name: &str) -> Result<Value, Failure> {
+fn make_secret(changes: &mut Changes<'_>, name: &str) -> Result<Value, ApiError> {
     if changes.get("namespaces", "", NAMESPACE).is_none() {
         let metadata = json!({"name": NAMESPACE, "labels": {"kubernetes.io/metadata.name": NAMESPACE}});
         changes.put(

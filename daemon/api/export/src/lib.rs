@@ -17,7 +17,7 @@
 //!
 //! This crate must not know the verbs or routing: they call it.
 //!
-//! Reading order: `changes`, `offer`, `definition` with `breakage`, `claims`, `binding`, `identity`, `endpoints`,
+//! Reading order: `changes`, `offer`, `crd` with `breakage`, `claims`, `binding`, `identity`, `endpoints`,
 //! `write`, [`reconciler`].
 
 mod changes;
@@ -26,7 +26,7 @@ pub mod system;
 pub mod offer;
 
 pub mod breakage;
-pub mod definition;
+pub mod crd;
 
 pub mod claims;
 

@@ -1,7 +1,7 @@
 //! The maximal permission policy of an export: the provider's RBAC sets an upper bound on what consumers may do with
 //! its resources.
 
-use hanse_schema::export::BOUND_DEFINITIONS;
+use hanse_schema::export::BOUND_CRDS;
 use hanse_store::key::Key;
 
 use super::offer::Offer;
@@ -10,7 +10,7 @@ use hanse_api_authz::decision::Rights;
 use hanse_api_authz::identity::Identity;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 const PREFIX: &str = "apis.kcp.io:binding:";
 
@@ -18,15 +18,15 @@ const PREFIX: &str = "apis.kcp.io:binding:";
 /// because consumers' namespaces do not exist in the provider's workspace.
 pub async fn check(
     services: &Services,
-    definition: &Key,
+    crd: &Key,
     user: &User,
     cluster: &str,
     action: &Action<'_>,
-) -> Result<(), Failure> {
-    if definition.resource() != BOUND_DEFINITIONS || user.is_administrator() {
+) -> Result<(), ApiError> {
+    if crd.resource() != BOUND_CRDS || user.is_administrator() {
         return Ok(());
     }
-    let offer = Offer::named(services, &services.federation.local().view(), definition.name());
+    let offer = Offer::named(services, &services.federation.local().read_local(), crd.name());
     let Some(offer) = offer.filter(Offer::has_maximal_policy) else {
         return Ok(());
     };

@@ -16,7 +16,7 @@ use super::system;
 use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::look;
 use hanse_api_http::request::ClusterText;
-use hanse_api_kinds::binding::definition_key;
+use hanse_api_kinds::binding::crd_key;
 use hanse_api_publication::copy::Origin;
 use hanse_api_publication::excerpt::EXPORTS;
 
@@ -91,7 +91,7 @@ impl Offer {
                 return None;
             }
             let storage = storage_name((group, plural), self.identity(), self.origin.cluster.as_str());
-            Some(Resource { group, plural, schema, key: definition_key(&storage, &self.id())? })
+            Some(Resource { group, plural, schema, key: crd_key(&storage, &self.id())? })
         })
     }
 }

@@ -13,7 +13,7 @@ use hanse_base::id::{ClusterId, Revision};
 use hanse_base::net::BoxFuture;
 use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::{self, Wake};
-use hanse_schema::export::{BINDINGS, BOUND_DEFINITIONS, provider_of};
+use hanse_schema::export::{BINDINGS, BOUND_CRDS, provider_of};
 use hanse_schema::metadata;
 use hanse_store::history::{Event, EventKind};
 use hanse_store::home::HomeError;
@@ -26,11 +26,11 @@ use tokio::time::Instant;
 use super::changes::Changes;
 use super::endpoints::{PARTITION_SETS, PARTITIONS, SLICES};
 use super::offer::Offer;
-use super::{binding, claims, defaults, definition, endpoints, identity, unbinding};
+use super::{binding, claims, crd, defaults, endpoints, identity, unbinding};
 use hanse_api_context::services::Services;
-use hanse_api_http::status::Failure;
-use hanse_api_kinds::binding::{EXPORT_LABEL, definitions_scope, hashed};
-use hanse_api_kinds::definitions::DEFINITIONS;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::binding::{EXPORT_LABEL, crds_scope, hashed};
+use hanse_api_kinds::crds::CRDS;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::shard::SHARDS;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
@@ -89,15 +89,15 @@ impl ExportReconciler {
     ///
     /// # Errors
     /// The group is unavailable.
-    pub async fn step(&mut self) -> Result<bool, Failure> {
+    pub async fn step(&mut self) -> Result<bool, ApiError> {
         let home = Arc::clone(self.services.federation.local());
-        self.note(&home.view());
+        self.note(&home.read_local());
         self.providers
             .extend(self.held_back.iter().filter(|(_, at)| **at <= Instant::now()).map(|(cluster, _)| cluster.clone()));
         while let Some(provider) = self.providers.pop_first() {
-            self.serve(&home.view(), provider).await?;
+            self.serve(&home.read_local(), provider).await?;
         }
-        let state = home.view();
+        let state = home.read_local();
         self.note(&state);
         self.spread(&state);
         let after = self.last.take().map_or(Bound::Unbounded, Bound::Excluded);
@@ -127,7 +127,7 @@ impl ExportReconciler {
         }
         if self.due.is_empty() && std::mem::take(&mut self.unoffered.1) {
             for key in std::mem::take(&mut self.unoffered.0) {
-                if !definition::collect(&self.services, &home.view(), &key).await? {
+                if !crd::collect(&self.services, &home.read_local(), &key).await? {
                     self.unoffered.0.insert(key);
                 }
             }
@@ -137,7 +137,7 @@ impl ExportReconciler {
 
     /// A group without exports and bindings wakes for these kinds only. Otherwise any object may need a claim label.
     fn changes(&self) -> wake::Changes {
-        let state = self.services.federation.local().view();
+        let state = self.services.federation.local().read_local();
         let seen = self.seen.unwrap_or_default();
         let copies = copy::stored_as(EXPORTS);
         let scopes: Vec<_> = KINDS.into_iter().chain([&*copies]).map(|resource| scope(resource, None)).collect();
@@ -150,10 +150,10 @@ impl ExportReconciler {
 
     fn note(&mut self, state: &State) {
         match self.seen.replace(state.revision()).map(|seen| state.events_after(seen)) {
-            Some(Ok(events)) => events.for_each(|event| self.notice(state, event)),
+            Some(Ok(events)) => events.for_each(|event| self.enqueue_for(state, event)),
             _ => {
                 self.all_with(state, &KINDS);
-                self.unoffered = (state.list(&definitions_scope(), None).map(|(key, _)| key.clone()).collect(), true);
+                self.unoffered = (state.list(&crds_scope(), None).map(|(key, _)| key.clone()).collect(), true);
                 for resource in [EXPORTS, &copy::stored_as(EXPORTS)] {
                     self.providers.extend(
                         state
@@ -170,7 +170,7 @@ impl ExportReconciler {
         }
     }
 
-    fn notice(&mut self, state: &State, event: &Event) {
+    fn enqueue_for(&mut self, state: &State, event: &Event) {
         let (key, cluster) = (&event.key, event.key.cluster());
         let (resource, origin) = copy::original(key);
         if matches!(resource, EXPORTS | SCHEMAS | CONVERSIONS) {
@@ -179,7 +179,7 @@ impl ExportReconciler {
         match resource {
             EXPORTS => drop(self.exports.insert(format!("{origin}:{}", key.name()))),
             SCHEMAS | CONVERSIONS => self.all_naming(state, origin, key.name()),
-            BOUND_DEFINITIONS => {
+            BOUND_CRDS => {
                 self.exports.insert(key.name().to_owned());
                 if event.kind == EventKind::Deleted {
                     self.all_with(state, &[EXPORTS]);
@@ -198,12 +198,12 @@ impl ExportReconciler {
             BINDINGS | EXPORTS | SCHEMAS | CONVERSIONS | SLICES | PARTITION_SETS | PARTITIONS => true,
             LOGICAL_CLUSTERS if event.kind == EventKind::Modified => true,
             "secrets" if state.count(&scope(EXPORTS, Some(&cluster))) > 0 => true,
-            DEFINITIONS if self.waiting.contains(&cluster) => true,
+            CRDS if self.waiting.contains(&cluster) => true,
             _ if self.waiting.contains(&cluster) && state.cluster(&cluster).is_some_and(|own| own.deleting) => true,
             storage if event.kind == EventKind::Deleted => {
                 provider_of(storage).is_some() && self.waiting.contains(&cluster)
             }
-            _ => claims::is_mislabelled(&self.services.definitions.bindings(state, &cluster), key, &event.object),
+            _ => claims::is_mislabelled(&self.services.crds.bindings(state, &cluster), key, &event.object),
         };
         if is_due {
             self.due.entry(cluster).or_default();
@@ -241,22 +241,18 @@ impl ExportReconciler {
         }
         self.due.extend(self.waiting.iter().map(|cluster| (cluster.clone(), 0)));
         self.unoffered.0.extend(
-            state
-                .list(&definitions_scope(), None)
-                .map(|(key, _)| key)
-                .filter(|key| exports.contains(key.name()))
-                .cloned(),
+            state.list(&crds_scope(), None).map(|(key, _)| key).filter(|key| exports.contains(key.name())).cloned(),
         );
         self.unoffered.1 = true;
     }
 
-    async fn serve(&mut self, state: &State, provider: ClusterId) -> Result<(), Failure> {
+    async fn serve(&mut self, state: &State, provider: ClusterId) -> Result<(), ApiError> {
         // A copy can arrive before the tree names its logical cluster.
         let is_known = state.home_of(&provider).is_some() || state.tree().get(&provider).is_some();
         let (mut is_done, begun) = (is_known, Instant::now());
         for (key, _) in state.list(&Origin::of(state, &provider).scope(EXPORTS), None) {
             if let Some(offer) = Offer::find(&self.services, state, &provider, key.name()) {
-                is_done &= definition::update(&self.services, state, &offer).await?;
+                is_done &= crd::update(&self.services, state, &offer).await?;
             }
         }
         self.held_back.remove(&provider);
@@ -306,7 +302,7 @@ impl Reconciler for ExportReconciler {
 
 /// Builds the next transaction for one logical cluster. Relabelling gets its own transaction, so that no key is written
 /// twice.
-fn reconcile(changes: &mut Changes<'_>) -> Result<(), Failure> {
+fn reconcile(changes: &mut Changes<'_>) -> Result<(), ApiError> {
     unbinding::remove_unserved(changes);
     if changes.txn.operations.is_empty() {
         claims::relabel(changes);
@@ -316,7 +312,7 @@ fn reconcile(changes: &mut Changes<'_>) -> Result<(), Failure> {
     }
     let mut bindings = changes.all(BINDINGS);
     defaults::maintain(changes, &mut bindings);
-    binding::settle(changes, &mut bindings);
+    binding::compute_status(changes, &mut bindings);
     defaults::initialized(changes, &bindings)?;
     for object in bindings {
         if metadata::is_deleting(&object) { unbinding::step(changes, object) } else { changes.put(BINDINGS, object) }?;
@@ -326,9 +322,9 @@ fn reconcile(changes: &mut Changes<'_>) -> Result<(), Failure> {
             let mut object = old.clone();
             match resource {
                 _ if changes.is_full() => return Ok(()),
-                EXPORTS => identity::settle(changes, &mut object, &old)?,
-                SLICES => endpoints::settle_slice(changes, &mut object),
-                _ => endpoints::settle_set(changes, &mut object)?,
+                EXPORTS => identity::compute_status(changes, &mut object, &old)?,
+                SLICES => endpoints::compute_slice_status(changes, &mut object),
+                _ => endpoints::compute_set_status(changes, &mut object)?,
             }
             changes.put(resource, object)?;
         }

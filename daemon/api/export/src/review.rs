@@ -9,16 +9,16 @@ use super::offer::Offer;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
-use hanse_api_http::status::{Failure, qualified};
+use hanse_api_http::status::{ApiError, qualified};
 use hanse_api_kinds::binding::{Binding, Claim};
 
 /// Whether the export grants the user the `resourceAttributes` of a review. Claim selectors are ignored.
 ///
 /// # Errors
 /// The export no longer exists, or the RBAC of its workspace is unavailable.
-pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Result<bool, Failure> {
-    let (services, state) = (context.services, context.home.read().await?);
-    let (offer, cluster) = Offer::named(services, &state, export).zip(context.cluster).ok_or(Failure::NoSuchPath)?;
+pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Result<bool, ApiError> {
+    let (services, state) = (context.services, context.home.read_linearizable().await?);
+    let (offer, cluster) = Offer::named(services, &state, export).zip(context.cluster).ok_or(ApiError::NoSuchPath)?;
     let (verb, resource) = (text(&asked["verb"]), resource_of(asked));
     let name = qualified(resource.0, resource.1);
     let claimed = offer.claims().find(|claim| claim.resource == resource).and_then(|claim| claim.storage());
@@ -29,7 +29,7 @@ pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Resul
     };
     let opens = |binding: &Binding| binding.storage(&name).is_some() || binding.claims.iter().any(is_accepted);
     let is_open = resource == (GROUP, "apibindings") && matches!(verb, "get" | "list" | "watch")
-        || services.definitions.bindings(&state, cluster).iter().any(|own| own.export == export && opens(own));
+        || services.crds.bindings(&state, cluster).iter().any(|own| own.export == export && opens(own));
     if !is_open || !matches!(text(&asked["subresource"]), "" | "status" | "scale") {
         return Ok(false);
     }

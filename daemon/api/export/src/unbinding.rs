@@ -7,14 +7,14 @@ use serde_json::Value;
 
 use super::binding::{FINALIZER, remaining};
 use super::changes::Changes;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::Binding;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::scope;
 
 /// Deletes the binding's objects or waits, according to its `deletionPolicy`, and removes the finalizer once it serves
 /// nothing. Deleting the workspace deletes the objects under either policy.
-pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), Failure> {
+pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), ApiError> {
     let binding = Binding::of(&object);
     let problem = match remaining(changes, &binding).join(", ") {
         left if left.is_empty() => None,
@@ -45,7 +45,7 @@ pub(super) fn remove_unserved(changes: &mut Changes<'_>) {
         return;
     }
     let (state, cluster) = (changes.state, changes.cluster);
-    let bindings = changes.services.definitions.bindings(state, cluster);
+    let bindings = changes.services.crds.bindings(state, cluster);
     let is_served = |storage: &str| bindings.iter().any(|binding| binding.resources.iter().any(|own| own == storage));
     for storage in state.cluster_resources(cluster).filter(|own| provider_of(own).is_some() && !is_served(own)) {
         for (key, _) in state.list(&scope(storage, Some(cluster)), None) {
@@ -57,7 +57,7 @@ pub(super) fn remove_unserved(changes: &mut Changes<'_>) {
     }
 }
 
-fn delete_all(changes: &mut Changes<'_>, storage: &str) -> Result<(), Failure> {
+fn delete_all(changes: &mut Changes<'_>, storage: &str) -> Result<(), ApiError> {
     for (key, object) in
         changes.state.list(&scope(storage, Some(changes.cluster)), None).filter(|(_, object)| !object.deleting())
     {

@@ -5,7 +5,7 @@ use hanse_api_kinds::path_reference::PathReference;
 use hanse_base::id::ClusterId;
 use hanse_schema::cause::Cause;
 use hanse_schema::export::{BINDINGS, GROUP, bound_export};
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use hanse_store::state::State;
@@ -16,13 +16,13 @@ use super::changes::{Changes, canonical};
 use super::endpoints::{PARTITION_SETS, SLICES};
 use super::offer::names_schema;
 use super::offer::{Offer, provider};
-use super::{binding, breakage, claims, definition, endpoints, identity};
+use super::{binding, breakage, claims, crd, endpoints, identity};
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::{Binding, Claim};
-use hanse_api_kinds::definitions::Settled;
+use hanse_api_kinds::crds::StatusCommit;
 use hanse_api_kinds::reference;
 use hanse_api_kinds::stored_object::set_label;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
@@ -35,21 +35,21 @@ const BINDINGS_MAX: u64 = 1_000;
 ///
 /// # Errors
 /// 403 without `bind` or outside a claim; 422 for a schema that breaks objects; 503 if the request must be retried.
-pub async fn settle(
+pub async fn complete(
     context: &Context<'_>,
     object: &mut Value,
     old: &Value,
-    settled: &mut Settled,
+    settled: &mut StatusCommit,
     warnings: &mut Vec<String>,
-) -> Result<(), Failure> {
+) -> Result<(), ApiError> {
     let Some(cluster) = context.cluster else { return Ok(()) };
-    if let Some(key) = context.kind.bound_as().and(context.view.found().definition.as_ref())
-        && definition::is_fenced(context.services, &context.home.view(), key)
+    if let Some(key) = context.kind.bound_as().and(context.view.found().crd.as_ref())
+        && crd::is_fenced(context.services, &context.home.read_local(), key)
     {
-        Box::pin(definition::switched(context.services, key)).await;
+        Box::pin(crd::switched(context.services, key)).await;
     }
-    let (state, storage) = (context.home.view(), context.storage());
-    let bindings = context.services.definitions.bindings(&state, cluster);
+    let (state, storage) = (context.home.read_local(), context.storage());
+    let bindings = context.services.crds.bindings(&state, cluster);
     if let Some(claim) = context.claim {
         within(context, claim, object)?;
     }
@@ -71,7 +71,7 @@ pub async fn settle(
 
 /// Restricts a provider's write to objects that its claim covers. As in kcp, the object gets the labels that the
 /// claim's selector requires.
-fn within(context: &Context<'_>, claim: &Claim, object: &mut Value) -> Result<(), Failure> {
+fn within(context: &Context<'_>, claim: &Claim, object: &mut Value) -> Result<(), ApiError> {
     for (key, value) in claim.labels.as_object().into_iter().flatten() {
         if metadata::label(object, key).is_none() {
             set_label(object, key, text(value));
@@ -91,16 +91,16 @@ fn still_bound(
     bindings: &[Binding],
     object: &Value,
     old: &Value,
-) -> Result<Vec<Precondition>, Failure> {
+) -> Result<Vec<Precondition>, ApiError> {
     let found = context.view.found();
-    let key = found.definition.as_ref().filter(|key| state.get(key).is_some() && !found.is_outdated(state));
-    let key = key.ok_or_else(|| Failure::Unavailable("the export has just changed, please try again".to_owned()))?;
+    let key = found.crd.as_ref().filter(|key| state.get(key).is_some() && !found.is_outdated(state));
+    let key = key.ok_or_else(|| ApiError::Unavailable("the export has just changed, please try again".to_owned()))?;
     let mut conditions = vec![Precondition::At(key.clone(), found.since)];
     if let Some(cluster) = context.cluster.filter(|_| old.is_null()) {
         let binding = bindings
             .iter()
             .find(|binding| binding.resources.iter().any(|own| own == key.namespace()))
-            .ok_or(Failure::NoSuchPath)?;
+            .ok_or(ApiError::NoSuchPath)?;
         expect_open(context, binding, object)?;
         conditions.push(Precondition::ResourceUnchanged {
             cluster: cluster.clone(),
@@ -115,14 +115,14 @@ fn still_bound(
 ///
 /// # Errors
 /// 403.
-pub fn may_create(context: &Context<'_>, object: &Value) -> Result<(), Failure> {
+pub fn may_create(context: &Context<'_>, object: &Value) -> Result<(), ApiError> {
     let Some((cluster, storage)) = context.cluster.zip(context.kind.bound_as()) else { return Ok(()) };
-    let bindings = context.services.definitions.bindings(&context.home.view(), cluster);
+    let bindings = context.services.crds.bindings(&context.home.read_local(), cluster);
     let binding = bindings.iter().find(|binding| binding.resources.iter().any(|own| own == storage));
     binding.map_or(Ok(()), |binding| expect_open(context, binding, object))
 }
 
-fn expect_open(context: &Context<'_>, binding: &Binding, object: &Value) -> Result<(), Failure> {
+fn expect_open(context: &Context<'_>, binding: &Binding, object: &Value) -> Result<(), ApiError> {
     if !binding.deletes {
         return Ok(());
     }
@@ -135,9 +135,9 @@ async fn own_kind(
     object: &mut Value,
     old: &Value,
     warnings: &mut Vec<String>,
-) -> Result<Settled, Failure> {
+) -> Result<StatusCommit, ApiError> {
     let (services, storage) = (context.services, context.storage());
-    if context.part == Part::Status && context.kind.group == GROUP {
+    if context.part == Subresource::Status && context.kind.group == GROUP {
         return Err(forbidden(context, object, "its status is written by the system".to_owned()));
     }
     if cluster.as_str().starts_with("system:") {
@@ -149,13 +149,13 @@ async fn own_kind(
     } else if old.is_null() && storage == SLICES {
         may_bind(context, cluster, object, &object["spec"]["export"]).await?;
     } else if storage == BINDINGS
-        && let Some(offer) = Offer::named(services, &context.home.view(), &bound_export(old))
+        && let Some(offer) = Offer::named(services, &context.home.read_local(), &bound_export(old))
     {
         // Ignore errors: a consumer must be able to withdraw a claim while the provider's region is unreachable.
-        drop(definition::catch_up(services, context.user, &offer.origin.cluster, &offer.name).await);
+        drop(crd::catch_up(services, context.user, &offer.origin.cluster, &offer.name).await);
     }
-    let lock = services.definitions.writers.take(cluster).await;
-    let state = context.home.read().await?;
+    let lock = services.crds.writers.take(cluster).await;
+    let state = context.home.read_linearizable().await?;
     let mut changes = Changes::new(services, &state, cluster);
     match &*storage {
         BINDINGS if old.is_null() && changes.count(BINDINGS) >= BINDINGS_MAX => {
@@ -170,7 +170,7 @@ async fn own_kind(
             let mut all = changes.all(BINDINGS);
             all.retain(|other| metadata::name(other) != metadata::name(object));
             all.push(object.take());
-            binding::settle(&mut changes, &mut all);
+            binding::compute_status(&mut changes, &mut all);
             *object = all.pop().unwrap_or_default();
             if is_forced && binding::is_held(object) {
                 warnings.push(format!(
@@ -181,14 +181,14 @@ async fn own_kind(
             all.into_iter().try_for_each(|other| changes.put(BINDINGS, other))?;
         }
         EXPORTS => {
-            identity::settle(&mut changes, object, old)?;
+            identity::compute_status(&mut changes, object, old)?;
             refuse_breakage(&changes, (object, old), warnings).await?;
         }
-        SLICES => endpoints::settle_slice(&mut changes, object),
-        _ => endpoints::settle_set(&mut changes, object)?,
+        SLICES => endpoints::compute_slice_status(&mut changes, object),
+        _ => endpoints::compute_set_status(&mut changes, object)?,
     }
     *object = canonical(context.kind, object)?;
-    Ok(Settled { conditions: changes.txn.preconditions, operations: changes.txn.operations, lock: Some(lock) })
+    Ok(StatusCommit { conditions: changes.txn.preconditions, operations: changes.txn.operations, lock: Some(lock) })
 }
 
 /// Checks that the user may bind an export, and returns its logical cluster. The error does not reveal whether the
@@ -198,7 +198,7 @@ async fn may_bind(
     cluster: &ClusterId,
     object: &Value,
     reference: &Value,
-) -> Result<ClusterId, Failure> {
+) -> Result<ClusterId, ApiError> {
     let reference = &PathReference::of(reference);
     let name = &*reference.name;
     let path = if reference.path.is_empty() { cluster.as_str() } else { &reference.path };
@@ -209,14 +209,15 @@ async fn may_bind(
             format!("unable to create {}: no permission to bind to export {path}:{name}", context.kind.kind),
         )
     };
-    let provider = provider(&*context.home.read().await?, cluster, reference).ok_or_else(refused)?;
+    let provider = provider(&*context.home.read_linearizable().await?, cluster, reference).ok_or_else(refused)?;
     let bind = Action::bind(name);
     let may = |rights: &Rights<'_>| if rights.grant(&bind) { rights.expect_active(&bind) } else { Err(refused()) };
     context.services.policies.decide(&provider, context.user, may).await?;
-    definition::catch_up(context.services, context.user, &provider, name).await?;
+    crd::catch_up(context.services, context.user, &provider, name).await?;
     // As in kcp, a slice waits only for an export of its own workspace that it names without a path.
     if context.storage() == SLICES && !reference.path.is_empty() {
-        Offer::find(context.services, &*context.home.read().await?, &provider, name).ok_or_else(refused)?;
+        Offer::find(context.services, &*context.home.read_linearizable().await?, &provider, name)
+            .ok_or_else(refused)?;
     }
     Ok(provider)
 }
@@ -225,7 +226,7 @@ async fn refuse_breakage(
     changes: &Changes<'_>,
     (export, old): (&Value, &Value),
     warnings: &mut Vec<String>,
-) -> Result<(), Failure> {
+) -> Result<(), ApiError> {
     let (name, state) = (metadata::name(export), changes.state);
     let offer = Offer::of(state, changes.cluster, export.clone());
     let mut causes = Vec::new();
@@ -234,14 +235,14 @@ async fn refuse_breakage(
         if is_same || old.is_null() && state.get(&resource.key).is_none() {
             continue;
         }
-        let Some(definition) = definition::wanted(state, &offer, &resource) else { continue };
-        let broken = breakage::everywhere(changes.services, state, &offer.id(), &definition["spec"], warnings).await;
+        let Some(crd) = crd::desired(state, &offer, &resource) else { continue };
+        let broken = breakage::everywhere(changes.services, state, &offer.id(), &crd["spec"], warnings).await;
         if !broken.is_empty() {
             let why = would_break(&broken);
             causes.push(Cause::invalid(format!("spec.resources[{index}].schema"), resource.schema, why));
         }
     }
-    if causes.is_empty() { Ok(()) } else { Err(Failure::invalid(GROUP, "APIExport", name, causes)) }
+    if causes.is_empty() { Ok(()) } else { Err(ApiError::invalid(GROUP, "APIExport", name, causes)) }
 }
 
 /// Like [`refuse_breakage`], for a schema or an APIConversion that an export already refers to.
@@ -251,8 +252,8 @@ async fn refuse_breakage_in_use(
     object: &Value,
     old: &Value,
     warnings: &mut Vec<String>,
-) -> Result<(), Failure> {
-    let (state, storage, name) = (context.home.read().await?, context.storage(), metadata::name(object));
+) -> Result<(), ApiError> {
+    let (state, storage, name) = (context.home.read_linearizable().await?, context.storage(), metadata::name(object));
     let changes = Changes::new(context.services, &state, cluster);
     let is_new = match old.is_null() {
         true => changes.get(&storage, "", name).is_none(),
@@ -267,11 +268,11 @@ async fn refuse_breakage_in_use(
         let Some(resource) = resource else { continue };
         let [schema, conversion] = [SCHEMAS, CONVERSIONS]
             .map(|kind| if storage == kind { object.clone() } else { changes.get(kind, "", name).unwrap_or_default() });
-        let Some(spec) = definition::spec_of(&resource, &schema, &conversion) else { continue };
+        let Some(spec) = crd::spec_of(&resource, &schema, &conversion) else { continue };
         let broken = breakage::everywhere(context.services, &state, &offer.id(), &spec, warnings).await;
         if !broken.is_empty() {
             let why = format!("the export {} uses it, and {}", offer.name, would_break(&broken));
-            return Err(Failure::invalid(GROUP, &context.kind.kind, name, vec![Cause::forbidden("spec", why)]));
+            return Err(ApiError::invalid(GROUP, &context.kind.kind, name, vec![Cause::forbidden("spec", why)]));
         }
     }
     Ok(())
@@ -281,6 +282,6 @@ fn would_break(broken: &[String]) -> String {
     format!("it would break stored objects; change or delete them first: {}", broken.join("; "))
 }
 
-fn forbidden(context: &Context<'_>, object: &Value, why: String) -> Failure {
-    Failure::forbidden(context.subject(metadata::name(object)), why)
+fn forbidden(context: &Context<'_>, object: &Value, why: String) -> ApiError {
+    ApiError::forbidden(context.subject(metadata::name(object)), why)
 }

@@ -11,11 +11,11 @@ use hanse_base::net::BoxFuture;
 use http_body::{Frame, SizeHint};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::chunk::{Chunk, written};
 use crate::limits::BODY_CHUNK_BYTES;
-use crate::piece::{Piece, written};
 
 /// An HTTP response.
-pub type Answer = http::Response<Body>;
+pub type Response = http::Response<Body>;
 
 /// A response stream failed. The client sees an aborted body, never a truncated one that looks complete.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +28,7 @@ pub struct Body(Inner);
 
 enum Inner {
     Whole(Bytes),
-    Pieces { pieces: VecDeque<Piece>, left: u64 },
+    Chunks { chunks: VecDeque<Chunk>, left: u64 },
     Stream(Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>),
     Upgrade(Takeover),
 }
@@ -57,9 +57,9 @@ impl Body {
     /// A body from shared segments. They are copied only into the chunk that is being sent, so a long list needs memory
     /// only for its references.
     #[must_use]
-    pub fn pieces(pieces: Vec<Piece>) -> Self {
-        let left = pieces.iter().map(|piece| piece.len() as u64).sum();
-        Self(Inner::Pieces { pieces: pieces.into(), left })
+    pub fn chunks(chunks: Vec<Chunk>) -> Self {
+        let left = chunks.iter().map(|chunk| chunk.len() as u64).sum();
+        Self(Inner::Chunks { chunks: chunks.into(), left })
     }
 
     /// A streaming body. An error of the stream aborts the body.
@@ -130,9 +130,9 @@ impl Body {
     }
 
     /// The segments of a non-streaming body.
-    pub(crate) fn into_pieces(self) -> Result<Vec<Piece>, Self> {
+    pub(crate) fn into_chunks(self) -> Result<Vec<Chunk>, Self> {
         match self.0 {
-            Inner::Pieces { pieces, .. } => Ok(pieces.into()),
+            Inner::Chunks { chunks, .. } => Ok(chunks.into()),
             _ => self.into_bytes().map(|bytes| vec![bytes.into()]),
         }
     }
@@ -144,7 +144,7 @@ impl Body {
     pub fn into_bytes(self) -> Result<Bytes, Self> {
         match self.0 {
             Inner::Whole(bytes) => Ok(bytes),
-            Inner::Pieces { pieces, .. } => Ok(written(0, &pieces).into()),
+            Inner::Chunks { chunks, .. } => Ok(written(0, &chunks).into()),
             Inner::Stream(_) | Inner::Upgrade(_) => Err(self),
         }
     }
@@ -154,7 +154,7 @@ impl fmt::Debug for Body {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Inner::Whole(bytes) => write!(f, "Body(whole, {} bytes)", bytes.len()),
-            Inner::Pieces { pieces, left } => write!(f, "Body({} pieces, {left} bytes)", pieces.len()),
+            Inner::Chunks { chunks, left } => write!(f, "Body({} pieces, {left} bytes)", chunks.len()),
             Inner::Stream(_) | Inner::Upgrade(_) => f.write_str("Body(stream)"),
         }
     }
@@ -172,7 +172,7 @@ impl http_body::Body for Body {
             Inner::Upgrade(_) => Poll::Ready(None),
             Inner::Whole(bytes) if bytes.is_empty() => Poll::Ready(None),
             Inner::Whole(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
-            Inner::Pieces { pieces, left } => Poll::Ready(next_chunk(pieces).map(|chunk| {
+            Inner::Chunks { chunks, left } => Poll::Ready(next_chunk(chunks).map(|chunk| {
                 *left = left.saturating_sub(chunk.len() as u64);
                 Ok(Frame::data(chunk))
             })),
@@ -185,7 +185,7 @@ impl http_body::Body for Body {
     fn is_end_stream(&self) -> bool {
         match &self.0 {
             Inner::Whole(bytes) => bytes.is_empty(),
-            Inner::Pieces { pieces, .. } => pieces.is_empty(),
+            Inner::Chunks { chunks, .. } => chunks.is_empty(),
             Inner::Stream(_) | Inner::Upgrade(_) => false,
         }
     }
@@ -193,30 +193,30 @@ impl http_body::Body for Body {
     fn size_hint(&self) -> SizeHint {
         match &self.0 {
             Inner::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Inner::Pieces { left, .. } => SizeHint::with_exact(*left),
+            Inner::Chunks { left, .. } => SizeHint::with_exact(*left),
             Inner::Stream(_) | Inner::Upgrade(_) => SizeHint::default(),
         }
     }
 }
 
 /// Joins segments into a chunk of at least [`BODY_CHUNK_BYTES`], or of all that remain. A single segment is not copied.
-fn next_chunk(pieces: &mut VecDeque<Piece>) -> Option<Bytes> {
+fn next_chunk(chunks: &mut VecDeque<Chunk>) -> Option<Bytes> {
     // TLS copies the chunk to an address a few bytes past the start of a page. If the source is at the start of another
     // page, `rep movsb` is several times slower on AMD's Zen 3 and 4 (glibc's bug 30994). So the chunk starts in the
     // middle of a page.
     const HALF_PAGE: usize = 2048;
     let mut length = 0;
-    let has_room = |piece: &&Piece| {
+    let has_room = |piece: &&Chunk| {
         let before = length;
         length += piece.len();
         before < BODY_CHUNK_BYTES
     };
-    let count = pieces.iter().take_while(has_room).count();
+    let count = chunks.iter().take_while(has_room).count();
     if count <= 1 {
-        return pieces.pop_front().map(|piece| piece.bytes());
+        return chunks.pop_front().map(|piece| piece.bytes());
     }
-    let mut chunk = Bytes::from(written(HALF_PAGE, pieces.range(..count)));
+    let mut chunk = Bytes::from(written(HALF_PAGE, chunks.range(..count)));
     chunk.advance(HALF_PAGE);
-    pieces.drain(..count);
+    chunks.drain(..count);
     Some(chunk)
 }

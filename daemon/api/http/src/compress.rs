@@ -14,10 +14,10 @@ use flate2::{Compression, Crc};
 use http::HeaderValue;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, VARY};
 
-use crate::body::{Answer, Body};
-use crate::derived::{Derived, runs};
+use crate::body::{Body, Response};
+use crate::chunk::{Chunk, written};
+use crate::derived::{DerivedCache, runs};
 use crate::negotiate::takes_gzip;
-use crate::piece::{Piece, written};
 
 /// Bodies up to this size are sent uncompressed: the bytes saved would not be worth the time.
 pub(crate) const PLAIN_BYTES_MAX: usize = 128 * 1024;
@@ -28,40 +28,40 @@ pub(crate) const PLAIN_BYTES_MAX: usize = 128 * 1024;
 /// The time is proportional to the body's size. Async callers check [`worthwhile`] first, and then call this on a
 /// blocking thread.
 #[must_use]
-pub(crate) fn compressed(accept_encoding: Option<&[u8]>, answer: Answer) -> Answer {
-    if !worthwhile(accept_encoding, &answer) {
-        return answer;
+pub(crate) fn compressed(accept_encoding: Option<&[u8]>, response: Response) -> Response {
+    if !worthwhile(accept_encoding, &response) {
+        return response;
     }
-    let (mut head, body) = answer.into_parts();
-    let pieces = match body.into_pieces() {
-        Ok(pieces) => pieces,
-        Err(stream) => return Answer::from_parts(head, stream),
+    let (mut head, body) = response.into_parts();
+    let chunks = match body.into_chunks() {
+        Ok(chunks) => chunks,
+        Err(stream) => return Response::from_parts(head, stream),
     };
-    let Some(small) = gzip(&pieces) else {
-        return Answer::from_parts(head, Body::pieces(pieces));
+    let Some(small) = gzip(&chunks) else {
+        return Response::from_parts(head, Body::chunks(chunks));
     };
     head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     head.headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     head.headers.remove(CONTENT_LENGTH);
-    Answer::from_parts(head, Body::pieces(small.into_iter().map(Piece::from).collect()))
+    Response::from_parts(head, Body::chunks(small.into_iter().map(Chunk::from).collect()))
 }
 
 /// Whether [`compressed`] would compress: the client accepts gzip, the size is known and large, and the body is not
 /// encoded yet.
 #[must_use]
-pub(crate) fn worthwhile(accept_encoding: Option<&[u8]>, answer: &Answer) -> bool {
-    let size = http_body::Body::size_hint(answer.body()).exact();
+pub(crate) fn worthwhile(accept_encoding: Option<&[u8]>, response: &Response) -> bool {
+    let size = http_body::Body::size_hint(response.body()).exact();
     size.is_some_and(|size| size > PLAIN_BYTES_MAX as u64)
-        && !answer.headers().contains_key(CONTENT_ENCODING)
+        && !response.headers().contains_key(CONTENT_ENCODING)
         && takes_gzip(accept_encoding)
 }
 
 /// Writing to memory does not fail. If it did, the response would be sent uncompressed.
-fn gzip(pieces: &[Piece]) -> Option<Vec<Bytes>> {
-    static KEPT: LazyLock<Derived<(), Arc<Run>>> = LazyLock::new(|| Derived::new(72 << 20));
+fn gzip(chunks: &[Chunk]) -> Option<Vec<Bytes>> {
+    static KEPT: LazyLock<DerivedCache<(), Arc<Run>>> = LazyLock::new(|| DerivedCache::new(72 << 20));
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
     let (mut stream, mut sum) = (vec![Bytes::from_static(HEAD)], Crc::new());
-    for run in runs(pieces) {
+    for run in runs(chunks) {
         let run = KEPT.get((), run, || Run::of(run, &mut encoder)).ok()?;
         sum.combine(&run.sum);
         stream.push(run.blocks.clone());
@@ -77,8 +77,8 @@ struct Run {
 }
 
 impl Run {
-    fn of(pieces: &[Piece], encoder: &mut DeflateEncoder<Vec<u8>>) -> std::io::Result<Arc<Self>> {
-        let plain = if let [only] = pieces { only.bytes() } else { written(0, pieces).into() };
+    fn of(chunks: &[Chunk], encoder: &mut DeflateEncoder<Vec<u8>>) -> std::io::Result<Arc<Self>> {
+        let plain = if let [only] = chunks { only.bytes() } else { written(0, chunks).into() };
         let mut sum = Crc::new();
         sum.update(&plain);
         encoder.write_all(&plain)?;
@@ -103,19 +103,19 @@ mod tests {
     use http::header::{CONTENT_ENCODING, VARY};
 
     use super::{PLAIN_BYTES_MAX, compressed};
-    use crate::body::{Answer, Body};
+    use crate::body::{Body, Response};
 
     #[test]
     fn a_large_answer_is_compressed_and_comes_back_whole() {
         let plain = Bytes::from("hanse ".repeat(PLAIN_BYTES_MAX));
-        let pieces = vec![plain.clone().into(), Bytes::from_static(b"end").into()];
+        let chunks = vec![plain.clone().into(), Bytes::from_static(b"end").into()];
         for (body, expected) in
-            [(Body::whole(plain.clone()), plain.to_vec()), (Body::pieces(pieces), [&plain[..], b"end"].concat())]
+            [(Body::whole(plain.clone()), plain.to_vec()), (Body::chunks(chunks), [&plain[..], b"end"].concat())]
         {
-            let answer = compressed(Some(b"gzip, deflate"), Answer::new(body));
-            assert_eq!(answer.headers()[CONTENT_ENCODING], "gzip");
-            assert_eq!(answer.headers()[VARY], "Accept-Encoding");
-            let bytes = answer.into_body().into_bytes().unwrap();
+            let response = compressed(Some(b"gzip, deflate"), Response::new(body));
+            assert_eq!(response.headers()[CONTENT_ENCODING], "gzip");
+            assert_eq!(response.headers()[VARY], "Accept-Encoding");
+            let bytes = response.into_body().into_bytes().unwrap();
             assert!(bytes.len() < expected.len() / 10);
             let mut back = Vec::new();
             flate2::read::GzDecoder::new(&bytes[..]).read_to_end(&mut back).unwrap();
@@ -149,8 +149,8 @@ mod tests {
         for (header, body) in
             [(Some("gzip"), small), (Some("gzip"), watch), (Some("identity"), large()), (None, large())]
         {
-            let answer = compressed(header.map(str::as_bytes), Answer::new(body));
-            assert!(!answer.headers().contains_key(CONTENT_ENCODING));
+            let response = compressed(header.map(str::as_bytes), Response::new(body));
+            assert!(!response.headers().contains_key(CONTENT_ENCODING));
         }
     }
 }

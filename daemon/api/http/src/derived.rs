@@ -4,33 +4,33 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use crate::cache::Cache;
-use crate::piece::{Piece, Place};
+use crate::chunk::{Chunk, ChunkAddress};
 
 const RUN_BYTES: usize = 64 << 10;
 /// Values computed from a larger source are not cached.
 const SOURCE_BYTES_MAX: usize = 72 << 10;
 
 /// A value and its source. Holding the source prevents other bytes from reusing its addresses.
-type Held<V> = (V, Arc<[Piece]>);
+type DerivedEntry<V> = (V, Arc<[Chunk]>);
 
 /// A cache of values, keyed by output format and source.
-pub struct Derived<F, V>(Cache<(F, Vec<Place>), Held<V>>);
+pub struct DerivedCache<F, V>(Cache<(F, Vec<ChunkAddress>), DerivedEntry<V>>);
 
-impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
+impl<F: Hash + Eq + Clone, V: Clone> DerivedCache<F, V> {
     /// Creates a cache that holds at most this many bytes of sources, plus their values.
     pub fn new(bytes: usize) -> Self {
         Self(Cache::new(bytes / SOURCE_BYTES_MAX / 2))
     }
 
     /// Returns the cached value, or computes it. `compute` must depend only on `form` and `source`.
-    pub fn get<E>(&self, form: F, source: &[Piece], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
-        let key = (form, source.iter().map(Piece::place).collect());
+    pub fn get<E>(&self, form: F, source: &[Chunk], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
+        let key = (form, source.iter().map(Chunk::place).collect());
         if let Some((value, _)) = self.0.get(&key) {
             return Ok(value);
         }
         let value = compute()?;
         // Bytes that only the caller references are never requested again.
-        if source.iter().map(Piece::len).sum::<usize>() <= SOURCE_BYTES_MAX && !source.iter().any(Piece::is_unique) {
+        if source.iter().map(Chunk::len).sum::<usize>() <= SOURCE_BYTES_MAX && !source.iter().any(Chunk::is_unique) {
             self.0.put(key, (value.clone(), source.into()));
         }
         Ok(value)
@@ -39,12 +39,12 @@ impl<F: Hash + Eq + Clone, V: Clone> Derived<F, V> {
 
 /// Splits a list into runs of about 30 objects. A segment's address or size determines where a run ends, so a changed
 /// object moves no other boundary.
-pub fn runs(pieces: &[Piece]) -> impl Iterator<Item = &[Piece]> {
+pub fn runs(chunks: &[Chunk]) -> impl Iterator<Item = &[Chunk]> {
     let mut bytes = 0;
-    pieces.chunk_by(move |piece, next| {
-        bytes += piece.len();
-        let drawn = || BuildHasherDefault::<DefaultHasher>::new().hash_one(piece.place().0).is_multiple_of(32);
-        let ends = bytes + next.len() > RUN_BYTES || piece.len() >= RUN_BYTES / 2 || drawn();
+    chunks.chunk_by(move |chunk, next| {
+        bytes += chunk.len();
+        let drawn = || BuildHasherDefault::<DefaultHasher>::new().hash_one(chunk.place().0).is_multiple_of(32);
+        let ends = bytes + next.len() > RUN_BYTES || chunk.len() >= RUN_BYTES / 2 || drawn();
         if ends {
             bytes = 0;
         }
@@ -56,11 +56,11 @@ pub fn runs(pieces: &[Piece]) -> impl Iterator<Item = &[Piece]> {
 mod tests {
     use bytes::Bytes;
 
-    use super::{Derived, SOURCE_BYTES_MAX};
+    use super::{DerivedCache, SOURCE_BYTES_MAX};
 
     #[test]
     fn only_the_same_form_of_small_shared_bytes_is_kept() {
-        let derived = Derived::new(1 << 20);
+        let derived = DerivedCache::new(1 << 20);
         let get =
             |form: u8, source: Bytes, value: u32| derived.get(form, &[source.into()], || Ok::<_, ()>(value)).unwrap();
         // The allocator would hand the same address out again.

@@ -1,8 +1,8 @@
 //! The port through which the API reaches other regions: it lists them, forwards requests to them, and reserves
 //! workspace names there. The daemon implements it on QUIC; tests fake it.
 
-pub(crate) mod carried;
 pub mod envelope;
+pub(crate) mod forwarded;
 pub mod locate;
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use http_body_util::{BodyExt, Limited};
 use serde::de::DeserializeOwned;
 
 use crate::body::Body;
-use crate::status::Failure;
+use crate::status::ApiError;
 
 /// A string that never appears in logs or `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl fmt::Debug for Secret {
 
 /// A client's credentials. A forwarded request includes them, and the home verifies them again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Proof {
+pub enum ClientCredentials {
     /// A bearer token.
     Token(Secret),
     /// The client's certificate chain (DER, leaf first), as accepted by the TLS handshake of the forwarding daemon.
@@ -76,7 +76,7 @@ pub enum Purpose {
 
 /// A request that is forwarded to another daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Carried {
+pub struct ForwardedRequest {
     /// HTTP method.
     pub method: String,
     /// Path and query, with the logical cluster's id in place of its path.
@@ -87,12 +87,12 @@ pub struct Carried {
     /// The client's whole body. Sent in a separate frame.
     pub body: Bytes,
     /// The client's credentials.
-    pub proof: Proof,
+    pub credentials: ClientCredentials,
     /// The operation to perform.
     pub purpose: Purpose,
 }
 
-impl Carried {
+impl ForwardedRequest {
     /// A GET that a daemon sends on its own behalf, without a user.
     pub fn internal(target: &str, body: impl Into<Bytes>) -> Self {
         Self {
@@ -100,7 +100,7 @@ impl Carried {
             target: target.to_owned(),
             headers: Vec::new(),
             body: body.into(),
-            proof: Proof::Anonymous,
+            credentials: ClientCredentials::Anonymous,
             purpose: Purpose::Plain,
         }
     }
@@ -114,7 +114,7 @@ impl Carried {
 
 /// The response to a forwarded request. Dropping its body cancels the remote side.
 #[derive(Debug)]
-pub struct CarriedAnswer {
+pub struct ForwardedResponse {
     /// HTTP status code.
     pub status: u16,
     /// Headers, names in lower case.
@@ -123,7 +123,7 @@ pub struct CarriedAnswer {
     pub body: Body,
 }
 
-impl CarriedAnswer {
+impl ForwardedResponse {
     /// Parses the JSON body of a 200 response. `None` for any other status, and for a body that is malformed or exceeds
     /// `bytes_max`.
     pub async fn json<T: DeserializeOwned>(self, bytes_max: usize) -> Option<T> {
@@ -134,7 +134,7 @@ impl CarriedAnswer {
 
 /// The reason why a forwarded request got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CarryError {
+pub enum ForwardError {
     /// No daemon of the region is reachable, and nothing was sent. Reported within 2 seconds.
     #[error("region {region} is out of reach: {why}")]
     Unreachable {
@@ -153,13 +153,13 @@ pub enum CarryError {
     },
 }
 
-impl From<CarryError> for Failure {
-    fn from(error: CarryError) -> Self {
+impl From<ForwardError> for ApiError {
+    fn from(error: ForwardError) -> Self {
         match error {
-            CarryError::Unreachable { region, why } => {
+            ForwardError::Unreachable { region, why } => {
                 Self::OutOfReach(format!("region {region:?} is out of reach: {why}"))
             }
-            CarryError::Unknown { region, why } => Self::Timeout(format!(
+            ForwardError::Unknown { region, why } => Self::Timeout(format!(
                 "region {region:?} gave no answer: {why}: the change may have happened or may still happen; read before trying again"
             )),
         }
@@ -168,7 +168,7 @@ impl From<CarryError> for Failure {
 
 /// The response of the parent's home to a name reservation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reserved {
+pub enum NameReservation {
     /// The name is reserved for the id.
     Granted,
     /// Another workspace has the name or has reserved it.
@@ -209,31 +209,35 @@ pub trait Federation: Send + Sync + 'static {
     /// a watch streams; dropping it cancels the remote side.
     ///
     /// # Errors
-    /// [`CarryError`]: the group is unreachable, which is reported within 2 seconds, or the outcome is unknown.
-    fn carry(&self, to: &GroupId, request: Carried) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>>;
+    /// [`ForwardError`]: the group is unreachable, which is reported within 2 seconds, or the outcome is unknown.
+    fn forward(
+        &self,
+        to: &GroupId,
+        request: ForwardedRequest,
+    ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>>;
 
     /// The other daemons of these regions that this one has a link to, nearest first.
     fn daemons(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)>;
 
-    /// Like [`Federation::carry`], but to one of [`Federation::daemons`].
+    /// Like [`Federation::forward`], but to one of [`Federation::daemons`].
     ///
     /// # Errors
-    /// [`CarryError`]: the daemon is unreachable, or the outcome is unknown.
-    fn carry_to(
+    /// [`ForwardError`]: the daemon is unreachable, or the outcome is unknown.
+    fn forward_to(
         &self,
         to: (RegionName, DaemonId),
-        request: Carried,
-    ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>>;
+        request: ForwardedRequest,
+    ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>>;
 
     /// Asks the parent's home to reserve a child's name for a logical cluster that is about to be created elsewhere.
     ///
     /// # Errors
-    /// [`CarryError`]: the group is unreachable, or the outcome is unknown.
+    /// [`ForwardError`]: the group is unreachable, or the outcome is unknown.
     fn reserve_name(
         &self,
         at: &GroupId,
         parent: &ClusterId,
         name: &str,
         id: &ClusterId,
-    ) -> BoxFuture<'_, Result<Reserved, CarryError>>;
+    ) -> BoxFuture<'_, Result<NameReservation, ForwardError>>;
 }

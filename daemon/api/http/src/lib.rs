@@ -6,23 +6,23 @@
 //!
 //! It must not know the meaning of any object, nor authentication, authorization or routing.
 //!
-//! Reading order: [`request`], [`query`], [`negotiate`], [`body`], [`status`], `answer`.
+//! Reading order: [`request`], [`query`], [`negotiate`], [`body`], [`status`], `response`.
 
 pub mod body;
+pub mod chunk;
 pub mod lifecycle;
 pub mod negotiate;
-pub mod piece;
 pub mod query;
 pub mod request;
 pub mod request_body;
 mod schema_errors;
 pub mod status;
 
-pub mod answer;
 mod compress;
 pub mod derived;
 pub mod headers;
 pub mod indent;
+pub mod response;
 pub mod version;
 pub mod yaml;
 

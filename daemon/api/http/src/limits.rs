@@ -98,36 +98,36 @@ pub const OBJECT_BYTES_MAX: usize = 1_572_864;
 pub const TARGET_BYTES_MAX: usize = 16 * 1024;
 
 /// The timeout of a TLS handshake. After it, the connection is dropped.
-pub const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for the headers of an HTTP/1 request. After it, the connection is closed. hyper also counts an idle
 /// connection's wait for the next request, so this is not shorter than clients' idle timeouts.
-pub const HEADER_PATIENCE: Duration = Duration::from_secs(90);
+pub const HEADER_TIMEOUT: Duration = Duration::from_secs(90);
 /// The timeout of a request other than a watch. After it: 504. The parameter `timeout` can lower it.
-pub const REQUEST_PATIENCE: Duration = Duration::from_secs(60);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for draining an unread body. After it: as above [`UNREAD_BYTES_MAX`].
-pub(crate) const UNREAD_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const UNREAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time for which a closing connection drains data that the client is still sending. Closing earlier would reset
 /// the connection, and the client could lose a response that it has not read yet.
-pub const CLOSING_PATIENCE: Duration = Duration::from_millis(500);
+pub const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for a read that waits for a revision that the replica has not reached. After it: 504 with the cause.
-pub const REVISION_PATIENCE: Duration = Duration::from_secs(3);
+pub const REVISION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for waiting until the local region has merged a write that this daemon forwarded.
-pub const MERGE_PATIENCE: Duration = Duration::from_secs(2);
+pub const MERGE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time that shutdown waits for requests in flight before it aborts them.
-pub const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(10);
+pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between HTTP/2 pings on a connection.
 pub const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// The timeout of a ping. After it, the connection is closed.
-pub const PING_PATIENCE: Duration = Duration::from_secs(20);
+pub const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between bookmarks of a watch.
 pub const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 /// A watch without `timeoutSeconds` ends after one to two times this duration, to spread clients' reconnects.
-pub const WATCH_PATIENCE: Duration = Duration::from_secs(1_800);
+pub const WATCH_TIMEOUT: Duration = Duration::from_secs(1_800);
 /// The wait after a failed accept (out of file descriptors), so that it does not spin.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Capacity of the cache of compiled CRDs, by key and revision. Evicted entries are rebuilt on their next use.
-pub const DEFINITIONS_CACHED: usize = 32_768;
+pub const CRDS_CACHED: usize = 32_768;
 /// Capacity of the caches of discovery documents, by logical cluster and by distinct set of CRDs. Evicted entries are
 /// rebuilt on their next use.
 pub const CATALOGUES_CACHED: usize = 4_096;
@@ -140,7 +140,7 @@ pub const DELETE_BATCH_MAX: usize = 256;
 /// After it: 409.
 pub const ATTEMPTS_MAX: usize = 8;
 /// The header frame of a forwarded request.
-pub const CARRIED_HEAD_BYTES_MAX: usize = 256 * 1024;
+pub const FORWARDED_HEADER_BYTES_MAX: usize = 256 * 1024;
 /// The total size of one response's warnings. As upstream, those beyond 4 KiB are dropped.
 pub(crate) const WARNING_BYTES_MAX: usize = 4 * 1024;
 

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 
 use hanse_schema::protobuf;
 
-use crate::status::Failure;
+use crate::status::ApiError;
 
 /// The encoding of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Format {
 
 /// The encodings that a kind supports for whole objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Spoken {
+pub enum Encodings {
     /// JSON and YAML.
     Text,
     /// Protobuf, too.
@@ -55,7 +55,7 @@ pub enum Spoken {
     Untabled,
 }
 
-impl Spoken {
+impl Encodings {
     /// Whether this shape is available in this format. Protobuf has no tables, and has partial metadata only in `v1`,
     /// for any kind.
     fn has(self, format: Format, shape: Shape) -> bool {
@@ -106,7 +106,7 @@ pub enum Shape {
 
 /// The result of content negotiation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Accepted {
+pub struct AcceptedFormat {
     /// The encoding of the response.
     pub format: Format,
     /// The representation of the object.
@@ -187,11 +187,11 @@ const SERVED: [Format; 3] = [Format::Json, Format::Yaml, Format::Protobuf];
 /// Negotiates the response to a request for an object or a list.
 ///
 /// # Errors
-/// [`Failure::NotAcceptable`], listing what is served.
-pub fn answer(accept: Option<&[u8]>, spoken: Spoken) -> Result<Accepted, Failure> {
+/// [`ApiError::NotAcceptable`], listing what is served.
+pub fn response_format(accept: Option<&[u8]>, spoken: Encodings) -> Result<AcceptedFormat, ApiError> {
     choose(accept, |format, entry| {
         let shape = entry.shape().filter(|shape| spoken.has(format, *shape))?;
-        Some(Accepted { format, shape, pretty: entry.pretty() })
+        Some(AcceptedFormat { format, shape, pretty: entry.pretty() })
     })
     .ok_or_else(|| not_acceptable(&[JSON, YAML, protobuf::MEDIA_TYPE]))
 }
@@ -199,11 +199,11 @@ pub fn answer(accept: Option<&[u8]>, spoken: Spoken) -> Result<Accepted, Failure
 /// Negotiates the response to a watch: JSON with one event per line, or protobuf with one event per frame.
 ///
 /// # Errors
-/// [`Failure::NotAcceptable`], listing what is served.
-pub fn stream(accept: Option<&[u8]>, spoken: Spoken) -> Result<Accepted, Failure> {
+/// [`ApiError::NotAcceptable`], listing what is served.
+pub fn stream(accept: Option<&[u8]>, spoken: Encodings) -> Result<AcceptedFormat, ApiError> {
     choose(accept, |format, entry| {
         let shape = entry.shape().filter(|shape| spoken.has(format, *shape))?;
-        (format != Format::Yaml).then_some(Accepted { format, shape, pretty: false })
+        (format != Format::Yaml).then_some(AcceptedFormat { format, shape, pretty: false })
     })
     .ok_or_else(|| not_acceptable(&["application/json;stream=watch", protobuf::WATCH_MEDIA_TYPE]))
 }
@@ -211,8 +211,8 @@ pub fn stream(accept: Option<&[u8]>, spoken: Spoken) -> Result<Accepted, Failure
 /// Negotiates the response for a document with only one shape, such as discovery or versions.
 ///
 /// # Errors
-/// [`Failure::NotAcceptable`], listing what is served.
-pub fn plain(accept: Option<&[u8]>) -> Result<Format, Failure> {
+/// [`ApiError::NotAcceptable`], listing what is served.
+pub fn plain(accept: Option<&[u8]>) -> Result<Format, ApiError> {
     choose(accept, |format, entry| (entry.target().is_none() && format != Format::Protobuf).then_some(format))
         .ok_or_else(|| not_acceptable(&[JSON, YAML]))
 }
@@ -226,8 +226,8 @@ pub fn status(accept: Option<&[u8]>) -> Format {
 /// Negotiates the response to `/api` and `/apis`. As upstream, any entry that asks for aggregated discovery selects it.
 ///
 /// # Errors
-/// [`Failure::NotAcceptable`], listing what is served.
-pub fn discovery(accept: Option<&[u8]>) -> Result<DiscoveryForm, Failure> {
+/// [`ApiError::NotAcceptable`], listing what is served.
+pub fn discovery(accept: Option<&[u8]>) -> Result<DiscoveryForm, ApiError> {
     let aggregated = choose(accept, |format, entry| match (format, entry.target()?) {
         (Format::Json, ("APIGroupDiscoveryList", "apidiscovery.k8s.io", "v2")) => Some(DiscoveryForm::AggregatedV2),
         (Format::Json, ("APIGroupDiscoveryList", "apidiscovery.k8s.io", "v2beta1")) => {
@@ -247,8 +247,8 @@ pub fn takes_json(accept: Option<&[u8]>) -> bool {
 /// Negotiates among the given media types only. Ignores media type parameters, as upstream does for OpenAPI.
 ///
 /// # Errors
-/// [`Failure::NotAcceptable`], listing what is served.
-pub fn one_of<T: Copy>(accept: Option<&[u8]>, served: &[(&'static str, T)]) -> Result<T, Failure> {
+/// [`ApiError::NotAcceptable`], listing what is served.
+pub fn one_of<T: Copy>(accept: Option<&[u8]>, served: &[(&'static str, T)]) -> Result<T, ApiError> {
     let find = |entry: &Entry<'_>| served.iter().find(|(media_type, _)| entry.is_of(media_type)).map(|(_, form)| *form);
     let types: Vec<&str> = served.iter().map(|(media_type, _)| *media_type).collect();
     with_entries(accept, |entries| entries.iter().find_map(find)).ok_or_else(|| not_acceptable(&types))
@@ -266,8 +266,8 @@ pub fn pretty(query: Option<&str>, user_agent: Option<&str>) -> bool {
 /// Determines the body type of a create, update or delete among `allowed`. A missing `Content-Type` means JSON.
 ///
 /// # Errors
-/// [`Failure::UnsupportedMediaType`], listing the accepted types.
-pub fn body(content_type: Option<&[u8]>, allowed: &[BodyType]) -> Result<BodyType, Failure> {
+/// [`ApiError::UnsupportedMediaType`], listing the accepted types.
+pub fn body(content_type: Option<&[u8]>, allowed: &[BodyType]) -> Result<BodyType, ApiError> {
     let essence = essence(content_type).filter(|essence| !essence.is_empty());
     let essence = essence.as_deref().unwrap_or(JSON);
     allowed
@@ -280,8 +280,8 @@ pub fn body(content_type: Option<&[u8]>, allowed: &[BodyType]) -> Result<BodyTyp
 /// Determines the patch type among `allowed`, the types that the kind supports.
 ///
 /// # Errors
-/// [`Failure::UnsupportedMediaType`], listing the accepted types.
-pub fn patch(content_type: Option<&[u8]>, allowed: &[PatchType]) -> Result<PatchType, Failure> {
+/// [`ApiError::UnsupportedMediaType`], listing the accepted types.
+pub fn patch(content_type: Option<&[u8]>, allowed: &[PatchType]) -> Result<PatchType, ApiError> {
     let essence = essence(content_type).unwrap_or_default();
     allowed
         .iter()
@@ -310,12 +310,12 @@ pub fn takes_gzip(accept_encoding: Option<&[u8]>) -> bool {
     weight("gzip").or_else(|| weight("*")).is_some_and(|weight| weight > 0)
 }
 
-fn not_acceptable(served: &[&str]) -> Failure {
-    Failure::NotAcceptable(format!("only the following media types are accepted: {}", served.join(", ")))
+fn not_acceptable(served: &[&str]) -> ApiError {
+    ApiError::NotAcceptable(format!("only the following media types are accepted: {}", served.join(", ")))
 }
 
-fn unsupported(taken: &[&str]) -> Failure {
-    Failure::UnsupportedMediaType(format!(
+fn unsupported(taken: &[&str]) -> ApiError {
+    ApiError::UnsupportedMediaType(format!(
         "the body of the request was in an unknown format - accepted media types include: {}",
         taken.join(", ")
     ))
@@ -452,12 +452,14 @@ mod tests {
     use proptest::prelude::{any, prop, proptest};
 
     use super::{
-        Accepted, BodyType, DiscoveryForm, Format, MetaVersion, PatchType, Shape, Spoken, answer, body, discovery,
-        patch, plain, pretty, status, stream, takes_gzip, takes_json,
+        AcceptedFormat, BodyType, DiscoveryForm, Encodings, Format, MetaVersion, PatchType, Shape, body, discovery,
+        patch, plain, pretty, response_format, status, stream, takes_gzip, takes_json,
     };
 
     fn shape(accept: &str) -> Option<(Format, Shape)> {
-        answer(Some(accept.as_bytes()), Spoken::Text).ok().map(|Accepted { format, shape, .. }| (format, shape))
+        response_format(Some(accept.as_bytes()), Encodings::Text)
+            .ok()
+            .map(|AcceptedFormat { format, shape, .. }| (format, shape))
     }
 
     #[test]
@@ -497,16 +499,19 @@ mod tests {
         for (accept, expected) in table {
             assert_eq!(shape(accept), expected, "{accept}");
         }
-        assert_eq!(answer(None, Spoken::Text).unwrap(), Accepted { format: Json, shape: Shape::Whole, pretty: false });
-        assert!(answer(Some(b"application/json;pretty=1"), Spoken::Text).unwrap().pretty);
+        assert_eq!(
+            response_format(None, Encodings::Text).unwrap(),
+            AcceptedFormat { format: Json, shape: Shape::Whole, pretty: false }
+        );
+        assert!(response_format(Some(b"application/json;pretty=1"), Encodings::Text).unwrap().pretty);
     }
 
     #[test]
     fn a_refusal_lists_what_is_served() {
-        let message = |failure: crate::status::Failure| (failure.code(), failure.message());
+        let message = |failure: crate::status::ApiError| (failure.code(), failure.message());
         let protobuf = Some(&b"application/vnd.kubernetes.protobuf"[..]);
         assert_eq!(
-            message(answer(protobuf, Spoken::Text).unwrap_err()),
+            message(response_format(protobuf, Encodings::Text).unwrap_err()),
             (
                 406,
                 "only the following media types are accepted: application/json, application/yaml, application/vnd.kubernetes.protobuf"
@@ -514,7 +519,7 @@ mod tests {
             )
         );
         assert_eq!(
-            message(stream(Some(b"application/yaml"), Spoken::Text).unwrap_err()),
+            message(stream(Some(b"application/yaml"), Encodings::Text).unwrap_err()),
             (
                 406,
                 "only the following media types are accepted: application/json;stream=watch, application/vnd.kubernetes.protobuf;stream=watch"
@@ -555,40 +560,41 @@ mod tests {
         const PARTIAL: &str =
             "application/vnd.kubernetes.protobuf;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json";
         let table = [
-            (BOTH, Spoken::Everything, Some((Protobuf, Shape::Whole))),
-            (BOTH, Spoken::Text, Some((Json, Shape::Whole))),
-            ("application/vnd.kubernetes.protobuf, */*", Spoken::Everything, Some((Protobuf, Shape::Whole))),
-            ("application/vnd.kubernetes.protobuf, */*", Spoken::Text, Some((Json, Shape::Whole))),
+            (BOTH, Encodings::Everything, Some((Protobuf, Shape::Whole))),
+            (BOTH, Encodings::Text, Some((Json, Shape::Whole))),
+            ("application/vnd.kubernetes.protobuf, */*", Encodings::Everything, Some((Protobuf, Shape::Whole))),
+            ("application/vnd.kubernetes.protobuf, */*", Encodings::Text, Some((Json, Shape::Whole))),
             (
                 "application/vnd.kubernetes.protobuf;q=0.5,application/json",
-                Spoken::Everything,
+                Encodings::Everything,
                 Some((Json, Shape::Whole)),
             ),
-            ("*/*", Spoken::Everything, Some((Json, Shape::Whole))),
-            ("application/vnd.kubernetes.protobuf", Spoken::Everything, Some((Protobuf, Shape::Whole))),
-            ("application/vnd.kubernetes.protobuf;stream=watch", Spoken::Everything, Some((Protobuf, Shape::Whole))),
-            ("application/vnd.kubernetes.protobuf", Spoken::Text, None),
-            (PARTIAL, Spoken::Text, Some((Protobuf, Shape::PartialMetadata(MetaVersion::V1)))),
-            (PARTIAL, Spoken::Everything, Some((Protobuf, Shape::PartialMetadata(MetaVersion::V1)))),
+            ("*/*", Encodings::Everything, Some((Json, Shape::Whole))),
+            ("application/vnd.kubernetes.protobuf", Encodings::Everything, Some((Protobuf, Shape::Whole))),
+            ("application/vnd.kubernetes.protobuf;stream=watch", Encodings::Everything, Some((Protobuf, Shape::Whole))),
+            ("application/vnd.kubernetes.protobuf", Encodings::Text, None),
+            (PARTIAL, Encodings::Text, Some((Protobuf, Shape::PartialMetadata(MetaVersion::V1)))),
+            (PARTIAL, Encodings::Everything, Some((Protobuf, Shape::PartialMetadata(MetaVersion::V1)))),
             (
                 "application/vnd.kubernetes.protobuf;as=PartialObjectMetadata;g=meta.k8s.io;v=v1beta1",
-                Spoken::Text,
+                Encodings::Text,
                 None,
             ),
-            ("application/vnd.kubernetes.protobuf;as=Table;g=meta.k8s.io;v=v1", Spoken::Everything, None),
+            ("application/vnd.kubernetes.protobuf;as=Table;g=meta.k8s.io;v=v1", Encodings::Everything, None),
             (
                 "application/vnd.kubernetes.protobuf;as=Table;g=meta.k8s.io;v=v1,application/json;as=Table;g=meta.k8s.io;v=v1",
-                Spoken::Everything,
+                Encodings::Everything,
                 Some((Json, Shape::Table(MetaVersion::V1))),
             ),
-            ("application/json;as=Table;g=meta.k8s.io;v=v1", Spoken::Untabled, None),
-            ("application/json;as=Table;g=meta.k8s.io;v=v1,*/*", Spoken::Untabled, Some((Json, Shape::Whole))),
-            (BOTH, Spoken::Untabled, Some((Protobuf, Shape::Whole))),
-            ("application/cbor", Spoken::Everything, None),
-            ("application/cbor,application/json", Spoken::Everything, Some((Json, Shape::Whole))),
+            ("application/json;as=Table;g=meta.k8s.io;v=v1", Encodings::Untabled, None),
+            ("application/json;as=Table;g=meta.k8s.io;v=v1,*/*", Encodings::Untabled, Some((Json, Shape::Whole))),
+            (BOTH, Encodings::Untabled, Some((Protobuf, Shape::Whole))),
+            ("application/cbor", Encodings::Everything, None),
+            ("application/cbor,application/json", Encodings::Everything, Some((Json, Shape::Whole))),
         ];
         for (accept, spoken, expected) in table {
-            for accepted in [answer(Some(accept.as_bytes()), spoken), stream(Some(accept.as_bytes()), spoken)] {
+            for accepted in [response_format(Some(accept.as_bytes()), spoken), stream(Some(accept.as_bytes()), spoken)]
+            {
                 assert_eq!(accepted.ok().map(|own| (own.format, own.shape)), expected, "{accept} {spoken:?}");
             }
         }
@@ -603,11 +609,11 @@ mod tests {
     #[test]
     fn a_watch_is_json_even_when_yaml_is_liked_better() {
         let accepted =
-            stream(Some(b"application/yaml, application/json;q=0.5;as=Table;g=meta.k8s.io;v=v1"), Spoken::Text)
+            stream(Some(b"application/yaml, application/json;q=0.5;as=Table;g=meta.k8s.io;v=v1"), Encodings::Text)
                 .unwrap();
         assert_eq!((accepted.format, accepted.shape), (Format::Json, Shape::Table(MetaVersion::V1)));
-        assert!(stream(Some(b"application/json;stream=watch"), Spoken::Text).is_ok());
-        assert!(stream(Some(b"application/json;stream=other"), Spoken::Text).is_err());
+        assert!(stream(Some(b"application/json;stream=watch"), Encodings::Text).is_ok());
+        assert!(stream(Some(b"application/json;stream=other"), Encodings::Text).is_err());
     }
 
     #[test]
@@ -699,9 +705,9 @@ mod tests {
         #[test]
         fn no_header_stops_the_server(bytes in prop::collection::vec(any::<u8>(), 0..200), words in "[a-z*/;=,q0-9. \"]{0,80}") {
             for header in [bytes.as_slice(), words.as_bytes()] {
-                answer(Some(header), Spoken::Everything).ok();
+                response_format(Some(header), Encodings::Everything).ok();
                 std::hint::black_box(status(Some(header)));
-                let stream = stream(Some(header), Spoken::Text);
+                let stream = stream(Some(header), Encodings::Text);
                 assert!(stream.is_err() || stream.is_ok_and(|accepted| accepted.format != Format::Yaml));
                 plain(Some(header)).ok();
                 discovery(Some(header)).ok();

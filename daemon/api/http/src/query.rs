@@ -10,7 +10,7 @@ use hanse_schema::cause::Cause;
 use hanse_schema::cause::quote;
 use hanse_schema::decode::FieldValidation;
 
-use crate::status::Failure;
+use crate::status::ApiError;
 
 /// The decoded parameters of a request, in order. For a repeated name the first value applies, except for list
 /// parameters.
@@ -25,12 +25,12 @@ impl Query {
     ///
     /// # Errors
     /// 400: the encoding is broken, or there are too many parameters.
-    pub fn parse(query: &str) -> Result<Self, Failure> {
-        let broken = || Failure::BadRequest("the query is not valid percent-encoded UTF-8".to_owned());
+    pub fn parse(query: &str) -> Result<Self, ApiError> {
+        let broken = || ApiError::BadRequest("the query is not valid percent-encoded UTF-8".to_owned());
         let mut pairs = Vec::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             if pairs.len() == PARAMETERS_MAX {
-                return Err(Failure::BadRequest(format!("the query has more than {PARAMETERS_MAX} parameters")));
+                return Err(ApiError::BadRequest(format!("the query has more than {PARAMETERS_MAX} parameters")));
             }
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let name = percent_decode(name, Plus::IsSpace).ok_or_else(broken)?.into_owned();
@@ -83,10 +83,10 @@ impl Query {
     ///
     /// # Errors
     /// 400: the value is not an integer, or is out of range.
-    pub fn number(&self, name: &str) -> Result<Option<i64>, Failure> {
+    pub fn number(&self, name: &str) -> Result<Option<i64>, ApiError> {
         match self.get(name) {
             None | Some("") => Ok(None),
-            Some(value) => value.parse().map(Some).or(Err(Failure::BadRequest(format!(
+            Some(value) => value.parse().map(Some).or(Err(ApiError::BadRequest(format!(
                 "{name}: Invalid value: {}: must be a whole number",
                 quote(value)
             )))),
@@ -97,7 +97,7 @@ impl Query {
     ///
     /// # Errors
     /// 400: the value is not a Go duration.
-    pub fn timeout(&self) -> Result<Option<Duration>, Failure> {
+    pub fn timeout(&self) -> Result<Option<Duration>, ApiError> {
         let text = self.text("timeout");
         if text.is_empty() {
             return Ok(None);
@@ -110,7 +110,7 @@ impl Query {
                 None if has_number && text.ends_with(|c: char| c.is_ascii_digit()) => "missing unit in".to_owned(),
                 _ => "invalid".to_owned(),
             };
-            Failure::BadRequest(format!(
+            ApiError::BadRequest(format!(
                 "invalid timeout specified in the request URL - time: {why} duration {}",
                 quote(text)
             ))
@@ -121,7 +121,7 @@ impl Query {
 
 /// A `resourceVersion` that a client asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum WantedRevision {
+pub enum RequestedRevision {
     /// Not given: the most recent.
     Latest,
     /// `0`: any.
@@ -130,19 +130,19 @@ pub enum WantedRevision {
     Given(u64),
 }
 
-impl WantedRevision {
+impl RequestedRevision {
     /// Parses a `resourceVersion`.
     ///
     /// # Errors
     /// 400: it is not a number.
-    pub fn parse(text: &str) -> Result<Self, Failure> {
+    pub fn parse(text: &str) -> Result<Self, ApiError> {
         match text {
             "" => Ok(Self::Latest),
             "0" => Ok(Self::Any),
             text => match text.parse::<u64>() {
                 Ok(0) => Ok(Self::Any),
                 Ok(number) if !text.starts_with('+') => Ok(Self::Given(number)),
-                _ => Err(Failure::BadRequest(format!(
+                _ => Err(ApiError::BadRequest(format!(
                     "resourceVersion: Invalid value: {}: must be a whole number as an answer of this server gave it",
                     quote(text)
                 ))),
@@ -168,7 +168,7 @@ pub struct ListOptions {
     /// Field selector, not yet parsed.
     pub field_selector: String,
     /// `resourceVersion`.
-    pub revision: WantedRevision,
+    pub revision: RequestedRevision,
     /// `resourceVersionMatch`.
     pub revision_match: Option<RevisionMatch>,
     /// The page size; 0 means unlimited.
@@ -188,7 +188,7 @@ impl ListOptions {
     ///
     /// # Errors
     /// 400 for a malformed value, 422 for an invalid combination.
-    pub fn parse(query: &Query, watch: bool) -> Result<Self, Failure> {
+    pub fn parse(query: &Query, watch: bool) -> Result<Self, ApiError> {
         let match_text = query.text("resourceVersionMatch");
         let send_initial_events = query.optional_flag("sendInitialEvents");
         let causes = if watch {
@@ -197,13 +197,13 @@ impl ListOptions {
             list_causes(query, match_text, send_initial_events)
         };
         if !causes.is_empty() {
-            return Err(Failure::invalid("meta.k8s.io", "ListOptions", "", causes));
+            return Err(ApiError::invalid("meta.k8s.io", "ListOptions", "", causes));
         }
         let seconds = query.number("timeoutSeconds")?;
         Ok(Self {
             label_selector: query.text("labelSelector").to_owned(),
             field_selector: query.text("fieldSelector").to_owned(),
-            revision: WantedRevision::parse(query.text("resourceVersion"))?,
+            revision: RequestedRevision::parse(query.text("resourceVersion"))?,
             revision_match: match match_text {
                 "Exact" => Some(RevisionMatch::Exact),
                 "NotOlderThan" => Some(RevisionMatch::NotOlderThan),
@@ -288,7 +288,7 @@ impl WriteOptions {
     ///
     /// # Errors
     /// 422 for a value that is not allowed.
-    pub fn parse(query: &Query, kind: &str) -> Result<Self, Failure> {
+    pub fn parse(query: &Query, kind: &str) -> Result<Self, ApiError> {
         let mut causes = Vec::new();
         if query.get("force").is_some() && kind == "PatchOptions" {
             causes.push(Cause::forbidden("force", "may not be specified for non-apply patch"));
@@ -300,7 +300,7 @@ impl WriteOptions {
     ///
     /// # Errors
     /// As [`WriteOptions::parse`]; also 422 if `fieldManager` is missing.
-    pub fn parse_apply(query: &Query) -> Result<Self, Failure> {
+    pub fn parse_apply(query: &Query) -> Result<Self, ApiError> {
         let mut causes = Vec::new();
         if query.text("fieldManager").is_empty() {
             causes.push(Cause::required("fieldManager", "is required for apply patch"));
@@ -308,7 +308,7 @@ impl WriteOptions {
         Self::parse_with(query, "PatchOptions", causes)
     }
 
-    fn parse_with(query: &Query, kind: &str, mut causes: Vec<Cause>) -> Result<Self, Failure> {
+    fn parse_with(query: &Query, kind: &str, mut causes: Vec<Cause>) -> Result<Self, ApiError> {
         let field_manager = query.text("fieldManager");
         validate_manager(field_manager, "fieldManager", &mut causes);
         causes.extend(dry_run_causes(query.all("dryRun")));
@@ -322,7 +322,7 @@ impl WriteOptions {
             }
         };
         if !causes.is_empty() {
-            return Err(Failure::invalid("meta.k8s.io", kind, "", causes));
+            return Err(ApiError::invalid("meta.k8s.io", kind, "", causes));
         }
         let dry_run = query.all("dryRun").next().is_some();
         Ok(Self { dry_run, field_validation, field_manager: field_manager.to_owned(), force: query.flag("force") })
@@ -379,7 +379,7 @@ mod tests {
 
     use hanse_schema::decode::FieldValidation;
 
-    use super::{ListOptions, Query, RevisionMatch, WantedRevision, WriteOptions};
+    use super::{ListOptions, Query, RequestedRevision, RevisionMatch, WriteOptions};
 
     fn query(text: &str) -> Query {
         Query::parse(text).unwrap()
@@ -432,11 +432,11 @@ mod tests {
         assert_eq!((options.label_selector.as_str(), options.limit), ("a=b", 9));
         assert_eq!(
             (options.revision, options.revision_match),
-            (WantedRevision::Given(7), Some(RevisionMatch::NotOlderThan))
+            (RequestedRevision::Given(7), Some(RevisionMatch::NotOlderThan))
         );
         assert_eq!(options.timeout, Some(Duration::from_secs(5)));
         assert_eq!(ListOptions::parse(&query("limit=-1&timeoutSeconds=0"), true).unwrap().timeout, None);
-        assert_eq!(ListOptions::parse(&query("resourceVersion=0"), true).unwrap().revision, WantedRevision::Any);
+        assert_eq!(ListOptions::parse(&query("resourceVersion=0"), true).unwrap().revision, RequestedRevision::Any);
     }
 
     #[test]

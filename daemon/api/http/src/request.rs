@@ -14,7 +14,7 @@ use hanse_base::id::{ClusterId, is_segment};
 
 use crate::lifecycle::{Lifecycle, STAGES};
 use crate::query::{Plus, Query, percent_decode};
-use crate::status::Failure;
+use crate::status::ApiError;
 
 /// A health endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,12 +70,12 @@ impl ClusterText {
     ///
     /// # Errors
     /// 400 with the rule.
-    pub fn new(text: &str) -> Result<Self, Failure> {
+    pub fn new(text: &str) -> Result<Self, ApiError> {
         if text.len() <= CLUSTER_TEXT_BYTES_MAX && text.split(':').all(is_segment) {
             return Ok(Self(text.to_owned()));
         }
         let shown: String = text.chars().take(80).collect();
-        Err(Failure::BadRequest(format!(
+        Err(ApiError::BadRequest(format!(
             "invalid logical cluster {shown:?}: it must be segments of lower case letters, digits and '-', joined by ':'"
         )))
     }
@@ -272,7 +272,7 @@ impl Request {
     /// # Errors
     /// 400 for a malformed path or query, 404 for an unknown path, 405 for an unsupported method, 501 for `/metrics`
     /// below `/clusters/`.
-    pub fn parse(method: &http::Method, path: &str, query: &str) -> Result<Self, Failure> {
+    pub fn parse(method: &http::Method, path: &str, query: &str) -> Result<Self, ApiError> {
         let raw_query = query.to_owned();
         let query = Query::parse(query)?;
         let (lifecycle, path) = split_lifecycle(path)?;
@@ -336,21 +336,21 @@ impl Request {
 }
 
 /// Takes the virtual workspace of an initializer or a terminator off the path.
-fn split_lifecycle(path: &str) -> Result<(Option<Lifecycle>, &str), Failure> {
+fn split_lifecycle(path: &str) -> Result<(Option<Lifecycle>, &str), ApiError> {
     let Some((stage, rest)) = STAGES.iter().find_map(|stage| Some((stage, path.strip_prefix(stage.prefix)?))) else {
         return Ok((None, path));
     };
-    let (of_type, rest) = rest.split_at(rest.find("/clusters/").ok_or(Failure::NoSuchPath)?);
+    let (of_type, rest) = rest.split_at(rest.find("/clusters/").ok_or(ApiError::NoSuchPath)?);
     Ok((Some(Lifecycle { stage, of_type: ClusterText::new(&decode_segment(of_type)?)?.0 }), rest))
 }
 
 /// Takes the virtual workspace of an export off the path.
-fn split_export(path: &str) -> Result<(Option<ExportName>, &str), Failure> {
+fn split_export(path: &str) -> Result<(Option<ExportName>, &str), ApiError> {
     let Some(rest) = path.strip_prefix(EXPORT_SERVICE) else { return Ok((None, path)) };
-    let (cluster, rest) = rest.split_once('/').ok_or(Failure::NoSuchPath)?;
-    let (name, rest) = rest.split_at(rest.find('/').ok_or(Failure::NoSuchPath)?);
+    let (cluster, rest) = rest.split_once('/').ok_or(ApiError::NoSuchPath)?;
+    let (name, rest) = rest.split_at(rest.find('/').ok_or(ApiError::NoSuchPath)?);
     let cluster = ClusterId::new(cluster).ok().ok_or_else(|| {
-        Failure::BadRequest(
+        ApiError::BadRequest(
             "take the URL of an export from its APIExportEndpointSlice: it has the id of a logical cluster, not a path"
                 .to_owned(),
         )
@@ -359,12 +359,12 @@ fn split_export(path: &str) -> Result<(Option<ExportName>, &str), Failure> {
     if is_name && rest.starts_with("/clusters/") {
         Ok((Some((cluster, name.to_owned())), rest))
     } else {
-        Err(Failure::NoSuchPath)
+        Err(ApiError::NoSuchPath)
     }
 }
 
 /// Takes `/clusters/<text>` off the path.
-fn split_target(path: &str) -> Result<(Target, &str), Failure> {
+fn split_target(path: &str) -> Result<(Target, &str), ApiError> {
     let Some(rest) = path.strip_prefix("/clusters/") else {
         return Ok((Target::Host, path));
     };
@@ -372,35 +372,35 @@ fn split_target(path: &str) -> Result<(Target, &str), Failure> {
     let (text, rest) = rest.split_at(end);
     let text = decode_segment(text)?;
     if rest == "/clusters" || rest.starts_with("/clusters/") {
-        return Err(Failure::NoSuchPath);
+        return Err(ApiError::NoSuchPath);
     }
     let target = if text == "*" { Target::Wildcard } else { Target::Cluster(ClusterText::new(&text)?) };
     Ok((target, rest))
 }
 
 /// Splits a path at its slashes and decodes each segment. Allows a trailing slash, but no empty segment.
-fn segments_of(path: &str) -> Result<Vec<Cow<'_, str>>, Failure> {
+fn segments_of(path: &str) -> Result<Vec<Cow<'_, str>>, ApiError> {
     let Some(path) = path.strip_prefix('/') else {
-        return Err(Failure::NoSuchPath);
+        return Err(ApiError::NoSuchPath);
     };
     let path = path.strip_suffix('/').unwrap_or(path);
     if path.is_empty() {
         return Ok(Vec::new());
     }
-    path.split('/').map(|part| if part.is_empty() { Err(Failure::NoSuchPath) } else { decode_segment(part) }).collect()
+    path.split('/').map(|part| if part.is_empty() { Err(ApiError::NoSuchPath) } else { decode_segment(part) }).collect()
 }
 
 /// Percent-decodes one path segment.
-fn decode_segment(part: &str) -> Result<Cow<'_, str>, Failure> {
+fn decode_segment(part: &str) -> Result<Cow<'_, str>, ApiError> {
     let decoded = percent_decode(part, Plus::IsPlus)
-        .ok_or_else(|| Failure::BadRequest("the path is not valid percent-encoded UTF-8".to_owned()))?;
+        .ok_or_else(|| ApiError::BadRequest("the path is not valid percent-encoded UTF-8".to_owned()))?;
     if decoded.contains(['\0', '/']) {
-        return Err(Failure::BadRequest("a part of the path holds a zero byte or an encoded slash".to_owned()));
+        return Err(ApiError::BadRequest("a part of the path holds a zero byte or an encoded slash".to_owned()));
     }
     Ok(decoded)
 }
 
-fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Query) -> Result<RequestKind, Failure> {
+fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Query) -> Result<RequestKind, ApiError> {
     let page = match segments {
         [] => RequestKind::Discovery(DiscoveryPath::Index),
         ["api"] => RequestKind::Discovery(DiscoveryPath::Core),
@@ -443,18 +443,18 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["readyz", check @ ..] => health(Probe::Readyz, check)?,
         ["metrics"] if *target == Target::Host => RequestKind::Metrics,
         ["metrics"] => {
-            return Err(Failure::NotImplemented("metrics are served at the host only".to_owned()));
+            return Err(ApiError::NotImplemented("metrics are served at the host only".to_owned()));
         }
-        _ => return Err(Failure::NoSuchPath),
+        _ => return Err(ApiError::NoSuchPath),
     };
-    if matches!(*method, http::Method::GET | http::Method::HEAD) { Ok(page) } else { Err(Failure::MethodNotServed) }
+    if matches!(*method, http::Method::GET | http::Method::HEAD) { Ok(page) } else { Err(ApiError::MethodNotServed) }
 }
 
-fn health(probe: Probe, check: &[&str]) -> Result<RequestKind, Failure> {
+fn health(probe: Probe, check: &[&str]) -> Result<RequestKind, ApiError> {
     match check {
         [] => Ok(RequestKind::Health(probe, None)),
         [check] => Ok(RequestKind::Health(probe, Some((*check).to_owned()))),
-        _ => Err(Failure::NoSuchPath),
+        _ => Err(ApiError::NoSuchPath),
     }
 }
 
@@ -465,7 +465,7 @@ fn resource(
     version: &str,
     segments: &[&str],
     query: &Query,
-) -> Result<ResourcePath, Failure> {
+) -> Result<ResourcePath, ApiError> {
     let (watch_prefix, segments) = match segments {
         ["watch", rest @ ..] if !rest.is_empty() => (true, rest),
         segments => (false, segments),
@@ -480,7 +480,7 @@ fn resource(
         [resource] => (*resource, None, None),
         [resource, name] => (*resource, Some(*name), None),
         [resource, name, subresource] => (*resource, Some(*name), Some(*subresource)),
-        _ => return Err(Failure::NoSuchPath),
+        _ => return Err(ApiError::NoSuchPath),
     };
     let watch = watch_prefix || query.flag("watch");
     let verb = verb_of(method, name.is_some(), watch, watch_prefix)?;
@@ -496,19 +496,19 @@ fn resource(
     })
 }
 
-fn verb_of(method: &http::Method, named: bool, watch: bool, watch_prefix: bool) -> Result<Verb, Failure> {
+fn verb_of(method: &http::Method, named: bool, watch: bool, watch_prefix: bool) -> Result<Verb, ApiError> {
     match (method.as_str(), named) {
         ("GET", _) if watch_prefix => Ok(Verb::Watch),
         ("GET", true) => Ok(Verb::Get),
         ("GET", false) => Ok(if watch { Verb::Watch } else { Verb::List }),
-        _ if watch_prefix => Err(Failure::MethodNotServed),
+        _ if watch_prefix => Err(ApiError::MethodNotServed),
         // A POST with a name addresses a subresource. The kind later determines whether that subresource exists.
         ("POST", _) => Ok(Verb::Create),
         ("PUT", true) => Ok(Verb::Update),
         ("PATCH", true) => Ok(Verb::Patch),
         ("DELETE", true) => Ok(Verb::Delete),
         ("DELETE", false) => Ok(Verb::DeleteCollection),
-        _ => Err(Failure::MethodNotServed),
+        _ => Err(ApiError::MethodNotServed),
     }
 }
 
@@ -518,9 +518,9 @@ mod tests {
     use proptest::prelude::proptest;
 
     use super::{DiscoveryPath, OpenApiPath, Probe, Request, RequestKind, Target, Verb};
-    use crate::status::Failure;
+    use crate::status::ApiError;
 
-    fn parse(method: &str, target: &str) -> Result<Request, Failure> {
+    fn parse(method: &str, target: &str) -> Result<Request, ApiError> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         Request::parse(&Method::from_bytes(method.as_bytes()).unwrap(), path, query)
     }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use futures_util::TryStreamExt;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 
-use crate::limits::{REQUEST_BYTES_MAX, REQUEST_PATIENCE, TOO_LARGE_BYTES_MAX, UNREAD_BYTES_MAX, UNREAD_PATIENCE};
-use crate::status::Failure;
+use crate::limits::{REQUEST_BYTES_MAX, REQUEST_TIMEOUT, TOO_LARGE_BYTES_MAX, UNREAD_BYTES_MAX, UNREAD_TIMEOUT};
+use crate::status::ApiError;
 
 /// The body of a request, not yet read.
 #[derive(Debug)]
@@ -29,8 +29,8 @@ impl RequestBody {
     ///
     /// # Errors
     /// 413 above [`REQUEST_BYTES_MAX`], 400 if the transfer fails.
-    pub async fn read(&mut self) -> Result<Bytes, Failure> {
-        let too_large = || Failure::TooLarge(format!("limit is {REQUEST_BYTES_MAX}"));
+    pub async fn read(&mut self) -> Result<Bytes, ApiError> {
+        let too_large = || ApiError::TooLarge(format!("limit is {REQUEST_BYTES_MAX}"));
         if self.announced() > REQUEST_BYTES_MAX as u64 {
             return Err(too_large());
         }
@@ -41,7 +41,7 @@ impl RequestBody {
         match Limited::new(incoming, REQUEST_BYTES_MAX).collect().await {
             Ok(collected) => Ok(collected.to_bytes()),
             Err(error) if error.is::<LengthLimitError>() => Err(too_large()),
-            Err(error) => Err(Failure::BadRequest(format!("the body of the request broke off: {error}"))),
+            Err(error) => Err(ApiError::BadRequest(format!("the body of the request broke off: {error}"))),
         }
     }
 
@@ -51,15 +51,15 @@ impl RequestBody {
     /// Returns whether the body was drained completely. Gives up on a long or slow one.
     pub async fn pass_over(&mut self, status: http::StatusCode) -> bool {
         let Self::Incoming(incoming) = self else { return true };
-        let (bytes_max, patience) = match status {
+        let (bytes_max, timeout) = match status {
             // The sender is allowed to write here, so higher limits apply to let it receive the 413.
-            http::StatusCode::PAYLOAD_TOO_LARGE => (TOO_LARGE_BYTES_MAX, REQUEST_PATIENCE),
-            _ => (UNREAD_BYTES_MAX, UNREAD_PATIENCE),
+            http::StatusCode::PAYLOAD_TOO_LARGE => (TOO_LARGE_BYTES_MAX, REQUEST_TIMEOUT),
+            _ => (UNREAD_BYTES_MAX, UNREAD_TIMEOUT),
         };
         if http_body::Body::size_hint(incoming).lower() > bytes_max as u64 {
             return false;
         }
         let rest = Limited::new(incoming, bytes_max).into_data_stream().try_for_each(|_| std::future::ready(Ok(())));
-        matches!(tokio::time::timeout(patience, rest).await, Ok(Ok(())))
+        matches!(tokio::time::timeout(timeout, rest).await, Ok(Ok(())))
     }
 }

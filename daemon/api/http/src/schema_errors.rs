@@ -6,15 +6,15 @@ use hanse_schema::decode::DecodeError;
 use hanse_schema::patch::PatchError;
 use hanse_schema::protobuf::Unencodable;
 
-use crate::status::{Cause, Failure};
+use crate::status::{ApiError, Cause};
 
-impl From<DecodeError> for Failure {
+impl From<DecodeError> for ApiError {
     fn from(error: DecodeError) -> Self {
         Self::BadRequest(error.to_string())
     }
 }
 
-impl From<PatchError> for Failure {
+impl From<PatchError> for ApiError {
     fn from(error: PatchError) -> Self {
         match error {
             PatchError::Malformed(text) => Self::BadRequest(text),
@@ -27,7 +27,7 @@ impl From<PatchError> for Failure {
     }
 }
 
-impl From<ApplyError> for Failure {
+impl From<ApplyError> for ApiError {
     fn from(error: ApplyError) -> Self {
         match error {
             ApplyError::Conflict { message, causes } => Self::ApplyConflict(
@@ -43,7 +43,7 @@ impl From<ApplyError> for Failure {
     }
 }
 
-impl From<Unencodable> for Failure {
+impl From<Unencodable> for ApiError {
     fn from(error: Unencodable) -> Self {
         Self::Internal(format!("an object cannot be written as protobuf: {error}"))
     }

@@ -75,7 +75,7 @@ pub struct Denial {
 
 /// An API error. Each variant has one pair of code and reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Failure {
+pub enum ApiError {
     /// 400: the request cannot be understood.
     BadRequest(String),
     /// 401: the credentials are not known.
@@ -141,7 +141,7 @@ pub enum Failure {
     /// 504: the replica has not reached the revision.
     TooLargeResourceVersion {
         /// The requested revision.
-        wanted: u64,
+        desired: u64,
         /// The replica's revision.
         current: u64,
     },
@@ -164,7 +164,7 @@ pub(crate) const RETRY_AFTER_SECONDS: u64 = 1;
 /// Maximum number of causes that a response lists.
 pub(crate) const CAUSES_MAX: usize = 100;
 
-impl Failure {
+impl ApiError {
     /// Builds a 422 from the first [`CAUSES_MAX`] causes, plus one that counts the omitted ones. A small request can
     /// break a rule tens of thousands of times, and each cause appears twice in the response.
     #[must_use]
@@ -288,8 +288,8 @@ impl Failure {
             Self::Inapplicable => "the server rejected our request due to an error in our request".to_owned(),
             Self::Internal(text) => format!("Internal error occurred: {text}"),
             Self::Timeout(text) => format!("Timeout: {text}"),
-            Self::TooLargeResourceVersion { wanted, current } => {
-                format!("Timeout: Too large resource version: {wanted}, current: {current}")
+            Self::TooLargeResourceVersion { desired, current } => {
+                format!("Timeout: Too large resource version: {desired}, current: {current}")
             }
         }
     }
@@ -433,7 +433,7 @@ fn invalid_message(kind: &str, name: &str, causes: &[Cause]) -> String {
     }
 }
 
-impl From<HomeError> for Failure {
+impl From<HomeError> for ApiError {
     fn from(error: HomeError) -> Self {
         match error {
             HomeError::Unavailable { .. } => Self::Unavailable(format!("{error}; nothing happened, please try again")),
@@ -444,8 +444,8 @@ impl From<HomeError> for Failure {
             HomeError::StorageFull { .. } => Self::StorageFull(format!(
                 "{error}; nothing happened: delete what is not needed, or ask the operator for room"
             )),
-            HomeError::Behind { wanted, current } => {
-                Self::TooLargeResourceVersion { wanted: wanted.0, current: current.0 }
+            HomeError::Behind { desired, current } => {
+                Self::TooLargeResourceVersion { desired: desired.0, current: current.0 }
             }
         }
     }
@@ -456,10 +456,10 @@ mod tests {
     use hanse_base::id::{GroupId, RegionName, Revision};
     use hanse_store::home::HomeError;
 
-    use super::{Cause, Failure, Subject};
-    use crate::federation::CarryError;
+    use super::{ApiError, Cause, Subject};
+    use crate::federation::ForwardError;
 
-    fn check(failure: &Failure, code: u16, reason: &str, message: &str, details: Option<&str>) {
+    fn check(failure: &ApiError, code: u16, reason: &str, message: &str, details: Option<&str>) {
         let json = failure.to_json();
         assert_eq!(json["kind"], "Status");
         assert_eq!(json["apiVersion"], "v1");
@@ -479,46 +479,46 @@ mod tests {
     fn every_failure_about_an_object_is_worded_as_upstream_words_it() {
         let workspace = Subject::new("tenancy.kcp.io", "workspaces", "w");
         let about = r#"{"name":"x","kind":"configmaps"}"#;
-        check(&Failure::NotFound(map()), 404, "NotFound", r#"configmaps "x" not found"#, Some(about));
+        check(&ApiError::NotFound(map()), 404, "NotFound", r#"configmaps "x" not found"#, Some(about));
         check(
-            &Failure::NotFound(workspace),
+            &ApiError::NotFound(workspace),
             404,
             "NotFound",
             r#"workspaces.tenancy.kcp.io "w" not found"#,
             Some(r#"{"name":"w","group":"tenancy.kcp.io","kind":"workspaces"}"#),
         );
-        check(&Failure::AlreadyExists(map()), 409, "AlreadyExists", r#"configmaps "x" already exists"#, Some(about));
+        check(&ApiError::AlreadyExists(map()), 409, "AlreadyExists", r#"configmaps "x" already exists"#, Some(about));
         check(
-            &Failure::StillLeaving(map()),
+            &ApiError::StillLeaving(map()),
             409,
             "AlreadyExists",
             r#"object is being deleted: configmaps "x" already exists"#,
             Some(about),
         );
         check(
-            &Failure::GenerateNameConflict(map()),
+            &ApiError::GenerateNameConflict(map()),
             409,
             "AlreadyExists",
             r#"configmaps "x" already exists, the server was not able to generate a unique name for the object"#,
             Some(r#"{"name":"x","kind":"configmaps","retryAfterSeconds":1}"#),
         );
         check(
-            &Failure::Conflict(map(), "the object has been modified".into()),
+            &ApiError::Conflict(map(), "the object has been modified".into()),
             409,
             "Conflict",
             r#"Operation cannot be fulfilled on configmaps "x": the object has been modified"#,
             Some(about),
         );
-        check(&Failure::forbidden(map(), "no"), 403, "Forbidden", r#"configmaps "x" is forbidden: no"#, Some(about));
+        check(&ApiError::forbidden(map(), "no"), 403, "Forbidden", r#"configmaps "x" is forbidden: no"#, Some(about));
         check(
-            &Failure::forbidden(Subject::new("", "configmaps", ""), "no"),
+            &ApiError::forbidden(Subject::new("", "configmaps", ""), "no"),
             403,
             "Forbidden",
             "configmaps is forbidden: no",
             Some(r#"{"kind":"configmaps"}"#),
         );
         check(
-            &Failure::MethodNotAllowed(map(), "patch".into()),
+            &ApiError::MethodNotAllowed(map(), "patch".into()),
             405,
             "MethodNotAllowed",
             r#"patch is not supported on resources of kind "configmaps""#,
@@ -531,7 +531,7 @@ mod tests {
         let name = Cause::new("FieldValueInvalid", r#"Invalid value: "A": must be lower case"#, "metadata.name");
         let data = Cause::new("FieldValueRequired", "Required value", "data");
         check(
-            &Failure::invalid("", "ConfigMap", "A", vec![name.clone()]),
+            &ApiError::invalid("", "ConfigMap", "A", vec![name.clone()]),
             422,
             "Invalid",
             r#"ConfigMap "A" is invalid: metadata.name: Invalid value: "A": must be lower case"#,
@@ -539,7 +539,7 @@ mod tests {
                 r#"{"name":"A","kind":"ConfigMap","causes":[{"reason":"FieldValueInvalid","message":"Invalid value: \"A\": must be lower case","field":"metadata.name"}]}"#,
             ),
         );
-        let both = Failure::invalid("g", "K", "", vec![name.clone(), data, name]);
+        let both = ApiError::invalid("g", "K", "", vec![name.clone(), data, name]);
         assert_eq!(
             both.message(),
             r#"K.g "" is invalid: [metadata.name: Invalid value: "A": must be lower case, data: Required value]"#
@@ -551,7 +551,7 @@ mod tests {
         let causes =
             |count: usize| (0..count).map(|at| Cause::new("r", "bad", &format!("f[{at}]"))).collect::<Vec<_>>();
         let listed = |count: usize| {
-            let json = Failure::invalid("", "ConfigMap", "a", causes(count)).to_json();
+            let json = ApiError::invalid("", "ConfigMap", "a", causes(count)).to_json();
             json["details"]["causes"].as_array().unwrap().clone()
         };
         assert_eq!(listed(100).len(), 100);
@@ -559,58 +559,58 @@ mod tests {
         assert_eq!(many.len(), 101);
         assert_eq!(many[99]["field"], "f[99]");
         assert_eq!(many[100], serde_json::json!({"message": "19800 more are left out"}));
-        let message = Failure::invalid("", "ConfigMap", "a", causes(101)).message();
+        let message = ApiError::invalid("", "ConfigMap", "a", causes(101)).message();
         assert!(message.ends_with("f[99]: bad, 1 more are left out]"), "{message}");
     }
 
     #[test]
     fn every_other_failure_has_its_code_and_reason() {
         let retry = Some(r#"{"retryAfterSeconds":1}"#);
-        check(&Failure::BadRequest("bad".into()), 400, "BadRequest", "bad", None);
-        check(&Failure::Unauthorized, 401, "Unauthorized", "Unauthorized", None);
-        check(&Failure::ForbiddenPath("no".into()), 403, "Forbidden", "forbidden: no", Some("{}"));
-        check(&Failure::NoSuchPath, 404, "NotFound", "the server could not find the requested resource", Some("{}"));
+        check(&ApiError::BadRequest("bad".into()), 400, "BadRequest", "bad", None);
+        check(&ApiError::Unauthorized, 401, "Unauthorized", "Unauthorized", None);
+        check(&ApiError::ForbiddenPath("no".into()), 403, "Forbidden", "forbidden: no", Some("{}"));
+        check(&ApiError::NoSuchPath, 404, "NotFound", "the server could not find the requested resource", Some("{}"));
         check(
-            &Failure::MethodNotServed,
+            &ApiError::MethodNotServed,
             405,
             "MethodNotAllowed",
             "the server does not allow this method on the requested resource",
             None,
         );
-        check(&Failure::NotAcceptable("only".into()), 406, "NotAcceptable", "only", None);
-        check(&Failure::Expired("too old".into()), 410, "Expired", "too old", None);
+        check(&ApiError::NotAcceptable("only".into()), 406, "NotAcceptable", "only", None);
+        check(&ApiError::Expired("too old".into()), 410, "Expired", "too old", None);
         check(
-            &Failure::TooLarge("limit is 1".into()),
+            &ApiError::TooLarge("limit is 1".into()),
             413,
             "RequestEntityTooLarge",
             "Request entity too large: limit is 1",
             None,
         );
-        check(&Failure::TargetTooLong, 414, "", "the path and query of the request are too long", None);
-        check(&Failure::UnsupportedMediaType("what".into()), 415, "UnsupportedMediaType", "what", None);
+        check(&ApiError::TargetTooLong, 414, "", "the path and query of the request are too long", None);
+        check(&ApiError::UnsupportedMediaType("what".into()), 415, "UnsupportedMediaType", "what", None);
         check(
-            &Failure::Inapplicable,
+            &ApiError::Inapplicable,
             422,
             "Invalid",
             "the server rejected our request due to an error in our request",
             // A cause without a field makes kubectl print "The request is invalid: : ..".
             Some("{}"),
         );
-        check(&Failure::TooManyRequests("later".into()), 429, "TooManyRequests", "later", retry);
+        check(&ApiError::TooManyRequests("later".into()), 429, "TooManyRequests", "later", retry);
         check(
-            &Failure::Internal("oh".into()),
+            &ApiError::Internal("oh".into()),
             500,
             "InternalError",
             "Internal error occurred: oh",
             Some(r#"{"causes":[{"message":"oh"}]}"#),
         );
-        check(&Failure::NotImplemented("no".into()), 501, "", "no", None);
-        check(&Failure::Unavailable("later".into()), 503, "ServiceUnavailable", "later", retry);
-        check(&Failure::OutOfReach("far".into()), 503, "ServiceUnavailable", "far", None);
-        check(&Failure::StorageFull("full".into()), 507, "InsufficientStorage", "full", None);
-        check(&Failure::Timeout("slow".into()), 504, "Timeout", "Timeout: slow", None);
+        check(&ApiError::NotImplemented("no".into()), 501, "", "no", None);
+        check(&ApiError::Unavailable("later".into()), 503, "ServiceUnavailable", "later", retry);
+        check(&ApiError::OutOfReach("far".into()), 503, "ServiceUnavailable", "far", None);
+        check(&ApiError::StorageFull("full".into()), 507, "InsufficientStorage", "full", None);
+        check(&ApiError::Timeout("slow".into()), 504, "Timeout", "Timeout: slow", None);
         check(
-            &Failure::TooLargeResourceVersion { wanted: 9, current: 5 },
+            &ApiError::TooLargeResourceVersion { desired: 9, current: 5 },
             504,
             "Timeout",
             "Timeout: Too large resource version: 9, current: 5",
@@ -618,7 +618,7 @@ mod tests {
                 r#"{"causes":[{"reason":"ResourceVersionTooLarge","message":"Too large resource version"}],"retryAfterSeconds":1}"#,
             ),
         );
-        let token = Failure::ExpiredContinue("gone".into(), "t".into());
+        let token = ApiError::ExpiredContinue("gone".into(), "t".into());
         assert_eq!(token.to_json()["metadata"]["continue"], "t");
         check(&token, 410, "Expired", "gone", None);
     }
@@ -627,22 +627,22 @@ mod tests {
     fn an_unknown_outcome_is_never_shown_as_nothing_happened() {
         let group = GroupId::new("eu").unwrap();
         let region = RegionName::new("us").unwrap();
-        let table: [(Failure, u16); 7] = [
+        let table: [(ApiError, u16); 7] = [
             (HomeError::Unavailable { group: group.clone(), why: "no leader".into() }.into(), 503),
             (HomeError::Unknown { group, why: "timeout".into() }.into(), 504),
             (HomeError::TooLarge { bytes: 9, bytes_max: 5 }.into(), 413),
             (HomeError::StorageFull { group: GroupId::new("eu").unwrap(), why: "12 MiB are free".into() }.into(), 507),
-            (HomeError::Behind { wanted: Revision(9), current: Revision(5) }.into(), 504),
-            (CarryError::Unreachable { region: region.clone(), why: "no link".into() }.into(), 503),
-            (CarryError::Unknown { region, why: "cut".into() }.into(), 504),
+            (HomeError::Behind { desired: Revision(9), current: Revision(5) }.into(), 504),
+            (ForwardError::Unreachable { region: region.clone(), why: "no link".into() }.into(), 503),
+            (ForwardError::Unknown { region, why: "cut".into() }.into(), 504),
         ];
         for (failure, code) in table {
             assert_eq!(failure.code(), code, "{failure:?}");
             let unknown = failure.message().contains("may have happened");
             assert_eq!(unknown, code == 504 && failure.retry_after().is_none(), "{failure:?}");
         }
-        let out_of_reach: Failure =
-            CarryError::Unreachable { region: RegionName::new("us").unwrap(), why: "no link".into() }.into();
+        let out_of_reach: ApiError =
+            ForwardError::Unreachable { region: RegionName::new("us").unwrap(), why: "no link".into() }.into();
         assert!(out_of_reach.message().contains("us"));
     }
 }

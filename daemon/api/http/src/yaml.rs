@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::status::Failure;
+use crate::status::ApiError;
 use build::Builder;
 pub use object::{applied, applied_duplicates, as_json, object};
 use problem::Problem;
@@ -26,14 +26,14 @@ use tree::Tree;
 
 /// A YAML document as JSON.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Read {
+pub struct YamlDocument {
     /// The value; null for an empty text.
     pub value: Value,
     /// A strict parser's messages about duplicate keys: `line 3: key "a" already set in map`.
     pub duplicates: Vec<String>,
 }
 
-impl Read {
+impl YamlDocument {
     /// The duplicates as upstream's strict reader words them.
     pub fn complaint(&self) -> Option<String> {
         let lines = self.duplicates.join("\n  ");
@@ -45,16 +45,18 @@ impl Read {
 ///
 /// # Errors
 /// The text is not YAML, cannot be represented as JSON, or exceeds a limit.
-pub fn to_json(body: &[u8]) -> Result<Read, Problem> {
+pub fn to_json(body: &[u8]) -> Result<YamlDocument, Problem> {
     // Fast path: nearly every body is JSON, which is also YAML. Anything else goes through the YAML parser.
     if let Some(value) = plain::json(body) {
-        return Ok(Read { value, duplicates: Vec::new() });
+        return Ok(YamlDocument { value, duplicates: Vec::new() });
     }
     let text = readable(body)?;
-    let Some((tree, root)) = Tree::read(&text)? else { return Ok(Read { value: Value::Null, duplicates: Vec::new() }) };
+    let Some((tree, root)) = Tree::read(&text)? else {
+        return Ok(YamlDocument { value: Value::Null, duplicates: Vec::new() });
+    };
     let mut builder = Builder::new(&tree);
     let value = builder.value(root)?;
-    Ok(Read { value, duplicates: builder.duplicates() })
+    Ok(YamlDocument { value, duplicates: builder.duplicates() })
 }
 
 /// Decodes the text, and rejects characters that YAML forbids.
@@ -85,10 +87,10 @@ fn is_allowed(c: char) -> bool {
 ///
 /// # Errors
 /// The bytes are not JSON, which never happens for this server's responses.
-pub fn from_json(json: &[u8]) -> Result<Bytes, Failure> {
+pub fn from_json(json: &[u8]) -> Result<Bytes, ApiError> {
     let value: Value = serde_json::from_slice(json)
         .or_else(|_too_deep| hanse_schema::json::parse(json))
-        .map_err(|error| Failure::Internal(format!("an answer is not JSON and cannot be shown as YAML: {error}")))?;
+        .map_err(|error| ApiError::Internal(format!("an answer is not JSON and cannot be shown as YAML: {error}")))?;
     let mut text = String::with_capacity(json.len() + json.len() / 4);
     block(&mut text, &value, 0);
     Ok(Bytes::from(text))

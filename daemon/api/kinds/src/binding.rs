@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
-use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_DEFINITIONS, resource_of};
+use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_CRDS, resource_of};
 use hanse_schema::kind::{Kind, by_storage};
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
@@ -105,8 +105,8 @@ impl Binding {
         self.resources.iter().map(String::as_str).find(|storage| export::shown_name(storage) == resource)
     }
 
-    pub fn definitions(&self) -> impl Iterator<Item = Key> {
-        self.resources.iter().filter_map(|storage| definition_key(storage, &self.export))
+    pub fn crds(&self) -> impl Iterator<Item = Key> {
+        self.resources.iter().filter_map(|storage| crd_key(storage, &self.export))
     }
 }
 
@@ -134,19 +134,19 @@ impl Claim {
     }
 }
 
-pub fn definitions_scope() -> Scope {
-    Scope { resource: BOUND_DEFINITIONS.to_owned(), cluster: ClusterId::new(BOUND_CLUSTER).ok(), namespace: None }
+pub fn crds_scope() -> Scope {
+    Scope { resource: BOUND_CRDS.to_owned(), cluster: ClusterId::new(BOUND_CLUSTER).ok(), namespace: None }
 }
 
 /// The key of the bound CRD that this group serves for one resource of an export.
-pub fn definition_key(storage: &str, export: &str) -> Option<Key> {
-    Key::new(BOUND_DEFINITIONS, &ClusterId::new(BOUND_CLUSTER).ok()?, storage, export).ok()
+pub fn crd_key(storage: &str, export: &str) -> Option<Key> {
+    Key::new(BOUND_CRDS, &ClusterId::new(BOUND_CLUSTER).ok()?, storage, export).ok()
 }
 
 /// Finds the bound CRD for `<plural>.<group>:<identity>:`. If several providers share an identity, the one with the
 /// most objects in this group wins.
-pub fn definition_by_identity(state: &State, start: &str) -> Option<Key> {
-    let (scope, after) = (definitions_scope(), definition_key(start, "-")?);
+pub fn crd_by_identity(state: &State, start: &str) -> Option<Key> {
+    let (scope, after) = (crds_scope(), crd_key(start, "-")?);
     let keys = state.list(&scope, Some(&after)).take_while(|(key, _)| key.namespace().starts_with(start));
     let weight = |(key, object): &(&Key, &Arc<Object>)| {
         (

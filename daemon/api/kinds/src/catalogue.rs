@@ -10,9 +10,9 @@ use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 
 use crate::discovery::{self, Discovery};
-use crate::openapi::{self, Defined, OpenApi};
-use hanse_api_http::body::Answer;
-use hanse_api_http::status::Failure;
+use crate::openapi::{self, CustomKind, OpenApi};
+use hanse_api_http::body::Response;
+use hanse_api_http::status::ApiError;
 
 /// The documents of one set of kinds, built-in and custom.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ impl Catalogue {
     /// Creates a catalogue of the built-in kinds and these custom kinds, in any order. A built-in kind hides a custom
     /// kind with the same group, version and plural.
     #[must_use]
-    pub(crate) fn new(custom: &[Defined]) -> Self {
+    pub(crate) fn new(custom: &[CustomKind]) -> Self {
         let kinds: Vec<Arc<Kind>> = custom.iter().map(|defined| Arc::clone(&defined.kind)).collect();
         let built_in = &*BUILT_IN;
         Self { discovery: built_in.discovery.with(&kinds), openapi: built_in.openapi.with(custom) }
@@ -44,7 +44,7 @@ impl Catalogue {
     }
 
     /// The catalogue of a virtual workspace. Its OpenAPI describes the built-in groups that it serves as a whole.
-    pub(crate) fn of_some(built_in: &[Arc<Kind>], custom: &[Defined]) -> Self {
+    pub(crate) fn of_some(built_in: &[Arc<Kind>], custom: &[CustomKind]) -> Self {
         let kinds: Vec<Arc<Kind>> =
             built_in.iter().chain(custom.iter().map(|defined| &defined.kind)).cloned().collect();
         Self { discovery: Discovery::new(&kinds), openapi: BUILT_IN.openapi.only(built_in, custom) }
@@ -53,14 +53,14 @@ impl Catalogue {
     /// Responds to a discovery GET.
     ///
     /// # Errors
-    /// [`Failure::NoSuchPath`] for a group or version that is not served, [`Failure::NotAcceptable`].
+    /// [`ApiError::NoSuchPath`] for a group or version that is not served, [`ApiError::NotAcceptable`].
     pub fn discovery(
         &self,
-        place: discovery::Place<'_>,
+        place: discovery::DiscoveryTarget<'_>,
         accept: Option<&[u8]>,
         if_none_match: Option<&[u8]>,
-    ) -> Result<Answer, Failure> {
-        self.discovery.answer(place, accept, if_none_match)
+    ) -> Result<Response, ApiError> {
+        self.discovery.respond(place, accept, if_none_match)
     }
 
     /// Responds to an OpenAPI GET.
@@ -71,11 +71,11 @@ impl Catalogue {
     /// As [`Catalogue::discovery`].
     pub fn openapi(
         &self,
-        place: openapi::Place<'_>,
+        place: openapi::OpenApiTarget<'_>,
         accept: Option<&[u8]>,
         if_none_match: Option<&[u8]>,
-    ) -> Result<Answer, Failure> {
-        self.openapi.answer(place, accept, if_none_match)
+    ) -> Result<Response, ApiError> {
+        self.openapi.respond(place, accept, if_none_match)
     }
 }
 

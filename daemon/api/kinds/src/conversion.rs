@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use crate::stored_object;
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_egress::{Egress, Post};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// Calls the webhooks for one request.
 #[derive(Clone)]
@@ -43,7 +43,7 @@ impl Converter {
         custom: &Custom,
         api_version: &str,
         mut objects: Vec<Value>,
-    ) -> Result<Vec<Value>, Failure> {
+    ) -> Result<Vec<Value>, ApiError> {
         let others: Vec<usize> =
             (0..objects.len()).filter(|index| objects[*index]["apiVersion"] != api_version).collect();
         if others.is_empty() {
@@ -53,7 +53,7 @@ impl Converter {
             for index in others {
                 let converted = custom.rules.convert(&mut objects[index], api_version);
                 converted.map_err(|why| {
-                    Failure::Unknown(format!(
+                    ApiError::Unknown(format!(
                         "conversion of {} to {api_version} failed: {why}",
                         objects[index]["metadata"]["name"]
                     ))
@@ -77,11 +77,11 @@ impl Converter {
         webhook: &ConversionWebhook,
         api_version: &str,
         objects: &[Value],
-    ) -> Result<Vec<Value>, Failure> {
+    ) -> Result<Vec<Value>, ApiError> {
         let failed = |why: String| {
             let (version, kind) = (&objects[0]["apiVersion"], &objects[0]["kind"]);
             let (version, kind) = (version.as_str().unwrap_or_default(), kind.as_str().unwrap_or_default());
-            Failure::Unknown(format!("conversion webhook for {version}, Kind={kind} failed: {why}"))
+            ApiError::Unknown(format!("conversion webhook for {version}, Kind={kind} failed: {why}"))
         };
         let cluster = self.cluster.clone().ok_or_else(|| failed("there is no logical cluster".to_owned()))?;
         let version = webhook.review_versions.iter().find(|version| matches!(version.as_str(), "v1" | "v1beta1"));
@@ -94,10 +94,10 @@ impl Converter {
             "request": {"uid": uid, "desiredAPIVersion": api_version, "objects": objects},
         });
         let (endpoint, body) = (Arc::new(endpoint), Bytes::from(review.to_string()));
-        let post = Post { endpoint, cluster, body, patience: PATIENCE, tells_patience: false };
-        let answer = self.egress.post(post).await.map_err(|error| failed(error.to_string()))?;
+        let post = Post { endpoint, cluster, body, timeout: TIMEOUT, reports_timeout: false };
+        let response = self.egress.post(post).await.map_err(|error| failed(error.to_string()))?;
         let converted =
-            if version == "v1" { read(&answer, &uid, objects.len()) } else { read_v1beta1(&answer, objects.len()) };
+            if version == "v1" { read(&response, &uid, objects.len()) } else { read_v1beta1(&response, objects.len()) };
         converted.map_err(failed)
     }
 }
@@ -120,8 +120,8 @@ fn parts(positions: &[usize], bytes: impl Fn(usize) -> usize) -> Vec<&[usize]> {
 }
 
 /// Extracts the converted objects from a `v1` response.
-pub fn read(answer: &[u8], uid: &str, wanted: usize) -> Result<Vec<Value>, String> {
-    let review = parsed(answer)?;
+pub fn read(response: &[u8], uid: &str, desired: usize) -> Result<Vec<Value>, String> {
+    let review = parsed(response)?;
     if review["kind"] != "ConversionReview" || review["apiVersion"] != "apiextensions.k8s.io/v1" {
         return Err("expected webhook response of apiextensions.k8s.io/v1, Kind=ConversionReview".to_owned());
     }
@@ -129,20 +129,20 @@ pub fn read(answer: &[u8], uid: &str, wanted: usize) -> Result<Vec<Value>, Strin
     if got != uid {
         return Err(format!("expected response.uid={uid:?}, got {:?}", got.as_str().unwrap_or_default()));
     }
-    converted(review, wanted)
+    converted(review, desired)
 }
 
 /// Extracts the converted objects from a `v1beta1` response. As upstream, the response need not have a kind or echo the
 /// uid, because webhooks that know only this version may omit them.
-fn read_v1beta1(answer: &[u8], wanted: usize) -> Result<Vec<Value>, String> {
-    converted(parsed(answer)?, wanted)
+fn read_v1beta1(response: &[u8], desired: usize) -> Result<Vec<Value>, String> {
+    converted(parsed(response)?, desired)
 }
 
-fn parsed(answer: &[u8]) -> Result<Value, String> {
-    hanse_schema::json::parse(answer).map_err(|error| format!("invalid response: {error}"))
+fn parsed(response: &[u8]) -> Result<Value, String> {
+    hanse_schema::json::parse(response).map_err(|error| format!("invalid response: {error}"))
 }
 
-fn converted(mut review: Value, wanted: usize) -> Result<Vec<Value>, String> {
+fn converted(mut review: Value, desired: usize) -> Result<Vec<Value>, String> {
     let mut response = review.get_mut("response").map(Value::take).unwrap_or_default();
     let status = response["result"]["status"].as_str().unwrap_or_default();
     if status != "Success" {
@@ -153,18 +153,18 @@ fn converted(mut review: Value, wanted: usize) -> Result<Vec<Value>, String> {
         });
     }
     let Some(Value::Array(converted)) = response.get_mut("convertedObjects").map(Value::take) else {
-        return Err(format!("returned 0 objects, expected {wanted}"));
+        return Err(format!("returned 0 objects, expected {desired}"));
     };
-    if converted.len() != wanted {
-        return Err(format!("returned {} objects, expected {wanted}", converted.len()));
+    if converted.len() != desired {
+        return Err(format!("returned {} objects, expected {desired}", converted.len()));
     }
     Ok(converted)
 }
 
 /// Checks that the webhook has preserved the object's kind and identity. Restores the metadata, of which a webhook may
 /// change only labels and annotations.
-fn checked(given: &Value, mut converted: Value, api_version: &str) -> Result<Value, Failure> {
-    let wrong = |why: &str| Err(Failure::Unknown(format!("invalid converted object: {why}")));
+fn checked(given: &Value, mut converted: Value, api_version: &str) -> Result<Value, ApiError> {
+    let wrong = |why: &str| Err(ApiError::Unknown(format!("invalid converted object: {why}")));
     if converted["apiVersion"] != api_version {
         return wrong(&format!("invalid groupVersion, expected {api_version}"));
     }
@@ -201,10 +201,10 @@ fn sorted(map: &Value) -> Value {
 /// Maximum number of objects in one webhook call.
 const OBJECTS_PER_CALL: usize = 500;
 /// Approximate maximum bytes in one webhook call, unless a single object is larger. Leaves headroom, because converted
-/// objects may grow and a response is limited to [`hanse_api_egress::EGRESS_ANSWER_BYTES_MAX`].
+/// objects may grow and a response is limited to [`hanse_api_egress::EGRESS_RESPONSE_BYTES_MAX`].
 const BYTES_PER_CALL: usize = 1 << 20;
 /// The timeout of a conversion call, as upstream.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[cfg(test)]
 mod tests {
@@ -236,13 +236,13 @@ mod tests {
 
     #[test]
     fn an_answer_that_is_no_conversion_of_the_objects_is_refused() {
-        let answer = |response: serde_json::Value| {
+        let respond = |response: serde_json::Value| {
             let review =
                 json!({"kind": "ConversionReview", "apiVersion": "apiextensions.k8s.io/v1", "response": response});
             read(review.to_string().as_bytes(), "u", 1)
         };
         let good = json!({"uid": "u", "result": {"status": "Success"}, "convertedObjects": [{"a": 1}]});
-        assert_eq!(answer(good).unwrap(), [json!({"a": 1})]);
+        assert_eq!(respond(good).unwrap(), [json!({"a": 1})]);
         let table = [
             (
                 json!({"uid": "v", "result": {"status": "Success"}, "convertedObjects": [{}]}),
@@ -257,7 +257,7 @@ mod tests {
             ),
         ];
         for (response, why) in table {
-            assert_eq!(answer(response).unwrap_err(), why);
+            assert_eq!(respond(response).unwrap_err(), why);
         }
         assert!(read(b"{", "u", 1).is_err() && read(b"{}", "u", 1).is_err());
     }

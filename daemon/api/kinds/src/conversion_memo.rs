@@ -19,12 +19,12 @@ pub struct ConversionMemo(Mutex<Conversions>);
 
 #[derive(Default)]
 struct Conversions {
-    known: Vec<(Wish, Result<Value, String>)>,
-    missing: Option<Wish>,
+    known: Vec<(ConversionKey, Result<Value, String>)>,
+    missing: Option<ConversionKey>,
 }
 
 /// An object, and the desired version.
-type Wish = (Value, String);
+type ConversionKey = (Value, String);
 
 impl ConversionMemo {
     fn lock(&self) -> MutexGuard<'_, Conversions> {

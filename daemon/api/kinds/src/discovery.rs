@@ -18,14 +18,14 @@ use serde_json::json;
 
 use crate::document::Document;
 use group::Group;
-use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::body::{Body, Response};
 use hanse_api_http::negotiate::{self, DiscoveryForm, Format};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_http::yaml;
 
 /// A path of discovery, below the logical cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place<'a> {
+pub enum DiscoveryTarget<'a> {
     /// `/api`
     Core,
     /// `/apis`
@@ -41,13 +41,13 @@ pub enum Place<'a> {
 pub(crate) struct Discovery {
     /// In the order of discovery, the core group first.
     groups: Vec<Arc<Group>>,
-    core: Whole,
-    named: Whole,
+    core: RootDocument,
+    named: RootDocument,
 }
 
 /// `/api` or `/apis`, in all formats.
 #[derive(Debug, Default)]
-struct Whole {
+struct RootDocument {
     separate: OnceLock<Document>,
     v2: OnceLock<Document>,
     v2beta1: OnceLock<Document>,
@@ -78,38 +78,40 @@ impl Discovery {
 
     fn of(mut groups: Vec<Arc<Group>>) -> Self {
         groups.sort_by_cached_key(|group| order::group_order(group.name()));
-        Self { groups, core: Whole::default(), named: Whole::default() }
+        Self { groups, core: RootDocument::default(), named: RootDocument::default() }
     }
 
     /// Responds to a GET of one of the documents.
     ///
     /// # Errors
-    /// [`Failure::NoSuchPath`] for a group or version that is not served, [`Failure::NotAcceptable`].
-    pub(crate) fn answer(
+    /// [`ApiError::NoSuchPath`] for a group or version that is not served, [`ApiError::NotAcceptable`].
+    pub(crate) fn respond(
         &self,
-        place: Place<'_>,
+        place: DiscoveryTarget<'_>,
         accept: Option<&[u8]>,
         if_none_match: Option<&[u8]>,
-    ) -> Result<Answer, Failure> {
-        let group = |name: &str| self.groups.iter().find(|group| group.name() == name).ok_or(Failure::NoSuchPath);
+    ) -> Result<Response, ApiError> {
+        let group = |name: &str| self.groups.iter().find(|group| group.name() == name).ok_or(ApiError::NoSuchPath);
         let document = match place {
-            Place::Core | Place::Groups => return self.whole(place == Place::Core, accept, if_none_match),
+            DiscoveryTarget::Core | DiscoveryTarget::Groups => {
+                return self.whole(place == DiscoveryTarget::Core, accept, if_none_match);
+            }
             // The core group has no document of its own, as it has no name.
-            Place::Group("") => return Err(Failure::NoSuchPath),
-            Place::Group(name) => group(name)?.document(),
-            Place::Version(name, version) => group(name)?.resources(version).ok_or(Failure::NoSuchPath)?,
+            DiscoveryTarget::Group("") => return Err(ApiError::NoSuchPath),
+            DiscoveryTarget::Group(name) => group(name)?.document(),
+            DiscoveryTarget::Version(name, version) => group(name)?.resources(version).ok_or(ApiError::NoSuchPath)?,
         };
         separate(document, negotiate::plain(accept)?, if_none_match)
     }
 
-    fn whole(&self, is_core: bool, accept: Option<&[u8]>, if_none_match: Option<&[u8]>) -> Result<Answer, Failure> {
+    fn whole(&self, is_core: bool, accept: Option<&[u8]>, if_none_match: Option<&[u8]>) -> Result<Response, ApiError> {
         let whole = if is_core { &self.core } else { &self.named };
         let groups =
             || self.groups.iter().map(AsRef::as_ref).filter(|group: &&Group| group.name().is_empty() == is_core);
         match negotiate::discovery(accept)? {
-            DiscoveryForm::AggregatedV2 => Ok(whole.v2.get_or_init(|| aggregated(V2, groups())).answer(if_none_match)),
+            DiscoveryForm::AggregatedV2 => Ok(whole.v2.get_or_init(|| aggregated(V2, groups())).respond(if_none_match)),
             DiscoveryForm::AggregatedV2beta1 => {
-                Ok(whole.v2beta1.get_or_init(|| aggregated(V2BETA1, groups())).answer(if_none_match))
+                Ok(whole.v2beta1.get_or_init(|| aggregated(V2BETA1, groups())).respond(if_none_match))
             }
             DiscoveryForm::Separate(format) => {
                 let document = whole.separate.get_or_init(|| if is_core { versions(groups()) } else { list(groups()) });
@@ -157,13 +159,13 @@ fn aggregated<'a>((version, content_type): (&str, &'static str), groups: impl It
 const V2: (&str, &str) = ("v2", "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList");
 const V2BETA1: (&str, &str) = ("v2beta1", "application/json;g=apidiscovery.k8s.io;v=v2beta1;as=APIGroupDiscoveryList");
 
-fn separate(document: &Document, format: Format, if_none_match: Option<&[u8]>) -> Result<Answer, Failure> {
+fn separate(document: &Document, format: Format, if_none_match: Option<&[u8]>) -> Result<Response, ApiError> {
     match format {
-        Format::Json | Format::Protobuf => Ok(document.answer(if_none_match)),
+        Format::Json | Format::Protobuf => Ok(document.respond(if_none_match)),
         Format::Yaml => {
-            let mut answer = Answer::new(Body::whole(yaml::from_json(document.bytes())?));
-            answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(format.media_type()));
-            Ok(answer)
+            let mut response = Response::new(Body::whole(yaml::from_json(document.bytes())?));
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(format.media_type()));
+            Ok(response)
         }
     }
 }
@@ -173,11 +175,11 @@ mod tests {
     use hanse_schema::kinds::KINDS;
     use serde_json::{Value, json};
 
-    use super::{Discovery, Place};
+    use super::{Discovery, DiscoveryTarget};
 
-    fn document(place: Place<'_>, accept: Option<&str>) -> (u16, String, Value) {
-        let answer = Discovery::new(&KINDS).answer(place, accept.map(str::as_bytes), None).unwrap();
-        let (head, body) = answer.into_parts();
+    fn document(place: DiscoveryTarget<'_>, accept: Option<&str>) -> (u16, String, Value) {
+        let response = Discovery::new(&KINDS).respond(place, accept.map(str::as_bytes), None).unwrap();
+        let (head, body) = response.into_parts();
         let content_type = head.headers["content-type"].to_str().unwrap().to_owned();
         (head.status.as_u16(), content_type, serde_json::from_slice(&body.into_bytes().unwrap()).unwrap())
     }
@@ -214,17 +216,17 @@ mod tests {
 
     #[test]
     fn each_group_and_version_has_a_document() {
-        let (status, content_type, core) = document(Place::Core, None);
+        let (status, content_type, core) = document(DiscoveryTarget::Core, None);
         assert_eq!((status, content_type.as_str()), (200, "application/json"));
         assert_eq!(core, json!({"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []}));
-        let (_, _, groups) = document(Place::Groups, Some("application/json"));
+        let (_, _, groups) = document(DiscoveryTarget::Groups, Some("application/json"));
         assert_eq!(names(&groups["groups"], "name"), in_order());
-        let (_, _, group) = document(Place::Group("tenancy.kcp.io"), None);
+        let (_, _, group) = document(DiscoveryTarget::Group("tenancy.kcp.io"), None);
         let version = json!({"groupVersion": "tenancy.kcp.io/v1alpha1", "version": "v1alpha1"});
         let expected = json!({"kind": "APIGroup", "apiVersion": "v1", "name": "tenancy.kcp.io", "versions": [version],
             "preferredVersion": version});
         assert_eq!(group, expected);
-        let (_, _, resources) = document(Place::Version("", "v1"), None);
+        let (_, _, resources) = document(DiscoveryTarget::Version("", "v1"), None);
         assert_eq!((&resources["kind"], &resources["groupVersion"]), (&json!("APIResourceList"), &json!("v1")));
         assert!(resources.get("apiVersion").is_none());
         let found = names(&resources["resources"], "name");
@@ -240,7 +242,7 @@ mod tests {
         let finalize = json!({"name": "namespaces/finalize", "singularName": "", "namespaced": false,
             "kind": "Namespace", "verbs": ["update"]});
         assert_eq!(*named(&resources["resources"], "name", "namespaces/finalize"), finalize);
-        let (_, _, workspaces) = document(Place::Version("tenancy.kcp.io", "v1alpha1"), None);
+        let (_, _, workspaces) = document(DiscoveryTarget::Version("tenancy.kcp.io", "v1alpha1"), None);
         assert_eq!(workspaces["apiVersion"], "v1");
         let workspaces = named(&workspaces["resources"], "name", "workspaces");
         assert_eq!((&workspaces["shortNames"], &workspaces["categories"]), (&json!(["ws"]), &json!(["kcp"])));
@@ -249,10 +251,10 @@ mod tests {
     #[test]
     fn all_in_one_is_served_in_the_version_asked_for() {
         for version in ["v2", "v2beta1"] {
-            let wanted = format!("application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList");
-            let accept = format!("{wanted},application/json");
-            let (_, content_type, core) = document(Place::Core, Some(&accept));
-            assert_eq!(content_type, wanted);
+            let desired = format!("application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList");
+            let accept = format!("{desired},application/json");
+            let (_, content_type, core) = document(DiscoveryTarget::Core, Some(&accept));
+            assert_eq!(content_type, desired);
             assert_eq!(core["apiVersion"], format!("apidiscovery.k8s.io/{version}"));
             assert_eq!(core["items"][0]["metadata"], json!({}));
             let v1 = &core["items"][0]["versions"][0];
@@ -265,7 +267,7 @@ mod tests {
                 {"subresource": "status", "responseKind": kind, "verbs": ["get", "patch", "update"]},
             ]});
             assert_eq!(*named(&v1["resources"], "resource", "namespaces"), expected);
-            let (_, _, groups) = document(Place::Groups, Some(&accept));
+            let (_, _, groups) = document(DiscoveryTarget::Groups, Some(&accept));
             let named: Vec<&Value> =
                 groups["items"].as_array().unwrap().iter().map(|item| &item["metadata"]["name"]).collect();
             assert_eq!(named, in_order());
@@ -275,9 +277,10 @@ mod tests {
     #[test]
     fn every_served_kind_stands_in_both_forms() {
         let accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
-        let lists = [document(Place::Core, Some(accept)).2, document(Place::Groups, Some(accept)).2];
+        let lists =
+            [document(DiscoveryTarget::Core, Some(accept)).2, document(DiscoveryTarget::Groups, Some(accept)).2];
         for kind in KINDS.iter() {
-            let (_, _, separate) = document(Place::Version(&kind.group, &kind.version), None);
+            let (_, _, separate) = document(DiscoveryTarget::Version(&kind.group, &kind.version), None);
             assert!(names(&separate["resources"], "name").contains(&kind.plural.to_string()), "{}", kind.plural);
             let found = lists.iter().flat_map(|list| list["items"].as_array().unwrap()).any(|group| {
                 group["metadata"]["name"].as_str().unwrap_or_default() == kind.group
@@ -293,14 +296,19 @@ mod tests {
     #[test]
     fn what_is_not_served_is_not_found_and_what_is_known_is_not_sent_again() {
         let discovery = Discovery::new(&KINDS);
-        for place in [Place::Group("apps"), Place::Group(""), Place::Version("apps", "v1"), Place::Version("", "v2")] {
-            assert_eq!(discovery.answer(place, None, None).unwrap_err().code(), 404, "{place:?}");
+        for place in [
+            DiscoveryTarget::Group("apps"),
+            DiscoveryTarget::Group(""),
+            DiscoveryTarget::Version("apps", "v1"),
+            DiscoveryTarget::Version("", "v2"),
+        ] {
+            assert_eq!(discovery.respond(place, None, None).unwrap_err().code(), 404, "{place:?}");
         }
-        assert_eq!(discovery.answer(Place::Groups, Some(b"image/png"), None).unwrap_err().code(), 406);
-        let first = discovery.answer(Place::Groups, None, None).unwrap();
+        assert_eq!(discovery.respond(DiscoveryTarget::Groups, Some(b"image/png"), None).unwrap_err().code(), 406);
+        let first = discovery.respond(DiscoveryTarget::Groups, None, None).unwrap();
         let etag = first.headers()["etag"].clone();
-        assert_eq!(discovery.answer(Place::Groups, None, Some(etag.as_bytes())).unwrap().status(), 304);
-        let yaml = discovery.answer(Place::Core, Some(b"application/yaml"), None).unwrap();
+        assert_eq!(discovery.respond(DiscoveryTarget::Groups, None, Some(etag.as_bytes())).unwrap().status(), 304);
+        let yaml = discovery.respond(DiscoveryTarget::Core, Some(b"application/yaml"), None).unwrap();
         assert_eq!(yaml.headers()["content-type"], "application/yaml");
     }
 }

@@ -5,7 +5,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, VARY};
 use http::{HeaderValue, StatusCode};
 use sha2::{Digest, Sha256};
 
-use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::body::{Body, Response};
 
 /// The document. Cheap to clone: all clones share the bytes.
 #[derive(Debug, Clone)]
@@ -44,30 +44,31 @@ impl Document {
 
     /// 200 with the bytes, or 304 when `If-None-Match` names the document's ETag.
     #[must_use]
-    pub(crate) fn answer(&self, if_none_match: Option<&[u8]>) -> Answer {
+    pub(crate) fn respond(&self, if_none_match: Option<&[u8]>) -> Response {
         let known = if_none_match.is_some_and(|header| is_named_by(&self.etag, header));
-        let mut answer = if known { Answer::new(Body::empty()) } else { Answer::new(Body::whole(self.bytes.clone())) };
+        let mut response =
+            if known { Response::new(Body::empty()) } else { Response::new(Body::whole(self.bytes.clone())) };
         if known {
-            *answer.status_mut() = StatusCode::NOT_MODIFIED;
+            *response.status_mut() = StatusCode::NOT_MODIFIED;
         }
-        set_headers(&mut answer, &self.content_type, &self.etag);
-        answer
+        set_headers(&mut response, &self.content_type, &self.etag);
+        response
     }
 }
 
 /// Returns 304 if `If-None-Match` matches this hash, without building the document.
 #[must_use]
-pub(crate) fn not_modified(content_type: &'static str, hash: &str, if_none_match: Option<&[u8]>) -> Option<Answer> {
+pub(crate) fn not_modified(content_type: &'static str, hash: &str, if_none_match: Option<&[u8]>) -> Option<Response> {
     let etag = etag(hash);
     if_none_match.filter(|header| is_named_by(&etag, header))?;
-    let mut answer = Answer::new(Body::empty());
-    *answer.status_mut() = StatusCode::NOT_MODIFIED;
-    set_headers(&mut answer, &HeaderValue::from_static(content_type), &etag);
-    Some(answer)
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NOT_MODIFIED;
+    set_headers(&mut response, &HeaderValue::from_static(content_type), &etag);
+    Some(response)
 }
 
-fn set_headers(answer: &mut Answer, content_type: &HeaderValue, etag: &HeaderValue) {
-    let headers = answer.headers_mut();
+fn set_headers(response: &mut Response, content_type: &HeaderValue, etag: &HeaderValue) {
+    let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, content_type.clone());
     headers.insert(ETAG, etag.clone());
     headers.insert(VARY, HeaderValue::from_static("Accept"));
@@ -108,10 +109,10 @@ mod tests {
             (Some(String::new()), 200),
         ];
         for (header, status) in table {
-            let answer = document.answer(header.as_ref().map(String::as_bytes));
-            assert_eq!(answer.status().as_u16(), status, "{header:?}");
-            assert_eq!(answer.headers()["etag"].to_str().unwrap(), etag);
-            let bytes = answer.into_body().into_bytes().unwrap();
+            let response = document.respond(header.as_ref().map(String::as_bytes));
+            assert_eq!(response.status().as_u16(), status, "{header:?}");
+            assert_eq!(response.headers()["etag"].to_str().unwrap(), etag);
+            let bytes = response.into_body().into_bytes().unwrap();
             assert_eq!(bytes.is_empty(), status == 304);
         }
     }

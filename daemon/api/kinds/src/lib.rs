@@ -14,7 +14,7 @@
 //!
 //! It must not know users, authorization, admission or routing.
 //!
-//! Reading order: [`definitions`](self), `view` with `conversion`, [`table`], `catalogue` with [`discovery`] and
+//! Reading order: [`crds`](self), `view` with `conversion`, [`table`], `catalogue` with [`discovery`] and
 //! [`openapi`].
 
 pub mod cluster_lock;
@@ -23,7 +23,7 @@ pub mod stored_object;
 pub mod binding;
 pub mod conversion;
 pub mod conversion_memo;
-pub mod definitions;
+pub mod crds;
 pub mod flow_control;
 pub mod logical_cluster;
 pub mod path_reference;

@@ -57,7 +57,7 @@ pub fn set_phase(object: &mut Value) {
 }
 
 /// Sets the phase of a LogicalCluster, and one label for each controller that it waits for.
-pub fn settle(object: &mut Value) {
+pub fn compute_status(object: &mut Value) {
     set_phase(object);
     for stage in &STAGES {
         if let Some(labels) = object["metadata"]["labels"].as_object_mut() {

@@ -6,9 +6,9 @@
 //! that all logical clusters share.
 
 mod book;
-mod chapter;
+mod document_cache;
+mod group_version;
 mod protobuf;
-mod shelf;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -20,16 +20,16 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::document::{self, Document};
-use chapter::Chapter;
-use hanse_api_http::body::{Answer, Body};
+use document_cache::DocumentCache;
+use group_version::GroupVersion;
+use hanse_api_http::body::{Body, Response};
 use hanse_api_http::negotiate;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_schema::kind::Kind;
-use shelf::Shelf;
 
 /// A kind that comes from a CRD.
 #[derive(Debug, Clone)]
-pub(crate) struct Defined {
+pub(crate) struct CustomKind {
     /// The kind.
     pub(crate) kind: Arc<Kind>,
     /// The digest of the CRD's content. All versions of a CRD may share it.
@@ -38,7 +38,7 @@ pub(crate) struct Defined {
 
 /// A path of OpenAPI, below the logical cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place<'a> {
+pub enum OpenApiTarget<'a> {
     /// `/openapi/v3`: the index of the documents.
     Index,
     /// `/openapi/v3/<api/v1 or apis/group/version>`, and the value of `?hash=`.
@@ -49,7 +49,7 @@ pub enum Place<'a> {
 
 /// The encoding of a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Form {
+enum Encoding {
     Json,
     Protobuf,
 }
@@ -58,25 +58,25 @@ enum Form {
 #[derive(Debug)]
 pub(crate) struct OpenApi {
     /// By their path, `api/v1` for instance.
-    chapters: BTreeMap<String, Arc<Chapter>>,
+    chapters: BTreeMap<String, Arc<GroupVersion>>,
     /// The hash of the paths and hashes of all group versions.
     hash: OnceLock<String>,
     /// The v2 documents, if all kinds are built in.
-    v2: Option<Kept>,
+    v2: Option<StaticDocuments>,
 }
 
 /// Documents that are kept permanently after their first request.
 #[derive(Debug, Default)]
-struct Kept {
+struct StaticDocuments {
     json: OnceLock<Document>,
     protobuf: OnceLock<Document>,
 }
 
-impl Kept {
-    fn get(&self, form: Form, make: impl FnOnce() -> Document) -> &Document {
+impl StaticDocuments {
+    fn get(&self, form: Encoding, make: impl FnOnce() -> Document) -> &Document {
         match form {
-            Form::Json => self.json.get_or_init(make),
-            Form::Protobuf => self.protobuf.get_or_init(make),
+            Encoding::Json => self.json.get_or_init(make),
+            Encoding::Protobuf => self.protobuf.get_or_init(make),
         }
     }
 }
@@ -85,22 +85,22 @@ impl OpenApi {
     /// The documents of the kinds that every logical cluster serves.
     #[must_use]
     pub(crate) fn built_in() -> Self {
-        Self { chapters: chapter::built_in(), hash: OnceLock::new(), v2: Some(Kept::default()) }
+        Self { chapters: group_version::built_in(), hash: OnceLock::new(), v2: Some(StaticDocuments::default()) }
     }
 
     /// Returns these documents extended by further kinds. Unaffected group versions are shared.
-    pub(crate) fn with(&self, kinds: &[Defined]) -> Self {
+    pub(crate) fn with(&self, kinds: &[CustomKind]) -> Self {
         let mut chapters = self.chapters.clone();
-        for (path, kinds) in chapter::by_path(kinds) {
-            let chapter = Chapter::new(&path, self.chapters.get(&path), kinds);
-            chapters.insert(path, Arc::new(chapter));
+        for (path, kinds) in group_version::by_path(kinds) {
+            let group_version = GroupVersion::new(&path, self.chapters.get(&path), kinds);
+            chapters.insert(path, Arc::new(group_version));
         }
         Self { chapters, hash: OnceLock::new(), v2: None }
     }
 
     /// The documents of a virtual workspace: the group versions of these built-in kinds and of further kinds. As in
     /// kcp, the discovery endpoints have documents, too.
-    pub(crate) fn only(&self, built_in: &[Arc<Kind>], further: &[Defined]) -> Self {
+    pub(crate) fn only(&self, built_in: &[Arc<Kind>], further: &[CustomKind]) -> Self {
         let served: BTreeSet<String> =
             built_in.iter().map(|kind| hanse_schema::openapi::path(&kind.group, &kind.version)).collect();
         let mut chapters = self.chapters.clone();
@@ -109,8 +109,8 @@ impl OpenApi {
         let groups = all.chapters.keys().filter_map(|path| Some(path.rsplit_once('/')?.0));
         let pages: BTreeSet<String> = groups.chain(["api", "apis", "version"]).map(str::to_owned).collect();
         for page in pages {
-            let chapter = Arc::new(Chapter::outline(&page));
-            all.chapters.insert(page, chapter);
+            let group_version = Arc::new(GroupVersion::outline(&page));
+            all.chapters.insert(page, group_version);
         }
         all
     }
@@ -118,87 +118,88 @@ impl OpenApi {
     /// Responds to a GET of one of the documents.
     ///
     /// # Errors
-    /// [`Failure::NoSuchPath`] for a group or version that is not served, [`Failure::NotAcceptable`].
-    pub(crate) fn answer(
+    /// [`ApiError::NoSuchPath`] for a group or version that is not served, [`ApiError::NotAcceptable`].
+    pub(crate) fn respond(
         &self,
-        place: Place<'_>,
+        place: OpenApiTarget<'_>,
         accept: Option<&[u8]>,
         if_none_match: Option<&[u8]>,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Response, ApiError> {
         match place {
-            Place::Index => Ok(self.index(if_none_match)),
-            Place::Document(path, hash) => {
-                let chapter = self.chapters.get(path).ok_or(Failure::NoSuchPath)?;
+            OpenApiTarget::Index => Ok(self.index(if_none_match)),
+            OpenApiTarget::Document(path, hash) => {
+                let group_version = self.chapters.get(path).ok_or(ApiError::NoSuchPath)?;
                 let form = negotiate::one_of(accept, V3_FORMS)?;
                 match hash.filter(|hash| !hash.is_empty()) {
-                    Some(hash) if hash != chapter.hash => Ok(moved(path, &chapter.hash)),
+                    Some(hash) if hash != group_version.hash => Ok(moved(path, &group_version.hash)),
                     Some(_) => {
-                        let mut answer = chapter.document(form).answer(if_none_match);
-                        answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(UNTIL_IT_CHANGES));
-                        Ok(answer)
+                        let mut response = group_version.document(form).respond(if_none_match);
+                        response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(UNTIL_IT_CHANGES));
+                        Ok(response)
                     }
-                    None => Ok(chapter.document(form).answer(if_none_match)),
+                    None => Ok(group_version.document(form).respond(if_none_match)),
                 }
             }
-            Place::V2 => Ok(self.v2(negotiate::one_of(accept, V2_FORMS)?).answer(if_none_match)),
+            OpenApiTarget::V2 => Ok(self.v2(negotiate::one_of(accept, V2_FORMS)?).respond(if_none_match)),
         }
     }
 
     /// Serves the index. As upstream, it is JSON regardless of `Accept`. Its URLs begin with `/openapi/v3`: client-go
     /// prepends its own server's path, and the home does not know that path for a forwarded request.
-    fn index(&self, if_none_match: Option<&[u8]>) -> Answer {
+    fn index(&self, if_none_match: Option<&[u8]>) -> Response {
         let hash = self.hash();
-        if let Some(answer) = document::not_modified(JSON, hash, if_none_match) {
-            return answer;
+        if let Some(response) = document::not_modified(JSON, hash, if_none_match) {
+            return response;
         }
         let mut text = r#"{"paths":{"#.to_owned();
-        for (position, (path, chapter)) in self.chapters.iter().enumerate() {
+        for (position, (path, group_version)) in self.chapters.iter().enumerate() {
             let comma = if position > 0 { "," } else { "" };
-            let url = Value::from(format!("/openapi/v3/{path}?hash={}", chapter.hash));
+            let url = Value::from(format!("/openapi/v3/{path}?hash={}", group_version.hash));
             text.push_str(&format!(r#"{comma}{}:{{"serverRelativeURL":{url}}}"#, Value::from(path.as_str())));
         }
         text.push_str("}}");
-        Document::named(JSON, hash, Bytes::from(text)).answer(if_none_match)
+        Document::named(JSON, hash, Bytes::from(text)).respond(if_none_match)
     }
 
     fn hash(&self) -> &str {
         self.hash.get_or_init(|| {
             let mut digest = Sha256::new();
-            for (path, chapter) in &self.chapters {
-                digest.update(format!("{path} {}\n", chapter.hash));
+            for (path, group_version) in &self.chapters {
+                digest.update(format!("{path} {}\n", group_version.hash));
             }
             hex(&digest.finalize())
         })
     }
 
-    fn v2(&self, form: Form) -> Document {
-        let make = || book::v2(self.chapters.values().map(|chapter| chapter.v2()), self.hash(), form);
+    fn v2(&self, form: Encoding) -> Document {
+        let make = || book::v2(self.chapters.values().map(|group_version| group_version.v2()), self.hash(), form);
         match &self.v2 {
             Some(kept) => kept.get(form, make).clone(),
-            None => SHELF.get((format!("v2 {}", self.hash()), form), make),
+            None => DOCUMENT_CACHE.get((format!("v2 {}", self.hash()), form), make),
         }
     }
 }
 
 /// The cache of documents with custom kinds, keyed by hash. Equal hashes mean equal documents.
-static SHELF: LazyLock<Shelf<(String, Form)>> = LazyLock::new(|| Shelf::new(SHELF_BYTES_MAX));
+static DOCUMENT_CACHE: LazyLock<DocumentCache<(String, Encoding)>> =
+    LazyLock::new(|| DocumentCache::new(DOCUMENT_CACHE_BYTES_MAX));
 /// The capacity of that cache. Evicted documents are rebuilt on demand.
-const SHELF_BYTES_MAX: usize = 64 << 20;
+const DOCUMENT_CACHE_BYTES_MAX: usize = 64 << 20;
 
 const JSON: &str = "application/json";
 const PROTOBUF_V2: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
 const PROTOBUF_V3: &str = "application/com.github.proto-openapi.spec.v3.v1.0+protobuf";
 /// Each protobuf encoding has two names. The one with `@` is older and not a valid media type, but client-go asks for
 /// it.
-const V2_FORMS: &[(&str, Form)] = &[
-    (JSON, Form::Json),
-    ("application/com.github.proto-openapi.spec.v2@v1.0+protobuf", Form::Protobuf),
-    (PROTOBUF_V2, Form::Protobuf),
+const V2_FORMS: &[(&str, Encoding)] = &[
+    (JSON, Encoding::Json),
+    ("application/com.github.proto-openapi.spec.v2@v1.0+protobuf", Encoding::Protobuf),
+    (PROTOBUF_V2, Encoding::Protobuf),
 ];
-const V3_FORMS: &[(&str, Form)] = &[
-    (JSON, Form::Json),
-    ("application/com.github.proto-openapi.spec.v3@v1.0+protobuf", Form::Protobuf),
-    (PROTOBUF_V3, Form::Protobuf),
+const V3_FORMS: &[(&str, Encoding)] = &[
+    (JSON, Encoding::Json),
+    ("application/com.github.proto-openapi.spec.v3@v1.0+protobuf", Encoding::Protobuf),
+    (PROTOBUF_V3, Encoding::Protobuf),
 ];
 
 /// A document whose URL contains its hash never changes, so clients cache it for a year, the customary maximum.
@@ -210,14 +211,14 @@ fn hex(digest: &[u8]) -> String {
 
 /// Redirects a client with an outdated hash to the current one. The target is relative, so that it stays in its logical
 /// cluster.
-fn moved(path: &str, hash: &str) -> Answer {
+fn moved(path: &str, hash: &str) -> Response {
     let last = path.rsplit('/').next().unwrap_or_default();
-    let mut answer = Answer::new(Body::empty());
-    *answer.status_mut() = StatusCode::MOVED_PERMANENTLY;
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::MOVED_PERMANENTLY;
     if let Ok(target) = HeaderValue::try_from(format!("{last}?hash={hash}")) {
-        answer.headers_mut().insert(LOCATION, target);
+        response.headers_mut().insert(LOCATION, target);
     }
-    answer
+    response
 }
 
 #[cfg(test)]

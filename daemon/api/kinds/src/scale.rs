@@ -4,14 +4,14 @@
 use hanse_schema::kind::{Scale, Text};
 use serde_json::{Map, Value, json};
 
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// The desired number of replicas, if the object has one.
-pub fn wanted(scale: &Scale, object: &Value) -> Result<Option<i64>, Failure> {
+pub fn desired(scale: &Scale, object: &Value) -> Result<Option<i64>, ApiError> {
     let Some(value) = at(object, &scale.spec_replicas).filter(|value| !value.is_null()) else { return Ok(None) };
     let number = value.as_i64().ok_or_else(|| {
         let field = dotted(&scale.spec_replicas);
-        Failure::Internal(format!("the spec replicas field {field:?} is not a whole number: {value}"))
+        ApiError::Internal(format!("the spec replicas field {field:?} is not a whole number: {value}"))
     });
     number.map(Some)
 }
@@ -31,9 +31,9 @@ pub fn of(scale: &Scale, object: &Value) -> Value {
         }
     }
     let mut spec = Map::new();
-    let wanted = number(&scale.spec_replicas);
-    if wanted != 0 {
-        spec.insert("replicas".to_owned(), wanted.into());
+    let desired = number(&scale.spec_replicas);
+    if desired != 0 {
+        spec.insert("replicas".to_owned(), desired.into());
     }
     let mut status = json!({"replicas": number(&scale.status_replicas)});
     if let Some(selector) = at(object, &scale.label_selector).and_then(Value::as_str).filter(|text| !text.is_empty()) {
@@ -50,14 +50,14 @@ fn at<'a>(object: &'a Value, path: &[Text]) -> Option<&'a Value> {
 }
 
 /// Sets the value at a path, creating missing parent objects. Null becomes 0, because Scale omits a count of 0.
-pub fn set(object: &mut Value, path: &[Text], value: Value) -> Result<(), Failure> {
+pub fn set(object: &mut Value, path: &[Text], value: Value) -> Result<(), ApiError> {
     let mut place = object;
     for key in path {
         if place.is_null() {
             *place = Value::Object(Map::new());
         }
         let Some(map) = place.as_object_mut() else {
-            return Err(Failure::Internal(format!("the object has no place for {}", path.join("."))));
+            return Err(ApiError::Internal(format!("the object has no place for {}", path.join("."))));
         };
         place = map.entry(key.as_ref()).or_insert(Value::Null);
     }

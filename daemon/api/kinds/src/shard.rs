@@ -20,7 +20,7 @@ pub const REPRESENTATION: &str = "core.kcp.io/shard-representation";
 
 /// A region's capacity for a new workspace, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Room {
+pub enum Capacity {
     Free,
     AboveSoftLimit,
     AtHardLimit,
@@ -56,21 +56,23 @@ pub fn used(state: &State) -> u64 {
 }
 
 /// A region's capacity. Uses the local count for this region, and the published count for another.
-pub fn room(state: &State, name: &str) -> Room {
+pub fn capacity(state: &State, name: &str) -> Capacity {
     // Most Shards have no limits. This check avoids parsing them for each new workspace.
     let may_limit = |text: &str| text.contains(CORDON) || text.contains("\"resourceLimits\"");
     let shard = stored(state, name).filter(|bytes| std::str::from_utf8(bytes).is_ok_and(may_limit));
-    let Some(shard) = shard.and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()) else { return Room::Free };
+    let Some(shard) = shard.and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()) else {
+        return Capacity::Free;
+    };
     let used =
         if name == state.group().as_str() { Some(used(state)) } else { number(&shard["status"]["used"]["workspaces"]) };
     let reached = |limit: &str| {
         number(&shard["spec"]["resourceLimits"][limit]["workspaces"]).is_some_and(|limit| used >= Some(limit))
     };
     match metadata::annotation(&shard, CORDON) {
-        Some(_) => Room::Cordoned,
-        None if reached("hard") => Room::AtHardLimit,
-        None if reached("soft") => Room::AboveSoftLimit,
-        None => Room::Free,
+        Some(_) => Capacity::Cordoned,
+        None if reached("hard") => Capacity::AtHardLimit,
+        None if reached("soft") => Capacity::AboveSoftLimit,
+        None => Capacity::Free,
     }
 }
 

@@ -8,7 +8,7 @@ use hanse_store::object::Draft;
 use serde_json::{Map, Value};
 
 use hanse_api_http::limits::OBJECT_BYTES_MAX;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// Annotation of every object: the logical cluster that it is in.
 pub const CLUSTER_ANNOTATION: &str = "kcp.io/cluster";
@@ -17,9 +17,9 @@ pub const CLUSTER_ANNOTATION: &str = "kcp.io/cluster";
 ///
 /// # Errors
 /// 413: the object exceeds the size limit.
-pub fn draft(object: &Value) -> Result<Draft, Failure> {
+pub fn draft(object: &Value) -> Result<Draft, ApiError> {
     let Some(draft) = Draft::of(object) else {
-        return Err(Failure::Internal("an object without metadata cannot be stored".to_owned()));
+        return Err(ApiError::Internal("an object without metadata cannot be stored".to_owned()));
     };
     within_limit(draft)
 }
@@ -28,9 +28,9 @@ pub fn draft(object: &Value) -> Result<Draft, Failure> {
 ///
 /// # Errors
 /// 413: the object exceeds the size limit.
-pub fn within_limit(draft: Draft) -> Result<Draft, Failure> {
+pub fn within_limit(draft: Draft) -> Result<Draft, ApiError> {
     if draft.bytes.len() > OBJECT_BYTES_MAX {
-        return Err(Failure::TooLarge(format!(
+        return Err(ApiError::TooLarge(format!(
             "the object has {} bytes, the limit is {OBJECT_BYTES_MAX}",
             draft.bytes.len()
         )));
@@ -43,9 +43,9 @@ pub fn within_limit(draft: Draft) -> Result<Draft, Failure> {
 ///
 /// # Errors
 /// As [`draft`].
-pub fn lean_draft(mut object: Value) -> Result<Draft, Failure> {
+pub fn lean_draft(mut object: Value) -> Result<Draft, ApiError> {
     let whole = draft(&object);
-    if !matches!(whole, Err(Failure::TooLarge(_))) {
+    if !matches!(whole, Err(ApiError::TooLarge(_))) {
         return whole;
     }
     metadata::remove_field(&mut object, "managedFields");
@@ -56,23 +56,23 @@ pub fn lean_draft(mut object: Value) -> Result<Draft, Failure> {
 ///
 /// # Errors
 /// Never for what this server has stored.
-pub fn parsed(bytes: &[u8]) -> Result<Value, Failure> {
+pub fn parsed(bytes: &[u8]) -> Result<Value, ApiError> {
     hanse_schema::json::parse(bytes)
-        .map_err(|error| Failure::Internal(format!("a stored object cannot be read: {error}")))
+        .map_err(|error| ApiError::Internal(format!("a stored object cannot be read: {error}")))
 }
 
 /// The bytes of a draft with its assigned revision filled in.
-pub fn stored(draft: &Draft, revision: Revision) -> Result<Bytes, Failure> {
-    draft.at(revision).ok_or_else(|| Failure::Internal("a draft has no place for its revision".into()))
+pub fn stored(draft: &Draft, revision: Revision) -> Result<Bytes, ApiError> {
+    draft.at(revision).ok_or_else(|| ApiError::Internal("a draft has no place for its revision".into()))
 }
 
 /// The bytes of a new object in a dry run, which has no `resourceVersion`.
 ///
 /// # Errors
 /// Only if the draft is not JSON with metadata, which [`draft`] never produces.
-pub fn unstored(draft: &Draft) -> Result<Bytes, Failure> {
+pub fn unstored(draft: &Draft) -> Result<Bytes, ApiError> {
     let mut object: Value = hanse_schema::json::parse(&draft.bytes)
-        .map_err(|error| Failure::Internal(format!("a draft cannot be read: {error}")))?;
+        .map_err(|error| ApiError::Internal(format!("a draft cannot be read: {error}")))?;
     metadata::remove_field(&mut object, "resourceVersion");
     Ok(Bytes::from(object.to_string()))
 }

@@ -19,11 +19,11 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use crate::stored_object::parsed;
-use hanse_api_http::derived::{Derived, runs};
+use hanse_api_http::chunk::Chunk;
+use hanse_api_http::derived::{DerivedCache, runs};
 use hanse_api_http::limits::BODY_CHUNK_BYTES;
 use hanse_api_http::negotiate::{Format, MetaVersion, Shape};
-use hanse_api_http::piece::Piece;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// The part of the object that a table row includes (`includeObject=`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,13 +40,13 @@ impl Include {
     /// Reads the query's value.
     ///
     /// # Errors
-    /// [`Failure::BadRequest`] in upstream's words.
-    pub fn parse(text: Option<&str>) -> Result<Self, Failure> {
+    /// [`ApiError::BadRequest`] in upstream's words.
+    pub fn parse(text: Option<&str>) -> Result<Self, ApiError> {
         match text.unwrap_or_default() {
             "" | "Metadata" => Ok(Self::Metadata),
             "None" => Ok(Self::None),
             "Object" => Ok(Self::Object),
-            other => Err(Failure::BadRequest(format!(
+            other => Err(ApiError::BadRequest(format!(
                 "Unable to convert to Table as requested: includeObject: Invalid value: {other:?}: must be 'Metadata', 'Object', 'None', or empty"
             ))),
         }
@@ -127,14 +127,14 @@ impl Shaper {
     /// Renders one object, as the response to a GET or a write.
     ///
     /// # Errors
-    /// [`Failure::NotAcceptable`] if the client asked for `PartialObjectMetadataList`.
-    pub fn object(&self, stored: &Bytes) -> Result<Bytes, Failure> {
+    /// [`ApiError::NotAcceptable`] if the client asked for `PartialObjectMetadataList`.
+    pub fn object(&self, stored: &Bytes) -> Result<Bytes, ApiError> {
         match self.shape {
             Shape::Whole if self.is_protobuf => Ok(protobuf::encode(&self.kind, &self.whole(stored)?)?.into()),
             Shape::PartialMetadata(_) if self.is_protobuf => Ok(protobuf::encode_partial(stored)?.into()),
             Shape::Whole => self.whole(stored),
             Shape::PartialMetadata(version) => partial(version, stored),
-            Shape::PartialMetadataList(_) => Err(Failure::NotAcceptable(format!(
+            Shape::PartialMetadataList(_) => Err(ApiError::NotAcceptable(format!(
                 "you requested PartialObjectMetadataList, but the requested object is not a list ({})",
                 self.kind.kind
             ))),
@@ -146,7 +146,7 @@ impl Shaper {
     ///
     /// # Errors
     /// As [`Shaper::object`]. Upstream also ends a watch that asked for an impossible shape.
-    pub fn event(&mut self, stored: &Bytes, now_ms: u64) -> Result<Bytes, Failure> {
+    pub fn event(&mut self, stored: &Bytes, now_ms: u64) -> Result<Bytes, ApiError> {
         self.now_ms = now_ms;
         let Shape::Table(version) = self.shape else { return self.object(stored) };
         let columns = !std::mem::replace(&mut self.columns_shown, true);
@@ -156,47 +156,47 @@ impl Shaper {
     /// Renders a list, as segments that together form one document.
     ///
     /// # Errors
-    /// [`Failure::NotAcceptable`] if the client asked for `PartialObjectMetadata`.
-    pub fn list(&self, head: &ListHead, stored: Vec<Piece>) -> Result<Vec<Piece>, Failure> {
+    /// [`ApiError::NotAcceptable`] if the client asked for `PartialObjectMetadata`.
+    pub fn list(&self, head: &ListHead, stored: Vec<Chunk>) -> Result<Vec<Chunk>, ApiError> {
         let metadata = head.to_json();
         if self.is_protobuf {
             return self.protobuf_list(&metadata, &stored);
         }
         let api_version = self.kind.api_version();
         let name = &self.kind.list_kind;
-        let mut pieces = match self.shape {
+        let mut chunks = match self.shape {
             Shape::Whole => {
                 let start =
                     format!(r#"{{"kind":"{name}","apiVersion":"{api_version}","metadata":{metadata},"items":["#);
-                Pieces::new(start, self.is_identity())
+                Chunks::new(start, self.is_identity())
             }
             Shape::PartialMetadataList(version) => {
                 let version = version.api_version();
                 let start = r#"{"kind":"PartialObjectMetadataList","apiVersion":""#;
-                Pieces::new(format!(r#"{start}{version}","metadata":{metadata},"items":["#), false)
+                Chunks::new(format!(r#"{start}{version}","metadata":{metadata},"items":["#), false)
             }
             Shape::PartialMetadata(_) => {
                 return Err(self.is_a_list());
             }
-            Shape::Table(version) => Pieces::new(self.table_start(version, &metadata, true), false),
+            Shape::Table(version) => Chunks::new(self.table_start(version, &metadata, true), false),
         };
         // Items of Kubernetes' built-in kinds omit `kind` and `apiVersion`, which the list implies.
         let repeated = protobuf::speaks(&self.kind)
             .then(|| format!(r#"{{"kind":"{}","apiVersion":"{api_version}","#, self.kind.kind));
-        if pieces.shared {
-            pieces.pieces.reserve(stored.len() + 2);
+        if chunks.shared {
+            chunks.chunks.reserve(stored.len() + 2);
         }
         for object in stored {
             match self.shape {
-                Shape::Whole if pieces.shared => pieces.whole(object, repeated.as_deref()),
-                Shape::Whole => pieces.whole(self.whole(&object.bytes())?.into(), repeated.as_deref()),
-                Shape::PartialMetadataList(version) => pieces.whole(partial(version, &object.bytes())?.into(), None),
-                Shape::Table(version) => pieces.whole(self.row(version, &object.bytes())?.into(), None),
+                Shape::Whole if chunks.shared => chunks.whole(object, repeated.as_deref()),
+                Shape::Whole => chunks.whole(self.whole(&object.bytes())?.into(), repeated.as_deref()),
+                Shape::PartialMetadataList(version) => chunks.whole(partial(version, &object.bytes())?.into(), None),
+                Shape::Table(version) => chunks.whole(self.row(version, &object.bytes())?.into(), None),
                 // Rejected above.
                 Shape::PartialMetadata(_) => {}
             }
         }
-        Ok(pieces.end())
+        Ok(chunks.end())
     }
 
     /// The cache key of the output: shapers with equal keys render an object identically. `None` for tables, which show
@@ -205,36 +205,36 @@ impl Shaper {
         (!matches!(self.shape, Shape::Table(_))).then(|| (self.kind.api_version(), self.shape, self.is_protobuf))
     }
 
-    fn protobuf_list(&self, metadata: &Value, stored: &[Piece]) -> Result<Vec<Piece>, Failure> {
-        static KEPT: LazyLock<Derived<ShapedAs, Bytes>> = LazyLock::new(|| Derived::new(72 << 20));
+    fn protobuf_list(&self, metadata: &Value, stored: &[Chunk]) -> Result<Vec<Chunk>, ApiError> {
+        static KEPT: LazyLock<DerivedCache<ShapedAs, Bytes>> = LazyLock::new(|| DerivedCache::new(72 << 20));
         let encoder = match self.shape {
             Shape::PartialMetadata(_) => return Err(self.is_a_list()),
             Shape::PartialMetadataList(_) => ListEncoder::partial(),
             Shape::Whole | Shape::Table(_) => ListEncoder::of(&self.kind)?,
         };
-        let encode = |run: &[Piece]| -> Result<Bytes, Failure> {
+        let encode = |run: &[Chunk]| -> Result<Bytes, ApiError> {
             let shown = run.iter().map(|object| self.whole(&object.bytes())).collect::<Result<Vec<_>, _>>()?;
             Ok(encoder.items(&shown)?.into_boxed_slice().into())
         };
-        let pieces = match self.form() {
+        let chunks = match self.form() {
             Some(form) if stored.len() >= KEPT_ITEMS_MIN => {
                 runs(stored).map(|run| KEPT.get(form.clone(), run, || encode(run))).collect::<Result<_, _>>()?
             }
             _ => vec![encode(stored)?],
         };
-        let (head, end) = encoder.around(metadata.to_string().as_bytes(), pieces.iter().map(Bytes::len).sum())?;
-        Ok([head.into()].into_iter().chain(pieces).chain([Bytes::from_static(end)]).map(Piece::from).collect())
+        let (head, end) = encoder.around(metadata.to_string().as_bytes(), chunks.iter().map(Bytes::len).sum())?;
+        Ok([head.into()].into_iter().chain(chunks).chain([Bytes::from_static(end)]).map(Chunk::from).collect())
     }
 
-    fn is_a_list(&self) -> Failure {
+    fn is_a_list(&self) -> ApiError {
         let name = &self.kind.list_kind;
-        Failure::NotAcceptable(format!(
+        ApiError::NotAcceptable(format!(
             "you requested PartialObjectMetadata, but the requested object is a list ({name})"
         ))
     }
 
     /// The object in the representation in which its kind is served.
-    fn whole(&self, stored: &Bytes) -> Result<Bytes, Failure> {
+    fn whole(&self, stored: &Bytes) -> Result<Bytes, ApiError> {
         if !is_converted(&self.kind) {
             return Ok(stored.clone());
         }
@@ -249,7 +249,7 @@ impl Shaper {
         format!(r#"{start}{version}","metadata":{metadata},"columnDefinitions":{columns},"rows":["#)
     }
 
-    fn one_row(&self, version: MetaVersion, stored: &Bytes, with_columns: bool) -> Result<Bytes, Failure> {
+    fn one_row(&self, version: MetaVersion, stored: &Bytes, with_columns: bool) -> Result<Bytes, ApiError> {
         let revision = head_of(stored)?.resource_version()?;
         let mut table = self.table_start(version, &json!({"resourceVersion": revision}), with_columns).into_bytes();
         table.extend_from_slice(&self.row(version, stored)?);
@@ -258,20 +258,20 @@ impl Shaper {
     }
 
     /// `{"cells":[..],"object":..}`
-    fn row(&self, version: MetaVersion, stored: &Bytes) -> Result<Bytes, Failure> {
+    fn row(&self, version: MetaVersion, stored: &Bytes) -> Result<Bytes, ApiError> {
         let object = parsed(stored)?;
         // The annotation that ends a watch's initial events must reach the client, regardless of `includeObject`.
         let mark = &object["metadata"]["annotations"][INITIAL_EVENTS_END];
         let include = if *mark == "true" && self.include == Include::None { Include::Metadata } else { self.include };
         let now_ms = i64::try_from(self.now_ms).unwrap_or(i64::MAX);
         let cells = Value::Array(cells(&self.kind, &object, now_ms));
-        let carried = match include {
+        let forwarded = match include {
             Include::None => Bytes::from_static(b"null"),
             Include::Metadata => partial(version, stored)?,
             Include::Object => self.whole(stored)?,
         };
         let cells = cells.to_string();
-        Ok(Bytes::from([br#"{"cells":"#, cells.as_bytes(), br#","object":"#, &carried, b"}"].concat()))
+        Ok(Bytes::from([br#"{"cells":"#, cells.as_bytes(), br#","object":"#, &forwarded, b"}"].concat()))
     }
 }
 
@@ -280,13 +280,13 @@ pub const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
 
 /// The part of a stored object that [`partial`] needs; the rest is skipped without a copy.
 #[derive(Deserialize)]
-struct Head<'a> {
+struct PartialObject<'a> {
     #[serde(borrow)]
     metadata: &'a RawValue,
 }
 
-impl Head<'_> {
-    fn resource_version(&self) -> Result<String, Failure> {
+impl PartialObject<'_> {
+    fn resource_version(&self) -> Result<String, ApiError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct Metadata<'a> {
@@ -299,17 +299,17 @@ impl Head<'_> {
     }
 }
 
-fn head_of(stored: &[u8]) -> Result<Head<'_>, Failure> {
+fn head_of(stored: &[u8]) -> Result<PartialObject<'_>, ApiError> {
     serde_json::from_slice(stored).map_err(broken)
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn broken(error: serde_json::Error) -> Failure {
-    Failure::Internal(format!("a stored object cannot be read: {error}"))
+fn broken(error: serde_json::Error) -> ApiError {
+    ApiError::Internal(format!("a stored object cannot be read: {error}"))
 }
 
 /// The object's metadata as a `PartialObjectMetadata`.
-fn partial(version: MetaVersion, stored: &[u8]) -> Result<Bytes, Failure> {
+fn partial(version: MetaVersion, stored: &[u8]) -> Result<Bytes, ApiError> {
     let metadata = head_of(stored)?.metadata.get();
     let version = version.api_version();
     let start = r#"{"kind":"PartialObjectMetadata","apiVersion":""#;
@@ -317,24 +317,24 @@ fn partial(version: MetaVersion, stored: &[u8]) -> Result<Bytes, Failure> {
 }
 
 /// A list under construction. Unchanged items stay shared segments; otherwise items are copied into chunks.
-struct Pieces {
-    pieces: Vec<Piece>,
+struct Chunks {
+    chunks: Vec<Chunk>,
     chunk: Vec<u8>,
     shared: bool,
     items: bool,
 }
 
-impl Pieces {
+impl Chunks {
     fn new(start: String, shared: bool) -> Self {
-        Self { pieces: Vec::new(), chunk: start.into_bytes(), shared, items: false }
+        Self { chunks: Vec::new(), chunk: start.into_bytes(), shared, items: false }
     }
 
     /// Adds an object, omitting the leading fields in `start`.
-    fn whole(&mut self, object: Piece, start: Option<&str>) {
+    fn whole(&mut self, object: Chunk, start: Option<&str>) {
         let item = object.into_item(!std::mem::replace(&mut self.items, true), start);
         if self.shared {
             self.cut();
-            self.pieces.push(item);
+            self.chunks.push(item);
         } else {
             item.write(&mut self.chunk);
             if self.chunk.len() >= BODY_CHUNK_BYTES {
@@ -345,14 +345,14 @@ impl Pieces {
 
     fn cut(&mut self) {
         if !self.chunk.is_empty() {
-            self.pieces.push(Bytes::from(std::mem::take(&mut self.chunk)).into());
+            self.chunks.push(Bytes::from(std::mem::take(&mut self.chunk)).into());
         }
     }
 
-    fn end(mut self) -> Vec<Piece> {
+    fn end(mut self) -> Vec<Chunk> {
         self.chunk.extend_from_slice(b"]}");
         self.cut();
-        self.pieces
+        self.chunks
     }
 }
 
@@ -389,12 +389,12 @@ mod tests {
 
     fn list(shape: Shape, include: Include, objects: &[Bytes]) -> Value {
         let head = ListHead { revision: Revision(9), continue_token: Some("t".into()), remaining: Some(3) };
-        json(&pieces(&Shaper::new(config_maps(), shape, include).at(120_000), &head, objects).concat())
+        json(&chunks(&Shaper::new(config_maps(), shape, include).at(120_000), &head, objects).concat())
     }
 
-    fn pieces(shaper: &Shaper, head: &ListHead, objects: &[Bytes]) -> Vec<Bytes> {
-        let pieces = shaper.list(head, objects.iter().map(|object| object.clone().into()).collect()).unwrap();
-        pieces.iter().map(super::Piece::bytes).collect()
+    fn chunks(shaper: &Shaper, head: &ListHead, objects: &[Bytes]) -> Vec<Bytes> {
+        let chunks = shaper.list(head, objects.iter().map(|object| object.clone().into()).collect()).unwrap();
+        chunks.iter().map(super::Chunk::bytes).collect()
     }
 
     #[test]
@@ -405,9 +405,9 @@ mod tests {
             [(Shape::Whole, ListEncoder::of(&kind).unwrap()), (Shape::PartialMetadataList(V1), ListEncoder::partial())]
         {
             let shaper = Shaper::new(config_maps(), shape, Include::None).written_as(Format::Protobuf);
-            let before = pieces(&shaper, &head, &objects);
+            let before = chunks(&shaper, &head, &objects);
             objects.insert(700, stored("b", 1));
-            let after = pieces(&shaper, &head, &objects);
+            let after = chunks(&shaper, &head, &objects);
             let items = encoder.items(&objects).unwrap();
             let (start, end) = encoder.around(br#"{"resourceVersion":"9"}"#, items.len()).unwrap();
             assert!(after.concat() == [&start, &items, end].concat());
@@ -428,9 +428,9 @@ mod tests {
         assert_eq!(list(Shape::Whole, Include::Metadata, &[])["items"], json!([]));
         let head = ListHead { revision: Revision(9), continue_token: None, remaining: None };
         let shaper = Shaper::new(config_maps(), Shape::Whole, Include::Metadata);
-        let pieces = shaper.list(&head, objects.clone().map(Into::into).to_vec()).unwrap();
+        let chunks = shaper.list(&head, objects.clone().map(Into::into).to_vec()).unwrap();
         // Not a copy: the same bytes in memory.
-        assert!(shaper.is_identity() && objects[0].as_ptr().addr() == pieces[1].place().0);
+        assert!(shaper.is_identity() && objects[0].as_ptr().addr() == chunks[1].place().0);
     }
 
     #[test]
@@ -450,7 +450,7 @@ mod tests {
     fn a_table_has_columns_and_cells_and_what_is_included() {
         let object = stored("a", 5);
         let metadata = json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": json(&object)["metadata"]});
-        for (include, carried) in
+        for (include, forwarded) in
             [(Include::None, Value::Null), (Include::Metadata, metadata), (Include::Object, json(&object))]
         {
             let table = list(Shape::Table(V1), include, &[object.clone(), stored("b", 6)]);
@@ -463,7 +463,7 @@ mod tests {
                 table["rows"][0]["cells"].as_array().unwrap().len(),
                 table["columnDefinitions"].as_array().unwrap().len()
             );
-            assert_eq!(table["rows"][0]["object"], carried);
+            assert_eq!(table["rows"][0]["object"], forwarded);
             assert_eq!(table["rows"].as_array().unwrap().len(), 2);
         }
         let beta = list(Shape::Table(MetaVersion::V1beta1), Include::Metadata, &[object]);

@@ -24,15 +24,15 @@ use serde_json::Value;
 
 use crate::conversion::Converter;
 use crate::conversion_memo::ConversionMemo;
-use crate::definitions::Found;
+use crate::crds::ServedKind;
 use crate::stored_object::parsed;
-use hanse_api_http::piece::Piece;
-use hanse_api_http::status::Failure;
+use hanse_api_http::chunk::Chunk;
+use hanse_api_http::status::ApiError;
 
 /// Converts the objects of one kind for the reads and writes of one request.
 #[derive(Clone)]
 pub struct View {
-    found: Found,
+    found: ServedKind,
     converter: Converter,
     /// Set if the CRD has a conversion webhook or conversion rules.
     pub memo: Option<Arc<ConversionMemo>>,
@@ -40,7 +40,7 @@ pub struct View {
 
 impl View {
     /// A view of the objects of a kind.
-    pub fn new(found: Found, converter: Converter) -> Self {
+    pub fn new(found: ServedKind, converter: Converter) -> Self {
         let converts =
             found.kind.custom().is_some_and(|custom| custom.conversion.is_some() || !custom.rules.is_empty());
         Self { found, converter, memo: converts.then(Arc::default) }
@@ -63,13 +63,13 @@ impl View {
     }
 
     /// The CRD lookup result that the view is based on.
-    pub fn found(&self) -> &Found {
+    pub fn found(&self) -> &ServedKind {
         &self.found
     }
 
     /// Advances the view to a newer revision of its CRD. Returns false if the kind has changed. Comparing pointers
     /// suffices, because compiled kinds are shared by content.
-    pub fn renew(&mut self, found: &Found) -> bool {
+    pub fn renew(&mut self, found: &ServedKind) -> bool {
         self.found.since = found.since;
         Arc::ptr_eq(&self.found.kind, &found.kind)
     }
@@ -109,7 +109,7 @@ impl View {
     ///
     /// # Errors
     /// The conversion failed.
-    pub async fn bytes(&self, object: &Object) -> Result<Bytes, Failure> {
+    pub async fn bytes(&self, object: &Object) -> Result<Bytes, ApiError> {
         if self.passes(object) {
             return Ok(object.bytes());
         }
@@ -120,7 +120,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub async fn restored(&self, stored: &[u8]) -> Result<Bytes, Failure> {
+    pub async fn restored(&self, stored: &[u8]) -> Result<Bytes, ApiError> {
         let value = single(self.converted(vec![parsed(stored)?]).await?)?;
         Ok(Bytes::from(value.to_string()))
     }
@@ -129,7 +129,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub async fn written(&self, stored: Bytes) -> Result<Bytes, Failure> {
+    pub async fn written(&self, stored: Bytes) -> Result<Bytes, ApiError> {
         if self.found.kind.custom().is_none_or(|_| begin_with_version(&stored, &self.found.kind.api_version())) {
             return Ok(stored);
         }
@@ -140,9 +140,9 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub async fn all(&self, objects: Vec<Arc<Object>>) -> Result<Vec<Piece>, Failure> {
+    pub async fn all(&self, objects: Vec<Arc<Object>>) -> Result<Vec<Chunk>, ApiError> {
         let others: Vec<usize> = (0..objects.len()).filter(|index| !self.passes(&objects[*index])).collect();
-        let mut all: Vec<Piece> = objects.into_iter().map(Piece::from).collect();
+        let mut all: Vec<Chunk> = objects.into_iter().map(Chunk::from).collect();
         if others.is_empty() {
             return Ok(all);
         }
@@ -157,7 +157,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub async fn value(&self, object: &Object) -> Result<Value, Failure> {
+    pub async fn value(&self, object: &Object) -> Result<Value, ApiError> {
         let value = parsed(&object.bytes())?;
         if self.passes(object) {
             return Ok(value);
@@ -170,14 +170,14 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub async fn converted(&self, mut values: Vec<Value>) -> Result<Vec<Value>, Failure> {
+    pub async fn converted(&self, mut values: Vec<Value>) -> Result<Vec<Value>, ApiError> {
         let Some(custom) = self.found.kind.custom() else { return Ok(values) };
-        let wanted = self.found.kind.api_version();
-        let is_other: Vec<bool> = values.iter().map(|value| value["apiVersion"] != wanted).collect();
+        let desired = self.found.kind.api_version();
+        let is_other: Vec<bool> = values.iter().map(|value| value["apiVersion"] != desired).collect();
         for value in &mut values {
             restore_in_own_version(custom, value);
         }
-        let mut values = self.converter.convert(custom, &wanted, values).await?;
+        let mut values = self.converter.convert(custom, &desired, values).await?;
         for (value, _) in values.iter_mut().zip(is_other).filter(|(_, is_other)| *is_other) {
             structural::decode::conform(value, &custom.schema);
         }
@@ -189,7 +189,7 @@ impl View {
     ///
     /// # Errors
     /// As [`View::bytes`].
-    pub async fn to_stored(&self, value: Value) -> Result<Value, Failure> {
+    pub async fn to_stored(&self, value: Value) -> Result<Value, ApiError> {
         let custom = self.found.kind.custom().filter(|custom| !self.is_stored_version(custom));
         let Some(custom) = custom else { return Ok(value) };
         let mut value = single(self.converter.convert(custom, &custom.storage_version, vec![value]).await?)?;
@@ -217,6 +217,6 @@ fn restore_in_own_version(custom: &Custom, value: &mut Value) {
 }
 
 /// The only object that a conversion of one gives.
-fn single(mut values: Vec<Value>) -> Result<Value, Failure> {
-    values.pop().ok_or_else(|| Failure::Internal("a conversion gave no object".to_owned()))
+fn single(mut values: Vec<Value>) -> Result<Value, ApiError> {
+    values.pop().ok_or_else(|| ApiError::Internal("a conversion gave no object".to_owned()))
 }

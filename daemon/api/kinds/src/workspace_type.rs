@@ -58,7 +58,7 @@ pub fn region_urls(state: &State) -> BTreeSet<String> {
 }
 
 /// Writes a type's path, and the addresses of its virtual workspaces.
-pub fn settle(object: &mut Value, state: &State, cluster: &ClusterId, urls: &BTreeSet<String>) {
+pub fn compute_status(object: &mut Value, state: &State, cluster: &ClusterId, urls: &BTreeSet<String>) {
     set_annotation(object, PATH_ANNOTATION, &state.tree().path(cluster).unwrap_or_else(|| cluster.to_string()));
     let name = metadata::name(object);
     let of_region = |url| {

@@ -14,12 +14,12 @@
 //! This crate holds the tunnels and writes the status of mounts. It must not know routing, authorization or the verbs.
 //! Requests enter through `route`.
 //!
-//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `seats`, `watch`, [`reconciler`].
+//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `concurrency`, `watch`, [`reconciler`].
 
+pub mod concurrency_limit;
 pub mod object;
 pub mod presence;
 pub mod reconciler;
-pub mod seats;
 pub mod tunnel;
 pub mod tunnels;
 pub mod watch;
@@ -33,7 +33,11 @@ const REQUESTS: Metric =
 /// The metrics of mounts, for the reference page.
 pub const METRICS: [&Metric; 2] = [&TUNNELS, &REQUESTS];
 
-pub fn write_metrics(out: &mut Exposition, tunnels: &tunnels::Tunnels, seats: &seats::Seats) {
+pub fn write_metrics(
+    out: &mut Exposition,
+    tunnels: &tunnels::Tunnels,
+    concurrency: &concurrency_limit::ConcurrencyLimit,
+) {
     out.sample(&TUNNELS, &[], tunnels.count() as u64);
-    out.sample(&REQUESTS, &[], seats.taken() as u64);
+    out.sample(&REQUESTS, &[], concurrency.taken() as u64);
 }

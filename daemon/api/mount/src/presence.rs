@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::object::{Agent, AgentId};
 use super::tunnels::Tunnels;
 use hanse_api_http::body::Body;
-use hanse_api_http::federation::{Carried, CarriedAnswer, Federation};
+use hanse_api_http::federation::{Federation, ForwardedRequest, ForwardedResponse};
 
 /// The target of the presence query between daemons. Clients cannot send it.
 pub const TARGET: &str = "/presence/v1";
-const PATIENCE: Duration = Duration::from_secs(1);
-const ANSWER_BYTES_MAX: usize = 4 << 20;
+const TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Presence {
@@ -32,11 +32,11 @@ impl Presence {
             return own;
         }
         let ask = |daemon| async {
-            let question = Carried::internal(TARGET, serde_json::to_vec(&agent.id).ok()?);
-            federation.carry_to(daemon, question).await.ok()?.json(ANSWER_BYTES_MAX).await
+            let question = ForwardedRequest::internal(TARGET, serde_json::to_vec(&agent.id).ok()?);
+            federation.forward_to(daemon, question).await.ok()?.json(RESPONSE_BYTES_MAX).await
         };
         let asked =
-            federation.daemons(&agent.regions).into_iter().map(|daemon| tokio::time::timeout(PATIENCE, ask(daemon)));
+            federation.daemons(&agent.regions).into_iter().map(|daemon| tokio::time::timeout(TIMEOUT, ask(daemon)));
         let others = join_all(asked).await.into_iter().flatten().flatten();
         others.fold(own, |sum, one: Self| Self {
             report: sum.report.or(one.report),
@@ -51,9 +51,9 @@ impl Presence {
 }
 
 /// Handles another daemon's presence query.
-pub fn answer(tunnels: &Tunnels, question: &[u8]) -> CarriedAnswer {
-    let answer =
+pub fn respond(tunnels: &Tunnels, question: &[u8]) -> ForwardedResponse {
+    let response =
         serde_json::from_slice(question).and_then(|agent| serde_json::to_vec(&Presence::here(tunnels, &agent)));
-    let (status, body) = answer.map_or((400, Body::empty()), |bytes| (200, Body::whole(bytes.into())));
-    CarriedAnswer { status, headers: Vec::new(), body }
+    let (status, body) = response.map_or((400, Body::empty()), |bytes| (200, Body::whole(bytes.into())));
+    ForwardedResponse { status, headers: Vec::new(), body }
 }

@@ -62,7 +62,7 @@ impl MountReconciler {
 
     async fn step(&mut self) -> Result<Wake, ReconcileError> {
         let home = Arc::clone(self.federation.local());
-        let state = home.view();
+        let state = home.read_local();
         let seen = state.revision();
         let mounts = scope(MOUNTS, None);
         if state.count(&mounts) == 0 {

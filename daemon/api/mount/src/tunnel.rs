@@ -20,7 +20,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::{Mutex, Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
-use hanse_api_http::body::{Answer, Body, BodyError, Duplex};
+use hanse_api_http::body::{Body, BodyError, Duplex, Response};
 
 /// The maximum number of idle data connections. Further ones are closed.
 const IDLE_CONNECTIONS_MAX: usize = 256;
@@ -28,7 +28,7 @@ const IDLE_CONNECTIONS_MAX: usize = 256;
 const SPARE_CONNECTIONS: usize = 2;
 /// The number of times that a request asks for a connection, and the timeout of each attempt.
 const DIALS_MAX: usize = 4;
-const DIAL_PATIENCE: Duration = Duration::from_secs(2);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Connection = SendRequest<Full<Bytes>>;
 
@@ -46,7 +46,7 @@ pub(super) enum Link {
 pub enum SendError {
     NotSent,
     /// The cluster may have received the request.
-    Unanswered,
+    NoResponse,
 }
 
 pub struct Tunnel {
@@ -55,7 +55,7 @@ pub struct Tunnel {
     /// Counts the control connections. Only the newest one controls the tunnel.
     pub(super) generation: watch::Sender<u64>,
     /// One permit for each data connection still to be requested from the agent.
-    wanted: Semaphore,
+    desired: Semaphore,
     returned: mpsc::Sender<(Connection, Instant)>,
     idle: Mutex<mpsc::Receiver<(Connection, Instant)>>,
 }
@@ -64,14 +64,14 @@ impl Tunnel {
     pub(super) fn new(instance: String) -> Self {
         let (returned, idle) = mpsc::channel(IDLE_CONNECTIONS_MAX);
         let (link, generation) = (watch::Sender::new(Link::Down), watch::Sender::new(0));
-        Self { instance, link, generation, wanted: Semaphore::new(0), returned, idle: Mutex::new(idle) }
+        Self { instance, link, generation, desired: Semaphore::new(0), returned, idle: Mutex::new(idle) }
     }
 
     /// Serves a control connection. The tunnel is up from the first report on.
     pub(super) async fn control(&self, connection: Box<dyn Duplex>) -> Ended {
         let dials = stream::unfold((), |()| async {
-            self.wanted.acquire().await.ok()?.forget();
-            Some((Dial { connections: 1 + self.wanted.forget_permits(IDLE_CONNECTIONS_MAX) }, ()))
+            self.desired.acquire().await.ok()?.forget();
+            Some((Dial { connections: 1 + self.desired.forget_permits(IDLE_CONNECTIONS_MAX) }, ()))
         });
         converse(connection, dials, |report| drop(self.link.send_replace(Link::Up(Arc::new(report))))).await
     }
@@ -117,24 +117,24 @@ impl Tunnel {
         self: &Arc<Self>,
         request: http::Request<Full<Bytes>>,
         given_up: impl Future<Output = ()>,
-    ) -> Result<Answer, SendError> {
+    ) -> Result<Response, SendError> {
         let mut connection = tokio::select! {
             connection = self.take() => connection.ok_or(SendError::NotSent)?,
             () = self.lost() => return Err(SendError::NotSent),
         };
         let upgrades = request.headers().contains_key(UPGRADE);
-        let mut answer = tokio::select! {
-            answer = connection.try_send_request(request) => {
-                answer.map_err(|mut error| error.take_message().map_or(SendError::Unanswered, |_| SendError::NotSent))?
+        let mut response = tokio::select! {
+            response = connection.try_send_request(request) => {
+                response.map_err(|mut error| error.take_message().map_or(SendError::NoResponse, |_| SendError::NotSent))?
             }
-            () = given_up => return Err(SendError::Unanswered),
+            () = given_up => return Err(SendError::NoResponse),
         };
-        *answer.headers_mut() = passing(answer.headers());
-        if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
-            return Ok(answer.map(|body| self.body(body, connection)));
+        *response.headers_mut() = passing(response.headers());
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            return Ok(response.map(|body| self.body(body, connection)));
         }
-        let agent = hyper::upgrade::on(&mut answer).await.ok().filter(|_| upgrades).ok_or(SendError::Unanswered)?;
-        Ok(answer.map(|_| Body::upgrade(|client| splice(client, TokioIo::new(agent))).until(self.gone())))
+        let agent = hyper::upgrade::on(&mut response).await.ok().filter(|_| upgrades).ok_or(SendError::NoResponse)?;
+        Ok(response.map(|_| Body::upgrade(|client| splice(client, TokioIo::new(agent))).until(self.gone())))
     }
 
     async fn take(&self) -> Option<Connection> {
@@ -145,14 +145,14 @@ impl Tunnel {
                 if since.elapsed() < IDLE_MAX && connection.ready().await.is_ok() {
                     return Some(connection);
                 }
-                self.wanted.add_permits(usize::from(idle.len() < SPARE_CONNECTIONS));
+                self.desired.add_permits(usize::from(idle.len() < SPARE_CONNECTIONS));
             }
         };
         let mut usable = std::pin::pin!(usable);
         for _ in 0..DIALS_MAX {
             let is_scarce = !self.idle.try_lock().is_ok_and(|idle| idle.len() > SPARE_CONNECTIONS);
-            self.wanted.add_permits(usize::from(is_scarce));
-            if let Ok(connection) = timeout(DIAL_PATIENCE, &mut usable).await {
+            self.desired.add_permits(usize::from(is_scarce));
+            if let Ok(connection) = timeout(DIAL_TIMEOUT, &mut usable).await {
                 return connection;
             }
         }

@@ -139,7 +139,7 @@ impl Tunnels {
 
     async fn revoked(&self, id: &AgentId) {
         let holds = || {
-            let state = self.home.view();
+            let state = self.home.read_local();
             Agent::get(&state, &id.cluster, &id.name)
                 .is_some_and(|agent| agent.id == *id && agent.local_region(&state).is_some())
         };

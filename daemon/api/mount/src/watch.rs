@@ -6,7 +6,7 @@ use futures_util::{StreamExt, TryStreamExt};
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http_body_util::BodyExt;
 
-use hanse_api_http::body::{Answer, Body, BodyError};
+use hanse_api_http::body::{Body, BodyError, Response};
 
 /// The limit of client-go's decoder (k8s.io/apimachinery/pkg/runtime/serializer/streaming). A longer event ends the
 /// watch.
@@ -22,14 +22,14 @@ enum Framing {
 }
 
 /// Wraps the 200 response to a watch so that it emits only whole events.
-pub fn whole_events(answer: Answer) -> Answer {
-    let headers = answer.headers();
+pub fn whole_events(response: Response) -> Response {
+    let headers = response.headers();
     let framing = match headers.get(CONTENT_TYPE).filter(|_| !headers.contains_key(CONTENT_ENCODING)) {
         Some(media) if media.as_bytes().starts_with(b"application/json") => Framing::Lines,
         Some(media) if media.as_bytes().starts_with(b"application/vnd.kubernetes.protobuf") => Framing::Lengths,
         _ => Framing::Unknown,
     };
-    answer.map(|body| {
+    response.map(|body| {
         let events = body.into_data_stream().scan(BytesMut::new(), move |held, chunk| {
             std::future::ready(chunk.ok().and_then(|chunk| complete(framing, held, &chunk)).map(Ok::<_, BodyError>))
         });

@@ -34,7 +34,7 @@ pub(super) struct Intake<'a> {
 
 /// The writes that result from a page.
 #[derive(Default)]
-pub(super) struct Taken {
+pub(super) struct PageChanges {
     pub(super) operations: Vec<Operation>,
     /// The keys of the page's objects and markers.
     pub(super) keys: Vec<Key>,
@@ -48,13 +48,13 @@ impl Intake<'_> {
 
     /// Computes the writes that update the copy to the items, as far as they fit. Skips resources that only a newer
     /// version publishes.
-    pub(super) fn take(&self, items: &[Item]) -> Result<Taken, PublicationError> {
+    pub(super) fn take(&self, items: &[Item]) -> Result<PageChanges, PublicationError> {
         let growth_max = match self.has_room() {
             true => usize::MAX,
             false if self.bytes() <= self.bytes_max + self.bytes_max / 8 => COPY_SLACK_BYTES,
             false => 0,
         };
-        let (mut taken, marks) = (Taken::default(), copy::left_out(self.state, self.group));
+        let (mut taken, marks) = (PageChanges::default(), copy::left_out(self.state, self.group));
         for (key, item) in items.iter().filter_map(|item| Some((self.key(item)?, item))) {
             let held = self.state.get(&key).map(|object| object.draft());
             let mark = || copy::mark_key(self.group, &item.resource, &item.cluster, &item.name);
@@ -87,7 +87,7 @@ impl Intake<'_> {
 
     /// Marks an object as omitted. Its older version stays, if there is one, so consumers keep the export that they
     /// have bound.
-    fn leave_out(&self, key: Key, mark: Key, taken: &mut Taken) {
+    fn leave_out(&self, key: Key, mark: Key, taken: &mut PageChanges) {
         let draft = Draft::of(&json!({"metadata": {}})).filter(|_| self.state.get(&mark).is_none());
         taken.operations.extend(draft.map(|draft| Operation::Put(mark.clone(), draft)));
         taken.keys.extend([key, mark]);

@@ -14,7 +14,7 @@ use hanse_store::state::State;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::copy;
-use crate::message::{PublicationError, Question, ask};
+use crate::message::{PublicationError, PublicationRequest, ask};
 use hanse_api_http::federation::Federation;
 
 /// A change usually arrives within this time. After it the copy counts as behind.
@@ -29,17 +29,17 @@ const PENDING_MAX: usize = 64;
 
 /// One daemon's knowledge of the latest changes of all other groups.
 #[derive(Default)]
-pub struct Lags(Mutex<BTreeMap<GroupId, Heard>>);
+pub struct Lags(Mutex<BTreeMap<GroupId, GroupLag>>);
 
 #[derive(Default)]
-struct Heard {
+struct GroupLag {
     /// Whether the last request got a response.
     is_current: bool,
     /// Changes not yet seen in the copy, oldest first.
-    pending: VecDeque<Pending>,
+    pending: VecDeque<PendingRevision>,
 }
 
-struct Pending {
+struct PendingRevision {
     revision: Revision,
     heard: Instant,
     /// The end of the grace period. A change made during an interruption may be of any age, and gets none.
@@ -58,7 +58,7 @@ impl Lags {
 
     /// Whether the copy lacks a change beyond its grace period, or the group did not respond to the last poll.
     pub fn is_behind(&self, state: &State, group: &GroupId) -> bool {
-        let is_overdue = |first: &Pending| first.overdue <= Instant::now();
+        let is_overdue = |first: &PendingRevision| first.overdue <= Instant::now();
         self.all()
             .get(group)
             .is_some_and(|heard| !heard.is_current || heard.lacked(state, group).is_some_and(is_overdue))
@@ -71,21 +71,24 @@ impl Lags {
         loop {
             let wait = if known.is_some() { WAIT } else { Duration::ZERO };
             let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-            let question = Question::Head { known: known.unwrap_or_default(), wait_ms };
+            let question = PublicationRequest::Head { known: known.unwrap_or_default(), wait_ms };
             let response = timeout(wait + RESPONSE_TIMEOUT, ask(federation, &group, &question)).await;
             let pause = if matches!(response, Ok(Err(PublicationError::Refused(_)))) { WAIT } else { PAUSE };
             known = response.ok().and_then(Result::ok).map(|page| page.revision);
-            self.all().entry(group.clone()).or_default().note(known, position(&federation.local().view(), &group));
+            self.all()
+                .entry(group.clone())
+                .or_default()
+                .note(known, position(&federation.local().read_local(), &group));
             sleep(pause).await;
         }
     }
 
-    fn all(&self) -> MutexGuard<'_, BTreeMap<GroupId, Heard>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupLag>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Heard {
+impl GroupLag {
     fn note(&mut self, head: Option<Revision>, copied: Revision) {
         let was_current = std::mem::replace(&mut self.is_current, head.is_some());
         let Some(revision) = head else { return };
@@ -96,7 +99,7 @@ impl Heard {
             Some(last) if is_full || last.revision == revision => last.revision = revision,
             _ if revision > copied => {
                 let heard = Instant::now();
-                self.pending.push_back(Pending {
+                self.pending.push_back(PendingRevision {
                     revision,
                     heard,
                     overdue: if was_current { heard + GRACE } else { heard },
@@ -106,7 +109,7 @@ impl Heard {
         }
     }
 
-    fn lacked(&self, state: &State, group: &GroupId) -> Option<&Pending> {
+    fn lacked(&self, state: &State, group: &GroupId) -> Option<&PendingRevision> {
         self.pending.front()?;
         let copied = position(state, group);
         self.pending.iter().find(|pending| pending.revision > copied)

@@ -20,7 +20,7 @@ pub mod parameters;
 pub mod source;
 
 pub mod copy;
-pub mod follower;
 mod intake;
 pub mod lag;
+pub mod mirror;
 pub mod region_keys;

@@ -7,17 +7,17 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use hanse_api_http::federation::{Carried, Federation};
+use hanse_api_http::federation::{Federation, ForwardedRequest};
 
 /// The target of these requests. The listener does not serve it.
 pub const TARGET: &str = "/publications/v1";
 /// Maximum size of a response. If a logical cluster publishes more, authorization uses the copy, which is fetched in
 /// pages.
-pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
+pub(crate) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Question {
+pub enum PublicationRequest {
     /// Requests the authorization objects of one logical cluster, unless it is still at the known revision.
     Cluster { cluster: ClusterId, known: Option<Revision> },
     /// Requests a page of all publications, after a resource, a logical cluster and a name.
@@ -70,16 +70,21 @@ pub enum PublicationError {
 }
 
 /// Sends a request to a daemon of the group.
-pub async fn ask(federation: &dyn Federation, group: &GroupId, question: &Question) -> Result<Page, PublicationError> {
+pub async fn ask(
+    federation: &dyn Federation,
+    group: &GroupId,
+    question: &PublicationRequest,
+) -> Result<Page, PublicationError> {
     let unavailable = |why: &dyn ToString| PublicationError::Unavailable(why.to_string());
-    let request = Carried::internal(TARGET, serde_json::to_vec(question).map_err(|error| unavailable(&error))?);
-    let answer = federation.carry(group, request).await.map_err(|error| unavailable(&error))?;
-    match answer.status {
+    let request =
+        ForwardedRequest::internal(TARGET, serde_json::to_vec(question).map_err(|error| unavailable(&error))?);
+    let response = federation.forward(group, request).await.map_err(|error| unavailable(&error))?;
+    match response.status {
         200 => {}
         410 => return Err(PublicationError::Expired),
         status @ (400 | 413) => return Err(PublicationError::Refused(format!("it answers with {status}"))),
         status => return Err(unavailable(&format!("it answers with {status}"))),
     }
-    let body = Limited::new(answer.body, ANSWER_BYTES_MAX).collect().await.map_err(|error| unavailable(&error))?;
+    let body = Limited::new(response.body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| unavailable(&error))?;
     serde_json::from_slice(&body.to_bytes()).map_err(|error| PublicationError::Refused(error.to_string()))
 }

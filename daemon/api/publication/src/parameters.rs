@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::excerpt::{EXPORTS, scope};
-use hanse_api_kinds::definitions::{DEFINITIONS, Definitions, Found};
+use hanse_api_kinds::crds::{CRDS, CrdCache, ServedKind};
 use hanse_api_kinds::stored_object::parsed;
 
 /// The field of a binding's copy that holds its [`Parameters`].
@@ -43,7 +43,7 @@ pub(super) struct Reference {
 
 impl Reference {
     /// Finds the references of all logical clusters that have an export.
-    pub(super) fn all(definitions: &Definitions, state: &State) -> Vec<Self> {
+    pub(super) fn all(crds: &CrdCache, state: &State) -> Vec<Self> {
         let providers: BTreeSet<ClusterId> =
             state.list(&scope(EXPORTS, None), None).map(|(key, _)| key.cluster()).collect();
         let mut all = Vec::new();
@@ -52,8 +52,8 @@ impl Reference {
                 for (key, object) in state.list(&scope(bindings, Some(cluster)), None) {
                     let binding = parsed(&object.bytes()).unwrap_or_default();
                     if binding["spec"]["paramRef"].is_object() {
-                        let found = kind_of(definitions, state, key, &binding).and_then(Result::ok);
-                        let mut resources = Vec::from([policies, DEFINITIONS, BINDINGS].map(str::to_owned));
+                        let found = kind_of(crds, state, key, &binding).and_then(Result::ok);
+                        let mut resources = Vec::from([policies, CRDS, BINDINGS].map(str::to_owned));
                         resources.extend(found.map(|found| found.kind.storage_name()));
                         all.push(Self { key: key.clone(), resources });
                     }
@@ -74,8 +74,8 @@ impl Reference {
 }
 
 /// Adds the parameters to the excerpt of a policy binding, and returns their bytes. Other excerpts stay as they are.
-pub(super) fn add(definitions: &Definitions, state: &State, key: &Key, excerpt: &mut Value) -> usize {
-    let Some(found) = kind_of(definitions, state, key, excerpt) else { return 0 };
+pub(super) fn add(crds: &CrdCache, state: &State, key: &Key, excerpt: &mut Value) -> usize {
+    let Some(found) = kind_of(crds, state, key, excerpt) else { return 0 };
     let selected = found.and_then(|found| {
         let objects = select(state, key.cluster(), &found.kind, &excerpt["spec"]["paramRef"])?;
         Ok((objects.iter().map(String::len).sum(), Parameters::Selected { namespaced: found.kind.namespaced, objects }))
@@ -86,7 +86,7 @@ pub(super) fn add(definitions: &Definitions, state: &State, key: &Key, excerpt: 
 }
 
 /// The kind of a binding's parameters; `None` where it has none.
-fn kind_of(definitions: &Definitions, state: &State, key: &Key, binding: &Value) -> Option<Result<Found, String>> {
+fn kind_of(crds: &CrdCache, state: &State, key: &Key, binding: &Value) -> Option<Result<ServedKind, String>> {
     let (_, policies) = POLICIES.into_iter().find(|(bindings, _)| *bindings == key.resource())?;
     let name = binding["spec"]["policyName"].as_str().filter(|_| binding["spec"]["paramRef"].is_object())?;
     let policy = parsed(&state.get(&Key::new(policies, &key.cluster(), "", name).ok()?)?.bytes()).ok()?;
@@ -94,7 +94,7 @@ fn kind_of(definitions: &Definitions, state: &State, key: &Key, binding: &Value)
     let (api_version, kind) = (text(&named["apiVersion"]), text(&named["kind"]));
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     let absent = || format!("failed to find resource referenced by paramKind: '{group}/{version}, Kind={kind}'");
-    Some(definitions.by_kind(state, &key.cluster(), group, version, kind).ok_or_else(absent))
+    Some(crds.by_kind(state, &key.cluster(), group, version, kind).ok_or_else(absent))
 }
 
 fn select(state: &State, cluster: ClusterId, kind: &Kind, reference: &Value) -> Result<Vec<String>, String> {
@@ -127,13 +127,13 @@ fn served(kind: &Kind, mut object: Value) -> Result<Value, String> {
     if let Some(version) = custom.version(text(&object["apiVersion"])) {
         decode::restore(&mut object, &version.schema);
     }
-    let wanted = kind.api_version();
-    if object["apiVersion"] != wanted {
+    let desired = kind.api_version();
+    if object["apiVersion"] != desired {
         if custom.conversion.is_some() {
             return Err("parameters that need a conversion webhook stay in the provider's region".to_owned());
         }
-        custom.rules.convert(&mut object, &wanted)?;
-        object["apiVersion"] = wanted.into();
+        custom.rules.convert(&mut object, &desired)?;
+        object["apiVersion"] = desired.into();
         decode::conform(&mut object, &custom.schema);
     }
     Ok(object)

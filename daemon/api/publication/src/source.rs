@@ -7,18 +7,18 @@ use futures_util::future::select_all;
 use hanse_base::id::{ClusterId, Revision};
 use hanse_store::history::{Compacted, EventKind};
 use hanse_store::home::Home;
-use hanse_store::hub::Subscription;
 use hanse_store::key::Key;
 use hanse_store::state::State;
+use hanse_store::watch_hub::Subscription;
 use tokio::sync::watch;
 
 use crate::excerpt::{CLUSTER_ROLES, DECIDING, EXPORTS, OF_PROVIDERS, PUBLISHED, excerpt, scope};
-use crate::message::{ANSWER_BYTES_MAX, Item, Page, Question};
+use crate::message::{Item, Page, PublicationRequest, RESPONSE_BYTES_MAX};
 use crate::parameters::{self, Reference};
 use hanse_api_http::body::Body;
-use hanse_api_http::federation::CarriedAnswer;
-use hanse_api_http::status::Failure;
-use hanse_api_kinds::definitions::Definitions;
+use hanse_api_http::federation::ForwardedResponse;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::crds::CrdCache;
 
 /// A page ends with the object that reaches one of these limits.
 const PAGE_BYTES: usize = 1 << 20;
@@ -27,39 +27,45 @@ const PAGE_ITEMS: usize = 1_000;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Responds to a request. Returns 503 as soon as `closing` becomes true.
-pub async fn answer(
+pub async fn respond(
     home: &dyn Home,
-    definitions: &Definitions,
+    crds: &CrdCache,
     question: &[u8],
     mut closing: watch::Receiver<bool>,
-) -> CarriedAnswer {
+) -> ForwardedResponse {
     let page = tokio::select! {
-        page = page(home, definitions, question) => page,
-        _ = closing.wait_for(|closing| *closing) => Err(Failure::Unavailable("the server is shutting down".to_owned())),
+        page = page(home, crds, question) => page,
+        _ = closing.wait_for(|closing| *closing) => Err(ApiError::Unavailable("the server is shutting down".to_owned())),
     };
-    let bytes = page.and_then(|page| serde_json::to_vec(&page).map_err(|error| Failure::Internal(error.to_string())));
+    let bytes = page.and_then(|page| serde_json::to_vec(&page).map_err(|error| ApiError::Internal(error.to_string())));
     let (status, body) = bytes.map_or_else(|failure| (failure.code(), failure.to_bytes()), |bytes| (200, bytes.into()));
-    CarriedAnswer { status, headers: Vec::new(), body: Body::whole(body) }
+    ForwardedResponse { status, headers: Vec::new(), body: Body::whole(body) }
 }
 
-async fn page(home: &dyn Home, definitions: &Definitions, question: &[u8]) -> Result<Page, Failure> {
-    match serde_json::from_slice(question).map_err(|error| Failure::BadRequest(error.to_string()))? {
-        Question::Cluster { cluster, known } => of_cluster(definitions, &*home.read().await?, &cluster, known),
-        Question::List { after } => {
+async fn page(home: &dyn Home, crds: &CrdCache, question: &[u8]) -> Result<Page, ApiError> {
+    match serde_json::from_slice(question).map_err(|error| ApiError::BadRequest(error.to_string()))? {
+        PublicationRequest::Cluster { cluster, known } => {
+            of_cluster(crds, &*home.read_linearizable().await?, &cluster, known)
+        }
+        PublicationRequest::List { after } => {
             let after = after.map(|(resource, cluster, name)| {
                 let (namespace, name) = name.split_once('/').unwrap_or(("", &name));
                 Key::new(&resource, &cluster, namespace, name)
             });
-            let after = after.transpose().map_err(|error| Failure::BadRequest(error.to_string()))?;
-            let (state, scopes) =
-                (home.read().await?, PUBLISHED.iter().map(|resource| scope(resource, None)).collect::<Vec<_>>());
+            let after = after.transpose().map_err(|error| ApiError::BadRequest(error.to_string()))?;
+            let (state, scopes) = (
+                home.read_linearizable().await?,
+                PUBLISHED.iter().map(|resource| scope(resource, None)).collect::<Vec<_>>(),
+            );
             let keys = scopes.iter().flat_map(|scope| state.list(scope, after.as_ref())).map(|(key, _)| key);
-            Ok(filled(definitions, &state, keys, PAGE_ITEMS, PAGE_BYTES))
+            Ok(filled(crds, &state, keys, PAGE_ITEMS, PAGE_BYTES))
         }
-        Question::Changes { after, wait_ms } => {
-            changes(home, definitions, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
+        PublicationRequest::Changes { after, wait_ms } => {
+            changes(home, crds, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
         }
-        Question::Head { known, wait_ms } => Ok(head(home, known, Duration::from_millis(wait_ms).min(WAIT_MAX)).await),
+        PublicationRequest::Head { known, wait_ms } => {
+            Ok(head(home, known, Duration::from_millis(wait_ms).min(WAIT_MAX)).await)
+        }
     }
 }
 
@@ -71,37 +77,32 @@ async fn head(home: &dyn Home, known: Revision, wait: Duration) -> Page {
         let begun = state.restored().map(|restored| restored.begun);
         PUBLISHED.iter().map(|resource| state.newest_change(resource)).chain(begun).max().unwrap_or_default()
     };
-    let view = home.view();
+    let view = home.read_local();
     if newest(&view) == known {
         let subscribe = |resource: &&str| home.hub().subscribe(scope(resource, None), view.revision());
         let subscriptions = PUBLISHED.iter().map(subscribe).collect();
         drop(view);
         tokio::time::timeout(wait, any_event(subscriptions)).await.unwrap_or_default();
     }
-    Page { revision: newest(&home.view()), items: Vec::new(), more: false }
+    Page { revision: newest(&home.read_local()), items: Vec::new(), more: false }
 }
 
-fn of_cluster(
-    definitions: &Definitions,
-    state: &State,
-    cluster: &ClusterId,
-    known: Option<Revision>,
-) -> Result<Page, Failure> {
+fn of_cluster(crds: &CrdCache, state: &State, cluster: &ClusterId, known: Option<Revision>) -> Result<Page, ApiError> {
     let revision = DECIDING.iter().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default();
     if known == Some(revision) {
         return Ok(Page { revision, items: Vec::new(), more: false });
     }
     let scopes = DECIDING.map(|resource| scope(resource, Some(cluster)));
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
-    match filled(definitions, state, keys, usize::MAX, ANSWER_BYTES_MAX) {
-        Page { more: true, .. } => Err(Failure::TooLarge(format!("{cluster} publishes more than one answer holds"))),
+    match filled(crds, state, keys, usize::MAX, RESPONSE_BYTES_MAX) {
+        Page { more: true, .. } => Err(ApiError::TooLarge(format!("{cluster} publishes more than one answer holds"))),
         page => Ok(Page { revision, ..page }),
     }
 }
 
 /// Returns the current value at each changed key, so it does not matter whether a list page has already included it.
-async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wait: Duration) -> Result<Page, Failure> {
-    let expired = |error: Compacted| Failure::Expired(error.to_string());
+async fn changes(home: &dyn Home, crds: &CrdCache, after: Revision, wait: Duration) -> Result<Page, ApiError> {
+    let expired = |error: Compacted| ApiError::Expired(error.to_string());
     let mut subscriptions: Vec<_> =
         PUBLISHED.iter().map(|resource| home.hub().subscribe(scope(resource, None), after)).collect();
     let mut events = Vec::new();
@@ -112,7 +113,7 @@ async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wa
         }
         Ok(())
     };
-    let references = Reference::all(definitions, &home.view());
+    let references = Reference::all(crds, &home.read_local());
     let of_parameters = references.iter().flat_map(Reference::scopes).map(|scope| home.hub().subscribe(scope, after));
     let of_parameters: Vec<Subscription> = of_parameters.collect();
     tokio::select! {
@@ -120,7 +121,7 @@ async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wa
         waited = tokio::time::timeout(wait, waiting) => waited.unwrap_or(Ok(())).map_err(expired)?,
         () = any_event(of_parameters) => {}
     }
-    let state = home.read().await?;
+    let state = home.read_linearizable().await?;
     if after > state.revision() {
         return Err(expired(Compacted { oldest: state.oldest() }));
     }
@@ -135,7 +136,7 @@ async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wa
     }
     events.retain(|event| event.revision <= revision);
     events.sort_by_key(|event| event.revision);
-    let mut page = filled(definitions, &state, events.iter().map(|event| &event.key), PAGE_ITEMS, PAGE_BYTES);
+    let mut page = filled(crds, &state, events.iter().map(|event| &event.key), PAGE_ITEMS, PAGE_BYTES);
     let last = events.iter().take(page.items.len()).next_back().filter(|_| page.more);
     // A logical cluster publishes more from its first export on, and less after its last.
     let turning = events
@@ -149,16 +150,11 @@ async fn changes(home: &dyn Home, definitions: &Definitions, after: Revision, wa
     let scopes: Vec<_> = scopes.collect();
     // After an interruption a follower sends no wait, and gets all parameters again. The daemon that served it before
     // may be of a version that publishes none.
-    let mut references = Reference::all(definitions, &state);
+    let mut references = Reference::all(crds, &state);
     references.retain(|reference| wait.is_zero() || reference.is_newer(&state, after));
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
-    let further = filled(
-        definitions,
-        &state,
-        keys.chain(references.iter().map(|reference| &reference.key)),
-        PAGE_ITEMS,
-        PAGE_BYTES,
-    );
+    let further =
+        filled(crds, &state, keys.chain(references.iter().map(|reference| &reference.key)), PAGE_ITEMS, PAGE_BYTES);
     if further.more {
         return Err(expired(Compacted { oldest: revision }));
     }
@@ -181,7 +177,7 @@ async fn any_event(mut subscriptions: Vec<Subscription>) {
 
 /// Fills a page with one item for each key, up to the limits.
 fn filled<'a>(
-    definitions: &Definitions,
+    crds: &CrdCache,
     state: &State,
     keys: impl Iterator<Item = &'a Key>,
     items_max: usize,
@@ -195,7 +191,7 @@ fn filled<'a>(
         let stored = state.get(key);
         bytes += stored.map_or(0, |object| object.size());
         let mut object = stored.and_then(|object| excerpt(state, key, object));
-        bytes += object.as_mut().map_or(0, |object| parameters::add(definitions, state, key, object));
+        bytes += object.as_mut().map_or(0, |object| parameters::add(crds, state, key, object));
         page.items.push(Item {
             resource: key.resource().to_owned(),
             cluster: key.cluster(),

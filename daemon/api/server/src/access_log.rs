@@ -14,17 +14,17 @@ use http::{HeaderValue, Method};
 
 use crate::audit::record::Record;
 use hanse_api_authn::user::User;
-use hanse_api_context::metrics::{Counted, Origin};
+use hanse_api_context::metrics::{Origin, RequestLabels};
 use hanse_api_context::refusal_warnings::RefusalWarnings;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// Information collected about a request while it is handled.
 pub(crate) struct RequestInfo {
     /// Whether the request came on a reserved connection.
     pub(crate) is_reserved: bool,
-    pub(crate) counted: Counted,
+    pub(crate) counted: RequestLabels,
     /// The user, once authenticated.
     pub(crate) user: Option<Arc<User>>,
     /// The audit event, if the policy selects the request.
@@ -36,7 +36,7 @@ impl RequestInfo {
     pub(crate) fn new() -> Self {
         Self {
             is_reserved: false,
-            counted: Counted::NONE,
+            counted: RequestLabels::NONE,
             user: None,
             record: None,
             warnings: RefusalWarnings::default(),
@@ -44,16 +44,16 @@ impl RequestInfo {
     }
 
     /// Completes the audit event.
-    pub(crate) fn audited(&mut self, answer: Result<Answer, Failure>) -> Result<Answer, Failure> {
+    pub(crate) fn audited(&mut self, response: Result<Response, ApiError>) -> Result<Response, ApiError> {
         match self.record.take() {
-            Some(record) => record.finish(answer),
-            None => answer,
+            Some(record) => record.finish(response),
+            None => response,
         }
     }
 }
 
 /// A request that got a response.
-pub(crate) struct Answered<'a> {
+pub(crate) struct CompletedRequest<'a> {
     pub(crate) origin: Origin,
     pub(crate) method: &'a Method,
     /// Path without query.
@@ -111,7 +111,7 @@ enum Weight {
     Plain,
 }
 
-impl Answered<'_> {
+impl CompletedRequest<'_> {
     fn weight(&self) -> Weight {
         let is_slow = self.took >= SLOW_REQUEST && !self.info.counted.is_watch();
         match self.code {
@@ -132,11 +132,11 @@ impl Answered<'_> {
         let verb = self.info.counted.verb();
         let user = self.info.user.as_ref().map_or("", |user| &user.name);
         let ms = u64::try_from(self.took.as_millis()).unwrap_or(u64::MAX);
-        let carried = self.origin == Origin::Daemon;
+        let forwarded = self.origin == Origin::Daemon;
         match weight {
-            Weight::Failed => tracing::warn!(method, path, verb, user, code, ms, carried, "a request failed"),
-            Weight::Notable => tracing::info!(method, path, verb, user, code, ms, carried, "a request is notable"),
-            Weight::Plain => tracing::debug!(method, path, verb, user, code, ms, carried, "a request"),
+            Weight::Failed => tracing::warn!(method, path, verb, user, code, ms, forwarded, "a request failed"),
+            Weight::Notable => tracing::info!(method, path, verb, user, code, ms, forwarded, "a request is notable"),
+            Weight::Plain => tracing::debug!(method, path, verb, user, code, ms, forwarded, "a request"),
         }
         true
     }
@@ -148,7 +148,7 @@ mod tests {
 
     use http::{HeaderValue, Method};
 
-    use super::{Answered, LineLimit, RequestInfo, Weight, is_valid};
+    use super::{CompletedRequest, LineLimit, RequestInfo, Weight, is_valid};
     use hanse_api_context::metrics::Origin;
     use hanse_api_http::limits::LINES_PER_SECOND_MAX;
 
@@ -174,7 +174,7 @@ mod tests {
     fn slow_and_failed_requests_are_louder() {
         let weight = |code, seconds| {
             let (info, took) = (&RequestInfo::new(), Duration::from_secs(seconds));
-            Answered { origin: Origin::Client, method: &Method::GET, path: "/", info, code, took }.weight()
+            CompletedRequest { origin: Origin::Client, method: &Method::GET, path: "/", info, code, took }.weight()
         };
         let table = [(200, 0, Weight::Plain), (404, 0, Weight::Plain), (200, 2, Weight::Notable)];
         let louder = [(401, 0, Weight::Notable), (503, 0, Weight::Failed), (504, 60, Weight::Failed)];

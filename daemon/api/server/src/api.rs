@@ -1,5 +1,5 @@
-//! The API server, one for each daemon. It serves requests from clients ([`Api::answer`]) and requests that other
-//! daemons forward here ([`Api::answer_carried`]).
+//! The API server, one for each daemon. It serves requests from clients ([`Api::response`]) and requests that other
+//! daemons forward here ([`Api::serve_forwarded`]).
 
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,7 +16,7 @@ use hanse_store::txn::NewWorkspace;
 use http::header::CONNECTION;
 use tokio::sync::watch;
 
-use crate::access_log::{self, Answered, LineLimit, RequestInfo};
+use crate::access_log::{self, CompletedRequest, LineLimit, RequestInfo};
 use crate::audit::Audit;
 use crate::audit::record::{Arrival, Record, Source};
 use crate::fairness::{Class, Fairness, Shares};
@@ -25,32 +25,32 @@ use crate::host_name;
 use crate::internal;
 use crate::pages;
 use crate::route;
+use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::authorization::Permit;
-use crate::route::inquiry::Inquiry;
 use crate::route::token_user;
 use crate::websocket::Handshake;
 use hanse_api_admission::Admission;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
 use hanse_api_authn::user::User;
-use hanse_api_authz::policies::Policies;
+use hanse_api_authz::policies::RbacCache;
 use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
-use hanse_api_context::metrics::{Counted, Metrics, Origin};
-use hanse_api_context::services::{Services, Slot};
+use hanse_api_context::metrics::{Metrics, Origin, RequestLabels};
+use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_egress::Egress;
 use hanse_api_export::reconciler::ExportReconciler;
-use hanse_api_http::answer;
-use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::{all_headers, received_headers};
-use hanse_api_http::federation::{Carried, CarriedAnswer, Federation, Proof, Purpose};
+use hanse_api_http::federation::{ClientCredentials, Federation, ForwardedRequest, ForwardedResponse, Purpose};
 use hanse_api_http::headers::AUDIT_ID;
-use hanse_api_http::limits::{REQUEST_PATIENCE, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
+use hanse_api_http::limits::{REQUEST_TIMEOUT, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
 use hanse_api_http::request::Probe;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;
-use hanse_api_http::status::Failure;
-use hanse_api_kinds::definitions::Definitions;
-use hanse_api_mount::seats::Seats;
+use hanse_api_http::response;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::crds::CrdCache;
+use hanse_api_mount::concurrency_limit::ConcurrencyLimit;
 use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::lag::Lags;
 use hanse_api_publication::region_keys::RegionKeys;
@@ -58,7 +58,7 @@ use hanse_api_workspace::arrival;
 
 /// Marks a request whose connection is one of those reserved for health probes and administrators.
 #[derive(Clone, Copy)]
-pub(super) struct Reserved;
+pub(super) struct ReservedConnection;
 
 /// The configuration of the API server.
 pub struct ApiConfig {
@@ -96,7 +96,7 @@ pub struct Api {
     /// A heartbeat of the listener's loop.
     pulse: Pulse,
     /// Writes the metrics of the rest of the daemon.
-    surroundings: OnceLock<Surroundings>,
+    surroundings: OnceLock<MetricsWriter>,
     /// The liveness checks.
     live: Vec<Check>,
     /// The readiness checks: the daemon's, and that the server is not stopping.
@@ -104,7 +104,7 @@ pub struct Api {
 }
 
 /// Writes the metrics of the rest of the daemon. Called for each scrape of `/metrics`, so it must not block.
-pub(crate) type Surroundings = Box<dyn Fn(&mut Exposition) + Send + Sync>;
+pub(crate) type MetricsWriter = Box<dyn Fn(&mut Exposition) + Send + Sync>;
 
 impl Api {
     /// Creates a server that can serve requests at once.
@@ -124,7 +124,7 @@ impl Api {
         let region_keys = Arc::new(RegionKeys::new());
         let (keys, home) = (Arc::clone(&region_keys), Arc::clone(federation.local()));
         let services = Services {
-            policies: Policies::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
+            policies: RbacCache::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
             workspaces: config.workspaces,
             workspace_issuers: WorkspaceIssuers::new(Arc::clone(&config.egress)),
             url: config.url,
@@ -133,14 +133,14 @@ impl Api {
             egress: config.egress,
             authenticator: config
                 .authenticator
-                .with_home_keys(Box::new(move |cluster| keys.of_cluster(&home.view(), cluster))),
+                .with_home_keys(Box::new(move |cluster| keys.of_cluster(&home.read_local(), cluster))),
             region_keys,
             tunnels: Arc::new(Tunnels::new(Arc::clone(federation.local()), Arc::clone(&clock))),
-            seats: Seats::default(),
+            concurrency: ConcurrencyLimit::default(),
             federation,
             clock,
             random,
-            definitions: Definitions::new(),
+            crds: CrdCache::new(),
             metrics: Metrics::new(),
             closing: watch::Sender::new(false),
             requests: AtomicUsize::new(0),
@@ -180,15 +180,15 @@ impl Api {
     }
 
     /// Serves a client's request. Never fails: every error becomes a response.
-    pub async fn answer(
+    pub async fn respond(
         self: &Arc<Self>,
         request: http::Request<RequestBody>,
         certificate: Option<&ClientCertificate>,
-    ) -> Answer {
+    ) -> Response {
         let begun = self.services.clock.monotonic();
         let (mut parts, mut body) = request.into_parts();
         if let Some(uri) = self.domain.as_ref().and_then(|domain| host_name::addressed(&parts, domain)) {
-            parts.uri = host_name::entered(&self.services.federation.local().view(), &uri).unwrap_or(uri);
+            parts.uri = host_name::entered(&self.services.federation.local().read_local(), &uri).unwrap_or(uri);
         }
         let version = parts.version;
         self.services.metrics.request_bytes.add(body.announced());
@@ -197,52 +197,52 @@ impl Api {
         let (method, uri) = (parts.method.clone(), parts.uri.clone());
         let work = async {
             let mut info = RequestInfo::new();
-            info.is_reserved = parts.extensions.get::<Reserved>().is_some();
-            let answer = self.answer_client(parts, &mut body, certificate, &mut info).await;
-            let (code, took) = (answer.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
-            self.services.metrics.sized(http_body::Body::size_hint(answer.body()).exact());
+            info.is_reserved = parts.extensions.get::<ReservedConnection>().is_some();
+            let response = self.serve_client(parts, &mut body, certificate, &mut info).await;
+            let (code, took) = (response.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
+            self.services.metrics.sized(http_body::Body::size_hint(response.body()).exact());
             let (origin, path) = (Origin::Client, uri.path());
-            self.note(&Answered { origin, method: &method, path, info: &info, code, took });
-            answer
+            self.note(&CompletedRequest { origin, method: &method, path, info: &info, code, took });
+            response
         };
-        let mut answer = access_log::ID.scope(audit_id.clone(), work).await;
+        let mut response = access_log::ID.scope(audit_id.clone(), work).await;
         // Keeps the id out of HPACK's table (RFC 7541 §6.2.3), where it would evict headers that do repeat.
         audit_id.set_sensitive(true);
-        answer.headers_mut().insert(AUDIT_ID, audit_id);
-        if !body.pass_over(answer.status()).await && version < http::Version::HTTP_2 {
-            answer.headers_mut().insert(CONNECTION, http::HeaderValue::from_static("close"));
+        response.headers_mut().insert(AUDIT_ID, audit_id);
+        if !body.pass_over(response.status()).await && version < http::Version::HTTP_2 {
+            response.headers_mut().insert(CONNECTION, http::HeaderValue::from_static("close"));
         }
-        answer
+        response
     }
 
-    async fn answer_client(
+    async fn serve_client(
         self: &Arc<Self>,
         parts: http::request::Parts,
         body: &mut RequestBody,
         certificate: Option<&ClientCertificate>,
         info: &mut RequestInfo,
-    ) -> Answer {
+    ) -> Response {
         let accept_encoding = parts.headers.get(http::header::ACCEPT_ENCODING).cloned();
         let accept = parts.headers.get(http::header::ACCEPT).cloned();
-        let pretty = answer::wants_pretty(&parts);
+        let pretty = response::wants_pretty(&parts);
         let head_only = parts.method == http::Method::HEAD;
-        let answer = self.attempt(parts, body, certificate, info).await;
-        let mut answer = info.audited(answer).unwrap_or_else(|failure| {
-            info.warnings.attached_to(answer::failure(
+        let response = self.attempt(parts, body, certificate, info).await;
+        let mut response = info.audited(response).unwrap_or_else(|failure| {
+            info.warnings.attached_to(response::failure(
                 &failure,
                 accept.as_ref().map(http::HeaderValue::as_bytes),
                 pretty,
             ))
         });
-        answer::finish(&mut answer);
+        response::finish(&mut response);
         if head_only {
-            return answer.map(|_| Body::empty());
+            return response.map(|_| Body::empty());
         }
-        answer::compressed(accept_encoding, answer).await
+        response::compressed(accept_encoding, response).await
     }
 
     /// Counts and logs a completed request.
-    fn note(&self, answered: &Answered<'_>) {
+    fn note(&self, answered: &CompletedRequest<'_>) {
         self.services.metrics.answered(answered.origin, answered.info.counted, answered.code, answered.took);
         if !answered.log(&self.line_limit, self.services.clock.monotonic()) {
             self.services.metrics.lines_held_back.count();
@@ -255,111 +255,112 @@ impl Api {
         body: &mut RequestBody,
         certificate: Option<&ClientCertificate>,
         info: &mut RequestInfo,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Response, ApiError> {
         let handshake = Handshake::of(&mut parts.headers);
         let (path, query) = (parts.uri.path(), parts.uri.query().unwrap_or_default());
         if path.len() + query.len() > TARGET_BYTES_MAX {
-            return Err(Failure::TargetTooLong);
+            return Err(ApiError::TargetTooLong);
         }
         let (authenticator, wall_ms) = (&self.services.authenticator, self.services.clock.wall_ms());
         let identify = async {
-            let (holder, proof) = authenticator.user(&parts.headers, certificate, wall_ms).await?;
-            if proof == Proof::Anonymous && !authenticator.admits_anonymous(path) {
-                return Err(Failure::Unauthorized);
+            let (holder, credentials) = authenticator.user(&parts.headers, certificate, wall_ms).await?;
+            if credentials == ClientCredentials::Anonymous && !authenticator.admits_anonymous(path) {
+                return Err(ApiError::Unauthorized);
             }
-            Ok((self.identify(holder, &proof, self.parse(&parts.method, path, query), info).await?, proof))
+            Ok((self.identify(holder, &credentials, self.parse(&parts.method, path, query), info).await?, credentials))
         };
         let identified = identify.await;
         let target = parts.uri.path_and_query().map_or(path, |target| target.as_str());
         let source = Source::Client(parts.extensions.get().copied());
         self.begin_audit(&Arrival { method: &parts.method, target, headers: &parts.headers, source, wall_ms }, info)?;
-        let ((request, user), proof) = identified?;
+        let ((request, user), credentials) = identified?;
         let (method, headers) = (parts.method, parts.headers);
         let handshake = handshake.filter(|_| request.is_watch() && !request.is_tunneled());
         let purpose = Purpose::Plain;
-        let inquiry = Inquiry {
+        let authenticated = AuthenticatedRequest {
             method,
             request,
             headers,
             body,
             user,
-            proof,
+            credentials,
             purpose,
-            carried: false,
+            forwarded: false,
             annotations: None,
             warnings: info.warnings.clone(),
         };
-        match (self.guarded(inquiry, info).await, handshake) {
-            (Ok(answer), Some(handshake)) if answer.status().is_success() => handshake.accept(answer),
-            (answer, _) => answer,
+        match (self.guarded(authenticated, info).await, handshake) {
+            (Ok(response), Some(handshake)) if response.status().is_success() => handshake.accept(response),
+            (response, _) => response,
         }
     }
 
     /// Serves a request that a daemon of `from` forwarded here because this group is the home. The request is
     /// authenticated and authorized again, and never forwarded further: at the wrong home it gets 503 with
     /// `Retry-After`.
-    pub async fn answer_carried(self: &Arc<Self>, from: &GroupId, carried: Carried) -> CarriedAnswer {
-        if let Some(answer) = internal::answer(&self.services, from, &carried).await {
-            return answer;
+    pub async fn serve_forwarded(self: &Arc<Self>, from: &GroupId, forwarded: ForwardedRequest) -> ForwardedResponse {
+        if let Some(response) = internal::respond(&self.services, from, &forwarded).await {
+            return response;
         }
-        let named = carried.headers.iter().find(|(name, _)| name == http::header::ACCEPT.as_str());
+        let named = forwarded.headers.iter().find(|(name, _)| name == http::header::ACCEPT.as_str());
         let accept = named.map(|(_, value)| value.clone());
         let begun = self.services.clock.monotonic();
-        let named = carried.headers.iter().find(|(name, _)| name == AUDIT_ID.as_str());
+        let named = forwarded.headers.iter().find(|(name, _)| name == AUDIT_ID.as_str());
         let audit_id = named.and_then(|(_, value)| http::HeaderValue::from_str(value).ok());
         let audit_id = self.audit_id(audit_id.as_ref());
-        let method = http::Method::from_bytes(carried.method.as_bytes()).unwrap_or_default();
-        let path = carried.target.split('?').next().unwrap_or_default().to_owned();
+        let method = http::Method::from_bytes(forwarded.method.as_bytes()).unwrap_or_default();
+        let path = forwarded.target.split('?').next().unwrap_or_default().to_owned();
         let work = async {
             let mut info = RequestInfo::new();
-            let answer = self.attempt_carried(from, carried, &mut info).await;
+            let response = self.attempt_forwarded(from, forwarded, &mut info).await;
             let accept = accept.as_ref().map(String::as_bytes);
-            let answer = info
-                .audited(answer)
-                .unwrap_or_else(|failure| info.warnings.attached_to(answer::failure(&failure, accept, false)));
-            let (code, took) = (answer.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
+            let response = info
+                .audited(response)
+                .unwrap_or_else(|failure| info.warnings.attached_to(response::failure(&failure, accept, false)));
+            let (code, took) = (response.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             let (method, path, info, origin) = (&method, path.as_str(), &info, Origin::Daemon);
-            self.note(&Answered { origin, method, path, info, code, took });
-            answer
+            self.note(&CompletedRequest { origin, method, path, info, code, took });
+            response
         };
-        let answer = access_log::ID.scope(audit_id, work).await;
-        let (head, body) = answer.into_parts();
-        CarriedAnswer { status: head.status.as_u16(), headers: all_headers(&head.headers), body }
+        let response = access_log::ID.scope(audit_id, work).await;
+        let (head, body) = response.into_parts();
+        ForwardedResponse { status: head.status.as_u16(), headers: all_headers(&head.headers), body }
     }
 
-    async fn attempt_carried(
+    async fn attempt_forwarded(
         self: &Arc<Self>,
         from: &GroupId,
-        carried: Carried,
+        forwarded: ForwardedRequest,
         info: &mut RequestInfo,
-    ) -> Result<Answer, Failure> {
-        let method = http::Method::from_bytes(carried.method.as_bytes()).or(Err(Failure::MethodNotServed))?;
-        let (path, query) = carried.target.split_once('?').unwrap_or((&carried.target, ""));
+    ) -> Result<Response, ApiError> {
+        let method = http::Method::from_bytes(forwarded.method.as_bytes()).or(Err(ApiError::MethodNotServed))?;
+        let (path, query) = forwarded.target.split_once('?').unwrap_or((&forwarded.target, ""));
         let request = self.parse(&method, path, query);
         let (headers, wall_ms) =
-            (received_headers(&carried.headers, request.as_ref().ok()), self.services.clock.wall_ms());
+            (received_headers(&forwarded.headers, request.as_ref().ok()), self.services.clock.wall_ms());
         let identify = async {
-            let holder = self.services.authenticator.carried_user(&carried.proof, wall_ms).await?;
-            self.identify(holder, &carried.proof, request, info).await
+            let holder = self.services.authenticator.forwarded_user(&forwarded.credentials, wall_ms).await?;
+            self.identify(holder, &forwarded.credentials, request, info).await
         };
         let identified = identify.await;
-        let (target, source) = (&carried.target, Source::Daemon);
+        let (target, source) = (&forwarded.target, Source::Daemon);
         self.begin_audit(&Arrival { method: &method, target, headers: &headers, source, wall_ms }, info)?;
         let (request, user) = identified?;
-        if matches!(carried.proof, Proof::Certificate(_)) {
+        if matches!(forwarded.credentials, ClientCredentials::Certificate(_)) {
             route::authorization::believe(&self.services, from, &request, &user)?;
         }
-        let (body, proof, purpose) = (&mut RequestBody::Whole(carried.body), carried.proof, carried.purpose);
+        let (body, credentials, purpose) =
+            (&mut RequestBody::Whole(forwarded.body), forwarded.credentials, forwarded.purpose);
         self.guarded(
-            Inquiry {
+            AuthenticatedRequest {
                 method,
                 request,
                 headers,
                 body,
                 user,
-                proof,
+                credentials,
                 purpose,
-                carried: true,
+                forwarded: true,
                 annotations: None,
                 warnings: info.warnings.clone(),
             },
@@ -368,9 +369,9 @@ impl Api {
         .await
     }
 
-    fn parse(&self, method: &http::Method, path: &str, query: &str) -> Result<Request, Failure> {
+    fn parse(&self, method: &http::Method, path: &str, query: &str) -> Result<Request, ApiError> {
         let mounted = Request::mounted(path, query, |text| {
-            hanse_api_mount::object::is_mounted(&self.services.federation.local().view(), text)
+            hanse_api_mount::object::is_mounted(&self.services.federation.local().read_local(), text)
         });
         mounted.map_or_else(|| Request::parse(method, path, query), Ok)
     }
@@ -380,12 +381,12 @@ impl Api {
     async fn identify(
         &self,
         holder: Holder,
-        proof: &Proof,
-        request: Result<Request, Failure>,
+        credentials: &ClientCredentials,
+        request: Result<Request, ApiError>,
         info: &mut RequestInfo,
-    ) -> Result<(Request, Arc<User>), Failure> {
+    ) -> Result<(Request, Arc<User>), ApiError> {
         if matches!(holder, Holder::Stranger(_)) && request.is_err() {
-            return Err(Failure::Unauthorized);
+            return Err(ApiError::Unauthorized);
         }
         // Log the user of a malformed request, too.
         let mut request = request.inspect_err(|_| {
@@ -393,17 +394,17 @@ impl Api {
                 info.user = Some(Arc::clone(user));
             }
         })?;
-        info.counted = Counted::of(&request);
+        info.counted = RequestLabels::of(&request);
         let user = match holder {
             Holder::Known(user) => user,
             Holder::Stranger(token) => Box::pin(token_user::of_workspace(&self.services, &token, &request)).await?,
-            Holder::Account(bearer) => token_user::user(&self.services, &bearer, &mut request, proof).await?,
+            Holder::Account(bearer) => token_user::user(&self.services, &bearer, &mut request, credentials).await?,
         };
         info.user = Some(Arc::clone(&user));
         Ok((request, user))
     }
 
-    fn begin_audit(&self, arrival: &Arrival<'_>, info: &mut RequestInfo) -> Result<(), Failure> {
+    fn begin_audit(&self, arrival: &Arrival<'_>, info: &mut RequestInfo) -> Result<(), ApiError> {
         if let Some(audit) = self.audit.get() {
             info.record = Record::begin(audit, &self.services, arrival, info.user.as_deref())?;
         }
@@ -411,40 +412,47 @@ impl Api {
     }
 
     /// Applies the concurrency limit and the timeout to a request. A panic fails only this request.
-    async fn guarded(self: &Arc<Self>, inquiry: Inquiry<'_>, info: &mut RequestInfo) -> Result<Answer, Failure> {
-        let health = matches!(inquiry.request.kind, RequestKind::Health(..));
+    async fn guarded(
+        self: &Arc<Self>,
+        authenticated: AuthenticatedRequest<'_>,
+        info: &mut RequestInfo,
+    ) -> Result<Response, ApiError> {
+        let health = matches!(authenticated.request.kind, RequestKind::Health(..));
         if *self.services.closing.borrow() && !health {
             let why = if *self.stopping.borrow() {
                 "the server is shutting down, please try again"
             } else {
                 "the server belongs to its region no more, please ask another one"
             };
-            return Err(Failure::Unavailable(why.to_owned()));
+            return Err(ApiError::Unavailable(why.to_owned()));
         }
-        let watch = inquiry.request.is_watch();
-        let wanted = if watch { None } else { inquiry.request.query.timeout()? };
-        let patience = wanted.map_or(REQUEST_PATIENCE, |wanted| wanted.min(REQUEST_PATIENCE));
-        let reads = matches!(inquiry.method, http::Method::GET | http::Method::HEAD);
-        let reserve = if Class::is_exempt(&inquiry) { REQUESTS_RESERVED } else { 0 };
+        let watch = authenticated.request.is_watch();
+        let desired = if watch { None } else { authenticated.request.query.timeout()? };
+        let timeout = desired.map_or(REQUEST_TIMEOUT, |desired| desired.min(REQUEST_TIMEOUT));
+        let reads = matches!(authenticated.method, http::Method::GET | http::Method::HEAD);
+        let reserve = if Class::is_exempt(&authenticated) { REQUESTS_RESERVED } else { 0 };
         if info.is_reserved && reserve == 0 {
-            return Err(Failure::Unavailable("the server has too many connections, please try again".to_owned()));
+            return Err(ApiError::Unavailable("the server has too many connections, please try again".to_owned()));
         }
-        let _slot =
-            if watch || inquiry.request.is_tunneled() { None } else { Some(Slot::request(&self.services, reserve)?) };
-        let work = AssertUnwindSafe(Box::pin(self.dispatch(inquiry, info))).catch_unwind();
-        let ended = tokio::time::timeout(patience, work).await;
+        let _slot = if watch || authenticated.request.is_tunneled() {
+            None
+        } else {
+            Some(ConcurrencyPermit::request(&self.services, reserve)?)
+        };
+        let work = AssertUnwindSafe(Box::pin(self.dispatch(authenticated, info))).catch_unwind();
+        let ended = tokio::time::timeout(timeout, work).await;
         match ended {
-            Ok(Ok(answer)) => answer,
+            Ok(Ok(response)) => response,
             Ok(Err(_)) => {
                 self.services.metrics.panics.count();
                 if let Some(record) = &mut info.record {
                     record.panicked();
                 }
                 tracing::error!("a request panicked");
-                Err(Failure::Internal("the request could not be completed; this is a bug".to_owned()))
+                Err(ApiError::Internal("the request could not be completed; this is a bug".to_owned()))
             }
-            Err(_) if reads => Err(Failure::Timeout("the request was not answered in time".to_owned())),
-            Err(_) => Err(Failure::Timeout(
+            Err(_) if reads => Err(ApiError::Timeout("the request was not answered in time".to_owned())),
+            Err(_) => Err(ApiError::Timeout(
                 "the request was not answered in time: the change may have happened or may still happen; read before trying again"
                     .to_owned(),
             )),
@@ -452,16 +460,20 @@ impl Api {
     }
 
     /// Authorizes a request, then passes it through the fairness queues.
-    async fn dispatch(&self, mut inquiry: Inquiry<'_>, info: &mut RequestInfo) -> Result<Answer, Failure> {
-        let sender = (!Class::is_exempt(&inquiry)).then(|| Arc::clone(&inquiry.user));
-        let permit = route::authorization::authorize(&self.services, &mut inquiry).await;
+    async fn dispatch(
+        &self,
+        mut authenticated: AuthenticatedRequest<'_>,
+        info: &mut RequestInfo,
+    ) -> Result<Response, ApiError> {
+        let sender = (!Class::is_exempt(&authenticated)).then(|| Arc::clone(&authenticated.user));
+        let permit = route::authorization::authorize(&self.services, &mut authenticated).await;
         if let Some(record) = &mut info.record {
-            record.authorized(&self.services, &permit, &inquiry.user);
-            inquiry.annotations.clone_from(&record.annotations);
+            record.authorized(&self.services, &permit, &authenticated.user);
+            authenticated.annotations.clone_from(&record.annotations);
         }
         let permit = permit?;
-        let class = sender.as_ref().map(|sender| Class::of(&inquiry, sender, permit.place()));
-        let work = std::pin::pin!(self.perform(inquiry, permit, info));
+        let class = sender.as_ref().map(|sender| Class::of(&authenticated, sender, permit.place()));
+        let work = std::pin::pin!(self.perform(authenticated, permit, info));
         match class {
             Some(class) => self.fairness.run(&class, work).await,
             None => work.await,
@@ -469,19 +481,24 @@ impl Api {
     }
 
     /// Serves the pages about the server itself, and routes everything else.
-    async fn perform(&self, inquiry: Inquiry<'_>, permit: Permit, info: &mut RequestInfo) -> Result<Answer, Failure> {
+    async fn perform(
+        &self,
+        authenticated: AuthenticatedRequest<'_>,
+        permit: Permit,
+        info: &mut RequestInfo,
+    ) -> Result<Response, ApiError> {
         if let Some(record) = &mut info.record {
-            record.read_request(inquiry.body).await?;
+            record.read_request(authenticated.body).await?;
         }
-        if !pages::has(&inquiry.request.kind) {
-            return route::route(&self.services, &self.admission, inquiry, permit).await;
+        if !pages::has(&authenticated.request.kind) {
+            return route::route(&self.services, &self.admission, authenticated, permit).await;
         }
-        match &inquiry.request.kind {
+        match &authenticated.request.kind {
             RequestKind::Health(probe, name) => {
-                pages::health(self.checks(*probe), *probe, name.as_deref(), &inquiry.request)
+                pages::health(self.checks(*probe), *probe, name.as_deref(), &authenticated.request)
             }
             RequestKind::Metrics => Ok(pages::metrics(self.metrics())),
-            _ => pages::page(&self.services, &inquiry.request, permit.place()),
+            _ => pages::page(&self.services, &authenticated.request, permit.place()),
         }
     }
 
@@ -498,7 +515,7 @@ impl Api {
     ///
     /// # Errors
     /// They deny the workspace, or cannot be run.
-    pub async fn admit_restored(&self, new: &NewWorkspace) -> Result<bytes::Bytes, Failure> {
+    pub async fn admit_restored(&self, new: &NewWorkspace) -> Result<bytes::Bytes, ApiError> {
         Box::pin(arrival::admit_restored(&self.services, &self.admission, new)).await
     }
 
@@ -522,7 +539,7 @@ impl Api {
     }
 
     /// Adds the metrics of the rest of the daemon to `/metrics`. Only the first call has an effect.
-    pub fn surround(&self, surroundings: Surroundings) {
+    pub fn surround(&self, surroundings: MetricsWriter) {
         self.surroundings.get_or_init(|| surroundings);
     }
 
@@ -548,7 +565,7 @@ impl Api {
             audit.write_metrics(&mut out);
         }
         self.fairness.write_metrics(&mut out);
-        hanse_api_mount::write_metrics(&mut out, &self.services.tunnels, &self.services.seats);
+        hanse_api_mount::write_metrics(&mut out, &self.services.tunnels, &self.services.concurrency);
         if let Some(surroundings) = self.surroundings.get() {
             surroundings(&mut out);
         }

@@ -28,8 +28,8 @@ use tokio::time::Instant;
 
 pub(crate) use class::Class;
 use flow::{Flow, Flows};
-use hanse_api_http::body::Answer;
-use hanse_api_http::status::Failure;
+use hanse_api_http::body::Response;
+use hanse_api_http::status::ApiError;
 
 /// The limits for one workspace, and for one user in it, at one daemon: `[fairness]` in the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -95,8 +95,8 @@ impl Fairness {
     pub(crate) async fn run(
         &self,
         class: &Class<'_>,
-        mut work: impl Future<Output = Result<Answer, Failure>> + Unpin,
-    ) -> Result<Answer, Failure> {
+        mut work: impl Future<Output = Result<Response, ApiError>> + Unpin,
+    ) -> Result<Response, ApiError> {
         let (user, workspace, is_contended) = self.flows.of(class, &self.shares);
         let watch = |flow: &Flow| {
             Arc::clone(&flow.watches).try_acquire_owned().ok().ok_or_else(|| self.refuse(Refusal::Watches))
@@ -107,21 +107,21 @@ impl Fairness {
                 workspace.charge(cost * 100 / u32::from(self.shares.workspace_cpu_percent.get()));
             }
         };
-        let seats = || async {
+        let concurrency = || async {
             let _user_turn = user.turn.lock().await;
-            let of_user = user.seats.acquire().await.ok();
+            let of_user = user.concurrency.acquire().await.ok();
             let _workspace_turn = workspace.turn.lock().await;
-            let of_workspace = workspace.seats.acquire().await.ok();
+            let of_workspace = workspace.concurrency.acquire().await.ok();
             workspace.paced().await;
             charge(REQUEST_COST);
             [of_user, of_workspace, self.levels[class.level as usize].acquire().await.ok()]
         };
-        let _seats = match self.at_once(class, &user, &workspace) {
-            Some(seats) => {
+        let _permits = match self.at_once(class, &user, &workspace) {
+            Some(concurrency) => {
                 charge(REQUEST_COST);
-                seats
+                concurrency
             }
-            None => Box::pin(self.queued(&user, &workspace, seats())).await.map_err(|why| self.refuse(why))?,
+            None => Box::pin(self.queued(&user, &workspace, concurrency())).await.map_err(|why| self.refuse(why))?,
         };
         // Charge each poll at once, so that a client cannot avoid the cost by disconnecting.
         let metered = std::future::poll_fn(|context| {
@@ -130,11 +130,13 @@ impl Fairness {
             began.into_iter().for_each(|began| charge(began.elapsed()));
             polled
         });
-        let answer = metered.await?;
-        charge(Duration::from_nanos(http_body::Body::size_hint(answer.body()).lower().saturating_mul(BYTE_COST_NS)));
+        let response = metered.await?;
+        charge(Duration::from_nanos(http_body::Body::size_hint(response.body()).lower().saturating_mul(BYTE_COST_NS)));
         Ok(match watches {
-            Some(watches) => answer.map(|stream| stream.holding((watches, Arc::clone(&user), Arc::clone(&workspace)))),
-            None => answer,
+            Some(watches) => {
+                response.map(|stream| stream.holding((watches, Arc::clone(&user), Arc::clone(&workspace))))
+            }
+            None => response,
         })
     }
 
@@ -156,34 +158,39 @@ impl Fairness {
         if workspace.queue.available_permits() < flow::WORKSPACE_QUEUED_MAX || !workspace.debt().is_zero() {
             return None;
         }
-        let seats =
-            [&user.seats, &workspace.seats, &self.levels[class.level as usize]].map(|seats| seats.try_acquire().ok());
-        seats.iter().all(Option::is_some).then_some(seats)
+        let concurrency = [&user.concurrency, &workspace.concurrency, &self.levels[class.level as usize]]
+            .map(|concurrency| concurrency.try_acquire().ok());
+        concurrency.iter().all(Option::is_some).then_some(concurrency)
     }
 
     /// Waits for the permits, bounding the queue lengths and the wait.
-    async fn queued<T>(&self, user: &Flow, workspace: &Flow, seats: impl Future<Output = T>) -> Result<T, Refusal> {
+    async fn queued<T>(
+        &self,
+        user: &Flow,
+        workspace: &Flow,
+        concurrency: impl Future<Output = T>,
+    ) -> Result<T, Refusal> {
         fn place(queue: &Semaphore) -> Result<SemaphorePermit<'_>, Refusal> {
             queue.try_acquire().or(Err(Refusal::QueueFull))
         }
-        let mut seats = std::pin::pin!(seats);
-        if let Some(seats) = seats.as_mut().now_or_never() {
-            return Ok(seats);
+        let mut concurrency = std::pin::pin!(concurrency);
+        if let Some(concurrency) = concurrency.as_mut().now_or_never() {
+            return Ok(concurrency);
         }
         // A workspace's first request may wait even where others have filled the daemon's queue.
         let is_behind = workspace.queue.available_permits() < flow::WORKSPACE_QUEUED_MAX;
         let _places =
             (place(&user.queue)?, place(&workspace.queue)?, is_behind.then(|| place(&self.queue)).transpose()?);
         let began = Instant::now();
-        let seats = tokio::time::timeout(QUEUE_PATIENCE, seats).await;
+        let concurrency = tokio::time::timeout(QUEUE_TIMEOUT, concurrency).await;
         self.waits.observe_duration(began.elapsed());
-        seats.or(Err(Refusal::TimedOut))
+        concurrency.or(Err(Refusal::TimedOut))
     }
 
-    fn refuse(&self, why: Refusal) -> Failure {
+    fn refuse(&self, why: Refusal) -> ApiError {
         self.refused[why as usize].count();
         let Shares { user_watches_max, workspace_watches_max, .. } = self.shares;
-        Failure::TooManyRequests(match why {
+        ApiError::TooManyRequests(match why {
             Refusal::Watches => format!(
                 "too many watches: a user may have {user_watches_max} and a workspace {workspace_watches_max}, please close some"
             ),
@@ -196,7 +203,7 @@ impl Fairness {
 /// `REQUESTS_IN_FLIGHT_MAX`.
 const QUEUED_MAX: usize = 1_536;
 /// A request that waits longer gets 429.
-const QUEUE_PATIENCE: Duration = Duration::from_secs(15);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Charged for the work that is not measured: TLS, HTTP, authentication, replication.
 const REQUEST_COST: Duration = Duration::from_micros(100);
 /// Charged for each byte of a response.

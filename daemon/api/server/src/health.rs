@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName};
 use http::{HeaderValue, StatusCode};
 
-use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::body::{Body, Response};
 use hanse_api_http::request::Probe;
 
 /// One named check. It must return at once: it reads state and does no I/O.
@@ -33,7 +33,7 @@ impl Check {
 
 /// The query parameters of a probe.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(crate) struct Asked {
+pub(crate) struct ProbeOptions {
     /// `?verbose`, with or without a value.
     pub(crate) verbose: bool,
     /// The values of all `?exclude=`.
@@ -42,7 +42,7 @@ pub(crate) struct Asked {
 
 /// Serves `/<probe>`: 200 `ok` (or the list, with `?verbose`), or 500 with the list.
 #[must_use]
-pub(crate) fn all(probe: Probe, checks: &[Check], asked: &Asked) -> Answer {
+pub(crate) fn all(probe: Probe, checks: &[Check], asked: &ProbeOptions) -> Response {
     let mut lines = String::new();
     let mut failed = false;
     for check in checks {
@@ -77,7 +77,7 @@ pub(crate) fn all(probe: Probe, checks: &[Check], asked: &Asked) -> Answer {
 
 /// Serves `/<probe>/<name>`: 200 `ok`, or 500 with the reason. `None` if there is no check of that name.
 #[must_use]
-pub(crate) fn single(checks: &[Check], name: &str) -> Option<Answer> {
+pub(crate) fn single(checks: &[Check], name: &str) -> Option<Response> {
     let check = checks.iter().find(|check| check.name == name)?;
     Some(match (check.run)() {
         Ok(()) => text(StatusCode::OK, "ok".to_owned()),
@@ -85,30 +85,30 @@ pub(crate) fn single(checks: &[Check], name: &str) -> Option<Answer> {
     })
 }
 
-fn text(status: StatusCode, text: String) -> Answer {
-    let mut answer = Answer::new(Body::whole(Bytes::from(text)));
-    *answer.status_mut() = status;
-    let headers = answer.headers_mut();
+fn text(status: StatusCode, text: String) -> Response {
+    let mut response = Response::new(Body::whole(Bytes::from(text)));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     headers.insert(HeaderName::from_static("x-content-type-options"), HeaderValue::from_static("nosniff"));
-    answer
+    response
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Answer, Asked, Check, Probe, all, single};
+    use super::{Check, Probe, ProbeOptions, Response, all, single};
 
     fn checks() -> Vec<Check> {
         vec![Check::ping(), Check::new("raft", || Err("no leader".into())), Check::new("log", || Ok(()))]
     }
 
-    fn shown(answer: Answer) -> (u16, String) {
-        let status = answer.status().as_u16();
-        (status, String::from_utf8(answer.into_body().into_bytes().unwrap().to_vec()).unwrap())
+    fn shown(response: Response) -> (u16, String) {
+        let status = response.status().as_u16();
+        (status, String::from_utf8(response.into_body().into_bytes().unwrap().to_vec()).unwrap())
     }
 
-    fn asked(verbose: bool, exclude: &[&str]) -> Asked {
-        Asked { verbose, exclude: exclude.iter().map(|name| (*name).to_owned()).collect() }
+    fn asked(verbose: bool, exclude: &[&str]) -> ProbeOptions {
+        ProbeOptions { verbose, exclude: exclude.iter().map(|name| (*name).to_owned()).collect() }
     }
 
     #[test]

@@ -22,13 +22,13 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::activity::Activity;
-use crate::api::{Api, Reserved};
+use crate::api::{Api, ReservedConnection};
 use crate::socket::Socket;
 use crate::tcp::Tcp;
 use hanse_api_authn::certificate::KeyPossession;
 use hanse_api_http::limits::{
-    ACCEPT_PAUSE, CLOSING_PATIENCE, ConnectionLimits, HANDSHAKE_PATIENCE, HEADER_BYTES_MAX, HEADER_PATIENCE,
-    HEADERS_MAX, KEEPALIVE, PING_INTERVAL, PING_PATIENCE, PULSE_INTERVAL, SHUTDOWN_PATIENCE, STREAM_BUFFER_BYTES_MAX,
+    ACCEPT_PAUSE, CLOSING_TIMEOUT, ConnectionLimits, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, HEADER_TIMEOUT, HEADERS_MAX,
+    KEEPALIVE, PING_INTERVAL, PING_TIMEOUT, PULSE_INTERVAL, SHUTDOWN_TIMEOUT, STREAM_BUFFER_BYTES_MAX,
     STREAMS_PER_CONNECTION_MAX,
 };
 use hanse_api_http::request_body::RequestBody;
@@ -84,7 +84,7 @@ pub fn tls_config(
 
 impl Api {
     /// Serves the listener until `shutdown` becomes true or its sender is dropped. It then stops accepting, ends
-    /// watches cleanly, finishes the requests in flight, and aborts those still running after [`SHUTDOWN_PATIENCE`].
+    /// watches cleanly, finishes the requests in flight, and aborts those still running after [`SHUTDOWN_TIMEOUT`].
     /// Each connection uses the TLS configuration that is current when it is accepted.
     pub async fn serve(
         self: Arc<Self>,
@@ -109,7 +109,7 @@ impl Api {
                     Ok((stream, _)) => {
                         self.services().metrics.connections_accepted.count();
                         let acceptor = TlsAcceptor::from(Arc::clone(&tls.borrow()));
-                        let place = Place { limits, crowded: crowded.subscribe(), is_reserved: connections.len() >= limits.max };
+                        let place = ConnectionPermit { limits, crowded: crowded.subscribe(), is_reserved: connections.len() >= limits.max };
                         connections.spawn(connection(Arc::clone(&self), acceptor, stream, place));
                     }
                     Err(error) => {
@@ -127,7 +127,7 @@ impl Api {
                 log_panic(ended);
             }
         };
-        if tokio::time::timeout(SHUTDOWN_PATIENCE, drained).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, drained).await.is_err() {
             tracing::warn!(connections = connections.len(), "connections are cut: their requests did not end in time");
             connections.shutdown().await;
         }
@@ -143,7 +143,7 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
 }
 
 /// The limits that apply to one connection, and whether it is a reserved one.
-struct Place {
+struct ConnectionPermit {
     limits: ConnectionLimits,
     crowded: watch::Receiver<bool>,
     is_reserved: bool,
@@ -157,11 +157,11 @@ async fn handshake(acceptor: TlsAcceptor, stream: TcpStream, stalled: Duration) 
     SockRef::from(&stream).set_tcp_user_timeout(Some(stalled))?;
     // Responses are written whole, so Nagle's algorithm would only delay them.
     stream.set_nodelay(true)?;
-    tokio::time::timeout(HANDSHAKE_PATIENCE, acceptor.accept(Tcp::new(stream))).await?
+    tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(Tcp::new(stream))).await?
 }
 
 /// Serves one connection, from the handshake until it closes.
-async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, place: Place) {
+async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, place: ConnectionPermit) {
     let address = api.is_audited().then(|| stream.peer_addr().ok()).flatten();
     let activity = &Arc::new(Activity::default());
     let idle = || activity.idle(&place.limits, place.crowded.clone());
@@ -182,19 +182,19 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
             request.extensions_mut().insert(address.ip().to_canonical());
         }
         if place.is_reserved {
-            request.extensions_mut().insert(Reserved);
+            request.extensions_mut().insert(ReservedConnection);
         }
         let (api, certificate, busy) = (Arc::clone(&api), certificate.clone(), activity.begin());
         let upgrade = request.extensions_mut().remove::<OnUpgrade>().map(|upgrade| (upgrade, upgraded.clone()));
         // Boxed, because hyper and tokio move this future seven times.
         Box::pin(async move {
-            let mut answer = api.answer(request.map(RequestBody::Incoming), certificate.as_ref()).await;
+            let mut response = api.respond(request.map(RequestBody::Incoming), certificate.as_ref()).await;
             if let Some((upgrade, upgraded)) = upgrade
-                && let Some(serve) = answer.body_mut().take_upgrade()
+                && let Some(serve) = response.body_mut().take_upgrade()
             {
                 drop(upgraded.try_send((upgrade, serve)));
             }
-            Ok::<_, Infallible>(answer.map(|body| body.holding(busy)))
+            Ok::<_, Infallible>(response.map(|body| body.holding(busy)))
         })
     });
     let builder = builder();
@@ -225,7 +225,7 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
                 return;
             }
             let rest = async { tokio::io::copy(&mut socket, &mut tokio::io::sink()).await };
-            drop(tokio::time::timeout(CLOSING_PATIENCE, rest).await);
+            drop(tokio::time::timeout(CLOSING_TIMEOUT, rest).await);
         }
         Some(Err(error)) => tracing::debug!(%error, "a connection ended with an error"),
         None => {}
@@ -247,7 +247,7 @@ fn builder() -> auto::Builder<TokioExecutor> {
     builder
         .http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_PATIENCE)
+        .header_read_timeout(HEADER_TIMEOUT)
         .max_headers(HEADERS_MAX)
         .max_buf_size(HEADER_BYTES_MAX as usize + 16 * 1024);
     builder
@@ -257,6 +257,6 @@ fn builder() -> auto::Builder<TokioExecutor> {
         .max_header_list_size(HEADER_BYTES_MAX)
         .max_send_buf_size(STREAM_BUFFER_BYTES_MAX)
         .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_PATIENCE);
+        .keep_alive_timeout(PING_TIMEOUT);
     builder
 }

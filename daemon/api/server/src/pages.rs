@@ -6,14 +6,14 @@ use hanse_store::state::ROOT;
 use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 
-use crate::health::{self, Asked, Check};
-use crate::route::authorization::Place;
+use crate::health::{self, Check, ProbeOptions};
+use crate::route::authorization::RouteTarget;
 use hanse_api_authn::token;
 use hanse_api_context::services::Services;
-use hanse_api_http::answer::json_page;
-use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::body::{Body, Response};
 use hanse_api_http::request::{Probe, Request, RequestKind};
-use hanse_api_http::status::Failure;
+use hanse_api_http::response::json_page;
+use hanse_api_http::status::ApiError;
 use hanse_api_http::version::version;
 use hanse_api_publication::copy;
 
@@ -26,18 +26,18 @@ pub(crate) fn has(kind: &RequestKind) -> bool {
 ///
 /// # Errors
 /// There is no such page.
-pub(crate) fn page(services: &Services, request: &Request, place: &Place) -> Result<Answer, Failure> {
+pub(crate) fn page(services: &Services, request: &Request, place: &RouteTarget) -> Result<Response, ApiError> {
     match &request.kind {
         RequestKind::Version => Ok(json_page(version(services.commit))),
         RequestKind::OpenId(path) => {
-            let issuer = services.issuer().ok_or(Failure::NoSuchPath)?;
-            let state = services.federation.local().view();
+            let issuer = services.issuer().ok_or(ApiError::NoSuchPath)?;
+            let state = services.federation.local().read_local();
             let of = |group: &GroupId| services.region_keys.of_group(&state, group);
             let mut keys = vec![issuer.public_keys()];
             keys.extend(copy::groups(&state).iter().filter_map(of));
             let mut url = services.url.clone();
             // If regions have their own keys, a logical cluster lists only those of its home.
-            if let Place::Here(located) = place {
+            if let RouteTarget::Here(located) = place {
                 let differ = keys.iter().any(|other| other.text() != keys[0].text());
                 if differ {
                     keys = vec![of(&located.group).unwrap_or_else(|| issuer.public_keys())];
@@ -49,29 +49,34 @@ pub(crate) fn page(services: &Services, request: &Request, place: &Place) -> Res
             }
             Ok(token::page::page(issuer, &keys, *path, &url))
         }
-        _ => Err(Failure::NoSuchPath),
+        _ => Err(ApiError::NoSuchPath),
     }
 }
 
 /// The response to `/metrics`.
-pub(crate) fn metrics(text: String) -> Answer {
-    let mut answer = Answer::new(Body::whole(Bytes::from(text)));
+pub(crate) fn metrics(text: String) -> Response {
+    let mut response = Response::new(Body::whole(Bytes::from(text)));
     let media_type = HeaderValue::from_static(hanse_metrics::exposition::MEDIA_TYPE);
-    answer.headers_mut().insert(CONTENT_TYPE, media_type);
-    answer
+    response.headers_mut().insert(CONTENT_TYPE, media_type);
+    response
 }
 
 /// The response to a probe, or to one of its checks.
 ///
 /// # Errors
 /// There is no such check.
-pub(crate) fn health(checks: &[Check], probe: Probe, name: Option<&str>, request: &Request) -> Result<Answer, Failure> {
+pub(crate) fn health(
+    checks: &[Check],
+    probe: Probe,
+    name: Option<&str>,
+    request: &Request,
+) -> Result<Response, ApiError> {
     let query = &request.query;
     match name {
-        Some(name) => health::single(checks, name).ok_or(Failure::NoSuchPath),
+        Some(name) => health::single(checks, name).ok_or(ApiError::NoSuchPath),
         None => {
             let exclude = query.all("exclude").map(str::to_owned).collect();
-            Ok(health::all(probe, checks, &Asked { verbose: query.get("verbose").is_some(), exclude }))
+            Ok(health::all(probe, checks, &ProbeOptions { verbose: query.get("verbose").is_some(), exclude }))
         }
     }
 }

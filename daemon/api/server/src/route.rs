@@ -2,11 +2,11 @@
 
 mod access_pages;
 mod agent;
+pub(crate) mod authenticated_request;
 pub(crate) mod authorization;
 mod documents;
 mod forwarding;
 mod inactive;
-pub(crate) mod inquiry;
 mod lifecycle;
 mod mounted;
 mod provider;
@@ -18,12 +18,12 @@ use std::sync::Arc;
 use hanse_base::id::ClusterId;
 use hanse_schema::export::provider_of;
 use hanse_schema::kind::Verb as KindVerb;
-use hanse_schema::kind::{Kind, Part, by_plural};
+use hanse_schema::kind::{Kind, Subresource, by_plural};
 use hanse_store::state::{ROOT, State};
 
-use crate::route::authorization::{Permit, Place};
-use crate::route::inquiry::Inquiry;
-use crate::route::provider::Opened;
+use crate::route::authenticated_request::AuthenticatedRequest;
+use crate::route::authorization::{Permit, RouteTarget};
+use crate::route::provider::ProviderTarget;
 use crate::route::registration::Write;
 use hanse_api_admission::Admission;
 use hanse_api_authn::user::User;
@@ -32,16 +32,16 @@ use hanse_api_context::Context;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
 use hanse_api_export::maximum;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
-use hanse_api_http::federation::Proof;
-use hanse_api_http::federation::locate::Located;
+use hanse_api_http::body::Response;
+use hanse_api_http::federation::ClientCredentials;
+use hanse_api_http::federation::locate::ClusterLocation;
 use hanse_api_http::request::{ADMIN_CLUSTER, AgentVerb, Request, RequestKind, ResourcePath, Verb};
 use hanse_api_http::request_body::RequestBody;
-use hanse_api_http::status::{Failure, Subject, qualified};
-use hanse_api_kinds::binding::{Claim, definition_by_identity};
+use hanse_api_http::response;
+use hanse_api_http::status::{ApiError, Subject, qualified};
+use hanse_api_kinds::binding::{Claim, crd_by_identity};
 use hanse_api_kinds::conversion::Converter;
-use hanse_api_kinds::definitions::Found;
+use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::view::View;
 use hanse_api_kinds::{flow_control, shard};
 use hanse_api_verbs::call::Call;
@@ -53,48 +53,55 @@ use hanse_api_verbs::call::Call;
 pub(crate) async fn route(
     services: &Arc<Services>,
     admission: &Admission,
-    mut inquiry: Inquiry<'_>,
+    mut authenticated: AuthenticatedRequest<'_>,
     permit: Permit,
-) -> Result<Answer, Failure> {
-    if let Place::Here(located) = permit.place() {
-        inactive::check(&**services.federation.local(), &located.cluster, &inquiry)?;
+) -> Result<Response, ApiError> {
+    if let RouteTarget::Here(located) = permit.place() {
+        inactive::check(&**services.federation.local(), &located.cluster, &authenticated)?;
     }
-    let RequestKind::Resource(path) = &inquiry.request.kind else {
-        return match (&inquiry.request.kind, permit.place()) {
-            (RequestKind::MyWorkspaces, _) => Box::pin(access_pages::my_workspaces(services, &inquiry.user)).await,
-            (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &inquiry.user)).await,
-            (RequestKind::WhoCan, Place::Here(located)) => {
-                Box::pin(access_pages::who_can(services, &inquiry, &located.cluster)).await
+    let RequestKind::Resource(path) = &authenticated.request.kind else {
+        return match (&authenticated.request.kind, permit.place()) {
+            (RequestKind::MyWorkspaces, _) => {
+                Box::pin(access_pages::my_workspaces(services, &authenticated.user)).await
             }
-            (RequestKind::AgentPlace, Place::Here(located)) => agent::place(services, &inquiry.user, located),
-            (RequestKind::Mounted, Place::Here(located)) => {
-                Box::pin(mounted::answer(services, inquiry, &located.cluster)).await
+            (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &authenticated.user)).await,
+            (RequestKind::WhoCan, RouteTarget::Here(located)) => {
+                Box::pin(access_pages::who_can(services, &authenticated, &located.cluster)).await
             }
-            (RequestKind::Agent(_, AgentVerb::Register), Place::Here(Located { cluster, .. })) => {
-                let user = Arc::clone(&inquiry.user);
+            (RequestKind::AgentPlace, RouteTarget::Here(located)) => {
+                agent::place(services, &authenticated.user, located)
+            }
+            (RequestKind::Mounted, RouteTarget::Here(located)) => {
+                Box::pin(mounted::respond(services, authenticated, &located.cluster)).await
+            }
+            (RequestKind::Agent(_, AgentVerb::Register), RouteTarget::Here(ClusterLocation { cluster, .. })) => {
+                let user = Arc::clone(&authenticated.user);
                 let write = |write| Box::pin(write_for_agent(services, admission, cluster, &user, write));
-                Box::pin(registration::register(services, &mut inquiry, cluster, write)).await
+                Box::pin(registration::register(services, &mut authenticated, cluster, write)).await
             }
-            (RequestKind::Agent(..), Place::Here(located)) => {
-                Box::pin(agent::connect(services, &inquiry, &located.cluster)).await
+            (RequestKind::Agent(..), RouteTarget::Here(located)) => {
+                Box::pin(agent::connect(services, &authenticated, &located.cluster)).await
             }
-            (kind, Place::Elsewhere(located))
-                if matches!(kind, RequestKind::WhoCan | RequestKind::Agent(..)) || inquiry.request.export.is_some() =>
+            (kind, RouteTarget::Elsewhere(located))
+                if matches!(kind, RequestKind::WhoCan | RequestKind::Agent(..))
+                    || authenticated.request.export.is_some() =>
             {
-                Box::pin(forwarding::forward(services, inquiry, located)).await
+                Box::pin(forwarding::forward(services, authenticated, located)).await
             }
-            _ => Box::pin(documents::answer(services, &inquiry, &permit)).await,
+            _ => Box::pin(documents::respond(services, &authenticated, &permit)).await,
         };
     };
     let of_region;
     let cluster = match permit.place() {
-        Place::Host => return Err(Failure::NoSuchPath),
-        Place::Elsewhere(located) => return Box::pin(forwarding::forward(services, inquiry, located)).await,
-        Place::Wildcard => None,
-        Place::Here(located) if shard::is_shards(path) && located.cluster.as_str() == ROOT => {
+        RouteTarget::Host => return Err(ApiError::NoSuchPath),
+        RouteTarget::Elsewhere(located) => {
+            return Box::pin(forwarding::forward(services, authenticated, located)).await;
+        }
+        RouteTarget::Wildcard => None,
+        RouteTarget::Here(located) if shard::is_shards(path) && located.cluster.as_str() == ROOT => {
             if !path.verb.reads() {
                 let subject = Subject::new(&path.group, &path.resource, path.name.as_deref().unwrap_or_default());
-                return Err(Failure::forbidden(
+                return Err(ApiError::forbidden(
                     subject,
                     "the Shards in root are copies: write them at /services/admin",
                 ));
@@ -102,27 +109,27 @@ pub(crate) async fn route(
             of_region = shard::cluster();
             Some(&of_region)
         }
-        Place::Here(located) if located.cluster.as_str() == ADMIN_CLUSTER && !shard::is_shards(path) => {
-            return Err(Failure::NoSuchPath);
+        RouteTarget::Here(located) if located.cluster.as_str() == ADMIN_CLUSTER && !shard::is_shards(path) => {
+            return Err(ApiError::NoSuchPath);
         }
-        Place::Here(_)
+        RouteTarget::Here(_)
             if path.group == flow_control::GROUP && by_plural(&path.group, &path.version, &path.resource).is_some() =>
         {
             of_region = flow_control::cluster();
             Some(&of_region)
         }
-        Place::Here(located) => Some(&located.cluster),
+        RouteTarget::Here(located) => Some(&located.cluster),
     };
     let (found, claim) = match (permit.opened(), by_plural(&path.group, &path.version, &path.resource)) {
-        (Some(Opened::Resource(found, claim)), _) => (found.clone(), Some(&**claim)),
-        (_, Some(kind)) => (Found::built_in(kind), None),
-        (_, None) => (custom(services, cluster, (path, inquiry.request.identity.as_deref())).await?, None),
+        (Some(ProviderTarget::Resource(found, claim)), _) => (found.clone(), Some(&**claim)),
+        (_, Some(kind)) => (ServedKind::built_in(kind), None),
+        (_, None) => (custom(services, cluster, (path, authenticated.request.identity.as_deref())).await?, None),
     };
     let target = Target { cluster, found, claim };
     if target.found.kind.bound_as().is_some() {
-        return Box::pin(answer_bound(services, admission, &mut inquiry, target)).await;
+        return Box::pin(serve_bound(services, admission, &mut authenticated, target)).await;
     }
-    answer_here(services, admission, &mut inquiry, &target).await
+    serve_here(services, admission, &mut authenticated, &target).await
 }
 
 /// Runs a write for an agent, whose ClusterAgent replaces RBAC. A workspace is created in this region, beside its
@@ -133,11 +140,12 @@ async fn write_for_agent(
     cluster: &ClusterId,
     user: &Arc<User>,
     Write { method, path, object, purpose }: Write,
-) -> Result<(), Failure> {
+) -> Result<(), ApiError> {
     let request = Request::parse(&method, &path, "fieldManager=hanse-agent")?;
-    let RequestKind::Resource(path) = &request.kind else { return Err(Failure::NoSuchPath) };
-    let found = Found::built_in(by_plural(&path.group, &path.version, &path.resource).ok_or(Failure::NoSuchPath)?);
-    let mut inquiry = Inquiry {
+    let RequestKind::Resource(path) = &request.kind else { return Err(ApiError::NoSuchPath) };
+    let found =
+        ServedKind::built_in(by_plural(&path.group, &path.version, &path.resource).ok_or(ApiError::NoSuchPath)?);
+    let mut authenticated = AuthenticatedRequest {
         method,
         request,
         headers: [(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/json"))]
@@ -145,13 +153,13 @@ async fn write_for_agent(
             .collect(),
         body: &mut RequestBody::Whole(object.to_string().into()),
         user: Arc::clone(user),
-        proof: Proof::Anonymous,
+        credentials: ClientCredentials::Anonymous,
         purpose,
-        carried: true,
+        forwarded: true,
         annotations: None,
         warnings: RefusalWarnings::default(),
     };
-    answer_here(services, admission, &mut inquiry, &Target { cluster: Some(cluster), found, claim: None })
+    serve_here(services, admission, &mut authenticated, &Target { cluster: Some(cluster), found, claim: None })
         .await
         .map(drop)
 }
@@ -159,7 +167,7 @@ async fn write_for_agent(
 /// The objects that a request addresses.
 struct Target<'a> {
     cluster: Option<&'a ClusterId>,
-    found: Found,
+    found: ServedKind,
     claim: Option<&'a Claim>,
 }
 
@@ -169,77 +177,88 @@ async fn custom(
     services: &Services,
     cluster: Option<&ClusterId>,
     (path, identity): (&ResourcePath, Option<&str>),
-) -> Result<Found, Failure> {
-    let (home, definitions) = (services.federation.local(), &services.definitions);
+) -> Result<ServedKind, ApiError> {
+    let (home, crds) = (services.federation.local(), &services.crds);
     let start = identity.map(|identity| format!("{}:{identity}:", qualified(&path.group, &path.resource)));
     let find = |state: &State| {
         let key = match cluster {
-            Some(cluster) => definitions.key(state, cluster, (&path.group, &path.resource))?,
-            None => definition_by_identity(state, start.as_ref()?)?,
+            Some(cluster) => crds.key(state, cluster, (&path.group, &path.resource))?,
+            None => crd_by_identity(state, start.as_ref()?)?,
         };
-        definitions
-            .at(state, &key, &path.version)
+        crds.at(state, &key, &path.version)
             .filter(|_| start.as_ref().is_none_or(|start| key.namespace().starts_with(start)))
     };
-    if let Some(found) = find(&home.view()) {
+    if let Some(found) = find(&home.read_local()) {
         return Ok(found);
     }
-    find(&*home.read().await?).ok_or(Failure::NoSuchPath)
+    find(&*home.read_linearizable().await?).ok_or(ApiError::NoSuchPath)
 }
 
 /// Serves a request for a bound kind. If the export changes meanwhile, a read or a rejected write restarts with the new
 /// schema.
-async fn answer_bound(
+async fn serve_bound(
     services: &Arc<Services>,
     admission: &Admission,
-    inquiry: &mut Inquiry<'_>,
+    authenticated: &mut AuthenticatedRequest<'_>,
     mut target: Target<'_>,
-) -> Result<Answer, Failure> {
-    let key = target.found.definition.clone().ok_or(Failure::NoSuchPath)?;
+) -> Result<Response, ApiError> {
+    let key = target.found.crd.clone().ok_or(ApiError::NoSuchPath)?;
     if let Some(cluster) = target.cluster.filter(|_| target.claim.is_none()) {
-        maximum::check(services, &key, &inquiry.user, cluster.as_str(), &Action::of(&inquiry.request)).await?;
+        maximum::check(services, &key, &authenticated.user, cluster.as_str(), &Action::of(&authenticated.request))
+            .await?;
     }
-    let body = inquiry.body.read().await?;
+    let body = authenticated.body.read().await?;
     loop {
-        *inquiry.body = RequestBody::Whole(body.clone());
-        let answer = answer_here(services, admission, inquiry, &target).await;
-        let (state, Found { kind, since, .. }) = (services.federation.local().view(), &target.found);
-        let changed_nothing = inquiry.method == http::Method::GET
-            || answer.as_ref().is_err_and(|failure| !matches!(failure.code(), 500 | 504));
+        *authenticated.body = RequestBody::Whole(body.clone());
+        let response = serve_here(services, admission, authenticated, &target).await;
+        let (state, ServedKind { kind, since, .. }) = (services.federation.local().read_local(), &target.found);
+        let changed_nothing = authenticated.method == http::Method::GET
+            || response.as_ref().is_err_and(|failure| !matches!(failure.code(), 500 | 504));
         if !changed_nothing {
-            return answer;
+            return response;
         }
         // A successor binding may serve the kind by now, but not to the former provider.
         let now = match target.cluster.filter(|_| target.claim.is_none()) {
-            Some(cluster) => services.definitions.find(&state, cluster, (&kind.group, &kind.version, &kind.plural)),
-            None => services.definitions.at(&state, &key, &kind.version),
+            Some(cluster) => services.crds.find(&state, cluster, (&kind.group, &kind.version, &kind.plural)),
+            None => services.crds.at(&state, &key, &kind.version),
         };
         match now.filter(|now| now.since != *since && now.kind.bound_as() == kind.bound_as()) {
             Some(now) => target.found = now,
-            None => return answer,
+            None => return response,
         }
     }
 }
 
 /// The subresource that the path names.
-fn part(kind: &Kind, path: &ResourcePath) -> Result<Part, Failure> {
+fn part(kind: &Kind, path: &ResourcePath) -> Result<Subresource, ApiError> {
     if hanse_api_workspace::is_move(kind, path) || hanse_api_workspace::is_question(path) {
-        return Ok(Part::Object);
+        return Ok(Subresource::Object);
     }
     let part = part_of(kind, path)?;
     check_shape(kind, part, path)?;
     Ok(part)
 }
 
-async fn answer_here(
+async fn serve_here(
     services: &Arc<Services>,
     admission: &Admission,
-    inquiry: &mut Inquiry<'_>,
+    authenticated: &mut AuthenticatedRequest<'_>,
     &Target { cluster, ref found, claim }: &Target<'_>,
-) -> Result<Answer, Failure> {
-    let Inquiry { request, headers, body, user, proof, purpose, carried, annotations, warnings, .. } = inquiry;
+) -> Result<Response, ApiError> {
+    let AuthenticatedRequest {
+        request,
+        headers,
+        body,
+        user,
+        credentials,
+        purpose,
+        forwarded,
+        annotations,
+        warnings,
+        ..
+    } = authenticated;
     let annotations = annotations.as_ref();
-    let RequestKind::Resource(path) = &request.kind else { return Err(Failure::NoSuchPath) };
+    let RequestKind::Resource(path) = &request.kind else { return Err(ApiError::NoSuchPath) };
     let (user, purpose, headers, query) = (&**user, &*purpose, &*headers, &request.query);
     let (kind, part) = (&found.kind, part(&found.kind, path)?);
     let provider = kind.bound_as().and_then(provider_of).and_then(|id| ClusterId::new(id).ok());
@@ -263,7 +282,7 @@ async fn answer_here(
         claim,
     };
     let call = Call { context, admission };
-    let sender = hanse_api_workspace::Sender { proof, request, carried: *carried };
+    let sender = hanse_api_workspace::Sender { credentials, request, forwarded: *forwarded };
     if hanse_api_workspace::is_workspace(kind) && !path.verb.reads() {
         return Box::pin(hanse_api_workspace::write(&call, sender, body)).await;
     }
@@ -277,31 +296,31 @@ async fn answer_here(
         .then(|| inactive::subscribe(&**home, cluster));
     let deprecation = kind.deprecation.as_ref().map(ToString::to_string);
     warnings.add(deprecation.as_slice());
-    let mut answer = hanse_api_verbs::answer(&call, body).await?;
+    let mut response = hanse_api_verbs::respond(&call, body).await?;
     if let Some(changes) = changes {
-        answer = answer.map(|body| body.until(inactive::went_offline(changes, cluster.is_some())));
+        response = response.map(|body| body.until(inactive::went_offline(changes, cluster.is_some())));
     }
     if let Some((provider, _)) = request.export.as_ref().filter(|_| path.verb == Verb::Watch) {
-        answer =
-            answer.map(|body| body.until(inactive::ended(Arc::clone(home), provider.clone(), inactive::is_emptied)));
+        response =
+            response.map(|body| body.until(inactive::ended(Arc::clone(home), provider.clone(), inactive::is_emptied)));
     }
-    answer::warn(&mut answer, deprecation.as_slice());
-    Ok(answer)
+    response::warn(&mut response, deprecation.as_slice());
+    Ok(response)
 }
 
-fn part_of(kind: &Kind, path: &ResourcePath) -> Result<Part, Failure> {
-    let Some(segment) = path.subresource.as_deref() else { return Ok(Part::Object) };
+fn part_of(kind: &Kind, path: &ResourcePath) -> Result<Subresource, ApiError> {
+    let Some(segment) = path.subresource.as_deref() else { return Ok(Subresource::Object) };
     let part = kind.subresources.iter().find(|part| part.segment() == Some(segment));
     part.copied().ok_or_else(|| match (kind.custom(), &path.name) {
-        (Some(_), Some(name)) => Failure::NotFound(Subject::new(&path.group, &path.resource, name)),
-        _ => Failure::NoSuchPath,
+        (Some(_), Some(name)) => ApiError::NotFound(Subject::new(&path.group, &path.resource, name)),
+        _ => ApiError::NoSuchPath,
     })
 }
 
 /// Checks that the kind supports the verb, and that the path has the segments that the verb needs.
-fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failure> {
+fn check_shape(kind: &Kind, part: Subresource, path: &ResourcePath) -> Result<(), ApiError> {
     if path.namespace.is_some() && !kind.namespaced {
-        return Err(Failure::NoSuchPath);
+        return Err(ApiError::NoSuchPath);
     }
     let verb = match path.verb {
         Verb::Get => KindVerb::Get,
@@ -319,12 +338,12 @@ fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failu
         && !matches!(path.verb, Verb::List | Verb::Watch)
         && (path.name.is_some() || kind.custom().is_some())
     {
-        return Err(Failure::NoSuchPath);
+        return Err(ApiError::NoSuchPath);
     }
     let fits = match path.verb {
         // As discovery states, `finalize` supports only update.
-        verb if part == Part::Finalize => in_namespace && verb == Verb::Update,
-        verb if part == Part::Token => in_namespace && verb == Verb::Create,
+        verb if part == Subresource::Finalize => in_namespace && verb == Verb::Update,
+        verb if part == Subresource::Token => in_namespace && verb == Verb::Create,
         Verb::Get if path.subresource.is_some() => in_namespace,
         Verb::Update | Verb::Patch => in_namespace,
         Verb::Get | Verb::Delete => in_namespace && path.subresource.is_none(),
@@ -332,10 +351,10 @@ fn check_shape(kind: &Kind, part: Part, path: &ResourcePath) -> Result<(), Failu
         Verb::List | Verb::Watch => true,
     };
     if !fits && kind.custom().is_some() {
-        return Err(Failure::MethodNotAllowed(
+        return Err(ApiError::MethodNotAllowed(
             Subject::new(&path.group, &path.resource, ""),
             path.verb.as_str().to_owned(),
         ));
     }
-    if !fits || !kind.verbs.contains(&verb) { Err(Failure::MethodNotServed) } else { Ok(()) }
+    if !fits || !kind.verbs.contains(&verb) { Err(ApiError::MethodNotServed) } else { Ok(()) }
 }

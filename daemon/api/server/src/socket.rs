@@ -2,7 +2,7 @@
 //!
 //! HTTP/2 flushes after every frame of more than a few hundred bytes, and over TLS each flush costs a record and a
 //! system call. A watch event is such a frame, and it wakes every stream of a connection at once. So here a flush only
-//! marks bytes as ready. [`Gathering`], which polls the connection, writes them after the runtime has run the ready
+//! marks bytes as ready. [`BufferedConnection`], which polls the connection, writes them after the runtime has run the ready
 //! tasks, so many events share one record. A single response waits only for that scheduler round. A long response is
 //! written four records at a time.
 
@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::tcp::Mute;
 use crate::window_updates::WindowUpdates;
 
-/// A stream that buffers its writes. Clones share the stream: the HTTP library holds one, and [`Gathering`] the other.
+/// A stream that buffers its writes. Clones share the stream: the HTTP library holds one, and [`BufferedConnection`] the other.
 pub(crate) struct Socket<S>(Arc<Mutex<Inner<S>>>);
 
 impl<S> Clone for Socket<S> {
@@ -34,7 +34,7 @@ struct Inner<S> {
     gathered: BytesMut,
     /// Whether the buffer is being written and waits only for the peer.
     draining: bool,
-    /// Set when no [`Gathering`] polls the connection any more.
+    /// Set when no [`BufferedConnection`] polls the connection any more.
     flushes_itself: bool,
     updates: WindowUpdates,
 }
@@ -51,8 +51,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
     }
 
     /// Polls a connection that writes to this socket, and writes the buffered bytes.
-    pub(crate) fn gathering<C>(&self, connection: C) -> Gathering<S, C> {
-        Gathering { socket: self.clone(), connection, turn: Arc::default(), asked: false }
+    pub(crate) fn gathering<C>(&self, connection: C) -> BufferedConnection<S, C> {
+        BufferedConnection { socket: self.clone(), connection, turn: Arc::default(), asked: false }
     }
 
     /// Makes every later flush write at once. Used for an upgraded connection.
@@ -141,7 +141,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         true
     }
 
-    /// Leaves the flush to [`Gathering`]. If the buffer is empty, flushes the stream, which may still hold a batch.
+    /// Leaves the flush to [`BufferedConnection`]. If the buffer is empty, flushes the stream, which may still hold a batch.
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.inner();
         if inner.flushes_itself {
@@ -158,7 +158,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
 }
 
 /// A future that drives a connection and writes its buffered bytes.
-pub(crate) struct Gathering<S, C> {
+pub(crate) struct BufferedConnection<S, C> {
     socket: Socket<S>,
     connection: C,
     turn: Arc<Round>,
@@ -180,7 +180,7 @@ impl Wake for Round {
     }
 }
 
-impl<S, C, T, E> Future for Gathering<S, C>
+impl<S, C, T, E> Future for BufferedConnection<S, C>
 where
     S: AsyncRead + AsyncWrite + Unpin,
     C: Future<Output = Result<T, E>> + Unpin,

@@ -16,9 +16,9 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 
-use hanse_api_http::body::{Answer, Body, Duplex};
-use hanse_api_http::limits::{CLOSING_PATIENCE, REQUEST_PATIENCE};
-use hanse_api_http::status::Failure;
+use hanse_api_http::body::{Body, Duplex, Response};
+use hanse_api_http::limits::{CLOSING_TIMEOUT, REQUEST_TIMEOUT};
+use hanse_api_http::status::ApiError;
 
 /// A browser cannot set headers, and sends its token as a protocol (k8s.io/apiserver/pkg/authentication/request/websocket).
 const TOKEN_PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";
@@ -47,20 +47,23 @@ impl Handshake {
     }
 
     /// Turns the response to a watch into the upgrade response.
-    pub(super) fn accept(&self, mut answer: Answer) -> Result<Answer, Failure> {
+    pub(super) fn accept(&self, mut response: Response) -> Result<Response, ApiError> {
         let is_known = self.0.get(header::SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13");
         let key = self.0.get(header::SEC_WEBSOCKET_KEY).filter(|_| is_known);
-        let key = key.ok_or_else(|| Failure::BadRequest("a WebSocket needs a key, and the version 13".to_owned()))?;
-        let proof = STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &[key.as_bytes(), KEY_SUFFIX].concat()));
-        *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-        let headers = answer.headers_mut();
+        let key = key.ok_or_else(|| ApiError::BadRequest("a WebSocket needs a key, and the version 13".to_owned()))?;
+        let credentials = STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &[key.as_bytes(), KEY_SUFFIX].concat()));
+        *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+        let headers = response.headers_mut();
         let is_text =
             headers.remove(header::CONTENT_TYPE).is_some_and(|own| own.as_bytes().starts_with(b"application/json"));
         let chosen = protocols(&self.0).next().map(|name| (header::SEC_WEBSOCKET_PROTOCOL, name));
-        let fixed =
-            [(header::UPGRADE, "websocket"), (header::CONNECTION, "Upgrade"), (header::SEC_WEBSOCKET_ACCEPT, &proof)];
+        let fixed = [
+            (header::UPGRADE, "websocket"),
+            (header::CONNECTION, "Upgrade"),
+            (header::SEC_WEBSOCKET_ACCEPT, &credentials),
+        ];
         headers.extend(fixed.into_iter().chain(chosen).filter_map(|(name, text)| Some((name, text.parse().ok()?))));
-        Ok(answer.map(|events| {
+        Ok(response.map(|events| {
             Body::upgrade(move |connection| async move {
                 serve(connection, events, is_text).await;
             })
@@ -91,13 +94,13 @@ async fn serve(connection: Box<dyn Duplex>, mut events: Body, is_text: bool) -> 
             },
         }
         let mut messages = futures_util::stream::iter(std::iter::from_fn(|| first_event(&mut unsent, is_text).map(Ok)));
-        timeout(REQUEST_PATIENCE, socket.send_all(&mut messages)).await.ok()?.ok()?;
+        timeout(REQUEST_TIMEOUT, socket.send_all(&mut messages)).await.ok()?.ok()?;
     }
     let closed = async {
         socket.close(Some(CloseFrame { code: CloseCode::Normal, reason: "".into() })).await.ok()?;
         socket.next().await.map(drop)
     };
-    timeout(CLOSING_PATIENCE, closed).await.ok()?
+    timeout(CLOSING_TIMEOUT, closed).await.ok()?
 }
 
 /// Removes the first event from the buffer: a line, or a frame without its length prefix. Chunks from another region

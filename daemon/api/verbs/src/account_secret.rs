@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::call::Call;
 use hanse_api_authn::token::{Grant, Reference};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::stored_object;
 
 /// Fills in the token if the new object is such a Secret. Call it once the object has its name and uid, to which the
@@ -20,20 +20,20 @@ use hanse_api_kinds::stored_object;
 ///
 /// # Errors
 /// 403 when there is no such account, 501 when this daemon signs no tokens.
-pub(crate) async fn fill(call: &Call<'_>, object: &mut Value) -> Result<(), Failure> {
+pub(crate) async fn fill(call: &Call<'_>, object: &mut Value) -> Result<(), ApiError> {
     if call.storage() != "secrets" || !is_account_token(object) {
         return Ok(());
     }
     let (Some(cluster), namespace) = (call.cluster, metadata::namespace(object)) else { return Ok(()) };
     let issuer = call.services.expect_issuer()?;
     let given = |key| metadata::annotation(object, key).unwrap_or_default();
-    let (name, wanted) = (given(ACCOUNT), given(ACCOUNT_UID));
-    let state = call.home.read().await?;
+    let (name, desired) = (given(ACCOUNT), given(ACCOUNT_UID));
+    let state = call.home.read_linearizable().await?;
     let account = Key::new("serviceaccounts", cluster, namespace, name).ok().and_then(|key| state.get(&key));
-    let uid = account.and_then(|account| account.uid()).filter(|uid| wanted.is_empty() || wanted == uid);
+    let uid = account.and_then(|account| account.uid()).filter(|uid| desired.is_empty() || desired == uid);
     let Some(uid) = uid else {
         let why = format!("error looking up service account {namespace}/{name}: serviceaccount \"{name}\" not found");
-        return Err(Failure::forbidden(call.subject(metadata::name(object)), why));
+        return Err(ApiError::forbidden(call.subject(metadata::name(object)), why));
     };
     let secret = Reference { name: metadata::name(object).to_owned(), uid: metadata::uid(object).to_owned() };
     let token = issuer.sign(Grant {

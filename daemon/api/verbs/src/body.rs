@@ -8,12 +8,12 @@ use serde_json::Value;
 use crate::call::Call;
 use hanse_api_admission::write_rules;
 use hanse_api_http::negotiate::{self, BodyType};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_http::yaml;
 
 /// Decodes the body into the canonical stored representation, in the path's namespace, and returns it with its
 /// warnings. Removes two things that clients send unintentionally: `resourceVersion` 0 and duplicate owner references.
-pub fn decoded(call: &Call<'_>, body: &[u8], validation: FieldValidation) -> Result<(Value, Vec<String>), Failure> {
+pub fn decoded(call: &Call<'_>, body: &[u8], validation: FieldValidation) -> Result<(Value, Vec<String>), ApiError> {
     let (object, mut warnings) = sent(call, call.kind, body, validation)?;
     call.warnings.add(&warnings);
     let mut object = convert::to_stored(call.kind, object);
@@ -30,7 +30,7 @@ pub(crate) fn sent(
     kind: &Kind,
     body: &[u8],
     validation: FieldValidation,
-) -> Result<(Value, Vec<String>), Failure> {
+) -> Result<(Value, Vec<String>), ApiError> {
     let taken = if protobuf::speaks(kind) { BodyType::ALL } else { BodyType::TEXT };
     Ok(match negotiate::body(call.header(http::header::CONTENT_TYPE), taken)? {
         BodyType::Json => decode(kind, body, validation).map(|decoded| (decoded.value, decoded.warnings))?,
@@ -42,7 +42,7 @@ pub(crate) fn sent(
 
 /// Checks the body's namespace against the path: the body may omit it, but not name another. As upstream, a
 /// cluster-scoped object's namespace is dropped silently, because many charts set one on all their objects.
-pub(crate) fn agree_on_namespace(call: &Call<'_>, object: &mut Value) -> Result<(), Failure> {
+pub(crate) fn agree_on_namespace(call: &Call<'_>, object: &mut Value) -> Result<(), ApiError> {
     let Some(namespace) = call.path.namespace.as_deref() else {
         metadata::remove_field(object, "namespace");
         return Ok(());
@@ -55,20 +55,20 @@ pub(crate) fn agree_on_namespace(call: &Call<'_>, object: &mut Value) -> Result<
             Ok(())
         }
         own if own == namespace => Ok(()),
-        _ => Err(Failure::BadRequest(
+        _ => Err(ApiError::BadRequest(
             "the namespace of the provided object does not match the namespace sent on the request".to_owned(),
         )),
     }
 }
 
 /// The body must name the object that the path names.
-pub fn agree_on_name(object: &Value, name: &str) -> Result<(), Failure> {
+pub fn agree_on_name(object: &Value, name: &str) -> Result<(), ApiError> {
     match metadata::name(object) {
         own if own == name => Ok(()),
-        "" => Err(Failure::BadRequest(format!(
+        "" => Err(ApiError::BadRequest(format!(
             "the name of the object ({name} based on URL) was undeterminable: name must be provided"
         ))),
-        own => Err(Failure::BadRequest(format!(
+        own => Err(ApiError::BadRequest(format!(
             "the name of the object ({own}) does not match the name on the URL ({name})"
         ))),
     }

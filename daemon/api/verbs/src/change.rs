@@ -6,12 +6,12 @@
 //! a linearizable read.
 //!
 //! As upstream, the number of attempts is unbounded: an attempt fails only because another write succeeded, and the
-//! request's timeout ends the loop ([`REQUEST_PATIENCE`](hanse_api_http::limits::REQUEST_PATIENCE)). A client that
+//! request's timeout ends the loop ([`REQUEST_TIMEOUT`](hanse_api_http::limits::REQUEST_PATIENCE)). A client that
 //! sends a stale `resourceVersion` is rejected at once.
 
 use std::sync::Arc;
 
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
@@ -22,13 +22,13 @@ use serde_json::Value;
 
 use crate::call::Call;
 use crate::create::store_new;
-use crate::write::{Changed, Wanted, Write};
+use crate::write::{Desired, Write, WriteResult};
 use hanse_api_admission::write_rules;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::Verb;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::cluster_lock::ClusterLock;
-use hanse_api_kinds::definitions::Settled;
+use hanse_api_kinds::crds::StatusCommit;
 use hanse_api_kinds::stored_object::stored;
 
 /// Updates the object as [`change`] does, or creates the result of `new` if it does not exist. The status code shows
@@ -40,9 +40,9 @@ pub(crate) async fn change_or_create(
     call: &Call<'_>,
     name: &str,
     options: &WriteOptions,
-    mut compute: impl FnMut(&Value) -> Result<Wanted, Failure> + Send,
-    new: impl Fn() -> Result<Wanted, Failure> + Send,
-) -> Result<(StatusCode, Changed), Failure> {
+    mut compute: impl FnMut(&Value) -> Result<Desired, ApiError> + Send,
+    new: impl Fn() -> Result<Desired, ApiError> + Send,
+) -> Result<(StatusCode, WriteResult), ApiError> {
     loop {
         if let Some(changed) = change(call, name, options, &mut compute).await? {
             return Ok((StatusCode::OK, changed));
@@ -50,7 +50,7 @@ pub(crate) async fn change_or_create(
         match store_new(call, new()?, options).await {
             // Another request created the object first, so update it. If admission renamed the object to a taken name,
             // retrying would loop forever.
-            Err(Failure::AlreadyExists(taken)) if taken.name == name => {}
+            Err(ApiError::AlreadyExists(taken)) if taken.name == name => {}
             created => {
                 return Ok((StatusCode::CREATED, created?));
             }
@@ -66,10 +66,10 @@ pub(crate) async fn change(
     call: &Call<'_>,
     name: &str,
     options: &WriteOptions,
-    mut compute: impl FnMut(&Value) -> Result<Wanted, Failure> + Send,
-) -> Result<Option<Changed>, Failure> {
+    mut compute: impl FnMut(&Value) -> Result<Desired, ApiError> + Send,
+) -> Result<Option<WriteResult>, ApiError> {
     let key = call.key(name)?;
-    let mut state = call.home.view();
+    let mut state = call.home.read_local();
     let mut newest = false;
     // From the second round on, the read is linearizable: each round ends in a response or waits for a commit.
     loop {
@@ -91,27 +91,30 @@ pub(crate) async fn change(
         {
             return shown(call, decided).await;
         }
-        state = call.home.read().await?;
+        state = call.home.read_linearizable().await?;
         newest = true;
     }
 }
 
 /// Converts the stored object to the request's API version.
-async fn shown(call: &Call<'_>, decided: Result<Option<Changed>, Failure>) -> Result<Option<Changed>, Failure> {
-    let Some(Changed { bytes, warnings }) = decided? else { return Ok(None) };
-    Ok(Some(Changed { bytes: call.view.written(bytes).await?, warnings }))
+async fn shown(
+    call: &Call<'_>,
+    decided: Result<Option<WriteResult>, ApiError>,
+) -> Result<Option<WriteResult>, ApiError> {
+    let Some(WriteResult { bytes, warnings }) = decided? else { return Ok(None) };
+    Ok(Some(WriteResult { bytes: call.view.written(bytes).await?, warnings }))
 }
 
 /// Whether the object in `state` is current, by a linearizable read.
-pub(crate) async fn is_newest(call: &Call<'_>, key: &Key, state: &State) -> Result<bool, Failure> {
-    let newest = call.home.read().await?;
+pub(crate) async fn is_newest(call: &Call<'_>, key: &Key, state: &State) -> Result<bool, ApiError> {
+    let newest = call.home.read_linearizable().await?;
     let revision = |state: &State| state.get(key).map(|object| object.revision());
     Ok(revision(&newest) == revision(state))
 }
 
 enum Step {
     /// The write is a no-op or a dry run.
-    Nothing(Changed),
+    Nothing(WriteResult),
     Propose(Proposal),
 }
 
@@ -128,31 +131,31 @@ async fn attempt(
     options: &WriteOptions,
     key: &Key,
     current: &Arc<Object>,
-    compute: &mut (impl FnMut(&Value) -> Result<Wanted, Failure> + Send),
-) -> Result<Option<Step>, Failure> {
+    compute: &mut (impl FnMut(&Value) -> Result<Desired, ApiError> + Send),
+) -> Result<Option<Step>, ApiError> {
     call.expect_visible(key, current)?;
     let old = call.view.value(current).await?;
-    let mut wanted = call.view.converting(|| compute(&old)).await?;
-    metadata::drop_zero_version(&mut wanted.object);
-    expect_version(call, key.name(), &wanted.object, &old)?;
+    let mut desired = call.view.converting(|| compute(&old)).await?;
+    metadata::drop_zero_version(&mut desired.object);
+    expect_version(call, key.name(), &desired.object, &old)?;
     // In a patch, a different uid is a change to an immutable field: 422, which clients do not retry.
-    if call.path.verb != Verb::Patch || call.part == Part::Scale {
-        expect_uid(call, key.name(), &wanted.object, metadata::uid(&old))?;
+    if call.path.verb != Verb::Patch || call.part == Subresource::Scale {
+        expect_uid(call, key.name(), &desired.object, metadata::uid(&old))?;
     }
-    let mut write = Write::begin((call, options), Some(old), wanted).await?;
-    let Settled { conditions, mut operations, lock } = write.check().await?;
+    let mut write = Write::begin((call, options), Some(old), desired).await?;
+    let StatusCommit { conditions, mut operations, lock } = write.check().await?;
     let ends = ends(call, write.object());
     // Compare values, not bytes: defaulted fields may be in a different order than the stored ones.
     if !ends && call.view.passes(current) && write.object() == write.old() {
-        return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings: write.into_warnings() })));
+        return Ok(Some(Step::Nothing(WriteResult { bytes: current.bytes(), warnings: write.into_warnings() })));
     }
     let (draft, warnings) = write.into_draft().await?;
     if !ends && current.is_of(&draft) {
-        return Ok(Some(Step::Nothing(Changed { bytes: current.bytes(), warnings })));
+        return Ok(Some(Step::Nothing(WriteResult { bytes: current.bytes(), warnings })));
     }
     if options.dry_run {
         // A dry run's response shows the object's current revision.
-        return Ok(Some(Step::Nothing(Changed { bytes: stored(&draft, current.revision())?, warnings })));
+        return Ok(Some(Step::Nothing(WriteResult { bytes: stored(&draft, current.revision())?, warnings })));
     }
     let operation = if ends { Operation::Delete(key.clone()) } else { Operation::Put(key.clone(), draft.clone()) };
     let mut preconditions =
@@ -164,7 +167,7 @@ async fn attempt(
 }
 
 /// Checks the client's `resourceVersion` against the stored one. Some kinds require one.
-fn expect_version(call: &Call<'_>, name: &str, object: &Value, old: &Value) -> Result<(), Failure> {
+fn expect_version(call: &Call<'_>, name: &str, object: &Value, old: &Value) -> Result<(), ApiError> {
     match metadata::resource_version(object) {
         "" if !call.kind.unconditional_update => Err(write_rules::without_version(call, name)),
         "" => Ok(()),
@@ -174,12 +177,12 @@ fn expect_version(call: &Call<'_>, name: &str, object: &Value, old: &Value) -> R
 }
 
 /// Submits the transaction. Returns `None` on a conflict with another write.
-async fn propose(call: &Call<'_>, key: &Key, proposal: Proposal) -> Result<Option<Changed>, Failure> {
+async fn propose(call: &Call<'_>, key: &Key, proposal: Proposal) -> Result<Option<WriteResult>, ApiError> {
     let outcome = call.home.submit(proposal.txn).await?;
     drop(proposal.lock);
     match outcome {
         Outcome::Done { first, .. } => {
-            Ok(Some(Changed { bytes: stored(&proposal.draft, first)?, warnings: proposal.warnings }))
+            Ok(Some(WriteResult { bytes: stored(&proposal.draft, first)?, warnings: proposal.warnings }))
         }
         Outcome::Refused(
             Refusal::Changed { .. } | Refusal::Missing { .. } | Refusal::Exists { .. } | Refusal::NotEmpty { .. },
@@ -189,13 +192,13 @@ async fn propose(call: &Call<'_>, key: &Key, proposal: Proposal) -> Result<Optio
 }
 
 /// Treats a uid in the body as a precondition. `own` is the stored object's uid, or empty if there is no such object.
-pub(crate) fn expect_uid(call: &Call<'_>, name: &str, object: &Value, own: &str) -> Result<(), Failure> {
-    let wanted = metadata::uid(object);
-    if wanted.is_empty() || wanted == own {
+pub(crate) fn expect_uid(call: &Call<'_>, name: &str, object: &Value, own: &str) -> Result<(), ApiError> {
+    let desired = metadata::uid(object);
+    if desired.is_empty() || desired == own {
         return Ok(());
     }
-    let why = format!("Precondition failed: UID in precondition: {wanted}, UID in object meta: {own}");
-    Err(Failure::Conflict(call.subject(name), why))
+    let why = format!("Precondition failed: UID in precondition: {desired}, UID in object meta: {own}");
+    Err(ApiError::Conflict(call.subject(name), why))
 }
 
 /// Whether the change removes the last finalizer of a terminating object, and so deletes it. Excludes a LogicalCluster,
@@ -206,5 +209,5 @@ fn ends(call: &Call<'_>, object: &Value) -> bool {
         && !write_rules::is_logical_cluster(call.kind)
         && metadata::finalizers(object).next().is_none()
         && !(write_rules::is_namespace(call.kind) && waits(object.pointer("/spec/finalizers")))
-        && matches!(call.part, Part::Object | Part::Finalize)
+        && matches!(call.part, Subresource::Object | Subresource::Finalize)
 }

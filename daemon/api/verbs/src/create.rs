@@ -9,53 +9,57 @@ use http::StatusCode;
 
 use crate::body::decoded;
 use crate::call::Call;
-use crate::form::Form;
-use crate::namespace_defaults::Beginning;
-use crate::write::{Changed, Wanted, Write};
+use crate::namespace_defaults::NamespaceTemplate;
+use crate::response_format::ResponseFormat;
+use crate::write::{Desired, Write, WriteResult};
 use hanse_api_admission::write_rules;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::limits::ATTEMPTS_MAX;
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::{Failure, Subject};
-use hanse_api_kinds::definitions::Settled;
+use hanse_api_http::response;
+use hanse_api_http::status::{ApiError, Subject};
+use hanse_api_kinds::crds::StatusCommit;
 use hanse_api_kinds::stored_object;
 use hanse_api_kinds::stored_object::stored;
 
 /// Creates the object in the body.
-pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
     write_rules::may_create(call)?;
     let (object, warnings) = decoded(call, &body, options.field_validation)?;
     if !metadata::resource_version(&object).is_empty() {
-        return Err(Failure::BadRequest("resourceVersion should not be set on objects to be created".to_owned()));
+        return Err(ApiError::BadRequest("resourceVersion should not be set on objects to be created".to_owned()));
     }
-    let created = match store_new(call, Wanted { object, warnings, managed: false }, &options).await {
-        Err(Failure::AlreadyExists(taken)) => return Err(taken_by(call, taken).await),
+    let created = match store_new(call, Desired { object, warnings, managed: false }, &options).await {
+        Err(ApiError::AlreadyExists(taken)) => return Err(taken_by(call, taken).await),
         created => created?,
     };
-    let mut answer = form.object(StatusCode::CREATED, &created.bytes)?;
-    answer::warn(&mut answer, &created.warnings);
-    Ok(answer)
+    let mut response = form.object(StatusCode::CREATED, &created.bytes)?;
+    response::warn(&mut response, &created.warnings);
+    Ok(response)
 }
 
 /// The error for a taken name. As upstream, it says if the existing object is terminating, because users then wait for
 /// the name.
-async fn taken_by(call: &Call<'_>, taken: Subject) -> Failure {
-    if let (Ok(key), Ok(state)) = (call.key(&taken.name), call.home.read().await)
+async fn taken_by(call: &Call<'_>, taken: Subject) -> ApiError {
+    if let (Ok(key), Ok(state)) = (call.key(&taken.name), call.home.read_linearizable().await)
         && state.get(&key).is_some_and(|object| object.deleting())
     {
-        return Failure::StillLeaving(taken);
+        return ApiError::StillLeaving(taken);
     }
-    Failure::AlreadyExists(taken)
+    ApiError::AlreadyExists(taken)
 }
 
 /// Checks a new object and stores it. Retries with another name if a generated one is taken, but not a given one.
-pub(crate) async fn store_new(call: &Call<'_>, wanted: Wanted, options: &WriteOptions) -> Result<Changed, Failure> {
-    let prefix = metadata::generate_name(&wanted.object).to_owned();
-    let generated = metadata::name(&wanted.object).is_empty() && !prefix.is_empty();
-    let mut write = Write::begin((call, options), None, wanted).await?;
+pub(crate) async fn store_new(
+    call: &Call<'_>,
+    desired: Desired,
+    options: &WriteOptions,
+) -> Result<WriteResult, ApiError> {
+    let prefix = metadata::generate_name(&desired.object).to_owned();
+    let generated = metadata::name(&desired.object).is_empty() && !prefix.is_empty();
+    let mut write = Write::begin((call, options), None, desired).await?;
     let mut is_contended = false;
     for attempt in 0..ATTEMPTS_MAX {
         if generated || attempt > 0 {
@@ -66,34 +70,34 @@ pub(crate) async fn store_new(call: &Call<'_>, wanted: Wanted, options: &WriteOp
         let draft = write.encode().await?;
         is_contended = false;
         match propose(call, &key, draft, settled, options.dry_run).await {
-            Err(Failure::AlreadyExists(_)) if generated => {}
-            Err(Failure::Conflict(..)) => is_contended = true,
+            Err(ApiError::AlreadyExists(_)) if generated => {}
+            Err(ApiError::Conflict(..)) => is_contended = true,
             Ok(bytes) => {
-                return Ok(Changed { bytes: call.view.written(bytes).await?, warnings: write.into_warnings() });
+                return Ok(WriteResult { bytes: call.view.written(bytes).await?, warnings: write.into_warnings() });
             }
             Err(failure) => return Err(failure),
         }
     }
     if is_contended {
-        return Err(Failure::Unavailable(
+        return Err(ApiError::Unavailable(
             "others write definitions or bindings here all the time, please try again".to_owned(),
         ));
     }
-    Err(Failure::GenerateNameConflict(call.subject(metadata::name(write.object()))))
+    Err(ApiError::GenerateNameConflict(call.subject(metadata::name(write.object()))))
 }
 
 async fn propose(
     call: &Call<'_>,
     key: &Key,
     draft: Draft,
-    Settled { conditions, operations: beside, lock: _lock }: Settled,
+    StatusCommit { conditions, operations: beside, lock: _lock }: StatusCommit,
     dry_run: bool,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, ApiError> {
     let mut preconditions = write_rules::create_preconditions(call, key)?;
     let own = (!conditions.is_empty()).then(|| preconditions.clone());
     preconditions.extend(conditions);
     if dry_run {
-        let rehearsed = call.home.read().await?.rehearse(&preconditions);
+        let rehearsed = call.home.read_linearizable().await?.rehearse(&preconditions);
         return rehearsed.map_or_else(
             |refusal| Err(write_rules::refused(call, key, refusal)),
             |()| stored_object::unstored(&draft),
@@ -103,7 +107,7 @@ async fn propose(
     operations.extend(beside);
     if write_rules::is_namespace(call.kind) {
         let (cluster, now) = (key.cluster(), call.now_text());
-        let beginning = Beginning { cluster: &cluster, root_ca: &call.services.root_ca, now: &now };
+        let beginning = NamespaceTemplate { cluster: &cluster, root_ca: &call.services.root_ca, now: &now };
         let objects = beginning.objects(key.name(), &*call.services.random)?;
         operations.extend(objects.into_iter().map(|(key, draft)| Operation::Put(key, draft)));
     }
@@ -114,7 +118,7 @@ async fn propose(
             // An input of the object's status changed meanwhile. Report a conflict, so that the next attempt recomputes
             // it.
             if let Some(own) = own.filter(|_| !matches!(refusal, Refusal::OverQuota { .. } | Refusal::Malformed { .. }))
-                && call.home.read().await?.rehearse(&own).is_ok()
+                && call.home.read_linearizable().await?.rehearse(&own).is_ok()
             {
                 return Err(write_rules::modified(call.subject(key.name())));
             }

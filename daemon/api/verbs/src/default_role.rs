@@ -4,18 +4,18 @@ use serde_json::Value;
 
 use crate::call::Call;
 use hanse_api_authz::defaults;
-use hanse_api_authz::role::{Binding, RoleKind};
+use hanse_api_authz::role::{RoleBinding, RoleKind};
 use hanse_api_authz::rule::RBAC;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// The default ClusterRole to serve in place of an object that is not stored; otherwise 404.
-pub(super) fn instead(call: &Call<'_>, name: &str) -> Result<Value, Failure> {
+pub(super) fn instead(call: &Call<'_>, name: &str) -> Result<Value, ApiError> {
     let is_default = call.kind.group == RBAC && call.kind.plural == "clusterroles" && defaults::role(name).is_some();
     let cluster = call
         .cluster
         .filter(|_| is_default && call.claim.is_none())
-        .ok_or_else(|| Failure::NotFound(call.subject(name)))?;
-    let policy = call.services.policies.held(&call.home.view(), cluster);
-    let binding = Binding { role: name.to_owned(), role_kind: RoleKind::Default, ..Binding::default() };
+        .ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
+    let policy = call.services.policies.held(&call.home.read_local(), cluster);
+    let binding = RoleBinding { role: name.to_owned(), role_kind: RoleKind::Default, ..RoleBinding::default() };
     Ok(defaults::object(name, policy.rules(&binding).into_iter().flatten()))
 }

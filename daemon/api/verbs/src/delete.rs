@@ -4,7 +4,7 @@
 //! `foregroundDeletion` or `orphan`.
 
 use bytes::Bytes;
-use hanse_schema::definition::status;
+use hanse_schema::crd::status;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_schema::types::meta::STATUS;
 use hanse_store::key::Key;
@@ -16,31 +16,33 @@ use serde_json::Value;
 use crate::call::Call;
 use crate::change::is_newest;
 use crate::delete_options::{DeleteOptions, Propagation};
-use crate::form::Form;
+use crate::response_format::ResponseFormat;
 use crate::write::check_deletion;
 use hanse_api_admission::write_rules;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
-use hanse_api_http::status::Failure;
-use hanse_api_kinds::definitions::is_definition;
+use hanse_api_http::body::Response;
+use hanse_api_http::response;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::crds::is_crd;
 use hanse_api_kinds::stored_object;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::stored_object::stored;
 
 /// Deletes the object.
-pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let options = DeleteOptions::of(call, &body)?;
     let name = call.name()?;
     write_rules::may_delete(call, name)?;
     let mut warnings = Vec::new();
-    let mut answer = match delete_one(call, &call.key(name)?, &options, &mut warnings).await? {
-        Deleted::Waiting(bytes) => form.object(StatusCode::OK, &call.view.written(bytes).await?),
-        Deleted::Gone(bytes, _) if call.kind.shows_deleted() => form.object(StatusCode::OK, &bytes),
-        Deleted::Gone(_, uid) => form.typed(StatusCode::OK, (&STATUS, answer::STATUS_KIND), success(call, name, &uid)),
+    let mut response = match delete_one(call, &call.key(name)?, &options, &mut warnings).await? {
+        DeleteOutcome::Waiting(bytes) => form.object(StatusCode::OK, &call.view.written(bytes).await?),
+        DeleteOutcome::Gone(bytes, _) if call.kind.shows_deleted() => form.object(StatusCode::OK, &bytes),
+        DeleteOutcome::Gone(_, uid) => {
+            form.typed(StatusCode::OK, (&STATUS, response::STATUS_KIND), success(call, name, &uid))
+        }
     }?;
-    answer::warn(&mut answer, &warnings);
-    Ok(answer)
+    response::warn(&mut response, &warnings);
+    Ok(response)
 }
 
 /// The `Status` of a completed deletion.
@@ -51,7 +53,7 @@ fn success(call: &Call<'_>, name: &str, uid: &str) -> Bytes {
 }
 
 /// The result of deleting an object.
-pub(crate) enum Deleted {
+pub(crate) enum DeleteOutcome {
     /// The object was removed. Holds its last bytes and its uid.
     Gone(Bytes, String),
     /// The object is terminating and waits for its finalizers.
@@ -65,14 +67,14 @@ pub(crate) async fn delete_one(
     key: &Key,
     options: &DeleteOptions,
     warnings: &mut Vec<String>,
-) -> Result<Deleted, Failure> {
-    let mut state = call.home.view();
+) -> Result<DeleteOutcome, ApiError> {
+    let mut state = call.home.read_local();
     let mut newest = false;
     // From the second round on, the read is linearizable: each round ends in a response or waits for a commit.
     loop {
         let mut plan = match state.get(key) {
             Some(object) => plan(call, key, object, options),
-            None => Err(Failure::NotFound(call.subject(key.name()))),
+            None => Err(ApiError::NotFound(call.subject(key.name()))),
         };
         if let (Ok(_), Some(object)) = (&plan, state.get(key)) {
             match admitted(call, object, options).await {
@@ -95,7 +97,11 @@ pub(crate) async fn delete_one(
                 match call.home.submit(txn).await? {
                     Outcome::Done { first, .. } => {
                         let bytes = stored(&draft, first)?;
-                        return Ok(if gone { Deleted::Gone(bytes, uid()) } else { Deleted::Waiting(bytes) });
+                        return Ok(if gone {
+                            DeleteOutcome::Gone(bytes, uid())
+                        } else {
+                            DeleteOutcome::Waiting(bytes)
+                        });
                     }
                     Outcome::Refused(Refusal::Changed { .. } | Refusal::Missing { .. }) => {}
                     Outcome::Refused(refusal) => return Err(write_rules::refused(call, key, refusal)),
@@ -108,18 +114,18 @@ pub(crate) async fn delete_one(
                     (Some(_), Some(object)) => stored(&draft, object.revision())?,
                     _ => draft.bytes,
                 };
-                return Ok(if gone { Deleted::Gone(bytes, uid()) } else { Deleted::Waiting(bytes) });
+                return Ok(if gone { DeleteOutcome::Gone(bytes, uid()) } else { DeleteOutcome::Waiting(bytes) });
             }
             Err(failure) if newest => return Err(failure),
             Ok(_) | Err(_) => {}
         }
-        state = call.home.read().await?;
+        state = call.home.read_linearizable().await?;
         newest = true;
     }
 }
 
 /// Runs the logical cluster's policies and webhooks on the deletion. Returns their warnings.
-async fn admitted(call: &Call<'_>, object: &Object, options: &DeleteOptions) -> Result<Vec<String>, Failure> {
+async fn admitted(call: &Call<'_>, object: &Object, options: &DeleteOptions) -> Result<Vec<String>, ApiError> {
     if !call.admission.concerns(call) {
         return Ok(Vec::new());
     }
@@ -135,7 +141,7 @@ pub(crate) struct Plan {
 }
 
 /// Decides whether to remove the object or mark it as terminating.
-pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &DeleteOptions) -> Result<Plan, Failure> {
+pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &DeleteOptions) -> Result<Plan, ApiError> {
     call.expect_visible(key, object)?;
     let (bytes, gone) =
         (object.bytes(), || Plan { operation: Some(Operation::Delete(key.clone())), draft: object.draft() });
@@ -144,14 +150,14 @@ pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &Delete
         DeleteOptions { uid: None, resource_version: None, propagation: None | Some(Propagation::Background), .. }
     );
     // Stored JSON keys have no escapes, so an object without this text has no finalizers and need not be parsed.
-    if is_plain && !is_definition(call.kind) && memchr::memmem::find(&bytes, b"\"finalizers\"").is_none() {
+    if is_plain && !is_crd(call.kind) && memchr::memmem::find(&bytes, b"\"finalizers\"").is_none() {
         return Ok(gone());
     }
     let mut value = parsed(&bytes)?;
     options.expect(call, key.name(), &value)?;
     let held = value.pointer("/spec/finalizers").and_then(Value::as_array).is_some_and(|list| !list.is_empty());
     let collected = set_collection(&mut value, options.propagation);
-    if is_definition(call.kind) && !object.deleting() {
+    if is_crd(call.kind) && !object.deleting() {
         status::begin_deletion(&mut value, &call.now_text());
     }
     let waits = metadata::finalizers(&value).next().is_some() || (write_rules::is_namespace(call.kind) && held);
@@ -178,7 +184,7 @@ pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &Delete
 /// client gave no policy, an existing finalizer stays (k8s.io/apiserver/pkg/registry/generic/registry).
 fn set_collection(object: &mut Value, propagation: Option<Propagation>) -> bool {
     let Some(propagation) = propagation else { return false };
-    let wanted = match propagation {
+    let desired = match propagation {
         Propagation::Background => None,
         Propagation::Foreground => Some(FINALIZER_FOREGROUND),
         Propagation::Orphan => Some(FINALIZER_ORPHAN),
@@ -186,7 +192,7 @@ fn set_collection(object: &mut Value, propagation: Option<Propagation>) -> bool 
     let before: Vec<&str> = metadata::finalizers(object).collect();
     let mut after: Vec<&str> =
         before.iter().copied().filter(|name| ![FINALIZER_FOREGROUND, FINALIZER_ORPHAN].contains(name)).collect();
-    after.extend(wanted);
+    after.extend(desired);
     if after.len() == before.len() && after.iter().all(|name| before.contains(name)) {
         return false;
     }
@@ -205,7 +211,7 @@ fn set_collection(object: &mut Value, propagation: Option<Propagation>) -> bool 
 pub fn mark(call: &Call<'_>, object: &mut Value) {
     match metadata::of_mut(object) {
         // Upstream sets only `deletionTimestamp` on these two kinds.
-        Some(fields) if write_rules::is_namespace(call.kind) || is_definition(call.kind) => {
+        Some(fields) if write_rules::is_namespace(call.kind) || is_crd(call.kind) => {
             metadata::set_field(fields, "deletionTimestamp", call.now_text().into())
         }
         _ => metadata::begin_deletion(object, &call.now_text()),

@@ -10,19 +10,19 @@ use hanse_store::txn::{Outcome, Precondition, Refusal, Txn};
 use crate::call::Call;
 use crate::delete::{delete_one, plan};
 use crate::delete_options::DeleteOptions;
-use crate::form::Form;
 use crate::list;
+use crate::response_format::ResponseFormat;
 use crate::selection::Selection;
 use hanse_api_admission::write_rules;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::limits::DELETE_BATCH_MAX;
 use hanse_api_http::query::ListOptions;
-use hanse_api_http::status::Failure;
+use hanse_api_http::response;
+use hanse_api_http::status::ApiError;
 
 /// Deletes the objects and responds with their list.
-pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     write_rules::may_delete(call, "")?;
     let options = ListOptions::parse(call.query, false)?;
     let delete_options = DeleteOptions::of(call, &body)?;
@@ -37,9 +37,9 @@ pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<An
             delete_batch(call, batch, &delete_options).await?;
         }
     }
-    let mut answer = list::answer(call, &form, &page).await?;
-    answer::warn(&mut answer, &warnings);
-    Ok(answer)
+    let mut response = list::respond(call, &form, &page).await?;
+    response::warn(&mut response, &warnings);
+    Ok(response)
 }
 
 /// Deletes the objects one by one, and stops at the first error.
@@ -48,12 +48,12 @@ async fn delete_each(
     objects: &[(Key, Arc<Object>)],
     options: &DeleteOptions,
     warnings: &mut Vec<String>,
-) -> Result<(), Failure> {
+) -> Result<(), ApiError> {
     for (key, _) in objects {
         let mut told = Vec::new();
         match delete_one(call, key, options, &mut told).await {
             // Another request has deleted it.
-            Ok(_) | Err(Failure::NotFound(_)) => {}
+            Ok(_) | Err(ApiError::NotFound(_)) => {}
             Err(failure) => return Err(failure),
         }
         told.retain(|text| !warnings.contains(text));
@@ -63,7 +63,7 @@ async fn delete_each(
 }
 
 /// Deletes a batch in one transaction. On conflict, falls back to deleting one by one.
-async fn delete_batch(call: &Call<'_>, batch: &[(Key, Arc<Object>)], options: &DeleteOptions) -> Result<(), Failure> {
+async fn delete_batch(call: &Call<'_>, batch: &[(Key, Arc<Object>)], options: &DeleteOptions) -> Result<(), ApiError> {
     let Some((first, _)) = batch.first() else { return Ok(()) };
     let mut preconditions = vec![Precondition::ClusterHome(first.cluster())];
     let mut operations = Vec::with_capacity(batch.len());

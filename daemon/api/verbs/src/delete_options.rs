@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::call::Call;
 use hanse_api_http::negotiate::{self, BodyType};
 use hanse_api_http::query::{Query, dry_run_causes};
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_http::yaml;
 
 /// `DeleteOptions`, from the body and from the query.
@@ -56,7 +56,7 @@ impl DeleteOptions {
     ///
     /// # Errors
     /// As [`DeleteOptions::parse`].
-    pub fn of(call: &Call<'_>, body: &[u8]) -> Result<Self, Failure> {
+    pub fn of(call: &Call<'_>, body: &[u8]) -> Result<Self, ApiError> {
         Self::parse(call.query, call.header(http::header::CONTENT_TYPE), body)
     }
 
@@ -65,7 +65,7 @@ impl DeleteOptions {
     ///
     /// # Errors
     /// 415 for an unsupported media type, 400 for undecodable options, 422 for invalid ones.
-    pub fn parse(query: &Query, content_type: Option<&[u8]>, body: &[u8]) -> Result<Self, Failure> {
+    pub fn parse(query: &Query, content_type: Option<&[u8]>, body: &[u8]) -> Result<Self, ApiError> {
         let options = if body.is_empty() {
             of_query(query)?
         } else {
@@ -94,7 +94,7 @@ impl DeleteOptions {
             }
         }
         if !causes.is_empty() {
-            return Err(Failure::invalid("meta.k8s.io", "DeleteOptions", "", causes));
+            return Err(ApiError::invalid("meta.k8s.io", "DeleteOptions", "", causes));
         }
         Ok(Self {
             dry_run: !dry_run.is_empty(),
@@ -144,19 +144,19 @@ impl DeleteOptions {
     }
 
     /// Checks the uid and `resourceVersion` preconditions against an object.
-    pub fn expect(&self, call: &Call<'_>, name: &str, object: &Value) -> Result<(), Failure> {
+    pub fn expect(&self, call: &Call<'_>, name: &str, object: &Value) -> Result<(), ApiError> {
         let table = [
             ("UID", &self.uid, metadata::uid(object), "deleted and then recreated"),
             ("ResourceVersion", &self.resource_version, metadata::resource_version(object), "modified"),
         ];
-        for (word, wanted, own, fate) in table {
-            if let Some(wanted) = wanted
-                && wanted != own
+        for (word, desired, own, fate) in table {
+            if let Some(desired) = desired
+                && desired != own
             {
                 let why = format!(
-                    "the {word} in the precondition ({wanted}) does not match the {word} in record ({own}). The object might have been {fate}"
+                    "the {word} in the precondition ({desired}) does not match the {word} in record ({own}). The object might have been {fate}"
                 );
-                return Err(Failure::Conflict(Subject::new(&call.kind.group, &call.kind.kind, name), why));
+                return Err(ApiError::Conflict(Subject::new(&call.kind.group, &call.kind.kind, name), why));
             }
         }
         Ok(())
@@ -165,17 +165,17 @@ impl DeleteOptions {
 
 /// Rejects a body of another kind: it is a mistake, and must not delete anything. Ignores group and version, because
 /// upstream accepts `DeleteOptions` in each that it serves.
-fn expect_kind(options: &Value) -> Result<(), Failure> {
+fn expect_kind(options: &Value) -> Result<(), ApiError> {
     let text = |field: &str| options.get(field).and_then(Value::as_str).unwrap_or_default();
     let (kind, version) = (text("kind"), text("apiVersion"));
     if kind.is_empty() || kind == DELETE_OPTIONS.name {
         return Ok(());
     }
     let version = quote(version.rsplit('/').next().unwrap_or_default());
-    Err(Failure::BadRequest(format!("{kind} in version {version} cannot be handled as a {}", DELETE_OPTIONS.name)))
+    Err(ApiError::BadRequest(format!("{kind} in version {version} cannot be handled as a {}", DELETE_OPTIONS.name)))
 }
 
-fn of_query(query: &Query) -> Result<Value, Failure> {
+fn of_query(query: &Query) -> Result<Value, ApiError> {
     let mut options = json!({"dryRun": query.all("dryRun").collect::<Vec<_>>()});
     if let Some(seconds) = query.number("gracePeriodSeconds")? {
         options["gracePeriodSeconds"] = seconds.into();

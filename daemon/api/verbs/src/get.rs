@@ -8,19 +8,19 @@ use http::StatusCode;
 
 use crate::call::Call;
 use crate::default_role;
-use crate::form::Form;
+use crate::response_format::ResponseFormat;
 use hanse_api_export::system;
-use hanse_api_http::body::Answer;
-use hanse_api_http::limits::REVISION_PATIENCE;
-use hanse_api_http::query::WantedRevision;
-use hanse_api_http::status::Failure;
+use hanse_api_http::body::Response;
+use hanse_api_http::limits::REVISION_TIMEOUT;
+use hanse_api_http::query::RequestedRevision;
+use hanse_api_http::status::ApiError;
 
 /// Responds with the object's stored bytes. Without `resourceVersion` the read is linearizable.
-pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn get(call: &Call<'_>) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let name = call.name()?;
     let key = call.key(name)?;
-    let state = state(call, WantedRevision::parse(call.query.text("resourceVersion"))?).await?;
+    let state = state(call, RequestedRevision::parse(call.query.text("resourceVersion"))?).await?;
     let Some(object) = state.get(&key) else {
         return form.object(StatusCode::OK, &default_role::instead(call, name)?.to_string().into());
     };
@@ -32,11 +32,11 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, Failure> {
 ///
 /// # Errors
 /// 503 if a linearizable read is unavailable; 504 if the replica does not reach the revision in time.
-pub(crate) async fn state(call: &Call<'_>, wanted: WantedRevision) -> Result<Arc<State>, Failure> {
-    let state = match wanted {
-        WantedRevision::Latest => call.home.read().await?,
-        WantedRevision::Any => call.home.view(),
-        WantedRevision::Given(revision) => call.home.read_from(Revision(revision), REVISION_PATIENCE).await?,
+pub(crate) async fn state(call: &Call<'_>, desired: RequestedRevision) -> Result<Arc<State>, ApiError> {
+    let state = match desired {
+        RequestedRevision::Latest => call.home.read_linearizable().await?,
+        RequestedRevision::Any => call.home.read_local(),
+        RequestedRevision::Given(revision) => call.home.read_from(Revision(revision), REVISION_TIMEOUT).await?,
     };
     Ok(if call.path.verb.reads() { system::shown(state, call.cluster, call.kind) } else { state })
 }

@@ -18,7 +18,7 @@
 
 pub mod body;
 pub mod call;
-pub mod form;
+pub mod response_format;
 pub mod selection;
 
 mod default_role;
@@ -47,21 +47,21 @@ pub mod delete;
 mod delete_collection;
 pub mod delete_options;
 
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 
 use crate::call::Call;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::request::Verb;
 use hanse_api_http::request_body::RequestBody;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// Dispatches a resource request to its verb.
 ///
 /// # Errors
 /// The verb's error, or 405 if the verb is not served.
-pub async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
-    if call.part == Part::Scale {
-        return Box::pin(scale::answer(call, body)).await;
+pub async fn respond(call: &Call<'_>, body: &mut RequestBody) -> Result<Response, ApiError> {
+    if call.part == Subresource::Scale {
+        return Box::pin(scale::respond(call, body)).await;
     }
     match call.path.verb {
         Verb::Get => return get::get(call).await,
@@ -73,12 +73,12 @@ pub async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, F
     let body = body.read().await?;
     match call.path.verb {
         _ if call.kind.is_review() => Box::pin(review::create(call, body)).await,
-        _ if call.part == Part::Token => Box::pin(token::create(call, body)).await,
+        _ if call.part == Subresource::Token => Box::pin(token::create(call, body)).await,
         Verb::Create => Box::pin(create::create(call, body)).await,
         Verb::Update => Box::pin(update::update(call, body)).await,
         Verb::Patch => Box::pin(patch::patch(call, body)).await,
         Verb::Delete => Box::pin(delete::delete(call, body)).await,
         Verb::DeleteCollection => Box::pin(delete_collection::delete_collection(call, body)).await,
-        Verb::Get | Verb::List | Verb::Watch => Err(Failure::MethodNotServed),
+        Verb::Get | Verb::List | Verb::Watch => Err(ApiError::MethodNotServed),
     }
 }

@@ -11,12 +11,12 @@ use hanse_store::state::State;
 use http::StatusCode;
 
 use crate::call::Call;
-use crate::form::Form;
 use crate::get;
+use crate::response_format::ResponseFormat;
 use crate::selection::{Objects, Selection};
-use hanse_api_http::body::{Answer, Body};
-use hanse_api_http::query::{ListOptions, RevisionMatch, WantedRevision};
-use hanse_api_http::status::Failure;
+use hanse_api_http::body::{Body, Response};
+use hanse_api_http::query::{ListOptions, RequestedRevision, RevisionMatch};
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::table::ListHead;
 use hanse_api_kinds::view::View;
 
@@ -27,44 +27,50 @@ pub struct Page<T = (Key, Arc<Object>)> {
 }
 
 /// Responds with the list. For JSON clients it joins the stored bytes with commas, without parsing them.
-pub(crate) async fn list(call: &Call<'_>) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn list(call: &Call<'_>) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let options = ListOptions::parse(call.query, false)?;
     let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?.within(call.claim);
-    let selection = selection.of_active(call, &call.home.view());
+    let selection = selection.of_active(call, &call.home.read_local());
     let page = page_of(call, &options, &selection, |_, object| Arc::clone(object)).await?;
     shown(call, &form, &page.head, page.objects).await
 }
 
 /// The response for a page.
-pub async fn answer(call: &Call<'_>, form: &Form, page: &Page) -> Result<Answer, Failure> {
+pub async fn respond(call: &Call<'_>, form: &ResponseFormat, page: &Page) -> Result<Response, ApiError> {
     shown(call, form, &page.head, page.objects.iter().map(|(_, object)| Arc::clone(object)).collect()).await
 }
 
-async fn shown(call: &Call<'_>, form: &Form, head: &ListHead, objects: Vec<Arc<Object>>) -> Result<Answer, Failure> {
-    form.shaped(StatusCode::OK, Body::pieces(form.shaper.list(head, call.view.all(objects).await?)?))
+async fn shown(
+    call: &Call<'_>,
+    form: &ResponseFormat,
+    head: &ListHead,
+    objects: Vec<Arc<Object>>,
+) -> Result<Response, ApiError> {
+    form.shaped(StatusCode::OK, Body::chunks(form.shaper.list(head, call.view.all(objects).await?)?))
 }
 
 /// Finds the objects of a page, with their keys.
-pub async fn page(call: &Call<'_>, options: &ListOptions, selection: &Selection) -> Result<Page, Failure> {
+pub async fn page(call: &Call<'_>, options: &ListOptions, selection: &Selection) -> Result<Page, ApiError> {
     page_of(call, options, selection, |key, object| (key.clone(), Arc::clone(object))).await
 }
 
 /// Selects the data that a page keeps of each object.
-type Keep<T> = fn(&Key, &Arc<Object>) -> T;
+type Projection<T> = fn(&Key, &Arc<Object>) -> T;
 
 async fn page_of<T>(
     call: &Call<'_>,
     options: &ListOptions,
     selection: &Selection,
-    keep: Keep<T>,
-) -> Result<Page<T>, Failure> {
+    keep: Projection<T>,
+) -> Result<Page<T>, ApiError> {
     let scope = call.scope();
     let limit = if options.limit == 0 { usize::MAX } else { usize::try_from(options.limit).unwrap_or(usize::MAX) };
-    let asked = Asked { scope: &scope, selection, view: &call.view, limit, namespaced: call.kind.namespaced, keep };
+    let asked =
+        ListRequest { scope: &scope, selection, view: &call.view, limit, namespaced: call.kind.namespaced, keep };
     if !options.continue_token.is_empty() {
-        if matches!(options.revision, WantedRevision::Given(_)) {
-            return Err(Failure::BadRequest(
+        if matches!(options.revision, RequestedRevision::Given(_)) {
+            return Err(ApiError::BadRequest(
                 "specifying resource version is not allowed when using continue".to_owned(),
             ));
         }
@@ -76,24 +82,24 @@ async fn page_of<T>(
         options.revision_match == Some(RevisionMatch::Exact) || (options.revision_match.is_none() && options.limit > 0);
     let state = get::state(call, options.revision).await?;
     let at = match options.revision {
-        WantedRevision::Given(revision) if exact => Revision(revision),
+        RequestedRevision::Given(revision) if exact => Revision(revision),
         _ => state.revision(),
     };
     let page = asked.at(&state, at, None).await?;
-    page.ok_or_else(|| Failure::Expired("The resourceVersion for the provided list is too old.".to_owned()))
+    page.ok_or_else(|| ApiError::Expired("The resourceVersion for the provided list is too old.".to_owned()))
 }
 
-async fn continued<T>(call: &Call<'_>, asked: &Asked<'_, T>, token: Token) -> Result<Page<T>, Failure> {
+async fn continued<T>(call: &Call<'_>, asked: &ListRequest<'_, T>, token: Token) -> Result<Page<T>, ApiError> {
     let Some(revision) = token.revision else {
-        let state = call.home.read().await?;
+        let state = call.home.read_linearizable().await?;
         let page = asked.at(&state, state.revision(), Some(&token)).await?;
-        return page.ok_or_else(|| Failure::Internal("the newest state is gone".into()));
+        return page.ok_or_else(|| ApiError::Internal("the newest state is gone".into()));
     };
-    let state = get::state(call, WantedRevision::Given(revision.0)).await?;
+    let state = get::state(call, RequestedRevision::Given(revision.0)).await?;
     let page = asked.at(&state, revision, Some(&token)).await?;
     page.ok_or_else(|| {
         let inconsistent = Token { revision: None, ..token }.encode();
-        Failure::ExpiredContinue(
+        ApiError::ExpiredContinue(
             "The provided continue parameter is too old to display a consistent list result. You can start a new list \
              without the continue parameter, or use the continue token in this response to retrieve the remainder of the \
              results. Continuing with the provided token results in an inconsistent list - objects that were created, \
@@ -105,22 +111,22 @@ async fn continued<T>(call: &Call<'_>, asked: &Asked<'_, T>, token: Token) -> Re
 }
 
 /// The parameters of a list.
-struct Asked<'a, T> {
+struct ListRequest<'a, T> {
     scope: &'a Scope,
     selection: &'a Selection,
     view: &'a View,
     limit: usize,
     /// Whether the objects live in namespaces.
     namespaced: bool,
-    keep: Keep<T>,
+    keep: Projection<T>,
 }
 
 /// The minimum number of objects to fetch at once when a selector may filter some out.
 const CHUNK: usize = 1_000;
 
-impl<T> Asked<'_, T> {
+impl<T> ListRequest<'_, T> {
     /// The page of objects at `revision` that follows the token's key. `None` if that revision is no longer retained.
-    async fn at(&self, state: &State, revision: Revision, token: Option<&Token>) -> Result<Option<Page<T>>, Failure> {
+    async fn at(&self, state: &State, revision: Revision, token: Option<&Token>) -> Result<Option<Page<T>>, ApiError> {
         let after = token.map(|token| &token.last);
         let is_now = revision >= state.revision() && !self.selection.needs_view(self.view);
         let held = if is_now {
@@ -149,7 +155,7 @@ impl<T> Asked<'_, T> {
     }
 
     /// The limit plus one, to detect whether more objects follow.
-    fn wanted(&self) -> usize {
+    fn desired(&self) -> usize {
         self.limit.saturating_add(1)
     }
 
@@ -158,7 +164,7 @@ impl<T> Asked<'_, T> {
         state
             .list(self.scope, after)
             .filter(|(key, object)| everything || self.selection.wants(key, object))
-            .take(self.wanted())
+            .take(self.desired())
             .collect()
     }
 
@@ -177,10 +183,10 @@ impl<T> Asked<'_, T> {
         Some(object.map(|object| (key, Arc::clone(object))).into_iter().collect())
     }
 
-    /// Like [`Asked::now`], but at any revision, and selecting on the objects as the request sees them. `None` if the
+    /// Like [`ListRequest::now`], but at any revision, and selecting on the objects as the request sees them. `None` if the
     /// revision is no longer retained.
-    async fn seen(&self, state: &State, revision: Revision, after: Option<&Key>) -> Result<Option<Objects>, Failure> {
-        let chunk = if self.selection.is_everything() { self.wanted() } else { self.wanted().max(CHUNK) };
+    async fn seen(&self, state: &State, revision: Revision, after: Option<&Key>) -> Result<Option<Objects>, ApiError> {
+        let chunk = if self.selection.is_everything() { self.desired() } else { self.desired().max(CHUNK) };
         let mut after = after.cloned();
         let mut found = Vec::new();
         loop {
@@ -188,8 +194,8 @@ impl<T> Asked<'_, T> {
             let last = part.len() < chunk;
             after = part.last().map(|(key, _)| key.clone());
             found.extend(self.selection.chosen(self.view, part).await?);
-            if last || found.len() >= self.wanted() {
-                found.truncate(self.wanted());
+            if last || found.len() >= self.desired() {
+                found.truncate(self.desired());
                 return Ok(Some(found));
             }
         }
@@ -219,13 +225,13 @@ impl Token {
     ///
     /// # Errors
     /// 400: the token is malformed, or belongs to another scope.
-    pub fn decode(text: &str, scope: &Scope) -> Result<Self, Failure> {
+    pub fn decode(text: &str, scope: &Scope) -> Result<Self, ApiError> {
         let invalid = || {
-            Failure::BadRequest("continue key is not valid: it must be one that a list of this kind gave".to_owned())
+            ApiError::BadRequest("continue key is not valid: it must be one that a list of this kind gave".to_owned())
         };
         let bytes = URL_SAFE_NO_PAD.decode(text).or(Err(invalid()))?;
         let mut parts = bytes.splitn(3, |byte| *byte == b':');
-        let mut number = || -> Result<Option<u64>, Failure> {
+        let mut number = || -> Result<Option<u64>, ApiError> {
             let text = std::str::from_utf8(parts.next().ok_or_else(invalid)?).or(Err(invalid()))?;
             if text.is_empty() { Ok(None) } else { text.parse().map(Some).or(Err(invalid())) }
         };

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::call::Call;
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::conversion_memo::ConversionMemo;
 
 /// The field manager of one request.
@@ -72,7 +72,7 @@ impl<'a> Manager<'a> {
     ///
     /// # Errors
     /// 409 with a cause for each field that another manager owns; the other errors of upstream's apply.
-    pub(crate) fn apply(&self, live: Option<&Value>, applied: &Value, force: bool) -> Result<Value, Failure> {
+    pub(crate) fn apply(&self, live: Option<&Value>, applied: &Value, force: bool) -> Result<Value, ApiError> {
         Ok(self.writer().apply(live, applied, forced(force))?)
     }
 
@@ -86,19 +86,19 @@ impl<'a> Manager<'a> {
         (object, mut scale): (&Value, Value),
         applied: &Value,
         force: bool,
-    ) -> Result<Value, Failure> {
+    ) -> Result<Value, ApiError> {
         let versions = self.call.kind.custom().into_iter().flat_map(|custom| custom.versions.iter());
         let places: Vec<(&str, Vec<&str>)> = versions.map(place_of_replicas).collect();
         let paths: Vec<(&str, &[&str])> = places.iter().map(|(version, path)| (*version, &**path)).collect();
         let entries = object["metadata"].get(MANAGED_FIELDS);
         let scaled = Scaled { entries, api_version: &self.versions.api_version, paths: &paths };
-        set_entries(&mut scale, scaled.to_scale().map_err(Failure::Unknown)?);
+        set_entries(&mut scale, scaled.to_scale().map_err(ApiError::Unknown)?);
         let (shape, api_version, ignored) = (Shape::Type(&SCALE), "autoscaling/v1", Set::new());
         let versions = OneVersion { api_version, shape };
         let writer =
             Writer { shape, api_version, kind: SCALE.name, ignored: &ignored, versions: &versions, ..self.writer() };
         let mut scale = writer.apply(Some(&scale), applied, forced(force))?;
-        let entries = scaled.to_object(scale["metadata"].get(MANAGED_FIELDS)).map_err(Failure::Unknown)?;
+        let entries = scaled.to_object(scale["metadata"].get(MANAGED_FIELDS)).map_err(ApiError::Unknown)?;
         set_entries(&mut scale, entries);
         Ok(scale)
     }

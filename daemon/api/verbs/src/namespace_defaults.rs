@@ -5,14 +5,14 @@ use hanse_base::random::Random;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::stored_object;
 
 /// Name of the ConfigMap in every namespace that holds the certificates with which clients verify this API.
 const ROOT_CA: &str = "kube-root-ca.crt";
 
 /// The inputs for building a namespace's default objects.
-pub struct Beginning<'a> {
+pub struct NamespaceTemplate<'a> {
     /// The logical cluster of the namespaces.
     pub cluster: &'a ClusterId,
     /// The CA certificates in PEM. If empty, no ConfigMap is created.
@@ -39,12 +39,12 @@ pub struct Plain<'a> {
     pub fields: &'a str,
 }
 
-impl Beginning<'_> {
+impl NamespaceTemplate<'_> {
     /// The service account `default`, and the ConfigMap with the API's CA certificates.
     ///
     /// # Errors
     /// An object exceeds a size limit.
-    pub fn objects(&self, namespace: &str, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
+    pub fn objects(&self, namespace: &str, random: &dyn Random) -> Result<Vec<(Key, Draft)>, ApiError> {
         let core = || Plain { api_version: "v1", namespace, ..Plain::default() };
         let account = Plain { resource: "serviceaccounts", kind: "ServiceAccount", name: "default", ..core() };
         let mut objects = vec![self.object(&account, random)?];
@@ -66,10 +66,10 @@ impl Beginning<'_> {
     ///
     /// # Errors
     /// Only when the object breaks a limit.
-    pub fn object(&self, plain: &Plain<'_>, random: &dyn Random) -> Result<(Key, Draft), Failure> {
+    pub fn object(&self, plain: &Plain<'_>, random: &dyn Random) -> Result<(Key, Draft), ApiError> {
         let Plain { resource, kind, api_version, namespace, name, label, annotation, fields } = *plain;
         let key = Key::new(resource, self.cluster, namespace, name);
-        let key = key.map_err(|error| Failure::Internal(error.to_string()))?;
+        let key = key.map_err(|error| ApiError::Internal(error.to_string()))?;
         let mut text = String::with_capacity(512 + fields.len());
         text.extend([
             r#"{"kind":""#,
@@ -83,7 +83,7 @@ impl Beginning<'_> {
             text.extend([r#","namespace":"#, &quoted(namespace)]);
         }
         text.extend([r#","uid":""#, &stored_object::uuid(random), r#"","resourceVersion":""#]);
-        let revision_at = u32::try_from(text.len()).map_err(|error| Failure::Internal(error.to_string()))?;
+        let revision_at = u32::try_from(text.len()).map_err(|error| ApiError::Internal(error.to_string()))?;
         text.extend([r#"","creationTimestamp":"#, &quoted(self.now)]);
         if let Some((key, value)) = label {
             text.extend([r#","labels":{"#, &quoted(key), ":", &quoted(value), "}"]);

@@ -14,20 +14,20 @@ use crate::body::agree_on_namespace;
 use crate::call::Call;
 use crate::change::change_or_create;
 use crate::default_role;
-use crate::form::Form;
-use crate::write::Wanted;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use crate::response_format::ResponseFormat;
+use crate::write::Desired;
+use hanse_api_http::body::Response;
 use hanse_api_http::negotiate;
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::Failure;
+use hanse_api_http::response;
+use hanse_api_http::status::ApiError;
 
 /// Applies the patch in the body to the object.
-pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
+pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
     if negotiate::is_apply(call.header(CONTENT_TYPE)) {
         return crate::server_side_apply::apply(call, body).await;
     }
-    let form = Form::of(call)?;
+    let form = ResponseFormat::of(call)?;
     Patch::type_of(call)?;
     let options = WriteOptions::parse(call.query, "PatchOptions")?;
     let name = call.name()?;
@@ -35,14 +35,14 @@ pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Answer, Failur
     let compute = |old: &Value| patch.compute(call, old);
     let new = || patch.compute(call, &default_role::instead(call, name)?);
     let (_, changed) = change_or_create(call, name, &options, compute, new).await?;
-    let mut answer = form.object(StatusCode::OK, &changed.bytes)?;
-    answer::warn(&mut answer, &changed.warnings);
-    Ok(answer)
+    let mut response = form.object(StatusCode::OK, &changed.bytes)?;
+    response::warn(&mut response, &changed.warnings);
+    Ok(response)
 }
 
 /// The error for a patch that applied but whose result is not an object of the kind. As upstream, it is 422, not 400.
-pub(crate) fn misfit(patched: &Value, error: &DecodeError) -> Failure {
-    Failure::invalid("", "", "", vec![Cause::invalid("patch", &patched.to_string(), error.why())])
+pub(crate) fn misfit(patched: &Value, error: &DecodeError) -> ApiError {
+    ApiError::invalid("", "", "", vec![Cause::invalid("patch", &patched.to_string(), error.why())])
 }
 
 /// A parsed patch.
@@ -57,7 +57,7 @@ impl Patch {
     ///
     /// # Errors
     /// 415 for a type that the kind does not support.
-    pub fn type_of(call: &Call<'_>) -> Result<PatchType, Failure> {
+    pub fn type_of(call: &Call<'_>) -> Result<PatchType, ApiError> {
         let types = PatchType::of(call.kind);
         let allowed: Vec<negotiate::PatchType> = types
             .iter()
@@ -70,14 +70,14 @@ impl Patch {
             .collect();
         let media_type = negotiate::patch(call.header(CONTENT_TYPE), &allowed)?.media_type();
         let patch_type = PatchType::from_content_type(media_type);
-        patch_type.ok_or_else(|| Failure::UnsupportedMediaType(format!("{media_type} is not served")))
+        patch_type.ok_or_else(|| ApiError::UnsupportedMediaType(format!("{media_type} is not served")))
     }
 
     /// Parses the body according to its media type.
     ///
     /// # Errors
     /// 415 for a type that the kind does not support, 400 for a malformed patch.
-    pub fn parse(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, Failure> {
+    pub fn parse(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, ApiError> {
         let validation = options.field_validation;
         Ok(Self { parsed: parse_body(Self::type_of(call)?, body, validation)?, validation })
     }
@@ -91,7 +91,7 @@ impl Patch {
     ///
     /// # Errors
     /// The patch does not apply, or its result is not an object of the kind.
-    pub fn compute(&self, call: &Call<'_>, old: &Value) -> Result<Wanted, Failure> {
+    pub fn compute(&self, call: &Call<'_>, old: &Value) -> Result<Desired, ApiError> {
         let seen = from_stored(call.kind, old.clone());
         let patched = apply(call.kind, &seen, &self.parsed)?;
         // Upstream finds no name in a result without `apiVersion` and `kind`, as after a replacement of the path "".
@@ -107,6 +107,6 @@ impl Patch {
         agree_on_namespace(call, &mut object)?;
         agree_on_name(&object, call.name()?)?;
         let warnings = self.parsed.warnings.iter().cloned().chain(decoded.warnings).collect();
-        Ok(Wanted { object, warnings, managed: false })
+        Ok(Desired { object, warnings, managed: false })
     }
 }

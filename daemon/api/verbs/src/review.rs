@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::body::decoded;
 use crate::call::Call;
-use crate::form::Form;
+use crate::response_format::ResponseFormat;
 use crate::token_review;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::Rights;
@@ -22,15 +22,15 @@ use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::policy::Policy;
 use hanse_api_authz::rule::{Action, Rule};
 use hanse_api_export::maximum;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::headers::DEEP_REVIEW;
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::Failure;
+use hanse_api_http::response;
+use hanse_api_http::status::ApiError;
 
 /// Evaluates the review in the body.
-pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
     let (mut review, warnings) = decoded(call, &body, options.field_validation)?;
     let mut causes = Vec::new();
@@ -51,30 +51,30 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
         "SubjectAccessReview" | "LocalSubjectAccessReview" => {
             access(call, &User::from_json(&review["spec"], "user"), &review["spec"]).await?
         }
-        other => return Err(Failure::Internal(format!("{other} is no review"))),
+        other => return Err(ApiError::Internal(format!("{other} is no review"))),
     };
     if !causes.is_empty() {
-        return Err(Failure::invalid(&call.kind.group, &call.kind.kind, "", causes));
+        return Err(ApiError::invalid(&call.kind.group, &call.kind.kind, "", causes));
     }
     review["status"] = status;
     // Put the fields in the order of the kind's table, as in every response.
     let review =
         hanse_schema::decode::redecode(call.kind, &review, hanse_schema::decode::FieldValidation::Ignore)?.value;
-    let mut answer = form.object(StatusCode::CREATED, &Bytes::from(review.to_string()))?;
-    answer::warn(&mut answer, &warnings);
-    answer::warn(&mut answer, &validate::warnings(call.kind, &review, None));
-    Ok(answer)
+    let mut response = form.object(StatusCode::CREATED, &Bytes::from(review.to_string()))?;
+    response::warn(&mut response, &warnings);
+    response::warn(&mut response, &validate::warnings(call.kind, &review, None));
+    Ok(response)
 }
 
-async fn policy(call: &Call<'_>) -> Result<Arc<Policy>, Failure> {
-    call.services.policies.of(call.cluster.ok_or(Failure::MethodNotServed)?, call.user, Freshness::Newest).await
+async fn policy(call: &Call<'_>) -> Result<Arc<Policy>, ApiError> {
+    call.services.policies.of(call.cluster.ok_or(ApiError::MethodNotServed)?, call.user, Freshness::Newest).await
 }
 
 /// The status of an access review: whether the user may perform the action in `spec`.
-async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Failure> {
+async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, ApiError> {
     let is_deep = call.header(DEEP_REVIEW) == Some(b"true");
     if is_deep && !call.user.is_master() {
-        return Err(Failure::forbidden(call.subject(""), "deep reviews are for system:masters"));
+        return Err(ApiError::forbidden(call.subject(""), "deep reviews are for system:masters"));
     }
     let action = match spec.get("nonResourceAttributes") {
         Some(asked) => Action::on_path(text(&asked["verb"]), text(&asked["path"])),
@@ -91,9 +91,8 @@ async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Fai
     if !(is_public || if is_deep { rights.grant(&action) } else { rights.allow(&action) }) {
         return Ok(json!({"allowed": false}));
     }
-    if let Some(definition) =
-        call.services.definitions.key(&call.home.view(), &policy.cluster, (action.group, action.resource))
-        && let Err(failure) = maximum::check(call.services, &definition, user, policy.cluster.as_str(), &action).await
+    if let Some(crd) = call.services.crds.key(&call.home.read_local(), &policy.cluster, (action.group, action.resource))
+        && let Err(failure) = maximum::check(call.services, &crd, user, policy.cluster.as_str(), &action).await
     {
         return Ok(json!({"allowed": false, "reason": failure.message()}));
     }
@@ -104,7 +103,7 @@ async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Fai
 }
 
 /// The status of a rules review: all permissions of the requesting user in a namespace.
-async fn rules(call: &Call<'_>, namespace: &str) -> Result<Value, Failure> {
+async fn rules(call: &Call<'_>, namespace: &str) -> Result<Value, ApiError> {
     let policy = policy(call).await?;
     let (mut on_resources, mut on_paths) = (Vec::new(), Vec::new());
     for Rule { verbs, groups, resources, names, paths } in Rights::of(call.user, &policy).rules(namespace) {

@@ -17,70 +17,70 @@ use crate::body::agree_on_name;
 use crate::body::sent;
 use crate::call::Call;
 use crate::change::change;
-use crate::form::Form;
 use crate::get;
 use crate::managed_fields::set_entries;
 use crate::patch::misfit;
-use crate::server_side_apply::Applied;
-use crate::write::Wanted;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use crate::response_format::ResponseFormat;
+use crate::server_side_apply::ApplyPatch;
+use crate::write::Desired;
+use hanse_api_http::body::Response;
 use hanse_api_http::negotiate;
-use hanse_api_http::query::{WantedRevision, WriteOptions};
+use hanse_api_http::query::{RequestedRevision, WriteOptions};
 use hanse_api_http::request::Verb;
 use hanse_api_http::request_body::RequestBody;
-use hanse_api_http::status::Failure;
-use hanse_api_kinds::scale::{dotted, of, set, wanted};
+use hanse_api_http::response;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::scale::{desired, dotted, of, set};
 use hanse_api_kinds::stored_object::parsed;
 
 /// Serves a request for the `scale` subresource.
-pub(crate) async fn answer(call: &Call<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
-    let scale = call.kind.scale.as_ref().ok_or(Failure::NoSuchPath)?;
+pub(crate) async fn respond(call: &Call<'_>, body: &mut RequestBody) -> Result<Response, ApiError> {
+    let scale = call.kind.scale.as_ref().ok_or(ApiError::NoSuchPath)?;
     match call.path.verb {
         Verb::Get => read(call, scale).await,
         Verb::Update => update(call, scale, body.read().await?).await,
         Verb::Patch => patch(call, scale, body.read().await?).await,
-        _ => Err(Failure::MethodNotServed),
+        _ => Err(ApiError::MethodNotServed),
     }
 }
 
-async fn read(call: &Call<'_>, scale: &Scale) -> Result<Answer, Failure> {
-    let form = Form::of_own_type(call)?;
+async fn read(call: &Call<'_>, scale: &Scale) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of_own_type(call)?;
     let name = call.name()?;
     let key = call.key(name)?;
-    let state = get::state(call, WantedRevision::parse(call.query.text("resourceVersion"))?).await?;
-    let object = state.get(&key).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
+    let state = get::state(call, RequestedRevision::parse(call.query.text("resourceVersion"))?).await?;
+    let object = state.get(&key).ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
     call.expect_visible(&key, object)?;
     shown(&form, scale, &call.view.value(object).await?)
 }
 
-async fn update(call: &Call<'_>, scale: &Scale, body: Bytes) -> Result<Answer, Failure> {
+async fn update(call: &Call<'_>, scale: &Scale, body: Bytes) -> Result<Response, ApiError> {
     let options = WriteOptions::parse(call.query, "UpdateOptions")?;
     let (object, warnings) = sent(call, &SCALE, &body, options.field_validation)?;
-    write(call, scale, &options, |_| Ok(Wanted { object: object.clone(), warnings: warnings.clone(), managed: false }))
+    write(call, scale, &options, |_| Ok(Desired { object: object.clone(), warnings: warnings.clone(), managed: false }))
         .await
 }
 
-async fn patch(call: &Call<'_>, scale: &Scale, body: Bytes) -> Result<Answer, Failure> {
+async fn patch(call: &Call<'_>, scale: &Scale, body: Bytes) -> Result<Response, ApiError> {
     let allowed = [negotiate::PatchType::Json, negotiate::PatchType::Merge, negotiate::PatchType::Apply];
     let patch_type = negotiate::patch(call.header(CONTENT_TYPE), &allowed)?;
     if patch_type == negotiate::PatchType::Apply {
         let options = WriteOptions::parse_apply(call.query)?;
-        let applied = Applied::read(call, &body, &options)?;
+        let applied = ApplyPatch::read(call, &body, &options)?;
         return write(call, scale, &options, |old| applied.onto_scale(call, (old, to_change(scale, old)?), &options))
             .await;
     }
     let media_type = patch_type.media_type();
     let options = WriteOptions::parse(call.query, "PatchOptions")?;
     let Some(patch_type) = PatchType::from_content_type(media_type) else {
-        return Err(Failure::UnsupportedMediaType(format!("{media_type} is not served")));
+        return Err(ApiError::UnsupportedMediaType(format!("{media_type} is not served")));
     };
     let patch = parse_body(patch_type, &body, options.field_validation)?;
     write(call, scale, &options, |old| {
         let patched = apply(&SCALE, &to_change(scale, old)?, &patch)?;
         let decoded = redecode(&SCALE, &patched, options.field_validation).map_err(|error| misfit(&patched, &error))?;
         let warnings = patch.warnings.iter().cloned().chain(decoded.warnings).collect();
-        Ok(Wanted { object: decoded.value, warnings, managed: false })
+        Ok(Desired { object: decoded.value, warnings, managed: false })
     })
     .await
 }
@@ -90,22 +90,22 @@ async fn write(
     call: &Call<'_>,
     scale: &Scale,
     options: &WriteOptions,
-    mut scaled: impl FnMut(&Value) -> Result<Wanted, Failure> + Send,
-) -> Result<Answer, Failure> {
-    let form = Form::of_own_type(call)?;
+    mut scaled: impl FnMut(&Value) -> Result<Desired, ApiError> + Send,
+) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of_own_type(call)?;
     let name = call.name()?;
     let compute = |old: &Value| {
-        let Wanted { object: sent, warnings, managed } = scaled(old)?;
+        let Desired { object: sent, warnings, managed } = scaled(old)?;
         if sent["spec"]["replicas"] == ABSENT {
             let field = dotted(&scale.spec_replicas);
-            return Err(Failure::BadRequest(format!("the spec replicas field {field:?} cannot be empty")));
+            return Err(ApiError::BadRequest(format!("the spec replicas field {field:?} cannot be empty")));
         }
         agree_on_name(&sent, name)?;
         let replicas = &sent["spec"]["replicas"];
         if replicas.as_i64().is_some_and(|number| number < 0) {
             let field = dotted(&scale.spec_replicas);
             let cause = Cause::invalid_value(&field, Some(replicas), "should be a non-negative integer");
-            return Err(Failure::invalid(&call.kind.group, &call.kind.kind, name, vec![cause]));
+            return Err(ApiError::invalid(&call.kind.group, &call.kind.kind, name, vec![cause]));
         }
         let mut object = old.clone();
         set(&mut object, &scale.spec_replicas, sent["spec"]["replicas"].clone())?;
@@ -120,19 +120,19 @@ async fn write(
                 }
             }
         }
-        Ok(Wanted { object, warnings, managed })
+        Ok(Desired { object, warnings, managed })
     };
     let changed = change(call, name, options, compute).await?;
-    let changed = changed.ok_or_else(|| Failure::NotFound(call.subject(name)))?;
-    let mut answer = shown(&form, scale, &parsed(&changed.bytes)?)?;
-    answer::warn(&mut answer, &changed.warnings);
-    Ok(answer)
+    let changed = changed.ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
+    let mut response = shown(&form, scale, &parsed(&changed.bytes)?)?;
+    response::warn(&mut response, &changed.warnings);
+    Ok(response)
 }
 
-fn shown(form: &Form, scale: &Scale, object: &Value) -> Result<Answer, Failure> {
-    if wanted(scale, object)?.is_none() {
+fn shown(form: &ResponseFormat, scale: &Scale, object: &Value) -> Result<Response, ApiError> {
+    if desired(scale, object)?.is_none() {
         let field = dotted(&scale.spec_replicas);
-        return Err(Failure::Internal(format!("the spec replicas field {field:?} does not exist")));
+        return Err(ApiError::Internal(format!("the spec replicas field {field:?} does not exist")));
     }
     let json = Bytes::from(of(scale, object).to_string());
     form.typed(StatusCode::OK, (&autoscaling::SCALE, ("autoscaling/v1", "Scale")), json)
@@ -140,9 +140,9 @@ fn shown(form: &Form, scale: &Scale, object: &Value) -> Result<Answer, Failure> 
 
 /// The Scale to patch or apply to. A missing replica count is marked as absent, so that a patch that omits it does not
 /// set it to 0.
-fn to_change(scale: &Scale, object: &Value) -> Result<Value, Failure> {
+fn to_change(scale: &Scale, object: &Value) -> Result<Value, ApiError> {
     let mut value = of(scale, object);
-    if wanted(scale, object)?.is_none() {
+    if desired(scale, object)?.is_none() {
         value["spec"]["replicas"] = ABSENT.into();
     }
     Ok(value)

@@ -13,7 +13,7 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 
 use hanse_api_context::Context;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::{Claim, Reach};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::view::View;
@@ -53,9 +53,9 @@ impl Selection {
     ///
     /// # Errors
     /// 400 with the parse error.
-    pub fn parse(kind: &Kind, label_selector: &str, field_selector: &str) -> Result<Self, Failure> {
-        let labels = label::Selector::parse(label_selector).map_err(Failure::BadRequest)?;
-        let fields = field::Selector::parse(kind, field_selector).map_err(Failure::BadRequest)?;
+    pub fn parse(kind: &Kind, label_selector: &str, field_selector: &str) -> Result<Self, ApiError> {
+        let labels = label::Selector::parse(label_selector).map_err(ApiError::BadRequest)?;
+        let fields = field::Selector::parse(kind, field_selector).map_err(ApiError::BadRequest)?;
         let of_key = |term: &str| {
             let label = term.split(['=', '!']).next().unwrap_or_default();
             matches!(label, "metadata.name" | "metadata.namespace")
@@ -106,7 +106,7 @@ impl Selection {
     ///
     /// # Errors
     /// A conversion failed.
-    pub(crate) async fn chosen(&self, view: &View, mut objects: Objects) -> Result<Objects, Failure> {
+    pub(crate) async fn chosen(&self, view: &View, mut objects: Objects) -> Result<Objects, ApiError> {
         objects.retain(|(key, object)| {
             if self.tells(view, object) {
                 self.wants(key, object)

@@ -10,40 +10,40 @@ use crate::body::agree_on_name;
 use crate::body::agree_on_namespace;
 use crate::call::Call;
 use crate::change::change_or_create;
-use crate::form::Form;
 use crate::managed_fields::Manager;
-use crate::write::Wanted;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use crate::response_format::ResponseFormat;
+use crate::write::Desired;
+use hanse_api_http::body::Response;
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::Failure;
+use hanse_api_http::response;
+use hanse_api_http::status::ApiError;
 use hanse_api_http::yaml;
 
 /// Merges the applied configuration into the object, or creates the object.
-pub(crate) async fn apply(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn apply(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let options = WriteOptions::parse_apply(call.query)?;
     let name = call.name()?;
-    let applied = Applied::read(call, &body, &options)?;
+    let applied = ApplyPatch::read(call, &body, &options)?;
     let compute = |old: &Value| applied.onto(call, Some(old), &options);
     let new = || match call.part.segment() {
-        Some(_) => Err(Failure::NotFound(call.subject(name))),
+        Some(_) => Err(ApiError::NotFound(call.subject(name))),
         None => applied.anew(call, &options),
     };
     let (status, written) = change_or_create(call, name, &options, compute, new).await?;
-    let mut answer = form.object(status, &written.bytes)?;
-    answer::warn(&mut answer, &written.warnings);
-    Ok(answer)
+    let mut response = form.object(status, &written.bytes)?;
+    response::warn(&mut response, &written.warnings);
+    Ok(response)
 }
 
 /// The error for an apply with a uid when the object does not exist. The uid forbids creating another.
-fn missing(call: &Call<'_>, name: &str, uid: &str) -> Failure {
+fn missing(call: &Call<'_>, name: &str, uid: &str) -> ApiError {
     let why = format!("uid mismatch: the provided object specified uid {uid}, and no existing object was found");
-    Failure::Conflict(call.subject(name), why)
+    ApiError::Conflict(call.subject(name), why)
 }
 
 /// Parses the body and fills in its name from the path. Also returns its duplicate keys.
-fn read(call: &Call<'_>, body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
+fn read(call: &Call<'_>, body: &[u8]) -> Result<(Value, Vec<String>), ApiError> {
     let (mut applied, duplicates) = yaml::applied(body)?;
     if !applied["metadata"].is_object() {
         applied["metadata"] = Value::Object(serde_json::Map::new());
@@ -88,18 +88,18 @@ fn keep_nulls(applied: &Value, merged: &Value, decoded: &mut Value) {
 }
 
 /// A parsed apply configuration.
-pub struct Applied {
+pub struct ApplyPatch {
     applied: Value,
     /// Problems with the body that do not reject it.
     warnings: Vec<String>,
 }
 
-impl Applied {
+impl ApplyPatch {
     /// Parses a body.
     ///
     /// # Errors
     /// The body is not an object, or not the one that the path names.
-    pub fn read(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, Failure> {
+    pub fn read(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, ApiError> {
         let (applied, duplicates) = read(call, body)?;
         let warnings = yaml::applied_duplicates(duplicates, options.field_validation)?;
         Ok(Self { applied, warnings })
@@ -114,7 +114,7 @@ impl Applied {
     ///
     /// # Errors
     /// Another manager owns a field, or the result is not an object of the kind.
-    pub fn onto(&self, call: &Call<'_>, live: Option<&Value>, options: &WriteOptions) -> Result<Wanted, Failure> {
+    pub fn onto(&self, call: &Call<'_>, live: Option<&Value>, options: &WriteOptions) -> Result<Desired, ApiError> {
         let manager = Manager::new(call, options);
         // Events are applied in the form in which they are stored.
         let applied = applied_to_stored(call.kind, self.applied.clone());
@@ -125,7 +125,7 @@ impl Applied {
             keep_nulls(&applied, &merged, &mut decoded.value);
         }
         let warnings = self.warnings.iter().cloned().chain(decoded.warnings).collect();
-        Ok(Wanted { object: decoded.value, warnings, managed: true })
+        Ok(Desired { object: decoded.value, warnings, managed: true })
     }
 
     /// Merges the configuration into the Scale of a stored object, with [`Manager::apply_scale`].
@@ -137,19 +137,19 @@ impl Applied {
         call: &Call<'_>,
         live: (&Value, Value),
         options: &WriteOptions,
-    ) -> Result<Wanted, Failure> {
+    ) -> Result<Desired, ApiError> {
         let object = Manager::new(call, options).apply_scale(live, &self.applied, options.force)?;
-        Ok(Wanted { object, warnings: self.warnings.clone(), managed: true })
+        Ok(Desired { object, warnings: self.warnings.clone(), managed: true })
     }
 
     /// Builds the object to create when none exists.
     ///
     /// # Errors
     /// Those of `onto`; 409 if the body has the uid of an object that no longer exists.
-    pub fn anew(&self, call: &Call<'_>, options: &WriteOptions) -> Result<Wanted, Failure> {
-        let wanted = self.onto(call, None, options)?;
-        match metadata::uid(&wanted.object) {
-            "" => Ok(wanted),
+    pub fn anew(&self, call: &Call<'_>, options: &WriteOptions) -> Result<Desired, ApiError> {
+        let desired = self.onto(call, None, options)?;
+        match metadata::uid(&desired.object) {
+            "" => Ok(desired),
             uid => Err(missing(call, call.name()?, uid)),
         }
     }

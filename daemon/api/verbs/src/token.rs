@@ -18,19 +18,19 @@ use serde_json::Value;
 
 use crate::body::{agree_on_namespace, sent};
 use crate::call::Call;
-use crate::form::Form;
+use crate::response_format::ResponseFormat;
 use crate::write::check_unstored;
 use hanse_api_admission::Operation;
 use hanse_api_authn::token::{Grant, Issuer, Reference};
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::response;
+use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::stored_object;
 
 /// Signs the token that the body asks for.
-pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of_own_type(call)?;
+pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of_own_type(call)?;
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
     let (mut request, mut warnings) = sent(call, &TOKEN_REQUEST, &body, options.field_validation)?;
     default::defaults(&TOKEN_REQUEST, &mut request);
@@ -38,7 +38,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     let uid = metadata::uid(&request).to_owned();
     let mut new = Operation::create(request, options.dry_run);
     let issuer = call.services.expect_issuer()?;
-    let state = call.home.read().await?;
+    let state = call.home.read_linearizable().await?;
     let validate = |request: &mut Value| {
         set(request, "uid", &uid);
         let account = account(call, &state, request)?;
@@ -55,35 +55,35 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Answer, Failu
     let request = redecode(&TOKEN_REQUEST, &request, FieldValidation::Ignore)?.value;
     let (version, kind) = (TOKEN_REQUEST.api_version(), &*TOKEN_REQUEST.kind);
     let written = (&authentication::TOKEN_REQUEST, (&*version, kind));
-    let mut answer = form.typed(StatusCode::CREATED, written, Bytes::from(request.to_string()))?;
-    answer::warn(&mut answer, &warnings);
-    Ok(answer)
+    let mut response = form.typed(StatusCode::CREATED, written, Bytes::from(request.to_string()))?;
+    response::warn(&mut response, &warnings);
+    Ok(response)
 }
 
 /// The service account that the path names. The request's name and uid, if set, must match it.
-fn account(call: &Call<'_>, state: &State, request: &Value) -> Result<Reference, Failure> {
+fn account(call: &Call<'_>, state: &State, request: &Value) -> Result<Reference, ApiError> {
     let name = call.name()?;
     let own = metadata::name(request);
     if !own.is_empty() && own != name {
         let rule = "must match the service account name if specified";
         return Err(invalid(name, vec![Cause::invalid("metadata.name", own, rule)]));
     }
-    let object = state.get(&call.key(name)?).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
+    let object = state.get(&call.key(name)?).ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
     let account = reference(name, object);
-    let wanted = metadata::uid(request);
-    if !wanted.is_empty() && wanted != account.uid {
+    let desired = metadata::uid(request);
+    if !desired.is_empty() && desired != account.uid {
         let why = format!(
-            "the UID in the token request ({wanted}) does not match the UID of the service account ({})",
+            "the UID in the token request ({desired}) does not match the UID of the service account ({})",
             account.uid
         );
         let subject = Subject::new(&TOKEN_REQUEST.group, &TOKEN_REQUEST.kind, name);
-        return Err(Failure::Conflict(subject, why));
+        return Err(ApiError::Conflict(subject, why));
     }
     Ok(account)
 }
 
-fn invalid(name: &str, causes: Vec<Cause>) -> Failure {
-    Failure::invalid(&TOKEN_REQUEST.group, &TOKEN_REQUEST.kind, name, causes)
+fn invalid(name: &str, causes: Vec<Cause>) -> ApiError {
+    ApiError::invalid(&TOKEN_REQUEST.group, &TOKEN_REQUEST.kind, name, causes)
 }
 
 fn reference(name: &str, object: &Arc<Object>) -> Reference {
@@ -109,17 +109,19 @@ fn set(request: &mut Value, field: &str, text: &str) {
 
 /// The Secret that the token is bound to. Upstream also binds tokens to Pods and Nodes, which this server does not
 /// have.
-fn bound(call: &Call<'_>, state: &State, wanted: &Value) -> Result<Option<Reference>, Failure> {
-    if wanted.is_null() {
+fn bound(call: &Call<'_>, state: &State, desired: &Value) -> Result<Option<Reference>, ApiError> {
+    if desired.is_null() {
         return Ok(None);
     }
-    let text = |field: &str| wanted[field].as_str().unwrap_or_default();
+    let text = |field: &str| desired[field].as_str().unwrap_or_default();
     let (group, version) = text("apiVersion").split_once('/').unwrap_or(("", text("apiVersion")));
     let (kind, name, uid) = (text("kind"), text("name"), text("uid"));
     if (group, kind) != ("", "Secret") {
-        return Err(Failure::BadRequest(format!("cannot bind token to object of type {group}/{version}, Kind={kind}")));
+        return Err(ApiError::BadRequest(format!(
+            "cannot bind token to object of type {group}/{version}, Kind={kind}"
+        )));
     }
-    let missing = || Failure::NotFound(Subject::new("", "secrets", name));
+    let missing = || ApiError::NotFound(Subject::new("", "secrets", name));
     let (cluster, namespace) = call.cluster.zip(call.path.namespace.as_deref()).ok_or_else(missing)?;
     let key = Key::new("secrets", cluster, namespace, name).ok().ok_or_else(missing)?;
     let secret = reference(name, state.get(&key).ok_or_else(missing)?);
@@ -127,7 +129,7 @@ fn bound(call: &Call<'_>, state: &State, wanted: &Value) -> Result<Option<Refere
         let why = format!(
             "the UID in the bound object reference ({uid}) does not match the UID in record. The object might have been deleted and then recreated"
         );
-        return Err(Failure::Conflict(Subject::new(group, kind, name), why));
+        return Err(ApiError::Conflict(Subject::new(group, kind, name), why));
     }
     Ok(Some(secret))
 }
@@ -139,8 +141,8 @@ fn grant(
     account: Reference,
     secret: Option<Reference>,
     request: &mut Value,
-) -> Result<(), Failure> {
-    let missing = || Failure::NotFound(call.subject(&account.name));
+) -> Result<(), ApiError> {
+    let missing = || ApiError::NotFound(call.subject(&account.name));
     let (cluster, namespace) = call.cluster.zip(call.path.namespace.as_deref()).ok_or_else(missing)?;
     let now_ms = call.now_ms();
     let seconds = request["spec"]["expirationSeconds"].as_u64().unwrap_or_default();

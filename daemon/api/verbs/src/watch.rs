@@ -10,7 +10,7 @@
 //! the history window, and gets 410.
 
 mod consumers;
-mod definition;
+mod crd;
 
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
@@ -23,36 +23,36 @@ use hanse_base::net::BoxFuture;
 use hanse_schema::protobuf;
 use hanse_schema::types::meta::STATUS;
 use hanse_store::history::{Compacted, Event, EventKind};
-use hanse_store::hub::{Batch, Subscription};
 use hanse_store::key::Key;
 use hanse_store::line;
 use hanse_store::object::Object;
 use hanse_store::state::State;
+use hanse_store::watch_hub::{Batch, Subscription};
 use http::header::{CONTENT_TYPE, HeaderValue};
 use tokio::time::{Instant, Sleep};
 
 use crate::call::Call;
-use crate::form::Form;
 use crate::get;
+use crate::response_format::ResponseFormat;
 use crate::selection::{Selection, is_across_consumers};
 use consumers::Consumers;
-use definition::{Change, Definition};
+use crd::{Change, Crd};
 use hanse_api_context::metrics::WatchEnd;
-use hanse_api_context::services::{Services, Slot};
-use hanse_api_http::answer::STATUS_KIND;
-use hanse_api_http::body::{Answer, Body, BodyError};
-use hanse_api_http::derived::Derived;
-use hanse_api_http::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_PATIENCE, WATCH_PATIENCE};
+use hanse_api_context::services::{ConcurrencyPermit, Services};
+use hanse_api_http::body::{Body, BodyError, Response};
+use hanse_api_http::derived::DerivedCache;
+use hanse_api_http::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_TIMEOUT, WATCH_TIMEOUT};
 use hanse_api_http::negotiate::Format;
-use hanse_api_http::query::{ListOptions, WantedRevision};
-use hanse_api_http::status::Failure;
+use hanse_api_http::query::{ListOptions, RequestedRevision};
+use hanse_api_http::response::STATUS_KIND;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster;
 use hanse_api_kinds::table::{INITIAL_EVENTS_END, ShapedAs, Shaper};
 use hanse_api_kinds::view::View;
 
 /// Opens the stream.
-pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
-    let form = Form::of_watch(call)?;
+pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of_watch(call)?;
     let options = ListOptions::parse(call.query, true)?;
     let mut fields = options.field_selector.clone();
     if let Some(name) = &call.path.name {
@@ -62,10 +62,10 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
     }
     let selection = Selection::parse(call.kind, &options.label_selector, &fields)?.within(call.claim);
     let (selection, selected) = {
-        let view = call.home.view();
+        let view = call.home.read_local();
         (selection.of_active(call, &view), view.revision())
     };
-    let slot = Slot::watch(call.services)?;
+    let slot = ConcurrencyPermit::watch(call.services)?;
     let media_type = form.accepted.format.stream_media_type();
     let lines = Lines {
         kind_line: kind_line(call),
@@ -76,17 +76,17 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
         services: Arc::clone(call.services),
     };
     let streamed = |body| {
-        let mut answer = Answer::new(body);
-        answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
-        answer
+        let mut response = Response::new(body);
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+        response
     };
     let (state, start) = match Start::find(call, &options).await {
-        Err(Failure::TooLargeResourceVersion { .. })
-            if options.timeout.is_some_and(|time| time <= REVISION_PATIENCE) =>
+        Err(ApiError::TooLargeResourceVersion { .. })
+            if options.timeout.is_some_and(|time| time <= REVISION_TIMEOUT) =>
         {
             return Ok(streamed(Body::empty()));
         }
-        Err(failure @ (Failure::TooLargeResourceVersion { .. } | Failure::Expired(_))) => {
+        Err(failure @ (ApiError::TooLargeResourceVersion { .. } | ApiError::Expired(_))) => {
             return Ok(streamed(Body::whole(lines.error(&failure))));
         }
         found => found?,
@@ -96,9 +96,9 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
     let initial = match start {
         Start::WithInitial { .. } => {
             let by_view = selection.needs_view(&call.view);
-            let wanted = state.list(&scope, None).filter(|(key, object)| by_view || selection.wants(key, object));
-            let wanted = wanted.map(|(key, object)| (key.clone(), Arc::clone(object))).collect();
-            if by_view { selection.chosen(&call.view, wanted).await? } else { wanted }
+            let desired = state.list(&scope, None).filter(|(key, object)| by_view || selection.wants(key, object));
+            let desired = desired.map(|(key, object)| (key.clone(), Arc::clone(object))).collect();
+            if by_view { selection.chosen(&call.view, desired).await? } else { desired }
         }
         Start::After(_) => Vec::new(),
     };
@@ -109,7 +109,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Answer, Failure> {
     let subscription = call.home.hub().subscribe(scope, after);
     let mut watch =
         Watch::new(lines, subscription, slot).starting_with(initial, start, after).timed(&options, call.services);
-    watch.definition = Definition::of(call);
+    watch.crd = Crd::of(call);
     watch.consumers = is_across_consumers(call).then(|| Consumers::after(call.home, after.min(selected)));
     Ok(streamed(Body::stream(stream::unfold(Box::new(watch), Watch::step))))
 }
@@ -133,24 +133,24 @@ enum Start {
 impl Start {
     /// Determines the starting point. Rejects a revision that the group has not reached, or one from before the
     /// workspace got its path: it may belong to another workspace, whose objects would then stay in the client's cache.
-    async fn find(call: &Call<'_>, options: &ListOptions) -> Result<(Arc<State>, Self), Failure> {
+    async fn find(call: &Call<'_>, options: &ListOptions) -> Result<(Arc<State>, Self), ApiError> {
         let state = get::state(call, options.revision).await?;
         let start = Self::of(options, &state);
         if let (Self::After(revision), Some(cluster)) = (start, call.cluster)
             && let Some(since) = logical_cluster::arrived_after(&state, cluster, revision)
         {
-            return Err(Failure::Expired(format!("too old resource version: {revision} ({since})")));
+            return Err(ApiError::Expired(format!("too old resource version: {revision} ({since})")));
         }
         Ok((state, start))
     }
 
     fn of(options: &ListOptions, state: &State) -> Self {
         match (options.send_initial_events, options.revision) {
-            (Some(true), _) | (None, WantedRevision::Latest | WantedRevision::Any) => {
+            (Some(true), _) | (None, RequestedRevision::Latest | RequestedRevision::Any) => {
                 Self::WithInitial { mark: options.bookmarks }
             }
-            (Some(false), WantedRevision::Latest | WantedRevision::Any) => Self::After(state.revision()),
-            (_, WantedRevision::Given(revision)) => Self::After(Revision(revision)),
+            (Some(false), RequestedRevision::Latest | RequestedRevision::Any) => Self::After(state.revision()),
+            (_, RequestedRevision::Given(revision)) => Self::After(Revision(revision)),
         }
     }
 }
@@ -167,7 +167,7 @@ struct Lines {
 
 impl Lines {
     /// The line of an event; `None` when it is not for this watcher.
-    async fn line(&mut self, event: &Event) -> Result<Option<Bytes>, Failure> {
+    async fn line(&mut self, event: &Event) -> Result<Option<Bytes>, ApiError> {
         // For a deletion, use the previous object: its revision shows which CRD revision it was written under.
         let last = if event.kind == EventKind::Deleted { event.previous.as_ref() } else { Some(&event.object) };
         let now = self.is_shown(&event.key, last).await?;
@@ -190,7 +190,7 @@ impl Lines {
         }
     }
 
-    async fn is_shown(&self, key: &Key, object: Option<&Arc<Object>>) -> Result<bool, Failure> {
+    async fn is_shown(&self, key: &Key, object: Option<&Arc<Object>>) -> Result<bool, ApiError> {
         let Some(object) = object else { return Ok(false) };
         if !self.selection.needs_view(&self.view) {
             return Ok(self.selection.wants(key, object));
@@ -200,7 +200,7 @@ impl Lines {
     }
 
     /// The DELETED line for `last`. The revision of `previous` shows whether it needs conversion.
-    async fn farewell(&mut self, previous: &Object, last: &Object) -> Result<Bytes, Failure> {
+    async fn farewell(&mut self, previous: &Object, last: &Object) -> Result<Bytes, ApiError> {
         let mut bytes = last.bytes();
         if !self.view.passes(previous) {
             bytes = self.view.restored(&bytes).await?;
@@ -210,8 +210,8 @@ impl Lines {
 
     /// The line in the requested representation. Watchers of the same representation share it, except for tables and
     /// converted versions.
-    async fn shown(&mut self, event: &Event) -> Result<Bytes, Failure> {
-        static KEPT: LazyLock<Derived<ShapedAs, Bytes>> = LazyLock::new(|| Derived::new(16 << 20));
+    async fn shown(&mut self, event: &Event) -> Result<Bytes, ApiError> {
+        static KEPT: LazyLock<DerivedCache<ShapedAs, Bytes>> = LazyLock::new(|| DerivedCache::new(16 << 20));
         if event.kind == EventKind::Deleted
             && let Some(previous) = event.previous.as_ref().filter(|previous| !self.view.passes(previous))
         {
@@ -228,12 +228,12 @@ impl Lines {
         }
     }
 
-    async fn object(&mut self, event_type: &str, object: &Object) -> Result<Bytes, Failure> {
+    async fn object(&mut self, event_type: &str, object: &Object) -> Result<Bytes, ApiError> {
         let bytes = self.view.bytes(object).await?;
         self.made(event_type, &bytes)
     }
 
-    fn made(&mut self, event_type: &str, stored: &Bytes) -> Result<Bytes, Failure> {
+    fn made(&mut self, event_type: &str, stored: &Bytes) -> Result<Bytes, ApiError> {
         let object = self.shaper.event(stored, self.services.clock.wall_ms())?;
         Ok(self.line_of(event_type, &object))
     }
@@ -247,7 +247,7 @@ impl Lines {
     }
 
     /// The event that ends a watch.
-    fn error(&self, failure: &Failure) -> Bytes {
+    fn error(&self, failure: &ApiError) -> Bytes {
         let status = failure.to_bytes();
         match self.format {
             Format::Protobuf => protobuf::encode_type(&STATUS, STATUS_KIND, &status)
@@ -256,7 +256,7 @@ impl Lines {
         }
     }
 
-    fn bookmark(&mut self, revision: Revision, initial_end: bool) -> Result<Bytes, Failure> {
+    fn bookmark(&mut self, revision: Revision, initial_end: bool) -> Result<Bytes, ApiError> {
         let annotations =
             if initial_end { format!(r#","annotations":{{"{INITIAL_EVENTS_END}":"true"}}"#) } else { String::new() };
         let object = format!(r#"{{{},"metadata":{{"resourceVersion":"{revision}"{annotations}}}}}"#, self.kind_line);
@@ -268,7 +268,7 @@ impl Lines {
 struct Watch {
     lines: Lines,
     /// `None` for built-in kinds.
-    definition: Option<Definition>,
+    crd: Option<Crd>,
     /// Only for a provider's watch over all consumers.
     consumers: Option<Consumers>,
     subscription: Subscription,
@@ -284,25 +284,25 @@ struct Watch {
     timer: Pin<Box<Sleep>>,
     /// Ready when the server stops. It is polled for each chunk, so it is created once for the stream's life.
     closed: BoxFuture<'static, ()>,
-    _slot: Slot,
+    _slot: ConcurrencyPermit,
 }
 
 /// The reason that a stream woke up.
-enum Woken {
+enum WakeReason {
     Batch(Result<Batch, Compacted>),
-    Definition(Result<Batch, Compacted>),
+    Crd(Result<Batch, Compacted>),
     Timer,
     End,
 }
 
 impl Watch {
-    fn new(lines: Lines, subscription: Subscription, slot: Slot) -> Self {
+    fn new(lines: Lines, subscription: Subscription, slot: ConcurrencyPermit) -> Self {
         let now = Instant::now();
         let mut closing = lines.services.closing.subscribe();
         let closed = Box::pin(async move { drop(closing.wait_for(|closing| *closing).await) });
         Self {
             lines,
-            definition: None,
+            crd: None,
             consumers: None,
             subscription,
             initial: Vec::new().into_iter(),
@@ -324,8 +324,8 @@ impl Watch {
     }
 
     fn timed(mut self, options: &ListOptions, services: &Services) -> Self {
-        // Without a timeout of its own, a watch ends after one to two times `WATCH_PATIENCE`, to spread out reconnects.
-        let spread = WATCH_PATIENCE.mul_f64(1.0 + f64::from((services.random.number() & 0xffff) as u16) / 65_536.0);
+        // Without a timeout of its own, a watch ends after one to two times `WATCH_TIMEOUT`, to spread out reconnects.
+        let spread = WATCH_TIMEOUT.mul_f64(1.0 + f64::from((services.random.number() & 0xffff) as u16) / 65_536.0);
         self.deadline = Instant::now() + options.timeout.unwrap_or(spread).min(LONGEST);
         self.bookmarks = options.bookmarks.then(|| Instant::now() + BOOKMARK_INTERVAL);
         self.set_timer();
@@ -356,14 +356,12 @@ impl Watch {
     }
 
     /// Checks whether the watched kind's CRD has changed.
-    fn definition_change(&mut self) -> Change {
-        self.definition
-            .as_ref()
-            .map_or(Change::None, |definition| definition.change(&self.lines.services, &mut self.lines.view))
+    fn crd_change(&mut self) -> Change {
+        self.crd.as_ref().map_or(Change::None, |crd| crd.change(&self.lines.services, &mut self.lines.view))
     }
 
     /// The last bookmark lets a quiet watch resume from now, and not from its last event.
-    fn finish(&mut self, end: WatchEnd) -> Result<Option<Bytes>, Failure> {
+    fn finish(&mut self, end: WatchEnd) -> Result<Option<Bytes>, ApiError> {
         (self.ended, self.end) = (true, end);
         self.bookmarks.map(|_| self.lines.bookmark(self.subscription.position(), false)).transpose()
     }
@@ -374,7 +372,7 @@ impl Watch {
     }
 
     /// Sends the remaining events up to the deletion of the CRD.
-    async fn last_events(&mut self, gone: Revision) -> Result<Option<Bytes>, Failure> {
+    async fn last_events(&mut self, gone: Revision) -> Result<Option<Bytes>, ApiError> {
         self.lines.services.federation.local().hub().reached(gone).await;
         while let Some(batch) = self.subscription.take().map_err(|compacted| self.too_old(compacted))? {
             if let Some(chunk) = self.chunk(&batch.events).await? {
@@ -384,13 +382,13 @@ impl Watch {
         Ok(self.redefined())
     }
 
-    fn too_old(&mut self, Compacted { oldest }: Compacted) -> Failure {
-        Failure::Expired(format!("too old resource version: {} ({oldest})", self.subscription.position()))
+    fn too_old(&mut self, Compacted { oldest }: Compacted) -> ApiError {
+        ApiError::Expired(format!("too old resource version: {} ({oldest})", self.subscription.position()))
     }
 
-    async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
+    async fn next(&mut self) -> Result<Option<Bytes>, ApiError> {
         loop {
-            let change = self.definition_change();
+            let change = self.crd_change();
             if change == Change::Redefined {
                 return Ok(self.redefined());
             }
@@ -404,26 +402,26 @@ impl Watch {
             let woken = tokio::select! {
                 biased;
                 expired = Consumers::changed(&mut self.consumers) => return Err(expired),
-                () = self.closed.as_mut() => Woken::End,
-                () = self.timer.as_mut() => Woken::Timer,
-                written = Definition::written(&mut self.definition) => Woken::Definition(written),
-                batch = self.subscription.next() => Woken::Batch(batch),
+                () = self.closed.as_mut() => WakeReason::End,
+                () = self.timer.as_mut() => WakeReason::Timer,
+                written = Crd::written(&mut self.crd) => WakeReason::Crd(written),
+                batch = self.subscription.next() => WakeReason::Batch(batch),
             };
             let batch = match woken {
                 // The batch may hold objects written after the CRD changed.
-                Woken::Batch(Ok(_)) if self.definition_change() == Change::Redefined => return Ok(self.redefined()),
-                Woken::Batch(Ok(batch)) => batch,
-                Woken::Definition(Ok(_)) => continue,
-                Woken::Definition(Err(_)) => return Ok(self.redefined()),
-                Woken::Batch(Err(compacted)) => return Err(self.too_old(compacted)),
-                Woken::Timer if Instant::now() < self.deadline => {
+                WakeReason::Batch(Ok(_)) if self.crd_change() == Change::Redefined => return Ok(self.redefined()),
+                WakeReason::Batch(Ok(batch)) => batch,
+                WakeReason::Crd(Ok(_)) => continue,
+                WakeReason::Crd(Err(_)) => return Ok(self.redefined()),
+                WakeReason::Batch(Err(compacted)) => return Err(self.too_old(compacted)),
+                WakeReason::Timer if Instant::now() < self.deadline => {
                     self.bookmarks = Some(Instant::now() + BOOKMARK_INTERVAL);
                     self.set_timer();
                     let position = self.subscription.position();
                     return self.lines.bookmark(position, false).map(Some);
                 }
-                Woken::Timer => return self.finish(WatchEnd::Timeout),
-                Woken::End => return self.finish(WatchEnd::Shutdown),
+                WakeReason::Timer => return self.finish(WatchEnd::Timeout),
+                WakeReason::End => return self.finish(WatchEnd::Shutdown),
             };
             if let Some(chunk) = self.chunk(&batch.events).await? {
                 return Ok(Some(chunk));
@@ -432,7 +430,7 @@ impl Watch {
     }
 
     /// The lines of a batch. A single line is shared without a copy; several are concatenated.
-    async fn chunk(&mut self, events: &[Arc<Event>]) -> Result<Option<Bytes>, Failure> {
+    async fn chunk(&mut self, events: &[Arc<Event>]) -> Result<Option<Bytes>, ApiError> {
         let mut only = None;
         let mut joined = BytesMut::new();
         for event in events {
@@ -451,7 +449,7 @@ impl Watch {
     }
 
     /// The ADDED lines of the existing objects, in chunks; then, once, the bookmark that ends them.
-    async fn initial_chunk(&mut self) -> Result<Option<Bytes>, Failure> {
+    async fn initial_chunk(&mut self) -> Result<Option<Bytes>, ApiError> {
         let mut chunk = BytesMut::new();
         for (_, object) in self.initial.by_ref() {
             chunk.put(self.lines.object(EventKind::Added.as_str(), &object).await?);

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use hanse_schema::apply::keep_times;
 use hanse_schema::default::account_token::is_account_token;
 use hanse_schema::default::certificate::Requester;
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::{default, json, metadata, validate};
 use hanse_store::object::Draft;
 use serde_json::Value;
@@ -26,12 +26,12 @@ use hanse_api_admission::Operation;
 use hanse_api_admission::write_rules::{self, AFTER_ADMISSION};
 use hanse_api_authn::user::User;
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::Failure;
-use hanse_api_kinds::definitions::Settled;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::crds::StatusCommit;
 use hanse_api_kinds::stored_object;
 
 /// The desired object that a verb has computed.
-pub struct Wanted {
+pub struct Desired {
     /// The object in canonical form, in the version of the request.
     pub object: Value,
     /// Whether its `managedFields` are already up to date, as after a server-side apply.
@@ -41,7 +41,7 @@ pub struct Wanted {
 }
 
 /// The object after the write.
-pub(crate) struct Changed {
+pub(crate) struct WriteResult {
     /// The stored bytes, or the last ones if the write deleted the object.
     pub(crate) bytes: Bytes,
     pub(crate) warnings: Vec<String>,
@@ -65,9 +65,9 @@ impl<'a> Write<'a> {
     pub async fn begin(
         (call, options): (&'a Call<'a>, &WriteOptions),
         old: Option<Value>,
-        wanted: Wanted,
-    ) -> Result<Self, Failure> {
-        let Wanted { mut object, managed, mut warnings } = wanted;
+        desired: Desired,
+    ) -> Result<Self, ApiError> {
+        let Desired { mut object, managed, mut warnings } = desired;
         call.warnings.add(&warnings);
         ready(call, &mut object, old.as_ref());
         if !managed {
@@ -89,8 +89,8 @@ impl<'a> Write<'a> {
     }
 
     /// Reapplies defaults and server-set fields after a policy or webhook may have changed the object.
-    pub fn changed(&mut self, told: Vec<String>) {
-        self.warnings.extend(told);
+    pub fn changed(&mut self, warnings: Vec<String>) {
+        self.warnings.extend(warnings);
         ready(self.call, &mut self.operation.object, old_of(&self.operation.old));
         annotate(self.call, &mut self.operation.object);
     }
@@ -101,8 +101,8 @@ impl<'a> Write<'a> {
     }
 
     /// Adds texts for `Warning` headers.
-    pub fn warn(&mut self, told: Vec<String>) {
-        self.warnings.extend(told);
+    pub fn warn(&mut self, warnings: Vec<String>) {
+        self.warnings.extend(warnings);
     }
 
     /// The new object.
@@ -134,7 +134,7 @@ impl<'a> Write<'a> {
     ///
     /// # Errors
     /// The object is invalid, or admission denies the write.
-    pub(crate) async fn check(&mut self) -> Result<Settled, Failure> {
+    pub(crate) async fn check(&mut self) -> Result<StatusCommit, ApiError> {
         self.validate()?;
         self.approve().await
     }
@@ -143,7 +143,7 @@ impl<'a> Write<'a> {
     ///
     /// # Errors
     /// The object breaks one of these rules.
-    pub fn validate(&mut self) -> Result<(), Failure> {
+    pub fn validate(&mut self) -> Result<(), ApiError> {
         let Self { call, operation, .. } = self;
         if let Some(old) = old_of(&operation.old) {
             keep_times(old, &mut operation.object);
@@ -151,7 +151,7 @@ impl<'a> Write<'a> {
         let (object, old) = (&operation.object, old_of(&operation.old));
         let (levels, limit) = (json::object_depth(object), json::depth_limit(call.kind));
         if levels > limit {
-            return Err(Failure::BadRequest(format!(
+            return Err(ApiError::BadRequest(format!(
                 "the object is nested {levels} levels deep, the limit is {limit}"
             )));
         }
@@ -164,7 +164,7 @@ impl<'a> Write<'a> {
             None => validate::create(call.kind, object),
         };
         if !causes.is_empty() {
-            return Err(Failure::invalid(&call.kind.group, &call.kind.kind, metadata::name(object), causes));
+            return Err(ApiError::invalid(&call.kind.group, &call.kind.kind, metadata::name(object), causes));
         }
         Ok(())
     }
@@ -174,19 +174,19 @@ impl<'a> Write<'a> {
     ///
     /// # Errors
     /// The write is denied.
-    pub async fn approve(&mut self) -> Result<Settled, Failure> {
+    pub async fn approve(&mut self) -> Result<StatusCommit, ApiError> {
         let Self { call, operation, warnings, .. } = self;
         let (told, quotas) = call.admission.validate(call, operation).await?;
         warnings.extend(told);
         let now = call.now_text();
         let mut settled = call
             .services
-            .definitions
-            .settle(&**call.home, &now, call.cluster, call.kind, &mut operation.object)
+            .crds
+            .compute_status(&**call.home, &now, call.cluster, call.kind, &mut operation.object)
             .await?;
         settled.conditions.extend(quotas);
-        call.admission.settle(call, &mut operation.object);
-        hanse_api_export::write::settle(call, &mut operation.object, &operation.old, &mut settled, warnings).await?;
+        call.admission.complete(call, &mut operation.object);
+        hanse_api_export::write::complete(call, &mut operation.object, &operation.old, &mut settled, warnings).await?;
         warnings.extend(validate::warnings(call.kind, &operation.object, old_of(&operation.old)));
         call.view.complete(&mut operation.object);
         Ok(settled)
@@ -196,7 +196,7 @@ impl<'a> Write<'a> {
     ///
     /// # Errors
     /// It is too large, or a conversion failed.
-    pub(crate) async fn encode(&self) -> Result<Draft, Failure> {
+    pub(crate) async fn encode(&self) -> Result<Draft, ApiError> {
         let object = &self.operation.object;
         // Most objects are stored unchanged and need no copy.
         if self.call.view.is_stored()
@@ -212,13 +212,13 @@ impl<'a> Write<'a> {
     ///
     /// # Errors
     /// As [`Write::encode`].
-    pub(crate) async fn into_draft(mut self) -> Result<(Draft, Vec<String>), Failure> {
+    pub(crate) async fn into_draft(mut self) -> Result<(Draft, Vec<String>), ApiError> {
         let object = self.operation.object.take();
         let draft = self.encoded(object).await?;
         Ok((draft, self.into_warnings()))
     }
 
-    async fn encoded(&self, object: Value) -> Result<Draft, Failure> {
+    async fn encoded(&self, object: Value) -> Result<Draft, ApiError> {
         let mut stored = self.call.view.to_stored(object).await?;
         if self.operation.old.is_null() {
             account_secret::fill(self.call, &mut stored).await?;
@@ -246,7 +246,7 @@ pub(crate) async fn check_deletion(
     call: &Call<'_>,
     old: Value,
     options: &DeleteOptions,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, ApiError> {
     let mut deletion = Operation::delete(old, options.to_json(), options.dry_run);
     Ok(check_unstored(call, &mut deletion, |_| Ok(())).await?.1)
 }
@@ -259,8 +259,8 @@ pub(crate) async fn check_deletion(
 pub(crate) async fn check_unstored<T>(
     call: &Call<'_>,
     operation: &mut Operation,
-    validate: impl FnOnce(&mut Value) -> Result<T, Failure>,
-) -> Result<(T, Vec<String>), Failure> {
+    validate: impl FnOnce(&mut Value) -> Result<T, ApiError>,
+) -> Result<(T, Vec<String>), ApiError> {
     let mut warnings = call.admission.mutate(call, operation).await?.unwrap_or_default();
     let valid = validate(&mut operation.object)?;
     warnings.extend(call.admission.validate(call, operation).await?.0);
@@ -304,7 +304,7 @@ fn ready_new(call: &Call<'_>, object: &mut Value) {
 
 fn ready_changed(call: &Call<'_>, object: &mut Value, old: &Value) {
     default::for_update(call.kind, call.part, object, old);
-    if write_rules::is_signing_request(call.kind) && call.part != Part::Object {
+    if write_rules::is_signing_request(call.kind) && call.part != Subresource::Object {
         default::certificate::stamp_conditions(object, old, &call.now_text());
     }
     if let Some(metadata) = metadata::of_mut(object)

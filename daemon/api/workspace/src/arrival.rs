@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
-use hanse_schema::kind::{Part, by_plural};
+use hanse_schema::kind::{Subresource, by_plural};
 use hanse_schema::metadata;
 use hanse_store::txn::NewWorkspace;
 use http::{HeaderMap, Method};
@@ -19,16 +19,16 @@ use hanse_api_authn::user::User;
 use hanse_api_context::Context;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
-use hanse_api_http::federation::{Proof, Purpose};
+use hanse_api_http::federation::{ClientCredentials, Purpose};
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::{Request, RequestKind, ResourcePath};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::conversion::Converter;
-use hanse_api_kinds::definitions::Found;
+use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::view::View;
 use hanse_api_verbs::call::Call;
-use hanse_api_verbs::write::Wanted;
+use hanse_api_verbs::write::Desired;
 
 /// The metadata maps that admission may change on arrival. Type, location and identity stay fixed.
 const MAPS: [&str; 2] = ["labels", "annotations"];
@@ -41,7 +41,7 @@ pub(super) async fn admit(
     options: &WriteOptions,
     (parent, name): (&ClusterId, &str),
     object: &mut Value,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, ApiError> {
     let mut new =
         json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": {"name": name}, "spec": {}});
     for map in MAPS {
@@ -57,8 +57,8 @@ pub(super) async fn admit(
     }
     let path = ResourcePath { name: None, subresource: None, ..call.path.clone() };
     let below = Call { context: call.at(parent, &path), admission: call.admission };
-    let wanted = Wanted { object: new, managed: true, warnings: Vec::new() };
-    let (admitted, warnings) = RowWrite::begin(&below, sender, options, None, wanted).await?.finish().await?;
+    let desired = Desired { object: new, managed: true, warnings: Vec::new() };
+    let (admitted, warnings) = RowWrite::begin(&below, sender, options, None, desired).await?.finish().await?;
     for map in MAPS {
         let of_system = entries(object, map).filter(|(key, _)| is_system_key(key));
         let mut all: Map<_, _> =
@@ -80,10 +80,10 @@ pub async fn admit_restored(
     services: &Arc<Services>,
     admission: &Admission,
     new: &NewWorkspace,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, ApiError> {
     let request = Request::parse(&Method::POST, "/apis/tenancy.kcp.io/v1alpha1/workspaces", "")?;
-    let RequestKind::Resource(path) = &request.kind else { return Err(Failure::NoSuchPath) };
-    let kind = by_plural(&path.group, &path.version, &path.resource).ok_or(Failure::NoSuchPath)?;
+    let RequestKind::Resource(path) = &request.kind else { return Err(ApiError::NoSuchPath) };
+    let kind = by_plural(&path.group, &path.version, &path.resource).ok_or(ApiError::NoSuchPath)?;
     let cluster = Some(&new.parent);
     let converter = Converter::new(&services.egress, &services.random, cluster);
     let context = Context {
@@ -91,8 +91,8 @@ pub async fn admit_restored(
         home: services.federation.local(),
         cluster,
         kind,
-        part: Part::Object,
-        view: View::new(Found::built_in(kind), converter),
+        part: Subresource::Object,
+        view: View::new(ServedKind::built_in(kind), converter),
         path,
         query: &request.query,
         headers: &HeaderMap::new(),
@@ -102,7 +102,7 @@ pub async fn admit_restored(
         warnings: &RefusalWarnings::default(),
         claim: None,
     };
-    let sender = Sender { proof: &Proof::Anonymous, request: &request, carried: false };
+    let sender = Sender { credentials: &ClientCredentials::Anonymous, request: &request, forwarded: false };
     let options = WriteOptions::parse(&request.query, "CreateOptions")?;
     let mut object = parsed(&new.content)?;
     admit(&Call { context, admission }, &sender, &options, (&new.parent, &new.name), &mut object).await?;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
 use hanse_store::state::State;
@@ -19,17 +19,17 @@ use super::row_write::{RowWrite, may_set_system_fields};
 use super::{RowView, Sender, merge, orphan, row};
 use hanse_api_admission::Operation;
 use hanse_api_admission::write_rules;
-use hanse_api_http::answer;
-use hanse_api_http::body::{Answer, Body};
-use hanse_api_http::federation::envelope::{carried_answer, with_warnings};
-use hanse_api_http::federation::{CarriedAnswer, Purpose};
+use hanse_api_http::body::{Body, Response};
+use hanse_api_http::federation::envelope::{forwarded_response, with_warnings};
+use hanse_api_http::federation::{ForwardedResponse, Purpose};
 use hanse_api_http::headers::ROW_VERSION;
-use hanse_api_http::limits::REVISION_PATIENCE;
+use hanse_api_http::limits::REVISION_TIMEOUT;
 use hanse_api_http::negotiate;
 use hanse_api_http::query::{ListOptions, WriteOptions};
 use hanse_api_http::request::Verb;
-use hanse_api_http::status::{Failure, Subject};
-use hanse_api_http::yaml::{Read, to_json};
+use hanse_api_http::response;
+use hanse_api_http::status::{ApiError, Subject};
+use hanse_api_http::yaml::{YamlDocument, to_json};
 use hanse_api_kinds::logical_cluster;
 use hanse_api_kinds::stored_object;
 use hanse_api_kinds::stored_object::parsed;
@@ -38,22 +38,22 @@ use hanse_api_verbs::body::decoded;
 use hanse_api_verbs::call::Call;
 use hanse_api_verbs::delete::mark;
 use hanse_api_verbs::delete_options::DeleteOptions;
-use hanse_api_verbs::form::Form;
 use hanse_api_verbs::list;
 use hanse_api_verbs::patch::Patch;
+use hanse_api_verbs::response_format::ResponseFormat;
 use hanse_api_verbs::selection::Selection;
-use hanse_api_verbs::server_side_apply::Applied;
-use hanse_api_verbs::write::Wanted;
+use hanse_api_verbs::server_side_apply::ApplyPatch;
+use hanse_api_verbs::write::Desired;
 
 /// Updates or patches a Workspace.
-pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let name = call.name()?;
     may_write_part(call, name)?;
     let intent = Intent::parse(call, &body)?;
     let key = call.key(name)?;
     let found = match find(call, &key).await {
-        Err(Failure::NotFound(missing)) => return missing_one(call, sender, &intent, missing, body).await,
+        Err(ApiError::NotFound(missing)) => return missing_one(call, sender, &intent, missing, body).await,
         found => found?,
     };
     if let Purpose::CreateWorkspace { .. } = call.purpose {
@@ -65,13 +65,13 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
         return here(call, sender, &form, &key, &intent).await;
     }
     let version = match &intent.resource_version {
-        Some(wanted) if *wanted == found.resource_version() => Some(found.row.version),
+        Some(desired) if *desired == found.resource_version() => Some(found.row.version),
         Some(_) => return Err(write_rules::modified(call.subject(name))),
         None => None,
     };
     let method = if call.path.verb == Verb::Update { "PUT" } else { "PATCH" };
-    if let Change::Replace(wanted) = &intent.change {
-        may_set_system_fields(call, &wanted.object, Some(&found.object))?;
+    if let Change::Replace(desired) = &intent.change {
+        may_set_system_fields(call, &desired.object, Some(&found.object))?;
     }
     let (body, dry_run) = (for_owner(&body, call.path.verb), intent.options.dry_run);
     let outbound = Outbound { method, rest: &sender.request.rest, version, body, dry_run };
@@ -85,18 +85,18 @@ async fn missing_one(
     intent: &Intent,
     missing: Subject,
     body: Bytes,
-) -> Result<Answer, Failure> {
+) -> Result<Response, ApiError> {
     match &intent.change {
-        Change::Apply(applied) if call.part == Part::Object => {
+        Change::Apply(applied) if call.part == Subresource::Object => {
             create::apply(call, sender, applied, &intent.options, body).await
         }
-        _ => Err(Failure::NotFound(missing)),
+        _ => Err(ApiError::NotFound(missing)),
     }
 }
 
-fn may_write_part(call: &Call<'_>, name: &str) -> Result<(), Failure> {
-    if call.part == Part::Status && !call.user.is_master() {
-        return Err(Failure::forbidden(call.subject(name), "the status of a Workspace is written by the system"));
+fn may_write_part(call: &Call<'_>, name: &str) -> Result<(), ApiError> {
+    if call.part == Subresource::Status && !call.user.is_master() {
+        return Err(ApiError::forbidden(call.subject(name), "the status of a Workspace is written by the system"));
     }
     Ok(())
 }
@@ -110,17 +110,17 @@ struct Intent {
 }
 
 enum Change {
-    Replace(Wanted),
+    Replace(Desired),
     Patch(Patch),
-    Apply(Applied),
+    Apply(ApplyPatch),
 }
 
 impl Intent {
-    fn parse(call: &Call<'_>, body: &[u8]) -> Result<Self, Failure> {
+    fn parse(call: &Call<'_>, body: &[u8]) -> Result<Self, ApiError> {
         let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         if call.path.verb == Verb::Patch && negotiate::is_apply(call.header(CONTENT_TYPE)) {
             let options = WriteOptions::parse_apply(call.query)?;
-            let applied = Applied::read(call, body, &options)?;
+            let applied = ApplyPatch::read(call, body, &options)?;
             let resource_version = given(applied.resource_version());
             return Ok(Self { change: Change::Apply(applied), options, resource_version });
         }
@@ -140,25 +140,25 @@ impl Intent {
         if resource_version.is_none() && !matches!(call.purpose, Purpose::WriteWorkspace { .. }) {
             return Err(write_rules::without_version(call, name));
         }
-        Ok(Self { change: Change::Replace(Wanted { object, warnings, managed: false }), options, resource_version })
+        Ok(Self { change: Change::Replace(Desired { object, warnings, managed: false }), options, resource_version })
     }
 
-    fn compute(&self, call: &Call<'_>, old: &Value) -> Result<Wanted, Failure> {
-        let mut wanted = match &self.change {
-            Change::Replace(wanted) => {
-                Wanted { object: wanted.object.clone(), warnings: wanted.warnings.clone(), managed: false }
+    fn compute(&self, call: &Call<'_>, old: &Value) -> Result<Desired, ApiError> {
+        let mut desired = match &self.change {
+            Change::Replace(desired) => {
+                Desired { object: desired.object.clone(), warnings: desired.warnings.clone(), managed: false }
             }
             Change::Patch(patch) => patch.compute(call, old)?,
             Change::Apply(applied) => {
-                let mut wanted = applied.onto(call, Some(old), &self.options)?;
-                content::keep_system_fields(call.user, &mut wanted.object, old);
-                wanted
+                let mut desired = applied.onto(call, Some(old), &self.options)?;
+                content::keep_system_fields(call.user, &mut desired.object, old);
+                desired
             }
         };
         if matches!(call.purpose, Purpose::WriteWorkspace { .. }) {
-            adopt(&mut wanted.object, old);
+            adopt(&mut desired.object, old);
         }
-        Ok(wanted)
+        Ok(desired)
     }
 }
 
@@ -173,13 +173,13 @@ fn adopt(object: &mut Value, old: &Value) {
 }
 
 /// A Workspace and its row.
-struct Found {
+struct StoredWorkspace {
     row: RowView,
     object: Value,
 }
 
-impl Found {
-    fn in_state(state: &State, key: &Key) -> Result<Option<Self>, Failure> {
+impl StoredWorkspace {
+    fn in_state(state: &State, key: &Key) -> Result<Option<Self>, ApiError> {
         let (Some(object), Some(row)) = (state.get(key), row(state, key)) else { return Ok(None) };
         Ok(Some(Self { row, object: parsed(&object.bytes())? }))
     }
@@ -190,9 +190,9 @@ impl Found {
 }
 
 /// Reads the Workspace with a linearizable read in this region.
-async fn find(call: &Call<'_>, key: &Key) -> Result<Found, Failure> {
-    let state = call.home.read().await?;
-    Found::in_state(&state, key)?.ok_or_else(|| Failure::NotFound(call.subject(key.name())))
+async fn find(call: &Call<'_>, key: &Key) -> Result<StoredWorkspace, ApiError> {
+    let state = call.home.read_linearizable().await?;
+    StoredWorkspace::in_state(&state, key)?.ok_or_else(|| ApiError::NotFound(call.subject(key.name())))
 }
 
 /// A write to forward to the row's owner.
@@ -208,57 +208,58 @@ pub(crate) struct Outbound<'a> {
 pub(crate) async fn elsewhere(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    form: &Form,
+    form: &ResponseFormat,
     key: &Key,
     row: &RowView,
     outbound: Outbound<'_>,
-) -> Result<Answer, Failure> {
+) -> Result<Response, ApiError> {
     let dry_run = outbound.dry_run;
-    let answer = carry(call, sender, row, outbound).await?;
-    if answer.status != StatusCode::OK.as_u16() {
-        return Ok(carried_answer(answer));
+    let response = forward(call, sender, row, outbound).await?;
+    if response.status != StatusCode::OK.as_u16() {
+        return Ok(forwarded_response(response));
     }
     if dry_run {
-        let told = CarriedAnswer { status: answer.status, headers: answer.headers.clone(), body: Body::empty() };
-        return Ok(with_warnings(form.object(StatusCode::OK, &as_here(call, key, answer).await?)?, &told));
+        let warnings =
+            ForwardedResponse { status: response.status, headers: response.headers.clone(), body: Body::empty() };
+        return Ok(with_warnings(form.object(StatusCode::OK, &as_here(call, key, response).await?)?, &warnings));
     }
-    match shown(call, &row.id, row_version(&answer)).await {
-        Some(bytes) => Ok(with_warnings(form.object(StatusCode::OK, &bytes)?, &answer)),
-        None => Ok(carried_answer(answer)),
+    match shown(call, &row.id, row_version(&response)).await {
+        Some(bytes) => Ok(with_warnings(form.object(StatusCode::OK, &bytes)?, &response)),
+        None => Ok(forwarded_response(response)),
     }
 }
 
-async fn carry(
+async fn forward(
     call: &Call<'_>,
     sender: &Sender<'_>,
     row: &RowView,
     outbound: Outbound<'_>,
-) -> Result<CarriedAnswer, Failure> {
-    if sender.carried {
-        return Err(Failure::Unavailable("this group does not own the workspace, please try again".to_owned()));
+) -> Result<ForwardedResponse, ApiError> {
+    if sender.forwarded {
+        return Err(ApiError::Unavailable("this group does not own the workspace, please try again".to_owned()));
     }
-    let mut carried = sender.carried(call, outbound.method, outbound.rest, outbound.body)?;
+    let mut forwarded = sender.forwarded(call, outbound.method, outbound.rest, outbound.body)?;
     if outbound.method == "DELETE" {
         // The options were re-encoded as JSON, whatever their original encoding.
-        carried.headers.retain(|(name, _)| name != CONTENT_TYPE.as_str());
-        carried.headers.push((CONTENT_TYPE.as_str().to_owned(), "application/json".to_owned()));
+        forwarded.headers.retain(|(name, _)| name != CONTENT_TYPE.as_str());
+        forwarded.headers.push((CONTENT_TYPE.as_str().to_owned(), "application/json".to_owned()));
     }
     if outbound.dry_run {
         // A dry run's result exists only in the response. Request JSON, and convert it for the client here.
-        carried.headers.retain(|(name, _)| name != ACCEPT.as_str());
-        carried.headers.push((ACCEPT.as_str().to_owned(), "application/json".to_owned()));
+        forwarded.headers.retain(|(name, _)| name != ACCEPT.as_str());
+        forwarded.headers.push((ACCEPT.as_str().to_owned(), "application/json".to_owned()));
     }
-    carried.purpose = Purpose::WriteWorkspace { id: Some(row.id.clone()), version: outbound.version };
-    Ok(call.services.federation.carry(&row.owner, carried).await?)
+    forwarded.purpose = Purpose::WriteWorkspace { id: Some(row.id.clone()), version: outbound.version };
+    Ok(call.services.federation.forward(&row.owner, forwarded).await?)
 }
 
 /// Converts the owner's response to this region's view of the Workspace: with this region's URL and the local object's
 /// revision.
-async fn as_here(call: &Call<'_>, key: &Key, answer: CarriedAnswer) -> Result<Bytes, Failure> {
-    let broken = |why: String| Failure::Internal(format!("the answer of the workspace's home cannot be read: {why}"));
-    let body = answer.body.collect().await.map_err(|error| broken(error.to_string()))?;
+async fn as_here(call: &Call<'_>, key: &Key, response: ForwardedResponse) -> Result<Bytes, ApiError> {
+    let broken = |why: String| ApiError::Internal(format!("the answer of the workspace's home cannot be read: {why}"));
+    let body = response.body.collect().await.map_err(|error| broken(error.to_string()))?;
     let mut object = parsed(&body.to_bytes())?;
-    let state = call.home.view();
+    let state = call.home.read_local();
     let url = object.pointer("/spec/URL").and_then(Value::as_str).and_then(|url| url.split_once("/clusters/"));
     if let (Some((_, path)), Some(region)) = (url, state.region()) {
         object["spec"]["URL"] = format!("{}/clusters/{path}", region.url).into();
@@ -275,8 +276,8 @@ fn set_revision(object: &mut Value, state: &State, key: &Key) {
 }
 
 /// The row's current version, from the owner's response header.
-pub(crate) fn row_version(answer: &CarriedAnswer) -> Option<u64> {
-    let header = answer.headers.iter().find(|(name, _)| name == ROW_VERSION.as_str());
+pub(crate) fn row_version(response: &ForwardedResponse) -> Option<u64> {
+    let header = response.headers.iter().find(|(name, _)| name == ROW_VERSION.as_str());
     header.and_then(|(_, version)| version.parse().ok())
 }
 
@@ -288,7 +289,7 @@ pub(crate) async fn shown(call: &Call<'_>, id: &ClusterId, version: Option<u64>)
 /// Removes the region-specific fields from a body: `resourceVersion` and, for a PUT, `spec.URL`.
 fn for_owner(body: &Bytes, verb: Verb) -> Bytes {
     // JSON is valid YAML, so a body sent as YAML still matches its content type.
-    let Ok(Read { mut value, .. }) = to_json(body) else { return body.clone() };
+    let Ok(YamlDocument { mut value, .. }) = to_json(body) else { return body.clone() };
     if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.shift_remove("resourceVersion");
     }
@@ -305,23 +306,23 @@ fn for_owner(body: &Bytes, verb: Verb) -> Bytes {
 async fn here(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    form: &Form,
+    form: &ResponseFormat,
     key: &Key,
     intent: &Intent,
-) -> Result<Answer, Failure> {
+) -> Result<Response, ApiError> {
     loop {
-        let Found { row, object: old } = find(call, key).await?;
+        let StoredWorkspace { row, object: old } = find(call, key).await?;
         expect_row(call, key, &row)?;
-        let mut wanted = intent.compute(call, &old)?;
-        let seen = metadata::resource_version(&wanted.object);
+        let mut desired = intent.compute(call, &old)?;
+        let seen = metadata::resource_version(&desired.object);
         if !seen.is_empty() && seen != metadata::resource_version(&old) {
             return Err(write_rules::modified(call.subject(key.name())));
         }
-        content::keep_finalizer(&mut wanted.object);
+        content::keep_finalizer(&mut desired.object);
         let before = content::of_row(&old);
         let deleting = metadata::is_deleting(&old);
         let (object, warnings) =
-            RowWrite::begin(call, sender, &intent.options, Some(old), wanted).await?.finish().await?;
+            RowWrite::begin(call, sender, &intent.options, Some(old), desired).await?.finish().await?;
         let content = content::of_row(&object);
         if content == before || intent.options.dry_run {
             return answered(form, &Bytes::from(object.to_string()), row.version, &warnings);
@@ -334,15 +335,15 @@ async fn here(
     }
 }
 
-fn answered(form: &Form, bytes: &Bytes, version: u64, warnings: &[String]) -> Result<Answer, Failure> {
-    let mut answer = form.object(StatusCode::OK, bytes)?;
-    answer.headers_mut().insert(ROW_VERSION, HeaderValue::from(version));
-    answer::warn(&mut answer, warnings);
-    Ok(answer)
+fn answered(form: &ResponseFormat, bytes: &Bytes, version: u64, warnings: &[String]) -> Result<Response, ApiError> {
+    let mut response = form.object(StatusCode::OK, bytes)?;
+    response.headers_mut().insert(ROW_VERSION, HeaderValue::from(version));
+    response::warn(&mut response, warnings);
+    Ok(response)
 }
 
 /// Checks that a forwarded write targets this workspace, at the row version that the client saw.
-pub(crate) fn expect_row(call: &Call<'_>, key: &Key, row: &RowView) -> Result<(), Failure> {
+pub(crate) fn expect_row(call: &Call<'_>, key: &Key, row: &RowView) -> Result<(), ApiError> {
     let Purpose::WriteWorkspace { id, version } = call.purpose else { return Ok(()) };
     if id.as_ref().is_some_and(|id| *id != row.id) || version.is_some_and(|version| version != row.version) {
         return Err(write_rules::modified(call.subject(key.name())));
@@ -351,7 +352,7 @@ pub(crate) fn expect_row(call: &Call<'_>, key: &Key, row: &RowView) -> Result<()
 }
 
 /// The outcome of a proposed row write.
-pub(crate) enum Submitted {
+pub(crate) enum RowOutcome {
     /// The row was written. Holds the projected Workspace.
     Shown(Bytes),
     /// The row was written and has since been removed: the controller removes an empty workspace as soon as it sees the
@@ -361,7 +362,7 @@ pub(crate) enum Submitted {
     Overtaken,
 }
 
-impl Submitted {
+impl RowOutcome {
     /// The projected Workspace, or `object` if it no longer exists. `None` if nothing was written.
     fn or_written(self, object: &Value) -> Option<Bytes> {
         match self {
@@ -379,14 +380,14 @@ pub(crate) async fn submit(
     row: &RowView,
     preconditions: Vec<Precondition>,
     operations: Vec<txn::Operation>,
-) -> Result<Submitted, Failure> {
+) -> Result<RowOutcome, ApiError> {
     let last = match call.home.submit(Txn { time_ms: call.now_ms(), preconditions, operations }).await? {
         Outcome::Done { last, .. } => last,
-        Outcome::Refused(Refusal::Changed { .. }) => return Ok(Submitted::Overtaken),
+        Outcome::Refused(Refusal::Changed { .. }) => return Ok(RowOutcome::Overtaken),
         Outcome::Refused(refusal) => return Err(refused(call, key.name(), &key.cluster(), refusal)),
     };
-    let state = call.home.read_from(last, REVISION_PATIENCE).await?;
-    Ok(projected(&state, &row.id).map_or(Submitted::Gone, Submitted::Shown))
+    let state = call.home.read_from(last, REVISION_TIMEOUT).await?;
+    Ok(projected(&state, &row.id).map_or(RowOutcome::Gone, RowOutcome::Shown))
 }
 
 /// The dry run of [`submit`]: returns the projected Workspace without a proposal.
@@ -396,10 +397,10 @@ pub(crate) fn rehearse(
     state: &State,
     row: &RowView,
     operations: Vec<txn::Operation>,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, ApiError> {
     let txn = Txn { time_ms: call.now_ms(), preconditions: vec![], operations };
     let next = state.rehearsed(txn).map_err(|refusal| refused(call, key.name(), &key.cluster(), refusal))?;
-    let shown = projected(&next, &row.id).ok_or_else(|| Failure::NotFound(call.subject(key.name())))?;
+    let shown = projected(&next, &row.id).ok_or_else(|| ApiError::NotFound(call.subject(key.name())))?;
     let mut object = parsed(&shown)?;
     set_revision(&mut object, state, key);
     Ok(Bytes::from(object.to_string()))
@@ -407,8 +408,8 @@ pub(crate) fn rehearse(
 
 /// Deletes one Workspace: marks it as terminating. Its logical cluster then accepts no new objects, and the home
 /// empties it.
-pub(crate) async fn delete(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn delete(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let options = DeleteOptions::of(call, &body)?;
     let key = call.key(call.name()?)?;
     delete_one(call, sender, &form, &key, &options).await
@@ -417,13 +418,13 @@ pub(crate) async fn delete(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
 async fn delete_one(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    form: &Form,
+    form: &ResponseFormat,
     key: &Key,
     options: &DeleteOptions,
-) -> Result<Answer, Failure> {
+) -> Result<Response, ApiError> {
     let found = find(call, key).await?;
     if found.row.owner == *call.home.group() {
-        let (state, id) = (call.home.view(), &found.row.id);
+        let (state, id) = (call.home.read_local(), &found.row.id);
         // The deletion records the descendants that this region knows. Catch up first, so that it misses none that was
         // just acknowledged.
         if !metadata::is_deleting(&found.object) && (state.expects_children(id) || state.is_content_lost(id)) {
@@ -443,15 +444,16 @@ async fn delete_one(
 async fn delete_here(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    form: &Form,
+    form: &ResponseFormat,
     key: &Key,
     options: &DeleteOptions,
-) -> Result<Answer, Failure> {
+) -> Result<Response, ApiError> {
     let parent = key.cluster();
     let mut admission = ParentAdmission::of(call, sender, &parent);
     loop {
-        let state = call.home.read().await?;
-        let found = Found::in_state(&state, key)?.ok_or_else(|| Failure::NotFound(call.subject(key.name())))?;
+        let state = call.home.read_linearizable().await?;
+        let found =
+            StoredWorkspace::in_state(&state, key)?.ok_or_else(|| ApiError::NotFound(call.subject(key.name())))?;
         expect_row(call, key, &found.row)?;
         options.expect(call, key.name(), &found.object)?;
         let deletion = Operation::delete(found.object.clone(), options.to_json(), options.dry_run);
@@ -488,7 +490,7 @@ fn mark_cluster(
     state: &State,
     id: &ClusterId,
     operations: &mut Vec<txn::Operation>,
-) -> Result<Vec<Precondition>, Failure> {
+) -> Result<Vec<Precondition>, ApiError> {
     let key = logical_cluster::key(id);
     let Some((key, stored)) = key.and_then(|key| state.get(&key).map(|stored| (key.clone(), stored))) else {
         return Ok(vec![]);
@@ -503,20 +505,20 @@ fn mark_cluster(
 }
 
 /// Deletes all Workspaces that a list would return, one by one, each at its home.
-pub(crate) async fn delete_collection(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn delete_collection(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let options = ListOptions::parse(call.query, false)?;
     let delete_options = DeleteOptions::of(call, &body)?;
     let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?;
     let page = list::page(call, &options, &selection).await?;
     for (key, _) in &page.objects {
         match delete_one(call, sender, &form, key, &delete_options).await {
-            Ok(answer) if answer.status() == StatusCode::OK || answer.status() == StatusCode::NOT_FOUND => {}
+            Ok(response) if response.status() == StatusCode::OK || response.status() == StatusCode::NOT_FOUND => {}
             // Stop at the first failure; the client retries.
             Ok(refusal) => return Ok(refusal),
-            Err(Failure::NotFound(_)) => {}
+            Err(ApiError::NotFound(_)) => {}
             Err(failure) => return Err(failure),
         }
     }
-    list::answer(call, &form, &page).await
+    list::respond(call, &form, &page).await
 }

@@ -14,20 +14,20 @@ use hanse_store::state::ROOT;
 use hanse_store::workspace::{PARENT_DELETED, PHASE_LABEL, is_implied};
 use serde_json::{Map, Value, json};
 
-use super::types::Inherited;
+use super::types::Inheritance;
 use crate::spec::WorkspaceSpec;
 use hanse_api_admission::reserved_keys::is_reserved;
 use hanse_api_authn::user::User;
 use hanse_api_authz::identity::global_name;
 use hanse_api_authz::rule::RBAC;
 use hanse_api_http::lifecycle::STAGES;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};
 use hanse_api_kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
 use hanse_api_mount::object as mount;
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
-use hanse_api_verbs::namespace_defaults::{Beginning, Plain, quoted};
+use hanse_api_verbs::namespace_defaults::{NamespaceTemplate, Plain, quoted};
 
 /// The finalizer of every Workspace, removed when its logical cluster is empty.
 pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";
@@ -54,7 +54,7 @@ pub(super) fn ready(object: &mut Value, id: &ClusterId, user: &User) {
 }
 
 /// Sets the fields that a new Workspace inherits from its type and its parent, and that admission must see.
-pub(super) fn inherit(object: &mut Value, inherited: &Inherited, user: &User) {
+pub(super) fn inherit(object: &mut Value, inherited: &Inheritance, user: &User) {
     let own = &inherited.own;
     if WorkspaceSpec::of(object).of_type.is_none_or(|of_type| of_type.path.is_empty()) {
         object["spec"]["type"] = json!({"name": own.name(), "path": own.path});
@@ -71,7 +71,7 @@ pub(super) fn inherit(object: &mut Value, inherited: &Inherited, user: &User) {
 }
 
 /// Sets the system's fields that derive from the type: its logical cluster, and the initializers and terminators.
-pub(super) fn await_controllers(object: &mut Value, inherited: &Inherited) {
+pub(super) fn await_controllers(object: &mut Value, inherited: &Inheritance) {
     if inherited.own.cluster.as_str() != ROOT {
         stored_object::set_annotation(object, TYPE_CLUSTER, inherited.own.cluster.as_str());
     }
@@ -160,10 +160,10 @@ pub(crate) struct NewCluster<'a> {
 ///
 /// # Errors
 /// Only when an object breaks a limit, which these do not.
-pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result<Vec<(Key, Draft)>, Failure> {
-    let key = logical_cluster::key(new.id).ok_or_else(|| Failure::Internal(format!("{} has no key", new.id)))?;
+pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result<Vec<(Key, Draft)>, ApiError> {
+    let key = logical_cluster::key(new.id).ok_or_else(|| ApiError::Internal(format!("{} has no key", new.id)))?;
     let mut objects = vec![(key, stored_object::draft(&logical_cluster(new, random)?)?)];
-    let beginning = Beginning { cluster: new.id, root_ca: new.root_ca, now: new.now };
+    let beginning = NamespaceTemplate { cluster: new.id, root_ca: new.root_ca, now: new.now };
     if let Some((user, (parent, workspace))) = new.user.zip(new.owner) {
         let named = mount::referred(workspace).and(metadata::annotation(workspace, mount::OWNER_ANNOTATION));
         let administrator = quoted(&named.map_or_else(|| global_name(user, parent.as_str()), str::to_owned));
@@ -195,7 +195,7 @@ pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result
     Ok(objects)
 }
 
-fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, Failure> {
+fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, ApiError> {
     let mut annotations = json!({
         CLUSTER_ANNOTATION: new.id.as_str(),
         PATH_ANNOTATION: new.path,
@@ -234,10 +234,10 @@ fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, F
         },
     });
     (object["metadata"]["annotations"], object["spec"], object["status"]) = (annotations, spec, status);
-    logical_cluster::settle(&mut object);
+    logical_cluster::compute_status(&mut object);
     // Canonicalize, so that a later identical write is recognized as a no-op.
     let kind = by_kind("core.kcp.io", "v1alpha1", "LogicalCluster");
-    let kind = kind.ok_or_else(|| Failure::Internal("LogicalCluster is not served".to_owned()))?;
+    let kind = kind.ok_or_else(|| ApiError::Internal("LogicalCluster is not served".to_owned()))?;
     Ok(redecode(kind, &object, FieldValidation::Ignore)?.value)
 }
 

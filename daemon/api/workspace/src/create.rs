@@ -13,21 +13,21 @@ use serde_json::Value;
 use super::content::{self, NewCluster};
 use super::parent_admission::is_strict;
 use super::row_write::{RowWrite, may_set_system_fields};
-use super::types::Inherited;
+use super::types::Inheritance;
 use super::{Sender, merge, placement, types};
 use crate::spec::WorkspaceSpec;
 use hanse_api_admission::write_rules;
 use hanse_api_context::services::Services;
 use hanse_api_export::defaults;
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
-use hanse_api_http::federation::envelope::{carried_answer, with_warnings};
-use hanse_api_http::federation::{CarryError, Purpose, Reserved};
+use hanse_api_http::body::Response;
+use hanse_api_http::federation::envelope::{forwarded_response, with_warnings};
+use hanse_api_http::federation::{ForwardError, NameReservation, Purpose};
 use hanse_api_http::headers::ROW_VERSION;
 use hanse_api_http::lifecycle::INITIALIZING;
-use hanse_api_http::limits::{ATTEMPTS_MAX, REVISION_PATIENCE};
+use hanse_api_http::limits::{ATTEMPTS_MAX, REVISION_TIMEOUT};
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::response;
+use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::logical_cluster::pending;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::parsed;
@@ -35,9 +35,9 @@ use hanse_api_mount::object::referred;
 use hanse_api_verbs::body::decoded;
 use hanse_api_verbs::call::Call;
 use hanse_api_verbs::create::generated_name;
-use hanse_api_verbs::form::Form;
-use hanse_api_verbs::server_side_apply::Applied;
-use hanse_api_verbs::write::Wanted;
+use hanse_api_verbs::response_format::ResponseFormat;
+use hanse_api_verbs::server_side_apply::ApplyPatch;
+use hanse_api_verbs::write::Desired;
 
 /// Generated ids: 16 characters of base 36, as kcp's.
 const ID_ALPHABET: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
@@ -45,82 +45,82 @@ const ID_LENGTH: usize = 16;
 /// The first version of a row.
 const FIRST_VERSION: u64 = 1;
 /// Creates a workspace, here or in the region that placement chooses.
-pub(crate) async fn create(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Answer, Failure> {
+pub(crate) async fn create(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Response, ApiError> {
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
     let (mut object, warnings) = decoded(call, &body, options.field_validation)?;
     if !metadata::resource_version(&object).is_empty() {
-        return Err(Failure::BadRequest("resourceVersion should not be set on objects to be created".to_owned()));
+        return Err(ApiError::BadRequest("resourceVersion should not be set on objects to be created".to_owned()));
     }
     // Rows get `managedFields` only with their first apply: most workspaces never need them, and every region stores
     // every row.
     metadata::remove_field(&mut object, "managedFields");
-    let wanted = Wanted { object, warnings, managed: true };
-    place(call, sender, New { wanted, options: &options, method: "POST", body }).await
+    let desired = Desired { object, warnings, managed: true };
+    place(call, sender, CreateRequest { desired, options: &options, method: "POST", body }).await
 }
 
 /// Creates a missing workspace for a server-side apply.
 pub(crate) async fn apply(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    applied: &Applied,
+    applied: &ApplyPatch,
     options: &WriteOptions,
     body: Bytes,
-) -> Result<Answer, Failure> {
-    let wanted = applied.anew(call, options)?;
-    place(call, sender, New { wanted, options, method: "PATCH", body }).await
+) -> Result<Response, ApiError> {
+    let desired = applied.anew(call, options)?;
+    place(call, sender, CreateRequest { desired, options, method: "PATCH", body }).await
 }
 
 /// A workspace to create.
-struct New<'a> {
-    wanted: Wanted,
+struct CreateRequest<'a> {
+    desired: Desired,
     options: &'a WriteOptions,
     /// The HTTP method and body for forwarding the request.
     method: &'static str,
     body: Bytes,
 }
 
-async fn place(call: &Call<'_>, sender: &Sender<'_>, new: New<'_>) -> Result<Answer, Failure> {
-    let New { mut wanted, options, method, body } = new;
-    let form = Form::of(call)?;
+async fn place(call: &Call<'_>, sender: &Sender<'_>, new: CreateRequest<'_>) -> Result<Response, ApiError> {
+    let CreateRequest { mut desired, options, method, body } = new;
+    let form = ResponseFormat::of(call)?;
     // Before the default type is filled in.
-    let WorkspaceSpec { of_type, has_mount, .. } = WorkspaceSpec::of(&wanted.object);
+    let WorkspaceSpec { of_type, has_mount, .. } = WorkspaceSpec::of(&desired.object);
     if has_mount && of_type.is_some() && !call.user.is_master() {
-        return Err(Failure::forbidden(
-            call.subject(metadata::name(&wanted.object)),
+        return Err(ApiError::forbidden(
+            call.subject(metadata::name(&desired.object)),
             "spec.type cannot be set for mounted workspaces",
         ));
     }
-    if has_mount && referred(&wanted.object).is_none() {
-        wanted.warnings.push(
+    if has_mount && referred(&desired.object).is_none() {
+        desired.warnings.push(
             "spec.mount: only a ClusterMount of `hanse agent` is served; this is an ordinary workspace".to_owned(),
         );
     }
-    default::defaults(call.kind, &mut wanted.object);
+    default::defaults(call.kind, &mut desired.object);
     let id = match call.purpose {
         Purpose::CreateWorkspace { id } => id.clone(),
         Purpose::Plain | Purpose::WriteWorkspace { .. } => new_id(call.services)?,
     };
-    match placed(call, sender, &wanted.object)? {
+    match placed(call, sender, &desired.object)? {
         Some(group) if !options.dry_run => {
-            write_rules::may_change(call, &wanted.object, None)?;
-            may_set_system_fields(call, &wanted.object, None)?;
+            write_rules::may_change(call, &desired.object, None)?;
+            may_set_system_fields(call, &desired.object, None)?;
             elsewhere(call, sender, &form, &group, id, method, body).await
         }
-        _ => here(call, sender, wanted, options, &id).await,
+        _ => here(call, sender, desired, options, &id).await,
     }
 }
 
 /// The id of a new logical cluster.
-pub fn new_id(services: &Services) -> Result<ClusterId, Failure> {
+pub fn new_id(services: &Services) -> Result<ClusterId, ApiError> {
     let id = services.random.text(ID_ALPHABET, ID_LENGTH);
-    ClusterId::new(&id).map_err(|error| Failure::Internal(error.to_string()))
+    ClusterId::new(&id).map_err(|error| ApiError::Internal(error.to_string()))
 }
 
 /// The group to forward the request to; `None` if the workspace is created here.
-fn placed(call: &Call<'_>, sender: &Sender<'_>, object: &Value) -> Result<Option<GroupId>, Failure> {
-    let (state, own) = (call.home.view(), call.home.group().as_str());
-    if sender.carried {
-        return placement::expect_room(shard::room(&state, own), own, metadata::name(object)).map(|()| None);
+fn placed(call: &Call<'_>, sender: &Sender<'_>, object: &Value) -> Result<Option<GroupId>, ApiError> {
+    let (state, own) = (call.home.read_local(), call.home.group().as_str());
+    if sender.forwarded {
+        return placement::expect_room(shard::capacity(&state, own), own, metadata::name(object)).map(|()| None);
     }
     let regions = call.services.federation.regions();
     let view = placement::place(object, metadata::name(object), &regions, &state)?;
@@ -131,25 +131,25 @@ fn placed(call: &Call<'_>, sender: &Sender<'_>, object: &Value) -> Result<Option
 async fn elsewhere(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    form: &Form,
+    form: &ResponseFormat,
     group: &GroupId,
     id: ClusterId,
     method: &str,
     body: Bytes,
-) -> Result<Answer, Failure> {
-    let mut carried = sender.carried(call, method, &sender.request.rest, body)?;
-    carried.purpose = Purpose::CreateWorkspace { id: id.clone() };
-    let answer = call.services.federation.carry(group, carried).await?;
-    if answer.status != StatusCode::CREATED.as_u16() {
-        return Ok(carried_answer(answer));
+) -> Result<Response, ApiError> {
+    let mut forwarded = sender.forwarded(call, method, &sender.request.rest, body)?;
+    forwarded.purpose = Purpose::CreateWorkspace { id: id.clone() };
+    let response = call.services.federation.forward(group, forwarded).await?;
+    if response.status != StatusCode::CREATED.as_u16() {
+        return Ok(forwarded_response(response));
     }
     let shown = match merge::merged(call.home, &id, FIRST_VERSION).await {
         Some(state) => projected(&state, &id),
         None => None,
     };
     match shown {
-        Some(bytes) => Ok(with_warnings(form.object(StatusCode::CREATED, &bytes)?, &answer)),
-        None => Ok(carried_answer(answer)),
+        Some(bytes) => Ok(with_warnings(form.object(StatusCode::CREATED, &bytes)?, &response)),
+        None => Ok(forwarded_response(response)),
     }
 }
 
@@ -161,18 +161,18 @@ pub(crate) fn projected(state: &State, id: &ClusterId) -> Option<Bytes> {
 async fn here(
     call: &Call<'_>,
     sender: &Sender<'_>,
-    mut wanted: Wanted,
+    mut desired: Desired,
     options: &WriteOptions,
     id: &ClusterId,
-) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
-    let parent = call.cluster.ok_or(Failure::MethodNotServed)?;
-    let prefix = metadata::generate_name(&wanted.object).to_owned();
-    let generated = metadata::name(&wanted.object).is_empty() && !prefix.is_empty();
-    let mut inherited = Box::pin(types::resolve(call, parent, &wanted.object)).await;
-    inherited.iter().for_each(|inherited| content::inherit(&mut wanted.object, inherited, call.user));
-    let resolved = WorkspaceSpec::of(&wanted.object).of_type;
-    let mut row = RowWrite::begin(call, sender, options, None, wanted).await?;
+) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
+    let parent = call.cluster.ok_or(ApiError::MethodNotServed)?;
+    let prefix = metadata::generate_name(&desired.object).to_owned();
+    let generated = metadata::name(&desired.object).is_empty() && !prefix.is_empty();
+    let mut inherited = Box::pin(types::resolve(call, parent, &desired.object)).await;
+    inherited.iter().for_each(|inherited| content::inherit(&mut desired.object, inherited, call.user));
+    let resolved = WorkspaceSpec::of(&desired.object).of_type;
+    let mut row = RowWrite::begin(call, sender, options, None, desired).await?;
     if WorkspaceSpec::of(row.write.object()).of_type != resolved {
         inherited = Box::pin(types::resolve(call, parent, row.write.object())).await;
     }
@@ -183,31 +183,31 @@ async fn here(
         }
         // Report validation errors before permission errors.
         row.write.validate()?;
-        let inherited = inherited.as_ref().map_err(Failure::clone)?;
+        let inherited = inherited.as_ref().map_err(ApiError::clone)?;
         row.approve().await?;
         let object = if generated { row.write.object().clone() } else { row.write.object_mut().take() };
         match make(call, object, inherited, (parent, id), options.dry_run).await {
-            Err(Failure::AlreadyExists(_)) if generated => {}
+            Err(ApiError::AlreadyExists(_)) if generated => {}
             Err(failure) => return Err(failure),
             Ok(bytes) => {
-                let mut answer = form.object(StatusCode::CREATED, &bytes)?;
-                answer.headers_mut().insert(ROW_VERSION, HeaderValue::from(FIRST_VERSION));
-                answer::warn(&mut answer, &row.write.into_warnings());
-                return Ok(answer);
+                let mut response = form.object(StatusCode::CREATED, &bytes)?;
+                response.headers_mut().insert(ROW_VERSION, HeaderValue::from(FIRST_VERSION));
+                response::warn(&mut response, &row.write.into_warnings());
+                return Ok(response);
             }
         }
     }
-    Err(Failure::GenerateNameConflict(call.subject(metadata::name(row.write.object()))))
+    Err(ApiError::GenerateNameConflict(call.subject(metadata::name(row.write.object()))))
 }
 
 /// Commits the row, its name reservation, and the logical cluster with its initial objects in one transaction.
 pub(super) async fn make(
     call: &Call<'_>,
     mut object: Value,
-    inherited: &Inherited,
+    inherited: &Inheritance,
     (parent, id): (&ClusterId, &ClusterId),
     dry_run: bool,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, ApiError> {
     let (bindings, are_bound) = defaults::first(call, id, &inherited.exports).await?;
     content::await_controllers(&mut object, inherited);
     if !are_bound {
@@ -217,7 +217,7 @@ pub(super) async fn make(
     // Canonicalize, so that a later identical write is recognized as a no-op.
     let object = &redecode(call.kind, &object, FieldValidation::Ignore)?.value;
     let name = metadata::name(object);
-    let view = call.home.view();
+    let view = call.home.read_local();
     // A dry run must not reserve the name at the parent's home, so it relies on this region's state.
     let reserved = dry_run || reserve(call, &view, parent, id, name).await?;
     let path = view.tree().path(parent).unwrap_or_else(|| parent.to_string());
@@ -257,24 +257,24 @@ pub(super) async fn make(
         }
         Outcome::Refused(refusal) => return Err(refused(call, name, parent, refusal)),
     };
-    let state = call.home.read_from(last, REVISION_PATIENCE).await?;
+    let state = call.home.read_from(last, REVISION_TIMEOUT).await?;
     projected(&state, id).ok_or_else(not_shown)
 }
 
-fn not_shown() -> Failure {
-    Failure::Internal("a workspace was made and is not shown".to_owned())
+fn not_shown() -> ApiError {
+    ApiError::Internal("a workspace was made and is not shown".to_owned())
 }
 
 /// Handles a taken id: succeeds if this same request was sent twice, and fails if another workspace has the id.
-async fn repeated(call: &Call<'_>, (parent, id): (&ClusterId, &ClusterId), name: &str) -> Result<Bytes, Failure> {
-    let state = call.home.read().await?;
+async fn repeated(call: &Call<'_>, (parent, id): (&ClusterId, &ClusterId), name: &str) -> Result<Bytes, ApiError> {
+    let state = call.home.read_linearizable().await?;
     let same = state.workspace_key(id).is_some_and(|key| key.name() == name && key.cluster_str() == parent.as_str());
     let bytes = if same { projected(&state, id) } else { None };
-    bytes.ok_or_else(|| Failure::AlreadyExists(call.subject(name)))
+    bytes.ok_or_else(|| ApiError::AlreadyExists(call.subject(name)))
 }
 
 /// Removes `resourceVersion` from a dry run's response, because nothing was stored.
-fn unstored(shown: Option<Bytes>) -> Result<Bytes, Failure> {
+fn unstored(shown: Option<Bytes>) -> Result<Bytes, ApiError> {
     let mut object = parsed(&shown.ok_or_else(not_shown)?)?;
     metadata::remove_field(&mut object, "resourceVersion");
     Ok(Bytes::from(object.to_string()))
@@ -288,16 +288,16 @@ pub(crate) async fn reserve(
     parent: &ClusterId,
     id: &ClusterId,
     name: &str,
-) -> Result<bool, Failure> {
+) -> Result<bool, ApiError> {
     let Some(home) = view.home_of(parent).filter(|home| *home != call.home.group()) else { return Ok(true) };
     match call.services.federation.reserve_name(home, parent, name, id).await {
-        Ok(Reserved::Granted) => Ok(true),
-        Ok(Reserved::Taken { .. }) => Err(Failure::AlreadyExists(call.subject(name))),
-        Ok(Reserved::ParentMissing) => Err(parent_missing(parent)),
-        Ok(Reserved::ParentDeleting) => Err(parent_deleting(call, name, parent)),
-        Err(error @ (CarryError::Unreachable { .. } | CarryError::Unknown { .. })) => {
+        Ok(NameReservation::Granted) => Ok(true),
+        Ok(NameReservation::Taken { .. }) => Err(ApiError::AlreadyExists(call.subject(name))),
+        Ok(NameReservation::ParentMissing) => Err(parent_missing(parent)),
+        Ok(NameReservation::ParentDeleting) => Err(parent_deleting(call, name, parent)),
+        Err(error @ (ForwardError::Unreachable { .. } | ForwardError::Unknown { .. })) => {
             if is_strict(view, parent) {
-                return Err(Failure::Unavailable(format!(
+                return Err(ApiError::Unavailable(format!(
                     "the parent asks for strict naming and its home cannot reserve the name: {error}; please try again"
                 )));
             }
@@ -307,34 +307,34 @@ pub(crate) async fn reserve(
     }
 }
 
-fn parent_missing(parent: &ClusterId) -> Failure {
-    Failure::NotFound(Subject::new("core.kcp.io", "logicalclusters", parent.as_str()))
+fn parent_missing(parent: &ClusterId) -> ApiError {
+    ApiError::NotFound(Subject::new("core.kcp.io", "logicalclusters", parent.as_str()))
 }
 
-fn parent_deleting(call: &Call<'_>, name: &str, parent: &ClusterId) -> Failure {
-    Failure::forbidden(
+fn parent_deleting(call: &Call<'_>, name: &str, parent: &ClusterId) -> ApiError {
+    ApiError::forbidden(
         call.subject(name),
         format!("unable to create a workspace in logical cluster {parent} because it is being terminated"),
     )
 }
 
 /// Translates a rejected transaction on a workspace's row into an API error.
-pub(crate) fn refused(call: &Call<'_>, name: &str, parent: &ClusterId, refusal: Refusal) -> Failure {
+pub(crate) fn refused(call: &Call<'_>, name: &str, parent: &ClusterId, refusal: Refusal) -> ApiError {
     match refusal {
-        Refusal::Exists { .. } => Failure::AlreadyExists(call.subject(name)),
+        Refusal::Exists { .. } => ApiError::AlreadyExists(call.subject(name)),
         Refusal::Missing { .. } => parent_missing(parent),
         Refusal::Deleting { .. } => parent_deleting(call, name, parent),
         Refusal::Changed { .. } => write_rules::modified(call.subject(name)),
-        Refusal::NotHome { cluster } => Failure::Unavailable(format!(
+        Refusal::NotHome { cluster } => ApiError::Unavailable(format!(
             "this group is not the home of the logical cluster {cluster}, please try again"
         )),
-        Refusal::NotEmpty { what } => Failure::Conflict(call.subject(name), format!("{what} is not empty")),
-        Refusal::Cycle { id } => Failure::Conflict(call.subject(name), format!("{id} would become its own ancestor")),
+        Refusal::NotEmpty { what } => ApiError::Conflict(call.subject(name), format!("{what} is not empty")),
+        Refusal::Cycle { id } => ApiError::Conflict(call.subject(name), format!("{id} would become its own ancestor")),
         Refusal::Malformed { why } | Refusal::Forbidden { why } => {
-            Failure::BadRequest(format!("the workspace cannot be stored: {why}"))
+            ApiError::BadRequest(format!("the workspace cannot be stored: {why}"))
         }
         Refusal::OverQuota { quota, exceeded } => {
-            Failure::forbidden(call.subject(name), write_rules::over_quota(&quota, &exceeded))
+            ApiError::forbidden(call.subject(name), write_rules::over_quota(&quota, &exceeded))
         }
     }
 }

@@ -18,16 +18,16 @@ use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::identity::Identity;
 use hanse_api_authz::rule::{Action, TENANCY};
 use hanse_api_context::Context;
-use hanse_api_http::body::Answer;
-use hanse_api_http::federation::envelope::carried_answer;
+use hanse_api_http::body::Response;
+use hanse_api_http::federation::envelope::forwarded_response;
 use hanse_api_http::federation::locate::{home_name, root, unburied};
 use hanse_api_http::request::Verb;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::{self, parsed};
 use hanse_api_verbs::call::Call;
 use hanse_api_verbs::create::generated_name;
-use hanse_api_verbs::form::Form;
+use hanse_api_verbs::response_format::ResponseFormat;
 
 /// The id and name of the parent of all home workspaces.
 const HOMES: &str = "homes";
@@ -41,35 +41,35 @@ pub fn is_asked_for(call: &Call<'_>) -> bool {
 }
 
 /// Returns the user's home workspace, and creates it if needed.
-pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Answer, Failure> {
-    let (form, create) = (Form::of(call)?, Action::new("create", TENANCY, "workspaces", "~"));
+pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiError> {
+    let (form, create) = (ResponseFormat::of(call)?, Action::new("create", TENANCY, "workspaces", "~"));
     // Reject service accounts and users scoped to another workspace: any tenant can create those, with any name.
     let who = Identity::of(call.user, ROOT);
     if who.is_account || !who.is_in_scope {
         return Err(create.refused(&call.user.name, NO_ENTRY));
     }
-    let mut state = call.home.read().await?;
+    let mut state = call.home.read_linearizable().await?;
     let id = unburied(&state, &home_name(&call.user.name));
     if state.home_of(&id).is_none() {
-        match state.home_of(&root()).filter(|group| *group != call.home.group() && !sender.carried) {
+        match state.home_of(&root()).filter(|group| *group != call.home.group() && !sender.forwarded) {
             Some(founder) => {
-                let request = sender.carried(call, "GET", &sender.request.rest, Bytes::new())?;
-                let answer = call.services.federation.carry(founder, request).await?;
-                if answer.status != StatusCode::OK.as_u16() || !merge::parent_known(call.home, &id).await {
-                    return Ok(carried_answer(answer));
+                let request = sender.forwarded(call, "GET", &sender.request.rest, Bytes::new())?;
+                let response = call.services.federation.forward(founder, request).await?;
+                if response.status != StatusCode::OK.as_u16() || !merge::parent_known(call.home, &id).await {
+                    return Ok(forwarded_response(response));
                 }
             }
             None if state.cluster(&root()).is_none() => {
-                return Err(Failure::Unavailable("root is not at home here".to_owned()));
+                return Err(ApiError::Unavailable("root is not at home here".to_owned()));
             }
             None => {
                 call.services.policies.decide(&root(), call.user, |rights| rights.expect(&create)).await?;
                 create_home(call, &state, &id).await?;
             }
         }
-        state = call.home.read().await?;
+        state = call.home.read_linearizable().await?;
     }
-    let not_ready = || Failure::TooManyRequests("the home workspace is not ready, please try again".to_owned());
+    let not_ready = || ApiError::TooManyRequests("the home workspace is not ready, please try again".to_owned());
     let mut object = parsed(&projected(&state, &id).ok_or_else(not_ready)?)?;
     if object["status"]["phase"] != "Ready" {
         return Err(not_ready());
@@ -80,9 +80,9 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Answer, Failure
     form.object(StatusCode::OK, &object.to_string().into())
 }
 
-async fn create_home(call: &Call<'_>, state: &State, id: &ClusterId) -> Result<(), Failure> {
+async fn create_home(call: &Call<'_>, state: &State, id: &ClusterId) -> Result<(), ApiError> {
     let region = call.home.group().as_str();
-    placement::expect_room(shard::room(state, region), region, "~")?;
+    placement::expect_room(shard::capacity(state, region), region, "~")?;
     let (homes, root) = (unburied(state, HOMES), root());
     if state.home_of(&homes).is_none() {
         let is_taken = state.name_holder(&root, HOMES, call.now_ms()).is_some();
@@ -95,14 +95,14 @@ async fn create_home(call: &Call<'_>, state: &State, id: &ClusterId) -> Result<(
 }
 
 /// Creates a workspace of a built-in type, unless a concurrent request has just done so.
-async fn create(call: &Call<'_>, place: (&ClusterId, &ClusterId), name: &str, of_type: &str) -> Result<(), Failure> {
+async fn create(call: &Call<'_>, place: (&ClusterId, &ClusterId), name: &str, of_type: &str) -> Result<(), ApiError> {
     let inherited = types::built_in(call, of_type).await?;
     let metadata = json!({"name": name, "uid": stored_object::uuid(&*call.services.random), "generation": 1, "creationTimestamp": call.now_text()});
     let mut object: Value =
         json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": metadata});
     content::inherit(&mut object, &inherited, call.user);
     match Box::pin(make(call, object, &inherited, place, false)).await {
-        Ok(_) | Err(Failure::AlreadyExists(_)) => Ok(()),
+        Ok(_) | Err(ApiError::AlreadyExists(_)) => Ok(()),
         Err(failure) => Err(failure),
     }
 }

@@ -48,12 +48,12 @@ use hanse_schema::kind::Kind;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 
-use hanse_api_http::body::Answer;
-use hanse_api_http::federation::envelope::{carried_headers, target};
-use hanse_api_http::federation::{Carried, Proof, Purpose};
+use hanse_api_http::body::Response;
+use hanse_api_http::federation::envelope::{forwarded_headers, target};
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose};
 use hanse_api_http::request::{Request, ResourcePath, Verb};
 use hanse_api_http::request_body::RequestBody;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_verbs::call::Call;
 
 pub use create::new_id;
@@ -62,27 +62,27 @@ pub use parent_admission::is_question;
 
 /// The client's credentials and original request, for forwarding.
 pub struct Sender<'a> {
-    pub proof: &'a Proof,
+    pub credentials: &'a ClientCredentials,
     pub request: &'a Request,
-    pub carried: bool,
+    pub forwarded: bool,
 }
 
 impl Sender<'_> {
     /// Builds the request to forward to another group. `rest` is the path below the logical cluster.
-    pub(crate) fn carried(
+    pub(crate) fn forwarded(
         &self,
         call: &Call<'_>,
         method: &str,
         rest: &str,
         body: bytes::Bytes,
-    ) -> Result<Carried, Failure> {
-        let cluster = call.cluster.ok_or(Failure::MethodNotServed)?;
-        Ok(Carried {
+    ) -> Result<ForwardedRequest, ApiError> {
+        let cluster = call.cluster.ok_or(ApiError::MethodNotServed)?;
+        Ok(ForwardedRequest {
             method: method.to_owned(),
             target: target(cluster, rest, self.request),
-            headers: carried_headers(call.headers),
+            headers: forwarded_headers(call.headers),
             body,
-            proof: self.proof.clone(),
+            credentials: self.credentials.clone(),
             purpose: Purpose::Plain,
         })
     }
@@ -107,16 +107,16 @@ pub fn is_move(kind: &Kind, path: &ResourcePath) -> bool {
 }
 
 /// Writes a Workspace.
-pub async fn write(call: &Call<'_>, sender: Sender<'_>, body: &mut RequestBody) -> Result<Answer, Failure> {
+pub async fn write(call: &Call<'_>, sender: Sender<'_>, body: &mut RequestBody) -> Result<Response, ApiError> {
     let body = body.read().await?;
     match call.path.verb {
-        Verb::Create if is_question(call.path) => parent_admission::answer(call, &sender, &body).await,
+        Verb::Create if is_question(call.path) => parent_admission::respond(call, &sender, &body).await,
         Verb::Create if call.path.subresource.is_some() => relocate::relocate(call, &sender, &body).await,
         Verb::Create => create::create(call, &sender, body).await,
         Verb::Update | Verb::Patch => change::change(call, &sender, body).await,
         Verb::Delete => change::delete(call, &sender, body).await,
         Verb::DeleteCollection => change::delete_collection(call, &sender, body).await,
-        Verb::Get | Verb::List | Verb::Watch => Err(Failure::MethodNotServed),
+        Verb::Get | Verb::List | Verb::Watch => Err(ApiError::MethodNotServed),
     }
 }
 

@@ -11,9 +11,9 @@ use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
 
 use hanse_api_http::body::Body;
-use hanse_api_http::federation::{Carried, CarriedAnswer, Federation};
-use hanse_api_http::limits::MERGE_PATIENCE;
-use hanse_api_http::status::Failure;
+use hanse_api_http::federation::{Federation, ForwardedRequest, ForwardedResponse};
+use hanse_api_http::limits::MERGE_TIMEOUT;
+use hanse_api_http::status::ApiError;
 use hanse_api_publication::excerpt::scope;
 
 /// The path at which daemons request the cursor of a group's own tree documents. The listener does not serve it to
@@ -35,7 +35,7 @@ pub async fn parent_known(home: &Arc<dyn Home>, id: &ClusterId) -> bool {
 /// respond in time, or whose version lacks this request.
 pub(super) async fn caught_up(federation: &dyn Federation) {
     let follow = async |group: GroupId| {
-        let positions = tokio::time::timeout(MERGE_PATIENCE, cursor_of(federation, &group)).await.ok()??;
+        let positions = tokio::time::timeout(MERGE_TIMEOUT, cursor_of(federation, &group)).await.ok()??;
         let holds = |state: &State| {
             let held = state.cursor(&group);
             positions.iter().all(|(ordinal, generation, next)| held.get(*ordinal) >= Some((*generation, *next)))
@@ -47,32 +47,32 @@ pub(super) async fn caught_up(federation: &dyn Federation) {
 }
 
 async fn cursor_of(federation: &dyn Federation, group: &GroupId) -> Option<Vec<(u32, u32, u64)>> {
-    federation.carry(group, Carried::internal(TARGET, Bytes::new())).await.ok()?.json(CURSOR_BYTES_MAX).await
+    federation.forward(group, ForwardedRequest::internal(TARGET, Bytes::new())).await.ok()?.json(CURSOR_BYTES_MAX).await
 }
 
 /// The response at [`TARGET`].
-pub async fn answer(home: &dyn Home) -> CarriedAnswer {
-    let (status, body) = match home.read().await.map_err(Failure::from) {
+pub async fn respond(home: &dyn Home) -> ForwardedResponse {
+    let (status, body) = match home.read_linearizable().await.map_err(ApiError::from) {
         Ok(state) => {
             let positions: Vec<_> = state.cursor(state.group()).positions().collect();
             (200, serde_json::json!(positions).to_string().into())
         }
         Err(failure) => (failure.code(), failure.to_bytes()),
     };
-    CarriedAnswer { status, headers: Vec::new(), body: Body::whole(body) }
+    ForwardedResponse { status, headers: Vec::new(), body: Body::whole(body) }
 }
 
 /// Waits until `holds` is true of the local state, and rechecks on each event of `scope`. `None` on timeout.
 pub(super) async fn until(home: &Arc<dyn Home>, scope: Scope, holds: impl Fn(&State) -> bool) -> Option<Arc<State>> {
     let waiting = async {
-        let mut subscription = home.hub().subscribe(scope, home.view().revision());
+        let mut subscription = home.hub().subscribe(scope, home.read_local().revision());
         loop {
-            let view = home.view();
+            let view = home.read_local();
             if holds(&view) {
                 return Some(view);
             }
             subscription.next().await.ok()?;
         }
     };
-    tokio::time::timeout(MERGE_PATIENCE, waiting).await.ok().flatten()
+    tokio::time::timeout(MERGE_TIMEOUT, waiting).await.ok().flatten()
 }

@@ -10,9 +10,9 @@ use hanse_api_authn::user::User;
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::{Action, TENANCY};
 use hanse_api_context::services::Services;
-use hanse_api_http::federation::locate::Located;
+use hanse_api_http::federation::locate::ClusterLocation;
 use hanse_api_http::request::{Request, RequestKind};
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::status::{ApiError, Subject};
 
 /// The maximum number of children whose owners may read a parent's discovery. The owners of further ones need
 /// `kubectl --raw`.
@@ -21,18 +21,18 @@ const CHILDREN_ASKED_MAX: usize = 64;
 const NAMED_MAX: usize = 3;
 
 /// A deleted logical cluster with orphans. Every region serves its Workspaces, and the discovery that clients need for them.
-pub fn deleted_parent(state: &State, id: ClusterId, request: &Request) -> Option<Located> {
+pub fn deleted_parent(state: &State, id: ClusterId, request: &Request) -> Option<ClusterLocation> {
     let is_served =
         is_document(request) || matches!(&request.kind, RequestKind::Resource(path) if super::is_projected(path));
     let has_orphans = state.tree().children(&id).next().is_some_and(|(_, child)| state.tree().is_orphan(child));
     (is_served && has_orphans && request.service().is_empty())
-        .then(|| Located { cluster: id, group: state.group().clone() })
+        .then(|| ClusterLocation { cluster: id, group: state.group().clone() })
 }
 
 /// Whether the request is one that the owner of an orphan may send to its former parent.
 pub async fn is_by_owner(services: &Services, parent: &ClusterId, request: &Request, user: &User) -> bool {
     if is_document(request) {
-        let state = services.federation.local().view();
+        let state = services.federation.local().read_local();
         for (name, _) in state.tree().children(parent).take(CHILDREN_ASKED_MAX) {
             if owns(services, (parent, name), user).await {
                 return true;
@@ -48,7 +48,7 @@ pub async fn is_by_owner(services: &Services, parent: &ClusterId, request: &Requ
 
 /// Whether the workspace of this name is an orphan whose own roles let the user delete its LogicalCluster.
 pub(super) async fn owns(services: &Services, (parent, name): (&ClusterId, &str), user: &User) -> bool {
-    let state = services.federation.local().view();
+    let state = services.federation.local().read_local();
     let is_orphan = |id: &&ClusterId| state.tree().is_orphan(id) || state.is_content_lost(parent);
     let Some(id) = state.tree().child(parent, name).filter(is_orphan) else { return false };
     let delete = Action::new("delete", "core.kcp.io", "logicalclusters", LOGICAL_CLUSTER_NAME);
@@ -60,7 +60,7 @@ pub(super) async fn owns(services: &Services, (parent, name): (&ClusterId, &str)
 ///
 /// # Errors
 /// 409 naming the intact descendants.
-pub(super) fn expect_nothing_whole_below(state: &State, id: &ClusterId, subject: Subject) -> Result<(), Failure> {
+pub(super) fn expect_nothing_whole_below(state: &State, id: &ClusterId, subject: Subject) -> Result<(), ApiError> {
     if !state.is_content_lost(id) || Mutant::LostParentDeleted.lives() {
         return Ok(());
     }
@@ -71,7 +71,7 @@ pub(super) fn expect_nothing_whole_below(state: &State, id: &ClusterId, subject:
         return Ok(());
     }
     let more = if whole.next().is_some() { " and others" } else { "" };
-    Err(Failure::Conflict(
+    Err(ApiError::Conflict(
         subject,
         format!(
             "its content is lost, but whole workspaces stand below it ({}{more}): move them to another parent, or delete them, first",

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
-use hanse_schema::kind::Part;
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_store::state::State;
 use http::StatusCode;
@@ -16,12 +16,12 @@ use serde_json::{Value, json};
 use super::Sender;
 use hanse_api_admission::{Admission, Operation};
 use hanse_api_context::Context;
-use hanse_api_http::answer::json_page;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::federation::envelope::impersonation;
-use hanse_api_http::federation::{Carried, Proof, Purpose};
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose};
 use hanse_api_http::request::{ResourcePath, Verb};
-use hanse_api_http::status::{Denial, Failure};
+use hanse_api_http::response::json_page;
+use hanse_api_http::status::{ApiError, Denial};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_verbs::call::Call;
 
@@ -60,7 +60,7 @@ pub(super) struct ParentAdmission<'a> {
 impl<'a> ParentAdmission<'a> {
     /// Creates the client for a parent.
     pub(super) fn of(call: &'a Call<'a>, sender: &'a Sender<'a>, parent: &'a ClusterId) -> Self {
-        let view = call.home.view();
+        let view = call.home.read_local();
         let elsewhere = view.home_of(parent).filter(|home| *home != call.home.group()).cloned();
         Self { call, sender, parent, elsewhere }
     }
@@ -74,7 +74,7 @@ impl<'a> ParentAdmission<'a> {
         &mut self,
         name: &str,
         operation: &mut Operation,
-    ) -> Result<Option<Vec<String>>, Failure> {
+    ) -> Result<Option<Vec<String>>, ApiError> {
         let Some(mut told) = self.ask(Step::Mutate, name, operation).await? else { return Ok(None) };
         operation.object = told["object"].take();
         Ok(Some(warnings(&told)))
@@ -84,7 +84,7 @@ impl<'a> ParentAdmission<'a> {
     ///
     /// # Errors
     /// As [`ParentAdmission::mutate`].
-    pub(super) async fn validate(&mut self, name: &str, operation: &Operation) -> Result<Vec<String>, Failure> {
+    pub(super) async fn validate(&mut self, name: &str, operation: &Operation) -> Result<Vec<String>, ApiError> {
         Ok(self.ask(Step::Validate, name, operation).await?.map(|told| warnings(&told)).unwrap_or_default())
     }
 
@@ -92,66 +92,66 @@ impl<'a> ParentAdmission<'a> {
     ///
     /// # Errors
     /// As [`ParentAdmission::mutate`].
-    pub(super) async fn check(&mut self, name: &str, operation: &Operation) -> Result<Vec<String>, Failure> {
+    pub(super) async fn check(&mut self, name: &str, operation: &Operation) -> Result<Vec<String>, ApiError> {
         let mut all = Vec::new();
         for step in [Step::Mutate, Step::Validate] {
             let told = if self.elsewhere.is_some() {
                 self.ask(step, name, operation).await?.map(|told| warnings(&told))
             } else {
-                here(self.call, self.parent, name, Part::Object, step, &mut operation.clone()).await?
+                here(self.call, self.parent, name, Subresource::Object, step, &mut operation.clone()).await?
             };
             all.extend(told.unwrap_or_default());
         }
         Ok(all)
     }
 
-    async fn ask(&mut self, step: Step, name: &str, operation: &Operation) -> Result<Option<Value>, Failure> {
+    async fn ask(&mut self, step: Step, name: &str, operation: &Operation) -> Result<Option<Value>, ApiError> {
         let Some(home) = &self.elsewhere else { return Ok(None) };
         let question = json!({
             "step": step.as_str(), "name": name, "subresource": self.call.part.segment(),
             "object": operation.object, "old": operation.old, "options": operation.options, "dryRun": operation.dry_run,
         });
         let rest = format!("/apis/{}/{}/workspaces/-/{SEGMENT}", self.call.kind.group, self.call.kind.version);
-        let carried = Carried {
+        let forwarded = ForwardedRequest {
             method: "POST".to_owned(),
             target: hanse_api_http::federation::envelope::target(self.parent, &rest, self.sender.request),
             headers: impersonation(self.call.headers)
                 .chain([("content-type".to_owned(), "application/json".to_owned())])
                 .collect(),
             body: Bytes::from(question.to_string()),
-            proof: self.sender.proof.clone(),
+            credentials: self.sender.credentials.clone(),
             purpose: Purpose::Plain,
         };
-        let answer = match self.call.services.federation.carry(home, carried).await {
-            Ok(answer) => answer,
+        let response = match self.call.services.federation.forward(home, forwarded).await {
+            Ok(response) => response,
             Err(error) => return self.out_of_reach(name, &error.to_string()),
         };
-        let body = answer.body.collect().await.map_err(|error| Failure::OutOfReach(error.to_string()))?.to_bytes();
-        match StatusCode::from_u16(answer.status) {
+        let body = response.body.collect().await.map_err(|error| ApiError::OutOfReach(error.to_string()))?.to_bytes();
+        match StatusCode::from_u16(response.status) {
             Ok(StatusCode::OK) => {}
             // An older version lacks this request, so no admission runs.
             Ok(StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) => return Ok(None),
-            Ok(StatusCode::FORBIDDEN) if *self.sender.proof == Proof::Anonymous => return Ok(None),
+            Ok(StatusCode::FORBIDDEN) if *self.sender.credentials == ClientCredentials::Anonymous => return Ok(None),
             Ok(StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT) => {
                 return self.out_of_reach(name, &String::from_utf8_lossy(&body));
             }
-            _ => return Err(refusal(answer.status, &parsed(&body)?)),
+            _ => return Err(refusal(response.status, &parsed(&body)?)),
         }
-        let told = parsed(&body)?;
-        if let Some(status) = told.get("refusal") {
+        let warnings = parsed(&body)?;
+        if let Some(status) = warnings.get("refusal") {
             let code = status["code"].as_u64().and_then(|code| u16::try_from(code).ok());
             return Err(refusal(code.unwrap_or(StatusCode::FORBIDDEN.as_u16()), status));
         }
-        if told["concerned"] == false {
+        if warnings["concerned"] == false {
             self.elsewhere = None;
             return Ok(None);
         }
-        Ok(Some(told))
+        Ok(Some(warnings))
     }
 
-    fn out_of_reach(&mut self, name: &str, why: &str) -> Result<Option<Value>, Failure> {
-        if is_strict(&self.call.home.view(), self.parent) {
-            return Err(Failure::Unavailable(format!(
+    fn out_of_reach(&mut self, name: &str, why: &str) -> Result<Option<Value>, ApiError> {
+        if is_strict(&self.call.home.read_local(), self.parent) {
+            return Err(ApiError::Unavailable(format!(
                 "the parent asks for strict naming and its home cannot admit the workspace: {why}; please try again"
             )));
         }
@@ -168,16 +168,16 @@ pub(crate) fn is_strict(view: &State, parent: &ClusterId) -> bool {
     object.is_some_and(|object| metadata::annotation(&object, NAMING_ANNOTATION) == Some("strict"))
 }
 
-fn warnings(told: &Value) -> Vec<String> {
-    let texts = told["warnings"].as_array().into_iter().flatten();
+fn warnings(warnings: &Value) -> Vec<String> {
+    let texts = warnings["warnings"].as_array().into_iter().flatten();
     texts.filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 /// Converts the `Status` from the parent's home into a denial, keeping its wording.
-fn refusal(code: u16, status: &Value) -> Failure {
+fn refusal(code: u16, status: &Value) -> ApiError {
     let text = |field: &str| status[field].as_str().unwrap_or_default().to_owned();
     let details = status.get("details").cloned();
-    Failure::Denied(Box::new(Denial { code, reason: text("reason"), message: text("message"), details }))
+    ApiError::Denied(Box::new(Denial { code, reason: text("reason"), message: text("message"), details }))
 }
 
 /// Whether the request is another region's admission request.
@@ -186,14 +186,14 @@ pub fn is_question(path: &ResourcePath) -> bool {
 }
 
 /// Serves another region's admission request. Responds with the admitted object, or with the denial.
-pub(super) async fn answer(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) -> Result<Answer, Failure> {
-    let parent = call.cluster.filter(|_| sender.carried).ok_or(Failure::NoSuchPath)?;
-    if call.home.view().home_of(parent) != Some(call.home.group()) {
-        return Err(Failure::Unavailable(format!("this group is not the home of the logical cluster {parent}")));
+pub(super) async fn respond(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) -> Result<Response, ApiError> {
+    let parent = call.cluster.filter(|_| sender.forwarded).ok_or(ApiError::NoSuchPath)?;
+    if call.home.read_local().home_of(parent) != Some(call.home.group()) {
+        return Err(ApiError::Unavailable(format!("this group is not the home of the logical cluster {parent}")));
     }
     let mut question: Value =
-        serde_json::from_slice(body).map_err(|error| Failure::BadRequest(format!("it is no question: {error}")))?;
-    let part = if question["subresource"] == "status" { Part::Status } else { Part::Object };
+        serde_json::from_slice(body).map_err(|error| ApiError::BadRequest(format!("it is no question: {error}")))?;
+    let part = if question["subresource"] == "status" { Subresource::Status } else { Subresource::Object };
     let mut operation =
         Operation::update(question["object"].take(), question["old"].take(), question["dryRun"] == true);
     if operation.old.is_null() {
@@ -217,10 +217,10 @@ async fn here(
     call: &Call<'_>,
     parent: &ClusterId,
     name: &str,
-    part: Part,
+    part: Subresource,
     step: Step,
     operation: &mut Operation,
-) -> Result<Option<Vec<String>>, Failure> {
+) -> Result<Option<Vec<String>>, ApiError> {
     let name = Some(name).filter(|name| !name.is_empty()).map(str::to_owned);
     let path = ResourcePath { name, subresource: part.segment().map(str::to_owned), ..call.path.clone() };
     let context = Context { part, ..call.at(parent, &path) };

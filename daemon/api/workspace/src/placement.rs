@@ -7,8 +7,8 @@ use hanse_store::state::{ROOT, State};
 use serde_json::Value;
 
 use hanse_api_http::federation::RegionView;
-use hanse_api_http::status::{Failure, Subject};
-use hanse_api_kinds::shard::{self, Room};
+use hanse_api_http::status::{ApiError, Subject};
+use hanse_api_kinds::shard::{self, Capacity};
 
 use crate::spec::WorkspaceSpec;
 
@@ -21,9 +21,9 @@ pub(crate) fn place<'a>(
     name: &str,
     regions: &'a [RegionView],
     state: &State,
-) -> Result<&'a RegionView, Failure> {
+) -> Result<&'a RegionView, ApiError> {
     const FIELD: &str = "spec.location.selector";
-    let invalid = |causes: Vec<Cause>| Failure::invalid("tenancy.kcp.io", "Workspace", name, causes);
+    let invalid = |causes: Vec<Cause>| ApiError::invalid("tenancy.kcp.io", "Workspace", name, causes);
     let spec = WorkspaceSpec::of(object);
     let selector = match spec.selector {
         Some(selector) => Selector::from_object(selector, FIELD).map_err(invalid)?,
@@ -41,14 +41,14 @@ pub(crate) fn place<'a>(
         selector.matches_with(|key| if is_root && key == "name" { Some(ROOT) } else { label(key) })
     };
     let matching: Vec<&RegionView> = regions.iter().filter(matches).collect();
-    let room = |view: &RegionView| shard::room(state, view.group.as_str());
-    if let Some(view) = matching.iter().find(|view| view.local && room(view) == Room::Free) {
+    let room = |view: &RegionView| shard::capacity(state, view.group.as_str());
+    if let Some(view) = matching.iter().find(|view| view.local && room(view) == Capacity::Free) {
         return Ok(view);
     }
-    let mut ranked: Vec<(Room, &RegionView)> = matching.iter().map(|view| (room(view), *view)).collect();
+    let mut ranked: Vec<(Capacity, &RegionView)> = matching.iter().map(|view| (room(view), *view)).collect();
     ranked.sort_by_key(|(room, view)| (*room, !view.local, &view.region));
     if let Some((_, view)) =
-        ranked.iter().find(|(room, view)| *room < Room::AtHardLimit && (view.local || view.reachable))
+        ranked.iter().find(|(room, view)| *room < Capacity::AtHardLimit && (view.local || view.reachable))
     {
         return Ok(view);
     }
@@ -61,7 +61,7 @@ pub(crate) fn place<'a>(
         return Err(invalid(vec![Cause::invalid_value(FIELD, spec.selector, detail)]));
     }
     let names: Vec<&str> = matching.iter().map(|view| view.region.as_str()).collect();
-    Err(Failure::OutOfReach(format!(
+    Err(ApiError::OutOfReach(format!(
         "out of reach is every region that matches: {}; please try again",
         names.join(", ")
     )))
@@ -71,14 +71,14 @@ pub(crate) fn place<'a>(
 ///
 /// # Errors
 /// 403 with the reason.
-pub(crate) fn expect_room(room: Room, region: &str, name: &str) -> Result<(), Failure> {
+pub(crate) fn expect_room(room: Capacity, region: &str, name: &str) -> Result<(), ApiError> {
     let why = match room {
-        Room::Free | Room::AboveSoftLimit => return Ok(()),
-        Room::AtHardLimit => "has reached its limit of workspaces",
-        Room::Cordoned => "is cordoned",
+        Capacity::Free | Capacity::AboveSoftLimit => return Ok(()),
+        Capacity::AtHardLimit => "has reached its limit of workspaces",
+        Capacity::Cordoned => "is cordoned",
     };
     let why = format!("Unschedulable: region {region} {why}: choose another one in spec.location.selector");
-    Err(Failure::forbidden(Subject::new("tenancy.kcp.io", "workspaces", name), why))
+    Err(ApiError::forbidden(Subject::new("tenancy.kcp.io", "workspaces", name), why))
 }
 
 #[cfg(test)]
@@ -110,7 +110,7 @@ mod tests {
     fn check(selector: Value, expected: Result<&str, u16>) {
         let object = json!({"spec": {"location": {"selector": selector}}});
         let regions = regions();
-        let state = MemoryHome::new(GroupId::new("eu").unwrap()).view();
+        let state = MemoryHome::new(GroupId::new("eu").unwrap()).read_local();
         let placed =
             place(&object, "w", &regions, &state).map(|view| view.region.as_str()).map_err(|failure| failure.code());
         assert_eq!(placed, expected, "{object}");

@@ -11,26 +11,26 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::change::{Outbound, Submitted, elsewhere, expect_row, rehearse, submit};
+use super::change::{Outbound, RowOutcome, elsewhere, expect_row, rehearse, submit};
 use super::create::reserve;
 use super::row_write::RowWrite;
 use super::{Sender, arrival, content, orphan, row, types};
 use hanse_api_admission::write_rules;
 use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::rule::{Action, TENANCY};
-use hanse_api_http::answer;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::federation::locate::locate;
 use hanse_api_http::headers::ROW_VERSION;
 use hanse_api_http::limits::ATTEMPTS_MAX;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::ClusterText;
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::response;
+use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
 use hanse_api_verbs::call::Call;
-use hanse_api_verbs::form::Form;
-use hanse_api_verbs::write::Wanted;
+use hanse_api_verbs::response_format::ResponseFormat;
+use hanse_api_verbs::write::Desired;
 
 /// The request body: the new parent and name.
 #[derive(Debug, Deserialize)]
@@ -41,23 +41,23 @@ struct Order {
 }
 
 /// Moves the workspace, at its home.
-pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes) -> Result<Answer, Failure> {
-    let form = Form::of(call)?;
+pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes) -> Result<Response, ApiError> {
+    let form = ResponseFormat::of(call)?;
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
     let dry_run = options.dry_run;
     let order: Order = serde_json::from_slice(body)
-        .map_err(|error| Failure::BadRequest(format!("the body must be {{\"parent\": .., \"name\": ..}}: {error}")))?;
+        .map_err(|error| ApiError::BadRequest(format!("the body must be {{\"parent\": .., \"name\": ..}}: {error}")))?;
     let name = call.name()?;
     let parent = parent(call, order.parent.as_deref()).await?;
     let new_name = order.name.unwrap_or_else(|| name.to_owned());
     if !hanse_base::id::is_segment(&new_name) {
-        return Err(Failure::BadRequest(format!("the name {new_name:?} is not a segment of a workspace path")));
+        return Err(ApiError::BadRequest(format!("the name {new_name:?} is not a segment of a workspace path")));
     }
     may_move(call, name, &parent).await?;
     let key = call.key(name)?;
     for _ in 0..ATTEMPTS_MAX {
-        let state = call.home.read().await?;
-        let row = row(&state, &key).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
+        let state = call.home.read_linearizable().await?;
+        let row = row(&state, &key).ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
         if row.owner != *call.home.group() {
             let order = json!({"parent": parent.as_str(), "name": new_name});
             let (rest, body) = (&*sender.request.rest, Bytes::from(order.to_string()));
@@ -65,7 +65,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
             return elsewhere(call, sender, &form, &key, &row, outbound).await;
         }
         expect_row(call, &key, &row)?;
-        let stored = state.get(&key).ok_or_else(|| Failure::NotFound(call.subject(name)))?;
+        let stored = state.get(&key).ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
         let old = parsed(&stored.bytes())?;
         let (before, deleting) = (content::of_row(&old), stored.deleting());
         let (object, warnings) = Box::pin(admitted(call, sender, &options, old, (&parent, &new_name))).await?;
@@ -85,20 +85,20 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
             reserved,
         });
         if dry_run {
-            let mut answer = form.object(StatusCode::OK, &rehearse(call, &key, &state, &row, operations)?)?;
-            answer.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(row.version));
-            answer::warn(&mut answer, &warnings);
-            return Ok(answer);
+            let mut response = form.object(StatusCode::OK, &rehearse(call, &key, &state, &row, operations)?)?;
+            response.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(row.version));
+            response::warn(&mut response, &warnings);
+            return Ok(response);
         }
         match submit(call, &key, &row, vec![], operations).await? {
-            Submitted::Shown(bytes) => {
-                let mut answer = form.object(StatusCode::OK, &bytes)?;
-                answer.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(version.saturating_add(1)));
-                answer::warn(&mut answer, &warnings);
-                return Ok(answer);
+            RowOutcome::Shown(bytes) => {
+                let mut response = form.object(StatusCode::OK, &bytes)?;
+                response.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(version.saturating_add(1)));
+                response::warn(&mut response, &warnings);
+                return Ok(response);
             }
-            Submitted::Gone => return Err(Failure::NotFound(call.subject(name))),
-            Submitted::Overtaken => {}
+            RowOutcome::Gone => return Err(ApiError::NotFound(call.subject(name))),
+            RowOutcome::Overtaken => {}
         }
     }
     Err(write_rules::modified(call.subject(name)))
@@ -106,7 +106,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
 
 /// Authorizes a move: the user needs `delete` in the old parent, or must own the orphan, and `create` in the new
 /// parent.
-async fn may_move(call: &Call<'_>, name: &str, to: &ClusterId) -> Result<(), Failure> {
+async fn may_move(call: &Call<'_>, name: &str, to: &ClusterId) -> Result<(), ApiError> {
     let Some(from) = call.cluster.filter(|_| !call.user.is_administrator()) else { return Ok(()) };
     let may = async |parent, verb, name| {
         let action = Action::new(verb, TENANCY, "workspaces", name);
@@ -125,11 +125,11 @@ async fn admitted(
     options: &WriteOptions,
     old: Value,
     place: (&ClusterId, &str),
-) -> Result<(Value, Vec<String>), Failure> {
+) -> Result<(Value, Vec<String>), ApiError> {
     // Administrators may reorganize the tree freely. Other users cannot bypass the limits of types with a move.
     if !call.user.is_administrator() && call.cluster != Some(place.0) {
         let mut by_id = old.clone();
-        let (state, of_type) = (call.home.view(), metadata::annotation(&old, TYPE_CLUSTER).unwrap_or(ROOT));
+        let (state, of_type) = (call.home.read_local(), metadata::annotation(&old, TYPE_CLUSTER).unwrap_or(ROOT));
         by_id["spec"]["type"]["path"] = of_type.into();
         // An orphan's type may have been deleted with its parent.
         if state.resolve(of_type).is_none_or(|cluster| state.is_content_lost(&cluster)) {
@@ -137,19 +137,19 @@ async fn admitted(
         }
         types::resolve(call, place.0, &by_id).await?;
     }
-    let wanted = Wanted { object: old.clone(), managed: true, warnings: Vec::new() };
-    let (mut object, mut warnings) = RowWrite::begin(call, sender, options, Some(old), wanted).await?.finish().await?;
+    let desired = Desired { object: old.clone(), managed: true, warnings: Vec::new() };
+    let (mut object, mut warnings) = RowWrite::begin(call, sender, options, Some(old), desired).await?.finish().await?;
     warnings.extend(arrival::admit(call, sender, options, place, &mut object).await?);
     warnings.dedup();
     Ok((object, warnings))
 }
 
 /// The new parent, or the current one if the request names none.
-async fn parent(call: &Call<'_>, text: Option<&str>) -> Result<ClusterId, Failure> {
-    let Some(text) = text else { return call.cluster.cloned().ok_or(Failure::MethodNotServed) };
+async fn parent(call: &Call<'_>, text: Option<&str>) -> Result<ClusterId, ApiError> {
+    let Some(text) = text else { return call.cluster.cloned().ok_or(ApiError::MethodNotServed) };
     let located = locate(&**call.home, &ClusterText::new(text)?).await?;
     let missing = || match call.user.is_administrator() {
-        true => Failure::NotFound(Subject::new(TENANCY, "workspaces", text)),
+        true => ApiError::NotFound(Subject::new(TENANCY, "workspaces", text)),
         false => Action::new("create", TENANCY, "workspaces", "").refused(&call.user.name, NO_ENTRY),
     };
     located.map(|located| located.cluster).ok_or_else(missing)

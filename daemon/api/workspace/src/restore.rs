@@ -45,21 +45,21 @@ pub enum Rank {
     /// Namespaces.
     Namespaces,
     /// CRDs.
-    Definitions,
+    Crds,
     /// Everything else.
     Others,
 }
 
 impl Rank {
     /// All ranks, in order.
-    pub const ALL: [Self; 3] = [Self::Namespaces, Self::Definitions, Self::Others];
+    pub const ALL: [Self; 3] = [Self::Namespaces, Self::Crds, Self::Others];
 
     /// The rank of a key's resource.
     #[must_use]
     pub fn of(key: &Key) -> Self {
         match key.resource() {
             "namespaces" => Self::Namespaces,
-            "customresourcedefinitions.apiextensions.k8s.io" => Self::Definitions,
+            "customresourcedefinitions.apiextensions.k8s.io" => Self::Crds,
             _ => Self::Others,
         }
     }
@@ -195,7 +195,7 @@ impl Plan {
             object["spec"]["owner"]["name"] = self.target.name.as_str().into();
         }
         if object["status"].is_object() {
-            logical_cluster::settle(object);
+            logical_cluster::compute_status(object);
             object["status"]["URL"] = format!("{}/clusters/{id}", self.target.url).into();
         }
     }

@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::parent_admission::ParentAdmission;
 use super::{Sender, content};
 use hanse_api_http::query::WriteOptions;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_verbs::call::Call;
-use hanse_api_verbs::write::{Wanted, Write};
+use hanse_api_verbs::write::{Desired, Write};
 
 /// A write of a Workspace that has passed mutating admission.
 pub(super) struct RowWrite<'a> {
@@ -24,14 +24,14 @@ impl<'a> RowWrite<'a> {
         sender: &'a Sender<'a>,
         options: &WriteOptions,
         old: Option<Value>,
-        wanted: Wanted,
-    ) -> Result<Self, Failure> {
-        let mut parent = ParentAdmission::of(call, sender, call.cluster.ok_or(Failure::MethodNotServed)?);
+        desired: Desired,
+    ) -> Result<Self, ApiError> {
+        let mut parent = ParentAdmission::of(call, sender, call.cluster.ok_or(ApiError::MethodNotServed)?);
         let exists = old.is_some();
-        let mut write = Write::begin((call, options), old, wanted).await?;
+        let mut write = Write::begin((call, options), old, desired).await?;
         let name = metadata::name(write.object()).to_owned();
-        if let Some(told) = parent.mutate(&name, write.operation()).await? {
-            write.changed(told);
+        if let Some(warnings) = parent.mutate(&name, write.operation()).await? {
+            write.changed(warnings);
         }
         if exists {
             content::keep_finalizer(write.object_mut());
@@ -41,15 +41,15 @@ impl<'a> RowWrite<'a> {
     }
 
     /// As [`Write::approve`].
-    pub(super) async fn approve(&mut self) -> Result<(), Failure> {
+    pub(super) async fn approve(&mut self) -> Result<(), ApiError> {
         let name = metadata::name(self.write.object()).to_owned();
-        let told = self.parent.validate(&name, self.write.operation()).await?;
-        self.write.warn(told);
+        let warnings = self.parent.validate(&name, self.write.operation()).await?;
+        self.write.warn(warnings);
         self.write.approve().await.map(drop)
     }
 
     /// Validates and approves. Returns the object to commit, and texts for `Warning` headers.
-    pub(super) async fn finish(mut self) -> Result<(Value, Vec<String>), Failure> {
+    pub(super) async fn finish(mut self) -> Result<(Value, Vec<String>), ApiError> {
         self.write.validate()?;
         self.approve().await?;
         Ok((self.write.object_mut().take(), self.write.into_warnings()))
@@ -57,9 +57,9 @@ impl<'a> RowWrite<'a> {
 }
 
 /// Only `system:masters` set the fields that the system writes.
-pub(super) fn may_set_system_fields(call: &Call<'_>, object: &Value, old: Option<&Value>) -> Result<(), Failure> {
+pub(super) fn may_set_system_fields(call: &Call<'_>, object: &Value, old: Option<&Value>) -> Result<(), ApiError> {
     match validate::workspace::forbidden_to_users(object, old).filter(|_| !call.user.is_master()) {
-        Some(why) => Err(Failure::forbidden(call.subject(metadata::name(old.unwrap_or(object))), why)),
+        Some(why) => Err(ApiError::forbidden(call.subject(metadata::name(old.unwrap_or(object))), why)),
         None => Ok(()),
     }
 }

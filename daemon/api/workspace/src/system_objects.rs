@@ -81,7 +81,7 @@ impl SystemObjects {
     /// # Errors
     /// The group is unavailable.
     pub async fn step(&mut self) -> Result<bool, HomeError> {
-        let state = self.home.read().await?;
+        let state = self.home.read_linearizable().await?;
         let mut txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations: Vec::new() };
         let now = Moment::from_unix_ms(txn.time_ms).format(Precision::Seconds);
         let mut shards = shards(&state, &now);
@@ -92,7 +92,7 @@ impl SystemObjects {
         let gone =
             state.list(&all, None).filter(|(key, _)| !shards.iter().any(|shard| metadata::name(shard) == key.name()));
         txn.operations.extend(gone.map(|(key, _)| Operation::Delete(key.clone())));
-        let wanted = shards
+        let desired = shards
             .into_iter()
             .filter_map(|shard| Some((Key::new(SHARDS, &shard::cluster(), "", metadata::name(&shard)).ok()?, shard)));
         let urls = workspace_type::region_urls(&state);
@@ -104,7 +104,7 @@ impl SystemObjects {
         let stored =
             stored.filter_map(|(key, object)| Some((key.clone(), stored_object::parsed(&object.bytes()).ok()?)));
         let types = missing_types(&state, &now).chain(stored).map(|(key, mut object)| {
-            workspace_type::settle(&mut object, &state, &key.cluster(), &urls);
+            workspace_type::compute_status(&mut object, &state, &key.cluster(), &urls);
             unpinned.extend((!reference::pin(&state, &mut object)).then(|| key.clone()));
             (key, object)
         });
@@ -116,7 +116,7 @@ impl SystemObjects {
             }
             (key, object)
         });
-        for (key, object) in wanted.chain(configured).chain(types) {
+        for (key, object) in desired.chain(configured).chain(types) {
             if bytes > TXN_BYTES {
                 break;
             }
@@ -158,7 +158,7 @@ impl Reconciler for SystemObjects {
 
     fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
         Box::pin(async {
-            let seen = self.home.view().revision();
+            let seen = self.home.read_local().revision();
             if !self.step().await? {
                 return Ok(Wake::after(PAUSE));
             }

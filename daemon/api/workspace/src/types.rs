@@ -22,7 +22,7 @@ use hanse_api_export::offer::provider;
 use hanse_api_export::system;
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::lifecycle::{INITIALIZING, Stage};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::reference::as_pinned;
 use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
 use hanse_api_publication::excerpt::REQUIRED_GROUPS;
@@ -55,7 +55,7 @@ impl Type {
 
 /// The settings that a new workspace inherits.
 #[derive(Debug)]
-pub(super) struct Inherited {
+pub(super) struct Inheritance {
     pub(super) own: Type,
     /// Its type, and all types that this extends.
     all: Vec<Type>,
@@ -63,7 +63,7 @@ pub(super) struct Inherited {
     pub(super) exports: Vec<DefaultExport>,
 }
 
-impl Inherited {
+impl Inheritance {
     /// Its initializers or terminators. Omits the initializer `root:universal`, whose work the creating commit does.
     pub(super) fn controllers(&self, stage: &Stage) -> Vec<String> {
         let asking = self.all.iter().filter(|one| one.spec.stages.contains(&stage));
@@ -77,23 +77,25 @@ impl Inherited {
 ///
 /// # Errors
 /// 403, which does not distinguish a missing type from a forbidden one; 503 if a policy is unavailable.
-pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value) -> Result<Inherited, Failure> {
+pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value) -> Result<Inheritance, ApiError> {
     let name = metadata::name(object);
     let of_type = WorkspaceSpec::of(object).of_type;
-    let wanted = of_type.as_ref();
-    match Resolver::new(call, name, call.home.view(), Freshness::Local).checked(parent, wanted).await {
-        Err(Failure::Forbidden(..)) => {
-            Resolver::new(call, name, call.home.read().await?, Freshness::Newest).checked(parent, wanted).await
+    let desired = of_type.as_ref();
+    match Resolver::new(call, name, call.home.read_local(), Freshness::Local).checked(parent, desired).await {
+        Err(ApiError::Forbidden(..)) => {
+            Resolver::new(call, name, call.home.read_linearizable().await?, Freshness::Newest)
+                .checked(parent, desired)
+                .await
         }
         resolved => resolved,
     }
 }
 
 /// Resolves a type of `root`, for a workspace that the system creates.
-pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inherited, Failure> {
-    let mut resolver = Resolver::new(call, "~", call.home.view(), Freshness::Local);
+pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inheritance, ApiError> {
+    let mut resolver = Resolver::new(call, "~", call.home.read_local(), Freshness::Local);
     let own = resolver.find(&root(), &PathReference { path: String::new(), name: name.to_owned() }).await?;
-    Ok(Inherited { all: resolver.extended(&own).await?, own, required_groups: None, exports: Vec::new() })
+    Ok(Inheritance { all: resolver.extended(&own).await?, own, required_groups: None, exports: Vec::new() })
 }
 
 struct Resolver<'a> {
@@ -110,14 +112,14 @@ impl<'a> Resolver<'a> {
         Self { call, name, state, of_root, policies: BTreeMap::new() }
     }
 
-    async fn checked(mut self, parent: &ClusterId, wanted: Option<&PathReference>) -> Result<Inherited, Failure> {
+    async fn checked(mut self, parent: &ClusterId, desired: Option<&PathReference>) -> Result<Inheritance, ApiError> {
         let (cluster, name) = type_of(&self.state, parent).unwrap_or_else(|| (root(), "universal".to_owned()));
         let of_parent = self.at(&cluster, &name).await?;
         let of_parent = of_parent.ok_or_else(|| {
             self.forbidden(format!("parent type cannot be resolved: {cluster}:{name} does not exist"))
         })?;
-        let wanted = wanted.unwrap_or(&of_parent.spec.default_child);
-        let own = self.find(parent, wanted).await?;
+        let desired = desired.unwrap_or(&of_parent.spec.default_child);
+        let own = self.find(parent, desired).await?;
         self.may_use(&own).await?;
         let (all, parents) = (self.extended(&own).await?, self.extended(&of_parent).await?);
         let mut exports = Vec::new();
@@ -129,10 +131,10 @@ impl<'a> Resolver<'a> {
         self.within_limits(&of_parent, parents.iter().map(|one| &one.spec.children), "child", &own, &all)?;
         let required_groups =
             metadata::annotation(self.policy(parent).await?.description(), REQUIRED_GROUPS).map(str::to_owned);
-        Ok(Inherited { own, all, required_groups, exports })
+        Ok(Inheritance { own, all, required_groups, exports })
     }
 
-    async fn policy(&mut self, cluster: &ClusterId) -> Result<Arc<Policy>, Failure> {
+    async fn policy(&mut self, cluster: &ClusterId) -> Result<Arc<Policy>, ApiError> {
         if let Some(policy) = self.policies.get(cluster) {
             return Ok(Arc::clone(policy));
         }
@@ -142,7 +144,7 @@ impl<'a> Resolver<'a> {
         Ok(policy)
     }
 
-    async fn at(&mut self, cluster: &ClusterId, name: &str) -> Result<Option<Type>, Failure> {
+    async fn at(&mut self, cluster: &ClusterId, name: &str) -> Result<Option<Type>, ApiError> {
         let policy = self.policy(cluster).await?;
         let spec = policy.workspace_type(name).map(|object| Arc::new(TypeSpec::of(&as_pinned(&self.state, object))));
         let path = || self.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
@@ -150,7 +152,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// Resolves a type reference. Without a path, it means the nearest type of that name in `from` or its ancestors.
-    async fn find(&mut self, from: &ClusterId, reference: &PathReference) -> Result<Type, Failure> {
+    async fn find(&mut self, from: &ClusterId, reference: &PathReference) -> Result<Type, ApiError> {
         let (path, name) = (&*reference.path, &*reference.name);
         let mut next = if path.is_empty() { Some(from.clone()) } else { self.state.resolve(path) };
         while let Some(cluster) = next {
@@ -163,7 +165,7 @@ impl<'a> Resolver<'a> {
         let path = if path.is_empty() { ROOT } else { path };
         Err(match self.unusable(&format!("{path}:{name}")) {
             // kcp's message hides from tenants which types exist. Administrators get a clearer one.
-            Failure::Forbidden(_, why, _) if self.call.user.is_administrator() => self.forbidden(format!(
+            ApiError::Forbidden(_, why, _) if self.call.user.is_administrator() => self.forbidden(format!(
                 "there is no type {name}; `kubectl get workspacetypes` in {path} lists them ({why})"
             )),
             hidden => hidden,
@@ -171,7 +173,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// The type and all that it extends, each once, bases first.
-    async fn extended(&mut self, start: &Type) -> Result<Vec<Type>, Failure> {
+    async fn extended(&mut self, start: &Type) -> Result<Vec<Type>, ApiError> {
         let (mut done, mut open): (Vec<Type>, _) = (Vec::new(), vec![(start.clone(), 0)]);
         while let Some((current, index)) = open.pop() {
             let Some(reference) = current.spec.bases.get(index) else {
@@ -199,17 +201,17 @@ impl<'a> Resolver<'a> {
         Ok(done)
     }
 
-    async fn may(&mut self, cluster: &ClusterId, action: &Action<'_>) -> Result<bool, Failure> {
+    async fn may(&mut self, cluster: &ClusterId, action: &Action<'_>) -> Result<bool, ApiError> {
         Ok(self.call.user.is_administrator() || Rights::of(self.call.user, &*self.policy(cluster).await?).grant(action))
     }
 
-    async fn may_use(&mut self, one: &Type) -> Result<(), Failure> {
+    async fn may_use(&mut self, one: &Type) -> Result<(), ApiError> {
         let may = self.may(&one.cluster, &Action::new("use", TENANCY, "workspacetypes", one.name())).await?;
         if may { Ok(()) } else { Err(self.unusable(&one.qualified())) }
     }
 
     /// The default exports of a type, except the system's. Checks that the user may bind each.
-    async fn may_bind(&mut self, one: &Type) -> Result<Vec<DefaultExport>, Failure> {
+    async fn may_bind(&mut self, one: &Type) -> Result<Vec<DefaultExport>, ApiError> {
         let mut exports = Vec::new();
         for reference in &one.spec.default_bindings {
             let name = &*reference.name;
@@ -230,7 +232,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// Rejects a reference to a deleted workspace. It does not transfer to a new workspace with the same path.
-    fn expect_not_deleted(&self, of: &Type, reference: &PathReference) -> Result<(), Failure> {
+    fn expect_not_deleted(&self, of: &Type, reference: &PathReference) -> Result<(), ApiError> {
         let id = ClusterId::new(&reference.path).ok();
         let Some(node) = id.and_then(|id| self.state.tree().get(&id)).filter(|node| node.row.deleted) else {
             return Ok(());
@@ -250,7 +252,7 @@ impl<'a> Resolver<'a> {
         role: &str,
         other: &Type,
         others: &[Type],
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         for limit in limits {
             if limit.none {
                 return Err(
@@ -276,13 +278,13 @@ impl<'a> Resolver<'a> {
         Ok(())
     }
 
-    fn unusable(&self, qualified: &str) -> Failure {
+    fn unusable(&self, qualified: &str) -> ApiError {
         self.forbidden(format!(
             "unable to use workspace type {qualified}: missing verb='use' permission on workspacetype"
         ))
     }
 
-    fn forbidden(&self, why: String) -> Failure {
-        Failure::forbidden(self.call.subject(self.name), why)
+    fn forbidden(&self, why: String) -> ApiError {
+        ApiError::forbidden(self.call.subject(self.name), why)
     }
 }

@@ -9,7 +9,7 @@ use crate::value::print::brief;
 use crate::value::{Value, map::Map};
 
 /// The value that a path has reached so far.
-struct Place<'a> {
+struct PathValue<'a> {
     value: Value<'a>,
     /// Whether any qualifier so far was optional, which makes the result optional.
     optional: bool,
@@ -69,11 +69,11 @@ impl<'r, 'a> Run<'r, '_, 'a> {
     }
 
     /// Applies the qualifiers in order. Returns `None` if an optional one selects nothing.
-    fn walk(&mut self, head: Value<'a>, qualifiers: &'r [Qualifier]) -> Result<Option<Place<'a>>, EvalError> {
+    fn walk(&mut self, head: Value<'a>, qualifiers: &'r [Qualifier]) -> Result<Option<PathValue<'a>>, EvalError> {
         let mut place = match head {
             Value::Optional(None) => return Ok(None),
-            Value::Optional(Some(value)) => Place { value: unshare(value), optional: true },
-            value => Place { value, optional: false },
+            Value::Optional(Some(value)) => PathValue { value: unshare(value), optional: true },
+            value => PathValue { value, optional: false },
         };
         for qualifier in qualifiers {
             place.optional |= qualifier.optional;

@@ -6,9 +6,9 @@ use hanse_store::txn::Operation;
 use proptest::prelude::{any, prop, proptest};
 use serde_json::{Value, json};
 
-use crate::desk::Desk;
 use crate::object::{begin_deletion, draft};
 use crate::rig_test::{Fate, Group, WALL_MS, cluster, key, namespace, object};
+use crate::work_queue::WorkQueue;
 
 /// A config map in a namespace, whose uid is made of its name.
 fn map(name: &str) -> Key {
@@ -134,7 +134,7 @@ fn what_an_earlier_leader_has_not_done_is_found() {
     put(&group, "child", &[owner("owner")]);
     group.settle();
     group.delete(&map("owner"));
-    group.desk = Desk::default();
+    group.work_queue = WorkQueue::default();
     group.settle();
     assert!(names(&group).is_empty());
 }
@@ -290,11 +290,11 @@ fn an_owner_of_an_unknown_kind_keeps_its_dependents_until_its_definition_comes()
     let mut widget = object("w", "a", &[]);
     widget["metadata"]["uid"] = "uid-w".into();
     group.put(&key("widgets.example.com", "root", "a", "w"), &widget);
-    let mut definition = object("widgets.example.com", "", &[]);
-    definition["spec"] = json!({"group": "example.com", "scope": "Namespaced", "names": {"kind": "Widget"},
+    let mut crd = object("widgets.example.com", "", &[]);
+    crd["spec"] = json!({"group": "example.com", "scope": "Namespaced", "names": {"kind": "Widget"},
         "versions": [{"name": "v1", "served": true}]});
-    let definition_key = key("customresourcedefinitions.apiextensions.k8s.io", "root", "", "widgets.example.com");
-    group.put(&definition_key, &definition);
+    let crd_key = key("customresourcedefinitions.apiextensions.k8s.io", "root", "", "widgets.example.com");
+    group.put(&crd_key, &crd);
     group.settle();
     assert_eq!(names(&group), ["child", "w"]);
     group.delete(&key("widgets.example.com", "root", "a", "w"));
@@ -305,10 +305,10 @@ fn an_owner_of_an_unknown_kind_keeps_its_dependents_until_its_definition_comes()
 #[test]
 fn a_custom_owner_is_found_by_the_scope_of_its_definition() {
     let mut group = group();
-    let mut definition = object("mice.example.com", "", &[]);
-    definition["spec"] = json!({"group": "example.com", "scope": "Cluster", "names": {"kind": "Mouse"},
+    let mut crd = object("mice.example.com", "", &[]);
+    crd["spec"] = json!({"group": "example.com", "scope": "Cluster", "names": {"kind": "Mouse"},
         "versions": [{"name": "v1", "served": true}, {"name": "v0", "served": false}]});
-    group.put(&key("customresourcedefinitions.apiextensions.k8s.io", "root", "", "mice.example.com"), &definition);
+    group.put(&key("customresourcedefinitions.apiextensions.k8s.io", "root", "", "mice.example.com"), &crd);
     let mut mouse = object("m", "", &[]);
     mouse["metadata"]["uid"] = "uid-m".into();
     group.put(&key("mice.example.com", "root", "", "m"), &mouse);
@@ -385,7 +385,7 @@ fn an_object_without_a_namespace_stays_when_an_owner_in_one_goes() {
         let before = [&kept_key, &wide_key].map(|key| Some(group.get(key).unwrap()));
         group.delete(&map("boss"));
         if later {
-            group.desk = Desk::default();
+            group.work_queue = WorkQueue::default();
         }
         group.settle();
         assert!(names(&group).is_empty(), "what is in the owner's namespace goes with it");
@@ -397,11 +397,11 @@ fn an_object_without_a_namespace_stays_when_an_owner_in_one_goes() {
 #[test]
 fn an_object_without_a_namespace_stays_when_an_owner_in_one_goes_with_its_kind() {
     let mut group = group();
-    let definition_key = key("customresourcedefinitions.apiextensions.k8s.io", "root", "", "widgets.example.com");
-    let mut definition = object("widgets.example.com", "", &[]);
-    definition["spec"] = json!({"group": "example.com", "scope": "Namespaced", "names": {"kind": "Widget"},
+    let crd_key = key("customresourcedefinitions.apiextensions.k8s.io", "root", "", "widgets.example.com");
+    let mut crd = object("widgets.example.com", "", &[]);
+    crd["spec"] = json!({"group": "example.com", "scope": "Namespaced", "names": {"kind": "Widget"},
         "versions": [{"name": "v1", "served": true}]});
-    group.put(&definition_key, &definition);
+    group.put(&crd_key, &crd);
     let widget_key = key("widgets.example.com", "root", "a", "w");
     let mut widget = object("w", "a", &[]);
     widget["metadata"]["uid"] = "uid-w".into();
@@ -412,7 +412,7 @@ fn an_object_without_a_namespace_stays_when_an_owner_in_one_goes_with_its_kind()
     put(&group, "child", &[reference]);
     group.settle();
     let before = group.get(&wide_key).unwrap();
-    group.apply(vec![Operation::Delete(widget_key), Operation::Delete(definition_key)]);
+    group.apply(vec![Operation::Delete(widget_key), Operation::Delete(crd_key)]);
     group.settle();
     assert!(names(&group).is_empty(), "its kind is not known any more, but that it was there is");
     assert_eq!(group.get(&wide_key), Some(before));
@@ -443,7 +443,7 @@ fn what_belongs_to_nobody_costs_nothing() {
         group.delete(&map(&format!("c{number}")));
     }
     assert_eq!(group.settle(), 0);
-    assert_eq!(group.desk.due(), None);
+    assert_eq!(group.work_queue.due(), None);
 }
 
 #[test]
@@ -459,22 +459,22 @@ fn a_namespace_and_a_definition_that_are_owned_end_as_they_do() {
     group.put(&key("namespaces", "root", "", "owned"), &owned_namespace);
     let kept = key("configmaps", "root", "owned", "kept");
     group.put(&kept, &object("kept", "owned", &["example.com/x"]));
-    let definition_key = key("customresourcedefinitions.apiextensions.k8s.io", "root", "", "widgets.example.com");
-    let mut definition = object("widgets.example.com", "", &[]);
-    definition["metadata"]["ownerReferences"] = reference;
-    group.put(&definition_key, &definition);
+    let crd_key = key("customresourcedefinitions.apiextensions.k8s.io", "root", "", "widgets.example.com");
+    let mut crd = object("widgets.example.com", "", &[]);
+    crd["metadata"]["ownerReferences"] = reference;
+    group.put(&crd_key, &crd);
     let widget = key("widgets.example.com", "root", "a", "w");
     group.put(&widget, &object("w", "a", &["example.com/x"]));
     group.settle();
     group.delete(&owner_key);
     group.settle();
     assert_eq!(group.get(&key("namespaces", "root", "", "owned")).unwrap()["status"]["phase"], "Terminating");
-    assert!(group.get(&definition_key).unwrap()["metadata"]["deletionTimestamp"].is_string());
+    assert!(group.get(&crd_key).unwrap()["metadata"]["deletionTimestamp"].is_string());
     assert!(group.get(&widget).unwrap()["metadata"]["deletionTimestamp"].is_string());
     group.delete(&kept);
     group.delete(&widget);
     group.settle();
-    assert!(!group.exists(&key("namespaces", "root", "", "owned")) && !group.exists(&definition_key));
+    assert!(!group.exists(&key("namespaces", "root", "", "owned")) && !group.exists(&crd_key));
 }
 
 /// Config maps that own each other at random, some of which are deleted in one of the three ways.
@@ -533,7 +533,7 @@ proptest! {
                 assert!(group.exists(&map(&owner)), "{name} belongs to {owner}, which is gone");
             }
         }
-        group.desk = Desk::default();
+        group.work_queue = WorkQueue::default();
         assert_eq!(group.settle(), 0, "a new leader finds nothing to do");
     }
 }

@@ -6,9 +6,9 @@ use hanse_store::key::Key;
 use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
-use crate::desk::Desk;
 use crate::object::draft;
 use crate::rig_test::{Group, key, object};
+use crate::work_queue::WorkQueue;
 
 fn quota(name: &str) -> Key {
     key("resourcequotas", "root", "a", name)
@@ -72,7 +72,7 @@ fn the_status_follows_what_comes_and_goes_and_a_new_limit() {
     assert_eq!(*status, json!({"hard": {"secrets": "7"}, "used": {"secrets": "0"}}));
     // A second quota, and a leader who has seen nothing of it.
     group.put(&quota("r"), &limits("r", json!({"resourcequotas": "2"})));
-    group.desk = Desk::default();
+    group.work_queue = WorkQueue::default();
     group.settle();
     assert_eq!(used(&group, "r"), json!({"resourcequotas": "2"}));
 }
@@ -105,11 +105,11 @@ fn a_burst_of_objects_costs_few_writes() {
     for number in 0..100 {
         create(&group, "configmaps", number..number + 1);
         let state = group.state();
-        group.desk.observe(&state, group.now);
-        for work in group.desk.plan(&state, group.now) {
+        group.work_queue.observe(&state, group.now);
+        for work in group.work_queue.plan(&state, group.now) {
             writes += 1;
             let outcome = group.home.apply(&[work.txn]).remove(0);
-            group.desk.answered(work.item, &crate::desk::Answer::Outcome(outcome), group.now);
+            group.work_queue.record_result(work.item, &crate::work_queue::SubmitResult::Outcome(outcome), group.now);
         }
         group.now.monotonic += Duration::from_millis(10);
     }
@@ -130,5 +130,5 @@ fn a_quota_with_a_scope_counts_nothing_but_pods_and_where_there_is_none_nothing_
     assert_eq!(used(&group, "q"), json!({"configmaps": "0"}));
     group.delete(&quota("q"));
     group.settle();
-    assert_eq!(group.desk.due(), None);
+    assert_eq!(group.work_queue.due(), None);
 }

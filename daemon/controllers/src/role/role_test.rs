@@ -4,9 +4,9 @@ use hanse_store::key::Key;
 use serde_json::{Value, json};
 
 use super::CLUSTER_ROLES;
-use crate::desk::Desk;
 use crate::rig_test::{Group, key, object};
 use crate::settings::Settings;
+use crate::work_queue::WorkQueue;
 
 fn role_key(name: &str) -> Key {
     key(CLUSTER_ROLES, "root", "", name)
@@ -101,7 +101,7 @@ fn roles_that_are_made_of_each_other_come_to_rest() {
     assert_eq!(rules(&group, "c"), Value::Null, "a role is not made of itself");
     // A new leader finds what nobody has done.
     group.put(&role_key("x"), &role("x", "in-a", &[rule("list", "x")]));
-    group.desk = Desk::default();
+    group.work_queue = WorkQueue::default();
     group.settle();
     assert!(rules(&group, "a").to_string().contains("list"));
 }
@@ -131,7 +131,7 @@ fn default_roles_are_selected_with_what_stored_ones_add_to_them() {
         vec![role("basics", "to-view", &[rule("get", "pods")]), view]
     };
     let mut group = Group::new();
-    group.desk = Desk::new(Settings { default_roles: Some(defaults), ..Settings::default() });
+    group.work_queue = WorkQueue::new(Settings { default_roles: Some(defaults), ..Settings::default() });
     group.put(&role_key("made"), &made_of("made", &["to-edit"]));
     group.put(&role_key("more"), &role("more", "to-view", &[rule("get", "boats")]));
     group.settle();

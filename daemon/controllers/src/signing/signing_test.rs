@@ -65,11 +65,11 @@ fn old_requests_go_within_the_hour_and_without_any_nothing_waits() {
     group.put(&key(SIGNING_REQUESTS, "root", "", "young"), &request(Some("Denied"), 0, None));
     assert_eq!(group.settle(), 1);
     assert!(group.exists(&key(SIGNING_REQUESTS, "root", "", "young")));
-    let wait = group.desk.due().unwrap() - group.now.monotonic;
+    let wait = group.work_queue.due().unwrap() - group.now.monotonic;
     assert!((Duration::from_secs(3_590)..=Duration::from_secs(3_600)).contains(&wait), "{wait:?}");
     group.now.monotonic += Duration::from_secs(3_600);
     group.now.wall_ms += ANSWERED_KEPT_MS + MINUTE_MS;
     assert_eq!(group.settle(), 1);
     assert!(!group.exists(&key(SIGNING_REQUESTS, "root", "", "young")));
-    assert_eq!(group.desk.due(), None);
+    assert_eq!(group.work_queue.due(), None);
 }

@@ -128,7 +128,7 @@ async fn a_burst_in_a_watched_scope_takes_one_step_and_other_changes_none() {
     let rig = Rig::new(true).await;
     let script = |_| {
         let scope = Scope { resource: "watched".into(), cluster: None, namespace: None };
-        let changes = Some(Changes::In(vec![scope], rig.home.view().revision()));
+        let changes = Some(Changes::In(vec![scope], rig.home.read_local().revision()));
         Ok(Wake { pause: Duration::from_secs(1), changes, ..Wake::default() })
     };
     let scenario = async {
@@ -152,7 +152,7 @@ async fn the_first_of_commit_signal_and_timeout_wakes() {
         Ok(Wake {
             pause: Duration::from_secs(1),
             timeout: Some(Duration::from_secs(10)),
-            changes: Some(Changes::Any(rig.home.view().revision())),
+            changes: Some(Changes::Any(rig.home.read_local().revision())),
             signal: (step == 2).then(|| Box::pin(sleep(Duration::from_secs(3))) as BoxFuture<'static, ()>),
         })
     };

@@ -3,12 +3,12 @@
 //! Source: `GetResetFields` of upstream's strategies.
 
 use super::set::Set;
-use crate::kind::{Kind, Part};
+use crate::kind::{Kind, Subresource};
 
 /// Returns the fields for [`super::Writer::ignored`]: those that a write to `part` preserves, except for a few kinds
 /// where upstream differs.
 #[must_use]
-pub fn ignored(kind: &Kind, part: Part) -> Set {
+pub fn ignored(kind: &Kind, part: Subresource) -> Set {
     let exception =
         EXCEPTIONS.iter().find(|(group, name, of, _)| (*group, *name, *of) == (&kind.group, &kind.kind, part));
     if let Some((_, _, _, paths)) = exception {
@@ -21,10 +21,15 @@ pub fn ignored(kind: &Kind, part: Part) -> Set {
 }
 
 /// Group, kind, subresource, and the paths that a write to it does not own.
-type Exception = (&'static str, &'static str, Part, &'static [&'static [&'static str]]);
+type Exception = (&'static str, &'static str, Subresource, &'static [&'static [&'static str]]);
 
 const EXCEPTIONS: &[Exception] = &[
-    ("", "Namespace", Part::Object, &[&["status"]]),
-    ("certificates.k8s.io", "CertificateSigningRequest", Part::Status, &[&["spec"], &["status", "conditions"]]),
-    ("certificates.k8s.io", "CertificateSigningRequest", Part::Approval, &[&["spec"], &["status", "certificate"]]),
+    ("", "Namespace", Subresource::Object, &[&["status"]]),
+    ("certificates.k8s.io", "CertificateSigningRequest", Subresource::Status, &[&["spec"], &["status", "conditions"]]),
+    (
+        "certificates.k8s.io",
+        "CertificateSigningRequest",
+        Subresource::Approval,
+        &[&["spec"], &["status", "certificate"]],
+    ),
 ];

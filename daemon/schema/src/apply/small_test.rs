@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::{Force, OneVersion, Scaled, Set, Shape, Writer, fields, ignored, keep_times, last_applied, name};
 use crate::cause::Cause;
 use crate::decode::{FieldValidation, redecode};
-use crate::kind::{Part, by_kind};
+use crate::kind::{Subresource, by_kind};
 
 #[test]
 fn a_write_that_changes_only_times_changes_nothing() {
@@ -117,23 +117,29 @@ fn a_client_can_ask_to_forget_all_managers() {
 #[test]
 fn a_part_of_an_object_does_not_own_the_others() {
     for (group, version, name, part, want) in [
-        ("", "v1", "ConfigMap", Part::Object, json!({})),
-        ("", "v1", "Namespace", Part::Object, json!({"f:status": {}})),
-        ("", "v1", "Namespace", Part::Status, json!({"f:spec": {}})),
-        ("", "v1", "Namespace", Part::Finalize, json!({"f:status": {}})),
-        ("certificates.k8s.io", "v1", "CertificateSigningRequest", Part::Object, json!({"f:spec": {}, "f:status": {}})),
+        ("", "v1", "ConfigMap", Subresource::Object, json!({})),
+        ("", "v1", "Namespace", Subresource::Object, json!({"f:status": {}})),
+        ("", "v1", "Namespace", Subresource::Status, json!({"f:spec": {}})),
+        ("", "v1", "Namespace", Subresource::Finalize, json!({"f:status": {}})),
         (
             "certificates.k8s.io",
             "v1",
             "CertificateSigningRequest",
-            Part::Approval,
+            Subresource::Object,
+            json!({"f:spec": {}, "f:status": {}}),
+        ),
+        (
+            "certificates.k8s.io",
+            "v1",
+            "CertificateSigningRequest",
+            Subresource::Approval,
             json!({"f:spec": {}, "f:status": {"f:certificate": {}}}),
         ),
         (
             "admissionregistration.k8s.io",
             "v1",
             "ValidatingAdmissionPolicy",
-            Part::Status,
+            Subresource::Status,
             json!({"f:metadata": {}, "f:spec": {}}),
         ),
     ] {

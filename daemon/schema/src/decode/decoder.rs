@@ -28,7 +28,7 @@ pub(super) struct Decoder<'a> {
 pub(super) type Slots = Vec<Option<Value>>;
 
 /// The decoder's current path. It lives on the stack and is rendered only for a message.
-pub(super) struct Place<'p> {
+pub(super) struct DecodePath<'p> {
     parent: Option<&'p Self>,
     step: Step<'p>,
     /// The type whose field is being read.
@@ -49,7 +49,7 @@ impl<'a> Decoder<'a> {
 
     /// Decodes the whole text. Returns `None` if it is neither an object nor null.
     pub(super) fn root(&mut self, descriptor: &'static TypeDescriptor) -> Result<Option<Slots>, Malformed> {
-        let place = Place { parent: None, step: Step::Root, type_name: descriptor.name };
+        let place = DecodePath { parent: None, step: Step::Root, type_name: descriptor.name };
         let slots = match self.reader.peek()? {
             Token::Object => Some(self.slots(descriptor, &place)?),
             Token::Null => {
@@ -81,7 +81,7 @@ impl<'a> Decoder<'a> {
         self.complaints
     }
 
-    fn slots(&mut self, descriptor: &'static TypeDescriptor, place: &Place<'_>) -> Result<Slots, Malformed> {
+    fn slots(&mut self, descriptor: &'static TypeDescriptor, place: &DecodePath<'_>) -> Result<Slots, Malformed> {
         self.fill(descriptor, vec![None; descriptor.fields.len()], place)
     }
 
@@ -89,7 +89,7 @@ impl<'a> Decoder<'a> {
         &mut self,
         descriptor: &'static TypeDescriptor,
         mut slots: Slots,
-        place: &Place<'_>,
+        place: &DecodePath<'_>,
     ) -> Result<Slots, Malformed> {
         self.reader.open_object()?;
         self.spend(descriptor.fields_always())?;
@@ -107,7 +107,7 @@ impl<'a> Decoder<'a> {
             }
             seen |= bit;
             let Some(field) = descriptor.fields.get(index) else { continue };
-            let inner = Place { parent: Some(place), step: Step::Field(field.name), type_name: descriptor.name };
+            let inner = DecodePath { parent: Some(place), step: Step::Field(field.name), type_name: descriptor.name };
             if let Some(slot) = slots.get_mut(index) {
                 *slot = match slot.take() {
                     None => self.value(&field.kind, field.go_type, &inner)?,
@@ -120,7 +120,7 @@ impl<'a> Decoder<'a> {
 
     /// Decodes a repeated field. Go decodes into the existing value: objects and maps are merged, and null leaves a
     /// non-pointer value unchanged.
-    fn again(&mut self, field: &Field, first: Value, place: &Place<'_>) -> Result<Option<Value>, Malformed> {
+    fn again(&mut self, field: &Field, first: Value, place: &DecodePath<'_>) -> Result<Option<Value>, Malformed> {
         match (&field.kind, self.reader.peek()?, first) {
             (FieldKind::Object(descriptor), Token::Object, Value::Object(mut first)) => {
                 let slots = descriptor.fields.iter().map(|field| first.swap_remove(field.name)).collect();
@@ -144,7 +144,12 @@ impl<'a> Decoder<'a> {
     }
 
     /// Decodes a value of this kind. Returns `None` for null and for a value of another type.
-    fn value(&mut self, kind: &FieldKind, go: Option<&str>, place: &Place<'_>) -> Result<Option<Value>, Malformed> {
+    fn value(
+        &mut self,
+        kind: &FieldKind,
+        go: Option<&str>,
+        place: &DecodePath<'_>,
+    ) -> Result<Option<Value>, Malformed> {
         let token = self.reader.peek()?;
         match (kind, token) {
             (_, Token::Null) => self.reader.null().map(|()| None),
@@ -189,7 +194,12 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn integer(&mut self, kind: &FieldKind, go: Option<&str>, place: &Place<'_>) -> Result<Option<Value>, Malformed> {
+    fn integer(
+        &mut self,
+        kind: &FieldKind,
+        go: Option<&str>,
+        place: &DecodePath<'_>,
+    ) -> Result<Option<Value>, Malformed> {
         let literal = self.reader.number()?;
         let number = match kind {
             FieldKind::Int32 => literal.parse::<i32>().map(i64::from),
@@ -204,7 +214,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn double(&mut self, go: Option<&str>, place: &Place<'_>) -> Result<Option<Value>, Malformed> {
+    fn double(&mut self, go: Option<&str>, place: &DecodePath<'_>) -> Result<Option<Value>, Malformed> {
         let literal = self.reader.number()?;
         let number = literal.parse::<f64>().ok().and_then(canonical_number);
         if number.is_none() {
@@ -237,7 +247,7 @@ impl<'a> Decoder<'a> {
         descriptor: &'static TypeDescriptor,
         alternative: Alternative,
         token: Token,
-        place: &Place<'_>,
+        place: &DecodePath<'_>,
     ) -> Result<Option<Value>, Malformed> {
         let validation = std::mem::replace(&mut self.validation, FieldValidation::Ignore);
         let value = match (alternative, token) {
@@ -276,14 +286,14 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn map(&mut self, of: &FieldKind, go: Option<&str>, place: &Place<'_>) -> Result<Value, Malformed> {
+    fn map(&mut self, of: &FieldKind, go: Option<&str>, place: &DecodePath<'_>) -> Result<Value, Malformed> {
         self.reader.open_object()?;
         let go = go.and_then(|go| go.strip_prefix("map[string]"));
         let (mut map, mut first, mut sorted) = (Map::new(), true, true);
         let mut last = String::new();
         while let Some(key) = self.reader.key(&mut first)? {
             self.spend(1)?;
-            let inner = Place { parent: Some(place), step: Step::Key(&key), type_name: place.type_name };
+            let inner = DecodePath { parent: Some(place), step: Step::Key(&key), type_name: place.type_name };
             let value = self.value(of, go, &inner)?.unwrap_or_else(|| zero(of));
             sorted &= map.is_empty() || last.as_str() < key.as_ref();
             last.clear();
@@ -300,13 +310,13 @@ impl<'a> Decoder<'a> {
         Ok(Value::Object(map))
     }
 
-    fn list(&mut self, of: &FieldKind, go: Option<&str>, place: &Place<'_>) -> Result<Value, Malformed> {
+    fn list(&mut self, of: &FieldKind, go: Option<&str>, place: &DecodePath<'_>) -> Result<Value, Malformed> {
         self.reader.open_array()?;
         let go = go.and_then(|go| go.strip_prefix("[]"));
         let (mut items, mut first) = (Vec::new(), true);
         while self.reader.item(&mut first)? {
             self.spend(1)?;
-            let inner = Place { parent: Some(place), step: Step::Index(items.len()), type_name: place.type_name };
+            let inner = DecodePath { parent: Some(place), step: Step::Index(items.len()), type_name: place.type_name };
             items.push(self.value(of, go, &inner)?.unwrap_or_else(|| zero(of)));
         }
         Ok(Value::Array(items))
@@ -317,8 +327,8 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn wrong_type(&mut self, found: &str, kind: &FieldKind, go: Option<&str>, place: &Place<'_>) {
-        if let (Step::Field(name @ ("kind" | "apiVersion")), Some(Place { step: Step::Root, .. })) =
+    fn wrong_type(&mut self, found: &str, kind: &FieldKind, go: Option<&str>, place: &DecodePath<'_>) {
+        if let (Step::Field(name @ ("kind" | "apiVersion")), Some(DecodePath { step: Step::Root, .. })) =
             (&place.step, place.parent)
         {
             let message = format!("json: cannot unmarshal {found} into Go struct field .{name} of type string");
@@ -342,7 +352,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn complain(&mut self, what: &str, key: &str, place: &Place<'_>) {
+    fn complain(&mut self, what: &str, key: &str, place: &DecodePath<'_>) {
         if self.validation == FieldValidation::Ignore || self.complaints.len() >= COMPLAINTS_MAX {
             return;
         }
@@ -362,10 +372,10 @@ fn is_not_empty(list: &Value) -> bool {
     list.as_array().is_some_and(|items| !items.is_empty())
 }
 
-impl Place<'_> {
+impl DecodePath<'_> {
     /// The whole path, `metadata.ownerReferences[0].labels`.
     fn path(&self) -> String {
-        let mut path = self.parent.map(Place::path).unwrap_or_default();
+        let mut path = self.parent.map(DecodePath::path).unwrap_or_default();
         let name = match self.step {
             Step::Root => return path,
             Step::Index(index) => {
@@ -384,7 +394,7 @@ impl Place<'_> {
 
     /// The fields on the path, without keys of maps and positions in lists.
     fn fields(&self) -> String {
-        let mut path = self.parent.map(Place::fields).unwrap_or_default();
+        let mut path = self.parent.map(DecodePath::fields).unwrap_or_default();
         if let Step::Field(name) = self.step {
             if !path.is_empty() {
                 path.push('.');

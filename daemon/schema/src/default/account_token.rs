@@ -5,7 +5,7 @@ use base64::Engine as _;
 use serde_json::{Map, Value, json};
 
 use super::{BASE64, child, reorder, set_sorted};
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::metadata;
 
 /// Annotation with the ServiceAccount's name, set by the client.
@@ -41,7 +41,7 @@ pub fn fill(secret: &mut Value, account_uid: &str, token: &str, root_ca: &str) {
 
 /// Preserves the server-populated fields on update, because clients resend the manifest that they created the Secret
 /// from.
-pub(crate) fn keep(secret: &mut Value, old: &Value, _: Part) {
+pub(crate) fn keep(secret: &mut Value, old: &Value, _: Subresource) {
     let Some(uid) = metadata::annotation(old, ACCOUNT_UID).filter(|_| is_account_token(old)) else { return };
     let owner = metadata::owner_references(old).iter().find(|owner| owner["uid"] == uid).cloned();
     let stored = |key| Some((key, old.get("data")?.get(key)?.clone()));

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::{child, reorder};
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::types::authentication::TOKEN_REQUEST_SPEC;
 use crate::types::certificates::{
     CERTIFICATE_SIGNING_REQUEST, CERTIFICATE_SIGNING_REQUEST_CONDITION, CERTIFICATE_SIGNING_REQUEST_SPEC,
@@ -71,14 +71,14 @@ pub(crate) fn signing_request_create(object: &mut Value) {
 
 /// A write to `status` preserves the `Approved` and `Denied` conditions. A write to `approval` changes only the
 /// conditions.
-pub(crate) fn signing_request_update(object: &mut Value, old: &Value, part: Part) {
+pub(crate) fn signing_request_update(object: &mut Value, old: &Value, part: Subresource) {
     match part {
-        Part::Status => {
+        Subresource::Status => {
             for kind in ["Approved", "Denied"] {
                 keep_conditions(object, old, kind);
             }
         }
-        Part::Approval => {
+        Subresource::Approval => {
             let conditions = object.pointer_mut("/status/conditions").map(Value::take);
             let mut status = old.get("status").and_then(Value::as_object).cloned().unwrap_or_default();
             match conditions.filter(|conditions| !conditions.is_null()) {

@@ -1,6 +1,6 @@
 use super::{defaults, for_create, for_update};
 use crate::decode::{FieldValidation, decode};
-use crate::kind::{Kind, Part, by_kind};
+use crate::kind::{Kind, Subresource, by_kind};
 use crate::kinds::KINDS;
 use serde_json::{Value, json};
 
@@ -58,7 +58,7 @@ fn a_write_to_one_part_leaves_the_others() {
     let new = json!({"metadata": {"name": "w", "labels": {"a": "b"}}, "spec": {"type": {"name": "b"}}, "status": {"phase": "Deleting"}});
 
     let mut object = new.clone();
-    for_update(kind, Part::Object, &mut object, &old);
+    for_update(kind, Subresource::Object, &mut object, &old);
     assert_eq!(object["status"], old["status"]);
     assert_eq!(object["spec"], new["spec"]);
     assert_eq!(
@@ -67,20 +67,20 @@ fn a_write_to_one_part_leaves_the_others() {
     );
 
     let mut object = new.clone();
-    for_update(kind, Part::Status, &mut object, &old);
+    for_update(kind, Subresource::Status, &mut object, &old);
     assert_eq!(object["status"], new["status"]);
     assert_eq!(object["spec"], old["spec"]);
     assert_eq!(object["metadata"], old["metadata"]);
 
     let mut object = old.clone();
     object["metadata"]["labels"] = json!({"a": "b"});
-    for_update(kind, Part::Object, &mut object, &old);
+    for_update(kind, Subresource::Object, &mut object, &old);
     assert_eq!(object["metadata"]["generation"], 3, "labels are not wanted state");
 
     let mut last = old.clone();
     last["metadata"]["generation"] = json!(i64::MAX);
     let mut object = new;
-    for_update(kind, Part::Object, &mut object, &last);
+    for_update(kind, Subresource::Object, &mut object, &last);
     assert_eq!(object["metadata"]["generation"], i64::MAX, "there is no generation behind the last");
 }
 
@@ -89,7 +89,7 @@ fn deletion_cannot_be_called_off() {
     let kind = by_kind("", "v1", "ConfigMap").unwrap();
     let old = json!({"metadata": {"name": "c", "deletionTimestamp": "2026-07-23T07:07:48Z", "deletionGracePeriodSeconds": 0}});
     let mut object = json!({"metadata": {"name": "c"}});
-    for_update(kind, Part::Object, &mut object, &old);
+    for_update(kind, Subresource::Object, &mut object, &old);
     assert_eq!(object["metadata"], old["metadata"]);
 }
 

@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use super::conversion::Rules;
 use super::v1alpha1::{self, ITEMS_MAX};
-use super::{GROUP, definition};
+use super::{GROUP, crd};
 use crate::cause::Cause;
 use crate::format::dns_1035_label;
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::metadata;
 use crate::selector::label::Selector;
 use crate::value::{items, text};
@@ -26,21 +26,20 @@ pub(crate) fn schema(object: &Value, causes: &mut Vec<Cause>) {
             "with more than one version; write strategy: None for an APIConversion",
         ));
     }
-    match definition(object) {
+    match crd(object) {
         Err(error) => causes.push(Cause::forbidden("spec.versions", format!("invalid schema: {}", error.why()))),
-        Ok(mut definition) => {
+        Ok(mut crd) => {
             // Unlike a CRD, an APIResourceSchema may be in the core group, or in a group without a dot.
             if group.is_empty() || dns_1035_label(group).is_empty() {
-                definition["spec"]["group"] = "example.com".into();
+                crd["spec"]["group"] = "example.com".into();
             }
-            crate::definition::validate::create(&definition, causes);
+            crate::crd::validate::create(&crd, causes);
         }
     }
 }
 
-pub(crate) fn schema_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
-    if definition(object).ok().map(|mut new| new["spec"].take())
-        != definition(old).ok().map(|mut old| old["spec"].take())
+pub(crate) fn schema_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
+    if crd(object).ok().map(|mut new| new["spec"].take()) != crd(old).ok().map(|mut old| old["spec"].take())
         || (object["spec"]["nameValidation"] == "PathSegmentName")
             != (old["spec"]["nameValidation"] == "PathSegmentName")
     {
@@ -89,7 +88,7 @@ pub(crate) fn binding(object: &Value, causes: &mut Vec<Cause>) {
     });
 }
 
-pub(crate) fn binding_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn binding_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     causes.extend(same_export(
         "spec.reference",
         &object["spec"]["reference"]["export"],
@@ -138,7 +137,7 @@ pub(crate) fn slice(object: &Value, causes: &mut Vec<Cause>) {
     export_reference(&object["spec"]["export"], "spec.export", causes);
 }
 
-pub(crate) fn slice_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn slice_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     causes.extend(same_export("spec.export", &object["spec"]["export"], &old["spec"]["export"]));
 }
 

@@ -2,7 +2,7 @@
 
 use super::{NO_RULES, age, column, core_kind, name, names};
 use crate::field::TypeDescriptor;
-use crate::kind::{Cell, Column, Kind, Part, Rules};
+use crate::kind::{Cell, Column, Kind, Rules, Subresource};
 use crate::table::policy_cells;
 use crate::types::admission::{mutating, validating, webhook};
 use crate::{default, validate};
@@ -41,7 +41,7 @@ pub(super) fn validating_policy() -> Kind {
     Kind {
         plural: "validatingadmissionpolicies".into(),
         singular: "validatingadmissionpolicy".into(),
-        subresources: vec![Part::Status],
+        subresources: vec![Subresource::Status],
         columns: vec![
             name(),
             integer("Validations", "Number of validations.", Cell::Made(policy_cells::validations)),
@@ -49,7 +49,7 @@ pub(super) fn validating_policy() -> Kind {
             age(),
         ],
         storage: (GROUP.into(), "validatingadmissionpolicies".into()),
-        keeps: &[(Part::Object, &["status"]), (Part::Status, &["metadata", "spec"])],
+        keeps: &[(Subresource::Object, &["status"]), (Subresource::Status, &["metadata", "spec"])],
         rules: &Rules {
             default: default::admission::validating_policy,
             validate: validate::policy::validating,

@@ -1,7 +1,7 @@
 //! The CertificateSigningRequest kind.
 
 use super::{NO_RULES, age, column, core_kind, name, names, object_name, selectable};
-use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable};
+use crate::kind::{Cell, Kind, NameRule, Rules, Selectable, Subresource};
 use crate::table::request_cells;
 use crate::types::certificates;
 use crate::{default, validate};
@@ -13,7 +13,7 @@ pub(super) fn signing_request() -> Kind {
         singular: "certificatesigningrequest".into(),
         short_names: names(&["csr"]),
         namespaced: false,
-        subresources: vec![Part::Approval, Part::Status],
+        subresources: vec![Subresource::Approval, Subresource::Status],
         name_rule: NameRule::PathSegment,
         columns: vec![
             name(),
@@ -29,7 +29,11 @@ pub(super) fn signing_request() -> Kind {
         ],
         selectable: Selectable::Listed(vec![object_name(), selectable("spec.signerName", &["spec", "signerName"])]),
         storage: (GROUP.into(), "certificatesigningrequests".into()),
-        keeps: &[(Part::Object, &["spec", "status"]), (Part::Status, &["spec"]), (Part::Approval, &["spec"])],
+        keeps: &[
+            (Subresource::Object, &["spec", "status"]),
+            (Subresource::Status, &["spec"]),
+            (Subresource::Approval, &["spec"]),
+        ],
         rules: &Rules {
             create: default::certificate::signing_request_create,
             update: default::certificate::signing_request_update,

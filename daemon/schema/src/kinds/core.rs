@@ -3,7 +3,7 @@
 use super::{
     NO_RULES, age, column, core_kind, created, name, names, no_warnings, object_name, object_namespace, selectable,
 };
-use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable, Verb};
+use crate::kind::{Cell, Kind, NameRule, Rules, Selectable, Subresource, Verb};
 use crate::table::quota_cells;
 use crate::types::core::{self, quota};
 use crate::{default, validate};
@@ -30,13 +30,17 @@ pub(super) fn namespace() -> Kind {
         singular: "namespace".into(),
         short_names: names(&["ns"]),
         namespaced: false,
-        subresources: vec![Part::Finalize, Part::Status],
+        subresources: vec![Subresource::Finalize, Subresource::Status],
         verbs: &[Verb::Create, Verb::Delete, Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch],
         name_rule: NameRule::DnsLabel,
         columns: vec![name(), column("Status", "Phase of the namespace.", Cell::Text(&["status", "phase"])), age()],
         selectable: Selectable::Listed(vec![object_name(), selectable("status.phase", &["status", "phase"])]),
         storage: ("".into(), "namespaces".into()),
-        keeps: &[(Part::Object, &["spec", "status"]), (Part::Status, &["spec"]), (Part::Finalize, &["status"])],
+        keeps: &[
+            (Subresource::Object, &["spec", "status"]),
+            (Subresource::Status, &["spec"]),
+            (Subresource::Finalize, &["status"]),
+        ],
         rules: &Rules {
             default: default::namespace,
             create: default::namespace_create,
@@ -78,7 +82,7 @@ pub(super) fn service_account() -> Kind {
         plural: "serviceaccounts".into(),
         singular: "serviceaccount".into(),
         short_names: names(&["sa"]),
-        subresources: vec![Part::Token],
+        subresources: vec![Subresource::Token],
         columns: vec![name(), age()],
         storage: ("".into(), "serviceaccounts".into()),
         rules: &Rules {
@@ -96,7 +100,7 @@ pub(super) fn resource_quota() -> Kind {
         plural: "resourcequotas".into(),
         singular: "resourcequota".into(),
         short_names: names(&["quota"]),
-        subresources: vec![Part::Status],
+        subresources: vec![Subresource::Status],
         columns: vec![
             name(),
             column("Request", "Used and largest amounts of what is not a limit.", Cell::Made(quota_cells::requests)),
@@ -104,7 +108,7 @@ pub(super) fn resource_quota() -> Kind {
             age(),
         ],
         storage: ("".into(), "resourcequotas".into()),
-        keeps: &[(Part::Object, &["status"]), (Part::Status, &["spec"])],
+        keeps: &[(Subresource::Object, &["status"]), (Subresource::Status, &["spec"])],
         rules: &Rules {
             default: default::limit_range::resource_quota,
             validate: validate::quota::resource_quota,

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{NO_RULES, column, core_kind, date, name, names, object_name, object_namespace};
 use crate::export::condition;
 use crate::field::TypeDescriptor;
-use crate::kind::{Cell, Kind, NameRule, Part, Rules, Selectable, Verb};
+use crate::kind::{Cell, Kind, NameRule, Rules, Selectable, Subresource, Verb};
 use crate::types::{kcp, shard, workspace_authentication, workspace_type};
 use crate::{default, validate};
 
@@ -122,9 +122,9 @@ pub(super) fn kcp_kind(kind: &'static str, object: &'static TypeDescriptor) -> K
         version: "v1alpha1".into(),
         categories: names(&["kcp"]),
         namespaced: false,
-        subresources: vec![Part::Status],
+        subresources: vec![Subresource::Status],
         selectable: Selectable::Listed(vec![object_name(), object_namespace()]),
-        keeps: &[(Part::Object, &["status"]), (Part::Status, &["metadata", "spec"])],
+        keeps: &[(Subresource::Object, &["status"]), (Subresource::Status, &["metadata", "spec"])],
         standard_finalizers: false,
         generation: true,
         strategic_patch: false,

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::document;
 use super::v2::share;
-use crate::kind::{Custom, Kind, NameRule, Part, SchemaText, Selectable, SelectableField, Shape, Verb};
+use crate::kind::{Custom, Kind, NameRule, SchemaText, Selectable, SelectableField, Shape, Subresource, Verb};
 use crate::kinds::KINDS;
 use crate::structural::schema::Schema;
 
@@ -34,7 +34,7 @@ fn kind(document: Value, selectable: &[&'static str]) -> Arc<Kind> {
         short_names: Vec::new(),
         categories: Vec::new(),
         namespaced: true,
-        subresources: vec![Part::Status, Part::Scale],
+        subresources: vec![Subresource::Status, Subresource::Scale],
         verbs: &[
             Verb::Create,
             Verb::Delete,

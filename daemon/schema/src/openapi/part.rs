@@ -1,7 +1,7 @@
 //! Describes the subresources of a kind, for discovery and for OpenAPI documents.
 
 use crate::field::TypeDescriptor;
-use crate::kind::{Part, Verb};
+use crate::kind::{Subresource, Verb};
 use crate::types::{authentication, autoscaling};
 
 /// The verbs of a subresource, and the kind of its requests and responses.
@@ -26,7 +26,7 @@ pub struct Other {
 
 /// The description of a subresource; `None` for the object itself.
 #[must_use]
-pub fn face(part: Part) -> Option<Face> {
+pub fn face(part: Subresource) -> Option<Face> {
     let (verbs, other) = match part.segment()? {
         "finalize" => (&[Verb::Update][..], None),
         "scale" => {

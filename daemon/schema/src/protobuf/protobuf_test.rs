@@ -4,7 +4,7 @@ use crate::field::used_types;
 use crate::kind::{Kind, by_kind};
 use crate::kinds::KINDS;
 use crate::types::autoscaling::SCALE;
-use crate::types::meta::answer::PARTIAL_OBJECT_METADATA_LIST;
+use crate::types::meta::partial::PARTIAL_OBJECT_METADATA_LIST;
 use crate::types::meta::{DELETE_OPTIONS, STATUS};
 use proptest::prelude::{any, prop, prop_assert_eq, proptest};
 use serde_json::Value;

@@ -8,8 +8,8 @@ use super::object::content;
 use super::path::Path;
 use super::words::Findings;
 use super::{check, decode, jsonpath::JsonPath, rule};
-use crate::definition::{compile::Definition, default, status, validate};
-use crate::kind::Part;
+use crate::crd::{compile::Crd, default, status, validate};
+use crate::kind::Subresource;
 
 fn schemas() -> impl Strategy<Value = Value> {
     let leaf = || {
@@ -144,21 +144,21 @@ proptest! {
             decode::restore(&mut restored, &schema);
             proptest::prop_assert_eq!(again, restored);
         }
-        let mut definition = json!({
+        let mut crd = json!({
             "metadata": {"name": "things.example.com"},
             "spec": {"group": "example.com", "names": {"plural": "things", "kind": "Thing"}, "scope": "Cluster", "versions": [
                 {"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": raw}, "subresources": old, "selectableFields": [{"jsonPath": ".a.b"}]},
             ]},
             "status": object,
         });
-        default::apply(&mut definition);
+        default::apply(&mut crd);
         let mut causes = Vec::new();
-        validate::create(&definition, &mut causes);
+        validate::create(&crd, &mut causes);
         let created = causes.len();
-        validate::update(&definition, &definition, Part::Object, &mut causes);
-        status::update(&mut definition, [&old], "2026-01-02T03:04:05Z");
+        validate::update(&crd, &crd, Subresource::Object, &mut causes);
+        status::update(&mut crd, [&old], "2026-01-02T03:04:05Z");
         if created == 0 {
-            proptest::prop_assert!(Definition::compile(&definition["spec"]).is_ok());
+            proptest::prop_assert!(Crd::compile(&crd["spec"]).is_ok());
         }
     }
 

@@ -47,7 +47,7 @@ struct Validator<'p> {
 
 /// A value's path, and its correlation with the old object.
 #[derive(Clone, Copy)]
-struct Place<'s, 'a> {
+struct ValuePosition<'s, 'a> {
     path: &'s Path<'s>,
     correlated: Option<&'s Correlated<'a>>,
 }
@@ -93,7 +93,7 @@ impl<'p> Validator<'p> {
     }
 
     fn run(mut self, schema: &Schema, value: &Value, correlated: Option<&Correlated<'_>>, findings: &mut Findings) {
-        let outcome = self.value(schema, value, Place { path: &Path::ROOT, correlated });
+        let outcome = self.value(schema, value, ValuePosition { path: &Path::ROOT, correlated });
         let refuse = |why: &str| about(CauseReason::Invalid, self.prefix.render(), &Value::from(""), why);
         if self.steps_left == 0 {
             findings.add(|| refuse(TOO_COSTLY));
@@ -113,7 +113,7 @@ impl<'p> Validator<'p> {
     }
 
     /// Validates a value against its own schema, and ignores the errors if the value is unchanged.
-    fn value(&mut self, schema: &Schema, value: &Value, place: Place<'_, '_>) -> Outcome {
+    fn value(&mut self, schema: &Schema, value: &Value, place: ValuePosition<'_, '_>) -> Outcome {
         let mut outcome = self.node(schema, value, place);
         if outcome.failed && place.correlated.is_some_and(Correlated::is_equal) {
             outcome.failures.clear();
@@ -123,7 +123,7 @@ impl<'p> Validator<'p> {
     }
 
     /// Validates a value against one schema: its own, or an alternative.
-    fn node(&mut self, schema: &Schema, value: &Value, place: Place<'_, '_>) -> Outcome {
+    fn node(&mut self, schema: &Schema, value: &Value, place: ValuePosition<'_, '_>) -> Outcome {
         let path = place.path;
         let mut outcome = Outcome::default();
         if self.steps_left == 0 {
@@ -182,7 +182,7 @@ impl<'p> Validator<'p> {
         }
         let mut good = 0;
         for schema in &validation.all_of {
-            let result = self.node(schema, value, Place { path, correlated: None });
+            let result = self.node(schema, value, ValuePosition { path, correlated: None });
             good += usize::from(!result.failed);
             outcome.merge(result);
         }
@@ -191,7 +191,7 @@ impl<'p> Validator<'p> {
             self.compose(path, outcome, |name| format!("{name} must validate all the schemas (allOf){none}"));
         }
         if let Some(not) = &validation.not
-            && !self.node(not, value, Place { path, correlated: None }).failed
+            && !self.node(not, value, ValuePosition { path, correlated: None }).failed
         {
             self.compose(path, outcome, |name| format!("{name} must not validate the schema (not)"));
         }
@@ -200,7 +200,7 @@ impl<'p> Validator<'p> {
     fn check_any_of(&mut self, schemas: &[Schema], value: &Value, path: &Path<'_>, outcome: &mut Outcome) {
         let mut best: Option<Outcome> = None;
         for schema in schemas {
-            let result = self.node(schema, value, Place { path, correlated: None });
+            let result = self.node(schema, value, ValuePosition { path, correlated: None });
             if !result.failed {
                 outcome.merge(result);
                 return;
@@ -217,7 +217,7 @@ impl<'p> Validator<'p> {
         let (mut best, mut first): (Option<Outcome>, Option<Outcome>) = (None, None);
         let mut good = 0;
         for schema in schemas {
-            let result = self.node(schema, value, Place { path, correlated: None });
+            let result = self.node(schema, value, ValuePosition { path, correlated: None });
             if !result.failed {
                 good += 1;
                 best = None;
@@ -235,12 +235,12 @@ impl<'p> Validator<'p> {
         outcome.merge(best.unwrap_or_default());
     }
 
-    fn check_items(&mut self, schema: &Schema, items: &[Value], place: Place<'_, '_>, outcome: &mut Outcome) {
+    fn check_items(&mut self, schema: &Schema, items: &[Value], place: ValuePosition<'_, '_>, outcome: &mut Outcome) {
         let path = place.path;
         if let Some(next) = schema.items.as_deref() {
             for (position, item) in items.iter().enumerate() {
                 let inner = place.correlated.and_then(|correlated| correlated.index(position));
-                let below = Place { path: &path.index(position), correlated: inner.as_ref() };
+                let below = ValuePosition { path: &path.index(position), correlated: inner.as_ref() };
                 outcome.merge(self.value(next, item, below));
             }
         }
@@ -257,7 +257,13 @@ impl<'p> Validator<'p> {
         }
     }
 
-    fn check_fields(&mut self, schema: &Schema, map: &Map<String, Value>, place: Place<'_, '_>, outcome: &mut Outcome) {
+    fn check_fields(
+        &mut self,
+        schema: &Schema,
+        map: &Map<String, Value>,
+        place: ValuePosition<'_, '_>,
+        outcome: &mut Outcome,
+    ) {
         let path = place.path;
         let validation = schema.validation.as_deref();
         let count = i64::try_from(map.len()).unwrap_or(i64::MAX);
@@ -281,7 +287,7 @@ impl<'p> Validator<'p> {
                 }
                 Additional::Schema(next) => {
                     let inner = self.correlated_field(place, key);
-                    let below = Place { path: &path.key(key), correlated: inner.as_ref() };
+                    let below = ValuePosition { path: &path.key(key), correlated: inner.as_ref() };
                     outcome.merge(self.value(next, value, below));
                 }
                 Additional::Absent | Additional::Anything => {}
@@ -290,7 +296,7 @@ impl<'p> Validator<'p> {
         for (key, value) in map {
             if let Some(property) = schema.properties.get(key.as_str()) {
                 let inner = self.correlated_field(place, key);
-                let below = Place { path: &path.child(key), correlated: inner.as_ref() };
+                let below = ValuePosition { path: &path.child(key), correlated: inner.as_ref() };
                 outcome.merge(self.value(property, value, below));
             }
         }
@@ -304,7 +310,7 @@ impl<'p> Validator<'p> {
 
     /// The object's own `kind` and `apiVersion` never count as unchanged, because the old object is converted to the
     /// new version.
-    fn correlated_field<'a>(&self, place: Place<'_, 'a>, key: &str) -> Option<Correlated<'a>> {
+    fn correlated_field<'a>(&self, place: ValuePosition<'_, 'a>, key: &str) -> Option<Correlated<'a>> {
         if place.path.is_root() && self.prefix.is_root() && matches!(key, "kind" | "apiVersion") {
             return None;
         }

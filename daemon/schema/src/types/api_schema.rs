@@ -1,7 +1,7 @@
 //! `APIResourceSchema` and `APIConversion` of `apis.kcp.io/v1alpha1`.
 
 use crate::field::{FieldKind, JsonType, List, Presence, TypeDescriptor, field};
-use crate::types::definition::resource::{
+use crate::types::crd::resource::{
     CUSTOM_RESOURCE_COLUMN_DEFINITION, CUSTOM_RESOURCE_CONVERSION, CUSTOM_RESOURCE_DEFINITION_NAMES,
     CUSTOM_RESOURCE_SUBRESOURCES, SELECTABLE_FIELD,
 };

@@ -1,8 +1,7 @@
 //! Types that all kinds share (apimachinery's `meta/v1`).
 
-pub mod answer;
 pub mod condition;
-pub mod options;
+pub mod partial;
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 

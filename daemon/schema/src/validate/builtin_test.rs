@@ -5,7 +5,7 @@ use crate::cause::Cause;
 use crate::decode::{FieldValidation, decode};
 use crate::default::certificate::{Requester, set_requester, stamp_conditions};
 use crate::default::{defaults, for_create, for_update};
-use crate::kind::{Part, by_kind};
+use crate::kind::{Subresource, by_kind};
 use crate::kinds::TOKEN_REQUEST;
 use serde_json::{Value, json};
 
@@ -38,7 +38,7 @@ fn defaults_and_complaints_are_those_of_upstream() {
 }
 
 /// Checks the validation errors for an update of an object of this group and kind.
-fn check_update(group: &str, name: &str, part: Part, old: Value, new: Value, want: &[&str]) {
+fn check_update(group: &str, name: &str, part: Subresource, old: Value, new: Value, want: &[&str]) {
     let kind = by_kind(group, "v1", name).unwrap();
     let read = |mut body: Value| {
         body["metadata"] = json!({"name": "x", "resourceVersion": "1"});
@@ -62,9 +62,9 @@ fn the_role_of_a_binding_stays() {
     let binding = |name: &str| json!({"roleRef": {"kind": "ClusterRole", "name": name}});
     for kind in ["RoleBinding", "ClusterRoleBinding"] {
         let group = "rbac.authorization.k8s.io";
-        check_update(group, kind, Part::Object, binding("a"), binding("a"), &[]);
+        check_update(group, kind, Subresource::Object, binding("a"), binding("a"), &[]);
         let complaint = r#"roleRef: Invalid value: {"APIGroup":"rbac.authorization.k8s.io","Kind":"ClusterRole","Name":"b"}: cannot change roleRef"#;
-        check_update(group, kind, Part::Object, binding("a"), binding("b"), &[complaint]);
+        check_update(group, kind, Subresource::Object, binding("a"), binding("b"), &[complaint]);
     }
 }
 
@@ -72,12 +72,12 @@ fn the_role_of_a_binding_stays() {
 fn quotas_keep_their_scopes_and_their_status_has_rules() {
     let quota = |scopes: Value| json!({"spec": {"hard": {"pods": "1"}, "scopes": scopes}});
     let (two, turned) = (json!(["BestEffort", "PriorityClass"]), json!(["PriorityClass", "BestEffort"]));
-    check_update("", "ResourceQuota", Part::Object, quota(two.clone()), quota(turned), &[]);
+    check_update("", "ResourceQuota", Subresource::Object, quota(two.clone()), quota(turned), &[]);
     let complaint = r#"spec.scopes: Invalid value: ["BestEffort"]: field is immutable"#;
-    check_update("", "ResourceQuota", Part::Object, quota(two), quota(json!(["BestEffort"])), &[complaint]);
+    check_update("", "ResourceQuota", Subresource::Object, quota(two), quota(json!(["BestEffort"])), &[complaint]);
     let status = json!({"status": {"used": {"pods": "1500m"}}});
     let complaint = r#"status.used[pods]: Invalid value: "1500m": must be an integer"#;
-    check_update("", "ResourceQuota", Part::Status, quota(Value::Null), status, &[complaint]);
+    check_update("", "ResourceQuota", Subresource::Status, quota(Value::Null), status, &[complaint]);
 }
 
 #[test]
@@ -96,25 +96,30 @@ fn requests_for_certificates_are_decided_and_signed_apart() {
     let decided = |kind: &str| with(json!({"conditions": [condition(kind, "R")]}));
     let none = || with(json!({}));
     let check = |part, old, new, want: &[&str]| check_update(group, "CertificateSigningRequest", part, old, new, want);
-    check(Part::Approval, none(), decided("Approved"), &[]);
+    check(Subresource::Approval, none(), decided("Approved"), &[]);
     let both = with(json!({"conditions": [condition("Approved", "R"), condition("Denied", "R")]}));
     let exclusive =
         r#"status.conditions: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive"#;
-    check(Part::Approval, decided("Approved"), both, &[exclusive]);
+    check(Subresource::Approval, decided("Approved"), both, &[exclusive]);
     let gone = r#"status.conditions: Forbidden: updates may not remove a condition of type "Approved""#;
-    check(Part::Approval, decided("Approved"), none(), &[gone]);
-    check(Part::Status, decided("Approved"), none(), &[gone]);
+    check(Subresource::Approval, decided("Approved"), none(), &[gone]);
+    check(Subresource::Status, decided("Approved"), none(), &[gone]);
     let added = r#"status.conditions: Forbidden: updates may not add a condition of type "Approved""#;
-    check(Part::Status, none(), decided("Approved"), &[added]);
+    check(Subresource::Status, none(), decided("Approved"), &[added]);
     // A decision that is sent back changed stays as it was.
     let changed = with(json!({"conditions": [condition("Approved", "other")]}));
-    check(Part::Status, decided("Approved"), changed, &[]);
+    check(Subresource::Status, decided("Approved"), changed, &[]);
     let cut =
         r#"status.certificate: Invalid value: "<certificate data>": must contain at least one CERTIFICATE PEM block"#;
-    check(Part::Status, none(), with(json!({"certificate": "eA=="})), &[cut]);
+    check(Subresource::Status, none(), with(json!({"certificate": "eA=="})), &[cut]);
     // A write of the object changes neither spec nor status, and one of the approval no certificate.
-    check(Part::Object, none(), with(json!({"certificate": "eA==", "conditions": [condition("Denied", "R")]})), &[]);
-    check(Part::Approval, none(), with(json!({"certificate": "eA=="})), &[]);
+    check(
+        Subresource::Object,
+        none(),
+        with(json!({"certificate": "eA==", "conditions": [condition("Denied", "R")]})),
+        &[],
+    );
+    check(Subresource::Approval, none(), with(json!({"certificate": "eA=="})), &[]);
 }
 
 #[test]
@@ -131,7 +136,7 @@ fn the_status_of_a_policy_is_held_to_rules() {
     check_update(
         "admissionregistration.k8s.io",
         "ValidatingAdmissionPolicy",
-        Part::Status,
+        Subresource::Status,
         policy(json!({})),
         policy(bad),
         &[

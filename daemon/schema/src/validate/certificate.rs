@@ -10,7 +10,7 @@ use super::pem::{self, Pem};
 use super::{at, items, repeats, repeats_of, text};
 use crate::cause::{Cause, quote};
 use crate::format::{dns_label, dns_subdomain};
-use crate::kind::Part;
+use crate::kind::Subresource;
 
 /// Validates the spec of a signing request.
 pub(crate) fn signing_request(object: &Value, causes: &mut Vec<Cause>) {
@@ -50,9 +50,9 @@ pub(crate) fn signing_request(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// Approvals and denials can only be added, through `approval`. The certificate can be set only once, through `status`.
-pub(crate) fn signing_request_update(object: &Value, old: &Value, part: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn signing_request_update(object: &Value, old: &Value, part: Subresource, causes: &mut Vec<Cause>) {
     const CONDITIONS: &str = "status.conditions";
-    if part != Part::Object {
+    if part != Subresource::Object {
         signing_request(object, causes);
     }
     let of = |object, kind| -> Vec<&Value> {
@@ -64,7 +64,7 @@ pub(crate) fn signing_request_update(object: &Value, old: &Value, part: Part, ca
             causes.push(Cause::forbidden(CONDITIONS, detail));
         }
     }
-    if part != Part::Approval {
+    if part != Subresource::Approval {
         for kind in [APPROVED, DENIED] {
             let (new, old) = (of(object, kind), of(old, kind));
             let done = if new.len() > old.len() { "add" } else { "modify" };
@@ -76,7 +76,7 @@ pub(crate) fn signing_request_update(object: &Value, old: &Value, part: Part, ca
     }
     let certificate = |object| text(object, &["status", "certificate"]).to_owned();
     if certificate(object) != certificate(old) {
-        if part != Part::Status {
+        if part != Subresource::Status {
             causes.push(Cause::forbidden("status.certificate", "updates may not set certificate content"));
         } else if !certificate(old).is_empty() {
             causes.push(Cause::forbidden("status.certificate", "updates may not modify existing certificate content"));

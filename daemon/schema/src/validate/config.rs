@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use crate::cause::Cause;
 use crate::decode::decoded_len;
 use crate::format::config_key;
-use crate::kind::Part;
+use crate::kind::Subresource;
 
 /// All values of a ConfigMap or of a Secret together may have this many bytes.
 pub(crate) const VALUES_BYTES_MAX: usize = 1024 * 1024;
@@ -32,7 +32,7 @@ pub(crate) fn config_map(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// The data of an immutable ConfigMap cannot change.
-pub(crate) fn config_map_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn config_map_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     check_immutable(object, old, &["data", "binaryData"], causes);
 }
 

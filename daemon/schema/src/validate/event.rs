@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{at, immutable, text};
 use crate::cause::Cause;
 use crate::format::{dns_subdomain, qualified_name};
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::metadata;
 
 /// An event that comes through `v1`.
@@ -15,7 +15,7 @@ pub(crate) fn core_event(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// A change that comes through `v1`.
-pub(crate) fn core_event_update(_: &Value, _: &Value, _: Part, _: &mut Vec<Cause>) {}
+pub(crate) fn core_event_update(_: &Value, _: &Value, _: Subresource, _: &mut Vec<Cause>) {}
 
 /// Validates an event from `events.k8s.io/v1`. [`new_rules`] runs only on create, because upstream does not apply it to
 /// updates.
@@ -27,7 +27,7 @@ pub(crate) fn events_event(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// A change that comes through `events.k8s.io/v1`: only the series can change.
-pub(crate) fn events_event_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn events_event_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     if object.get("series") != old.get("series") {
         check_series(object, causes);
     }

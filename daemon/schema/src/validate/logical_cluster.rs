@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{at, text};
 use crate::cause::Cause;
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::metadata::texts;
 
 /// All identifying fields of `spec.owner` are required.
@@ -20,7 +20,7 @@ pub(crate) fn logical_cluster(object: &Value, causes: &mut Vec<Cause>) {
 
 /// Validates an update: fields set at creation are immutable, initializers and terminators can only be removed, and the
 /// phase cannot go back.
-pub(crate) fn logical_cluster_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn logical_cluster_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     for field in ["createdBy", "initializers"] {
         let path = ["spec", field];
         if at(object, &path) != at(old, &path) {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{at, text};
 use crate::cause::Cause;
 use crate::format::qualified_name;
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::metadata::{is_deleting, texts, validate_standard_finalizer};
 
 /// The names in `spec.finalizers`.
@@ -16,15 +16,15 @@ pub(crate) fn namespace(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// A namespace is Terminating exactly while it is being deleted.
-pub(crate) fn namespace_update(object: &Value, _: &Value, part: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn namespace_update(object: &Value, _: &Value, part: Subresource, causes: &mut Vec<Cause>) {
     match part {
-        Part::Object | Part::Scale | Part::Approval | Part::Token => {}
-        Part::Finalize => {
+        Subresource::Object | Subresource::Scale | Subresource::Approval | Subresource::Token => {}
+        Subresource::Finalize => {
             for (index, finalizer) in texts(at(object, &["spec", "finalizers"])).enumerate() {
                 check_finalizer(finalizer, &format!("spec.finalizers[{index}]"), causes);
             }
         }
-        Part::Status => {
+        Subresource::Status => {
             let phase = text(object, &["status", "phase"]);
             let (wanted, when) =
                 if is_deleting(object) { ("Terminating", "is not empty") } else { ("Active", "is empty") };

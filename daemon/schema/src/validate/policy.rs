@@ -11,7 +11,7 @@ use super::selector::label_selector;
 use super::{at, items, repeats, repeats_of, text};
 use crate::cause::Cause;
 use crate::format::{dns_1035_label, dns_subdomain, is_cel_identifier, path_segment, qualified_name};
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::metadata;
 
 /// A ValidatingAdmissionPolicy.
@@ -45,8 +45,8 @@ pub(crate) fn validating(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// Validates a write to the status.
-pub(crate) fn validating_update(object: &Value, _: &Value, part: Part, causes: &mut Vec<Cause>) {
-    if part != Part::Status {
+pub(crate) fn validating_update(object: &Value, _: &Value, part: Subresource, causes: &mut Vec<Cause>) {
+    if part != Subresource::Status {
         return;
     }
     let warnings = items(object, &["status", "typeChecking", "expressionWarnings"]);

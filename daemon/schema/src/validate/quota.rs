@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::resource::{check_name, is_extended, is_huge_page, is_quota_huge_page};
 use super::{at, items, text};
 use crate::cause::Cause;
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::metadata::{self, IS_IMMUTABLE};
 use crate::quantity::Quantity;
 
@@ -19,8 +19,8 @@ pub(crate) fn resource_quota(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// The scopes are immutable. A write to the status has its own rules.
-pub(crate) fn resource_quota_update(object: &Value, old: &Value, part: Part, causes: &mut Vec<Cause>) {
-    if part == Part::Status {
+pub(crate) fn resource_quota_update(object: &Value, old: &Value, part: Subresource, causes: &mut Vec<Cause>) {
+    if part == Subresource::Status {
         if metadata::resource_version(object).is_empty() {
             causes.push(Cause::required("resourceVersion", ""));
         }

@@ -6,7 +6,7 @@ use super::selector::label_selector;
 use super::{at, items, text};
 use crate::cause::Cause;
 use crate::format::{dns_subdomain, path_segment};
-use crate::kind::Part;
+use crate::kind::Subresource;
 
 /// The rules of a Role.
 pub(crate) fn role(object: &Value, causes: &mut Vec<Cause>) {
@@ -46,7 +46,7 @@ pub(crate) fn cluster_role_binding(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// The role of a binding stays the same.
-pub(crate) fn binding_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn binding_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     let part = |object, field| text(object, &["roleRef", field]).to_owned();
     let of = |object| ["apiGroup", "kind", "name"].map(|field| part(object, field));
     let [group, kind, name] = of(object);

@@ -9,7 +9,7 @@ use super::{immutable, text};
 use crate::cause::Cause;
 use crate::decode::{decoded_len, parse};
 use crate::default::account_token::{ACCOUNT, TYPE};
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::metadata;
 
 /// Validates the keys, the size, and the requirements of the Secret's type.
@@ -47,7 +47,7 @@ pub(crate) fn secret(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 /// The type cannot change, nor can the data of an immutable Secret.
-pub(crate) fn secret_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn secret_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     immutable(object, old, "type", &["type"], causes);
     check_immutable(object, old, &["data"], causes);
 }

@@ -2,7 +2,7 @@ use super::{create, update, warnings, workspace};
 use crate::convert::to_stored;
 use crate::decode::{FieldValidation, decode};
 use crate::default::{defaults, for_create, for_update};
-use crate::kind::{Kind, Part, by_kind};
+use crate::kind::{Kind, Subresource, by_kind};
 use serde_json::{Value, json};
 
 fn kind(name: &str) -> &'static Kind {
@@ -38,7 +38,7 @@ fn check_create(name: &str, body: Value, want: &[&str]) {
     assert_eq!(got, want, "{name} {body}");
 }
 
-fn check_update(name: &str, part: Part, old: Value, new: Value, want: &[&str]) {
+fn check_update(name: &str, part: Subresource, old: Value, new: Value, want: &[&str]) {
     let kind = kind(name);
     let mut old = object(kind, &old);
     old["metadata"]["resourceVersion"] = json!("1");
@@ -110,10 +110,10 @@ fn config_maps_and_secrets_are_held_to_their_rules() {
 #[test]
 fn immutable_objects_do_not_change() {
     let old = json!({"immutable": true, "data": {"a": "1"}});
-    check_update("ConfigMap", Part::Object, old.clone(), old.clone(), &[]);
+    check_update("ConfigMap", Subresource::Object, old.clone(), old.clone(), &[]);
     check_update(
         "ConfigMap",
-        Part::Object,
+        Subresource::Object,
         old,
         json!({"data": {"a": "2"}, "binaryData": {"b": ""}}),
         &[
@@ -124,7 +124,7 @@ fn immutable_objects_do_not_change() {
     );
     check_update(
         "Secret",
-        Part::Object,
+        Subresource::Object,
         json!({"type": "a"}),
         json!({"type": "b"}),
         &["type: Invalid value: \"b\": field is immutable"],
@@ -143,21 +143,27 @@ fn namespaces_are_held_to_their_rules() {
     );
     check_update(
         "Namespace",
-        Part::Status,
+        Subresource::Status,
         json!({}),
         json!({"status": {"phase": "Terminating"}}),
         &["status.Phase: Invalid value: \"Terminating\": may only be 'Active' if `deletionTimestamp` is empty"],
     );
     check_update(
         "Namespace",
-        Part::Finalize,
+        Subresource::Finalize,
         json!({"spec": {"finalizers": ["kubernetes"]}}),
         json!({"spec": {"finalizers": ["x"]}}),
         &[
             "spec.finalizers[0]: Invalid value: \"x\": name is neither a standard finalizer name nor is it fully qualified",
         ],
     );
-    check_update("Namespace", Part::Object, json!({"spec": {"finalizers": ["kubernetes"]}}), json!({"spec": {}}), &[]);
+    check_update(
+        "Namespace",
+        Subresource::Object,
+        json!({"spec": {"finalizers": ["kubernetes"]}}),
+        json!({"spec": {}}),
+        &[],
+    );
 }
 
 #[test]
@@ -220,7 +226,7 @@ fn events_are_held_to_the_rules_of_their_version() {
     changed["series"] = json!({"count": 2, "lastObservedTime": time});
     check_update(
         "events.k8s.io",
-        Part::Object,
+        Subresource::Object,
         good,
         changed,
         &["message: Invalid value: \"other\": field is immutable"],
@@ -244,10 +250,10 @@ fn workspaces_are_held_to_their_rules() {
         ],
     );
     let old = json!({"spec": {"type": {"name": "a"}, "cluster": "x", "URL": "https://x"}});
-    check_update("Workspace", Part::Object, old.clone(), old.clone(), &[]);
+    check_update("Workspace", Subresource::Object, old.clone(), old.clone(), &[]);
     check_update(
         "Workspace",
-        Part::Object,
+        Subresource::Object,
         old.clone(),
         json!({"spec": {"type": {"name": "b"}, "cluster": "y"}}),
         &[
@@ -277,14 +283,14 @@ fn logical_clusters_only_get_further() {
         json!({"spec": {"initializers": ["a", "b"]}, "status": {"phase": "Initializing", "initializers": ["a", "b"]}});
     check_update(
         "LogicalCluster",
-        Part::Status,
+        Subresource::Status,
         old.clone(),
         json!({"status": {"phase": "Ready", "initializers": []}}),
         &[],
     );
     check_update(
         "LogicalCluster",
-        Part::Status,
+        Subresource::Status,
         old.clone(),
         json!({"status": {"phase": "Scheduling", "initializers": ["c"]}}),
         &[
@@ -294,7 +300,7 @@ fn logical_clusters_only_get_further() {
     );
     check_update(
         "LogicalCluster",
-        Part::Object,
+        Subresource::Object,
         old,
         json!({"spec": {"initializers": ["a"]}}),
         &["spec.initializers: Invalid value: [\"a\"]: field is immutable"],

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{at, text};
 use crate::cause::Cause;
 use crate::format::is_dns_label;
-use crate::kind::Part;
+use crate::kind::Subresource;
 use crate::selector::label::Selector;
 
 /// The type's name and path, and the selector.
@@ -45,7 +45,7 @@ pub(super) fn type_reference(reference: &Value, field: &str, causes: &mut Vec<Ca
 }
 
 /// Validates an update: fields that the system has set cannot be unset, and the logical cluster is immutable.
-pub(crate) fn workspace_update(object: &Value, old: &Value, _: Part, causes: &mut Vec<Cause>) {
+pub(crate) fn workspace_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     let get = |object, field| at(object, &["spec", field]);
     for field in ["URL", "cluster"] {
         if get(old, field).is_some() && get(object, field).is_none() {

@@ -132,11 +132,11 @@ mod tests {
             for (resource, number, bytes) in steps {
                 let resource = resource.to_string();
                 let count = Count { resource: resource.as_str().into(), number, bytes, changed: Revision(bytes) };
-                let (picture, seen) = (counts.clone(), model.clone());
+                let (snapshot, seen) = (counts.clone(), model.clone());
                 counts.set(count.clone());
                 model.insert(resource.clone(), count);
                 model.retain(|_, count| count.number > 0);
-                assert!(counts.iter().eq(model.values()) && picture.iter().eq(seen.values()));
+                assert!(counts.iter().eq(model.values()) && snapshot.iter().eq(seen.values()));
                 assert_eq!((counts.len(), counts.get(&resource)), (model.len(), model.get(&resource)));
                 let sum = |part: fn(&Count) -> u64| model.values().map(part).sum();
                 assert_eq!(counts.usage(), Usage { objects: sum(|count| count.number), bytes: sum(|count| count.bytes) });

@@ -12,8 +12,8 @@ use crate::rig::{create, draft_with, guarded, id, key, rename, update};
 
 #[derive(Debug, Clone)]
 pub(crate) enum Act {
-    Put { at: Place, text: u8, deleting: bool, guard: bool },
-    Delete { at: Place, guard: bool },
+    Put { at: KeyChoice, text: u8, deleting: bool, guard: bool },
+    Delete { at: KeyChoice, guard: bool },
     Create { workspace: u8, parent: u8, name: u8 },
     Update { workspace: u8, deleting: bool, stale: bool },
     Move { workspace: u8, parent: u8, name: u8 },
@@ -24,14 +24,14 @@ pub(crate) enum Act {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Place {
+pub(crate) struct KeyChoice {
     cluster: u8,
     resource: u8,
     namespace: u8,
     name: u8,
 }
 
-impl Place {
+impl KeyChoice {
     pub(crate) fn key(self) -> Key {
         let cluster = cluster(self.cluster);
         let (resource, namespace, name) = (self.resource % 4, self.namespace % 2, self.name % 3);
@@ -56,8 +56,8 @@ fn workspace(number: u8) -> String {
     format!("w{}", 2 + number % 6)
 }
 
-pub(crate) fn place() -> impl Strategy<Value = Place> {
-    any::<(u8, u8, u8, u8)>().prop_map(|(cluster, resource, namespace, name)| Place {
+pub(crate) fn place() -> impl Strategy<Value = KeyChoice> {
+    any::<(u8, u8, u8, u8)>().prop_map(|(cluster, resource, namespace, name)| KeyChoice {
         cluster,
         resource,
         namespace,

@@ -40,8 +40,8 @@ fn change(change: MembershipChange) -> Txn {
     txn(vec![Operation::Membership(change)])
 }
 
-fn at(time_ms: u64, wanted: MembershipChange) -> Txn {
-    Txn { time_ms, ..change(wanted) }
+fn at(time_ms: u64, desired: MembershipChange) -> Txn {
+    Txn { time_ms, ..change(desired) }
 }
 
 fn put(version: u64, member: Member) -> Txn {

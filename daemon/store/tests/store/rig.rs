@@ -137,7 +137,7 @@ pub(crate) fn machine_with(name: &str, limits: HistoryLimits) -> Machine {
 
 pub(crate) fn snapshot(machine: &Machine) -> Vec<u8> {
     let mut bytes = Vec::new();
-    machine.picture().write(&mut bytes).unwrap();
+    machine.snapshot().write(&mut bytes).unwrap();
     bytes
 }
 

@@ -9,10 +9,10 @@ use std::thread::{self, Thread};
 use hanse_base::id::Revision;
 use hanse_store::history::HistoryLimits;
 use hanse_store::home::Home;
-use hanse_store::hub::{RING_EVENTS_MAX, Subscription};
 use hanse_store::key::Scope;
 use hanse_store::memory::MemoryHome;
 use hanse_store::txn::{Operation, Outcome};
+use hanse_store::watch_hub::{RING_EVENTS_MAX, Subscription};
 use proptest::prelude::{Strategy, any, prop_oneof, proptest};
 
 use crate::rig::{configmap, create, describe, done, group, key, machine_with, put, scope, snapshot, txn};
@@ -235,7 +235,7 @@ fn a_snapshot_that_jumps_ahead_ends_the_watches_that_it_passes() {
 fn those_who_wait_are_woken_across_threads() {
     let home = MemoryHome::new(group("eu"));
     let key = |name: u64| key("configmaps", "system:a", "n", &format!("o{name}"));
-    let start = home.view().revision();
+    let start = home.read_local().revision();
     let readers: Vec<_> = (0..3)
         .map(|number| {
             let cluster = (number > 0).then_some("system:a");
@@ -261,8 +261,8 @@ fn those_who_wait_are_woken_across_threads() {
         assert_eq!(reader.join().unwrap(), (start.0 + 1..=start.0 + 500).collect::<Vec<_>>());
     }
     waiting.join().unwrap();
-    assert!(block_on(home.read_from(home.view().revision(), std::time::Duration::ZERO)).is_ok());
-    let ahead = home.view().revision().next();
+    assert!(block_on(home.read_from(home.read_local().revision(), std::time::Duration::ZERO)).is_ok());
+    let ahead = home.read_local().revision().next();
     assert!(block_on(home.read_from(ahead, std::time::Duration::ZERO)).is_err());
 }
 
@@ -274,6 +274,6 @@ fn sessions_are_woken_when_the_own_documents_grow() {
     assert!(is_waiting(home.hub().documents_changed(seen)), "nothing was written to a document");
     home.apply(&[txn(vec![create("w1", "root", "a")]), txn(vec![create("w2", "root", "b")])]);
     assert_eq!(block_on(home.hub().documents_changed(seen)), seen + 1);
-    let changes = home.view().changes().changes_after(&Default::default(), usize::MAX, usize::MAX);
+    let changes = home.read_local().changes().changes_after(&Default::default(), usize::MAX, usize::MAX);
     assert_eq!(changes.changes.len(), 1, "one entry of the log is one change");
 }

@@ -16,7 +16,7 @@ const APIS: &str = "apis/apis.kcp.io/v1alpha1";
 /// One client.
 pub struct Client {
     /// The client's identity and network endpoint.
-    pub seat: Seat,
+    pub permit: Seat,
     /// The responses that the provider and all consumers received.
     pub published: Arc<Mutex<Published>>,
 }
@@ -33,17 +33,17 @@ impl Client {
                 "group": "sea.example.com", "scope": "Cluster", "names": {"plural": "boats", "kind": "Boat"},
                 "versions": [{"name": "v1", "served": true, "storage": true, "schema": fields}],
             }});
-            let made = self.seat.ask("POST", format!("/clusters/root/{APIS}/apiresourceschemas"), &schema).await;
+            let made = self.permit.ask("POST", format!("/clusters/root/{APIS}/apiresourceschemas"), &schema).await;
             let (method, target, mut export) =
-                match (made, self.seat.ask("GET", format!("{exports}/boats"), &Value::Null).await) {
-                    _ if self.seat.is_over() => return,
+                match (made, self.permit.ask("GET", format!("{exports}/boats"), &Value::Null).await) {
+                    _ if self.permit.is_over() => return,
                     (Ok((201, _)), Ok((200, body))) => ("PUT", format!("{exports}/boats"), json_of(&body)),
                     (Ok((201, _)), Ok((404, _))) => ("POST", exports.clone(), json!({"metadata": {"name": "boats"}})),
                     _ => continue,
                 };
             export["spec"]["latestResourceSchemas"] = json!([name]);
             self.published().sent = number;
-            if matches!(self.seat.ask(method, target, &export).await, Ok((200 | 201, _))) && !self.seat.is_over() {
+            if matches!(self.permit.ask(method, target, &export).await, Ok((200 | 201, _))) && !self.permit.is_over() {
                 self.published().acknowledged = number;
             }
         }
@@ -56,11 +56,11 @@ impl Client {
         let binding = json!({"metadata": {"name": "boats"}, "spec": {"reference": {"export": {"path": "root", "name": "boats"}}}});
         let boat = json!({"apiVersion": "sea.example.com/v1", "kind": "Boat", "metadata": {"generateName": "b"}});
         let mut place = None;
-        while !self.seat.is_over() || !self.published().has_arrived(region) {
+        while !self.permit.is_over() || !self.published().has_arrived(region) {
             self.pause(400).await;
             let Some(place) = &place else {
                 let made = self
-                    .seat
+                    .permit
                     .ask("POST", "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces".to_owned(), &workspace)
                     .await;
                 place = made
@@ -68,22 +68,22 @@ impl Client {
                     .and_then(|(_, body)| Some(format!("/clusters/{}", json_of(&body)["spec"]["cluster"].as_str()?)));
                 continue;
             };
-            match self.seat.ask("POST", format!("{place}/apis/sea.example.com/v1/boats"), &boat).await {
+            match self.permit.ask("POST", format!("{place}/apis/sea.example.com/v1/boats"), &boat).await {
                 Ok((201, body)) => {
                     let sent = self.published().sent;
                     self.published().served[region].push((json_of(&body)["schema"].as_u64().unwrap_or_default(), sent));
                 }
-                Ok((404, _)) => drop(self.seat.ask("POST", format!("{place}/{APIS}/apibindings"), &binding).await),
+                Ok((404, _)) => drop(self.permit.ask("POST", format!("{place}/{APIS}/apibindings"), &binding).await),
                 _ => {}
             }
-            if self.seat.dice.happens(100_000) {
-                drop(self.seat.ask("DELETE", format!("{place}/{APIS}/apibindings/boats"), &Value::Null).await);
+            if self.permit.dice.happens(100_000) {
+                drop(self.permit.ask("DELETE", format!("{place}/{APIS}/apibindings/boats"), &Value::Null).await);
             }
         }
     }
 
     async fn pause(&mut self, ms_max: u64) {
-        tokio::time::sleep(Duration::from_millis(self.seat.dice.between(10, ms_max))).await;
+        tokio::time::sleep(Duration::from_millis(self.permit.dice.between(10, ms_max))).await;
     }
 
     fn published(&self) -> MutexGuard<'_, Published> {

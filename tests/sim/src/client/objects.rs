@@ -11,7 +11,7 @@ use crate::wire::Lost;
 /// One client.
 pub struct Client {
     /// The client's identity and network endpoint.
-    pub seat: Seat,
+    pub permit: Seat,
     /// The logical cluster's path.
     pub cluster: String,
     /// How many objects there are.
@@ -27,9 +27,9 @@ impl Client {
     /// Runs until the stop signal.
     pub async fn run(mut self) {
         let mut known = Known::new();
-        while !self.seat.is_over() {
-            self.seat.think().await;
-            if self.seat.dice.happens(400_000) {
+        while !self.permit.is_over() {
+            self.permit.think().await;
+            if self.permit.dice.happens(400_000) {
                 self.list(&mut known).await;
             } else {
                 self.write(&mut known).await;
@@ -42,9 +42,9 @@ impl Client {
     }
 
     async fn list(&mut self, known: &mut Known) {
-        let begun = self.seat.wire.moment();
+        let begun = self.permit.wire.moment();
         let target = self.maps();
-        let did = match self.seat.ask("GET", target, &Value::Null).await {
+        let did = match self.permit.ask("GET", target, &Value::Null).await {
             Ok((200, body)) => shown(&body, self.objects, known).unwrap_or(Did::Nothing),
             _ => Did::Nothing,
         };
@@ -52,29 +52,29 @@ impl Client {
     }
 
     async fn write(&mut self, known: &mut Known) {
-        let object = self.seat.dice.below(self.objects);
+        let object = self.permit.dice.below(self.objects);
         let at = known.get(&object).copied();
-        let begun = self.seat.wire.moment();
-        let value = self.seat.wire.moment();
+        let begun = self.permit.wire.moment();
+        let value = self.permit.wire.moment();
         let mut map = json!({
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": {"name": format!("o{object}")}, "data": {"v": value.to_string()},
         });
         let one = format!("{}/o{object}", self.maps());
-        let (guard, value, answer) = match at {
-            None => (Guard::Absent, Some(value), self.seat.ask("POST", self.maps(), &map).await),
-            Some(at) if self.seat.dice.happens(200_000) => {
+        let (guard, value, response) = match at {
+            None => (Guard::Absent, Some(value), self.permit.ask("POST", self.maps(), &map).await),
+            Some(at) if self.permit.dice.happens(200_000) => {
                 let options = json!({"preconditions": {"resourceVersion": at.to_string()}});
-                (Guard::At(at), None, self.seat.ask("DELETE", one, &options).await)
+                (Guard::At(at), None, self.permit.ask("DELETE", one, &options).await)
             }
-            Some(at) if self.seat.dice.happens(800_000) => {
+            Some(at) if self.permit.dice.happens(800_000) => {
                 map["metadata"]["resourceVersion"] = json!(at.to_string());
-                (Guard::At(at), Some(value), self.seat.ask("PUT", one, &map).await)
+                (Guard::At(at), Some(value), self.permit.ask("PUT", one, &map).await)
             }
-            Some(_) => (Guard::None, Some(value), self.seat.ask("PUT", one, &map).await),
+            Some(_) => (Guard::None, Some(value), self.permit.ask("PUT", one, &map).await),
         };
         known.remove(&object);
-        let did = outcome(&answer, (object, value), guard);
+        let did = outcome(&response, (object, value), guard);
         if let Did::Wrote { revision, .. } = did {
             known.insert(object, revision);
         }
@@ -82,8 +82,8 @@ impl Client {
     }
 
     fn remember(&self, begun: u64, did: Did) {
-        let operation = Operation { client: self.seat.number, begun, ended: self.seat.wire.moment(), did };
-        self.seat.wire.note(begun, || format!("client of {} {operation:?}", self.cluster));
+        let operation = Operation { client: self.permit.number, begun, ended: self.permit.wire.moment(), did };
+        self.permit.wire.note(begun, || format!("client of {} {operation:?}", self.cluster));
         self.history.add(operation);
     }
 }
@@ -94,8 +94,8 @@ pub fn maps(cluster: &str) -> String {
     format!("/clusters/{cluster}/api/v1/namespaces/default/configmaps")
 }
 
-fn outcome(answer: &Result<(u16, Vec<u8>), Lost>, (object, value): (u64, Option<u64>), guard: Guard) -> Did {
-    match (answer, value, guard) {
+fn outcome(response: &Result<(u16, Vec<u8>), Lost>, (object, value): (u64, Option<u64>), guard: Guard) -> Did {
+    match (response, value, guard) {
         (Ok((200 | 201, body)), Some(_), _) => match revision_of(&json_of(body)) {
             Some(revision) => Did::Wrote { object, value, revision, guard },
             None => Did::Perhaps { object, value, guard },

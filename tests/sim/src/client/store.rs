@@ -18,7 +18,7 @@ use crate::wire::Lost;
 /// One client.
 pub struct Client {
     /// The client's identity and network endpoint.
-    pub seat: Seat,
+    pub permit: Seat,
     /// How many objects there are.
     pub objects: u64,
     /// Its operations and their outcomes.
@@ -53,9 +53,9 @@ impl Client {
     /// Runs until the stop signal.
     pub async fn run(mut self) {
         let mut known = BTreeMap::new();
-        while !self.seat.is_over() {
-            self.seat.think().await;
-            if self.seat.dice.happens(400_000) {
+        while !self.permit.is_over() {
+            self.permit.think().await;
+            if self.permit.dice.happens(400_000) {
                 self.read(&mut known).await;
             } else {
                 self.write(&mut known).await;
@@ -64,11 +64,12 @@ impl Client {
     }
 
     async fn read(&mut self, known: &mut BTreeMap<u64, u64>) {
-        let objects: Vec<u64> = (0..self.seat.dice.between(1, 3)).map(|_| self.seat.dice.below(self.objects)).collect();
+        let objects: Vec<u64> =
+            (0..self.permit.dice.between(1, 3)).map(|_| self.permit.dice.below(self.objects)).collect();
         let keys = objects.iter().map(|object| key(*object)).collect();
-        let begun = self.seat.wire.moment();
-        let answer = self.seat.call(Call::Read(keys)).await;
-        let did = match answer {
+        let begun = self.permit.wire.moment();
+        let response = self.permit.call(Call::Read(keys)).await;
+        let did = match response {
             Ok(Answer::Shown(Ok((revision, shown)))) => {
                 let found = shown.iter().map(|found| found.as_ref().map(|(at, bytes)| (at.0, value_of(bytes))));
                 let objects: Vec<_> = objects.into_iter().zip(found).collect();
@@ -86,21 +87,21 @@ impl Client {
     }
 
     async fn write(&mut self, known: &mut BTreeMap<u64, u64>) {
-        let object = self.seat.dice.below(self.objects);
+        let object = self.permit.dice.below(self.objects);
         let guard = match known.get(&object) {
-            Some(at) if self.seat.dice.happens(700_000) => Guard::At(*at),
-            None if self.seat.dice.happens(500_000) => Guard::Absent,
+            Some(at) if self.permit.dice.happens(700_000) => Guard::At(*at),
+            None if self.permit.dice.happens(500_000) => Guard::Absent,
             _ => Guard::None,
         };
         // Never delete an object that may be absent: that would produce no event and no revision.
-        let is_deletion = matches!(guard, Guard::At(_)) && self.seat.dice.happens(150_000);
+        let is_deletion = matches!(guard, Guard::At(_)) && self.permit.dice.happens(150_000);
         // No two writes have the same value.
-        let value = (!is_deletion).then(|| self.seat.wire.moment());
-        let begun = self.seat.wire.moment();
+        let value = (!is_deletion).then(|| self.permit.wire.moment());
+        let begun = self.permit.wire.moment();
         let txn = txn(object, value, guard, begun);
         let command = txn.encode();
-        let answer = self.seat.call(Call::Submit(Box::new(txn))).await;
-        let (told, did) = match answer {
+        let response = self.permit.call(Call::Submit(Box::new(txn))).await;
+        let (told, did) = match response {
             Ok(Answer::Submitted(Ok(Outcome::Done { first, last }))) => {
                 known.insert(object, last.0);
                 let did = Did::Wrote { object, value, revision: first.0, guard };
@@ -123,8 +124,8 @@ impl Client {
     }
 
     fn remember(&self, begun: u64, did: Did) {
-        let operation = Operation { client: self.seat.number, begun, ended: self.seat.wire.moment(), did };
-        self.seat.wire.note(begun, || format!("client {operation:?}"));
+        let operation = Operation { client: self.permit.number, begun, ended: self.permit.wire.moment(), did };
+        self.permit.wire.note(begun, || format!("client {operation:?}"));
         self.history.add(operation);
     }
 }

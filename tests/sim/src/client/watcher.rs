@@ -12,7 +12,7 @@ use crate::history::Did;
 /// One client.
 pub struct Client {
     /// The client's identity and network endpoint.
-    pub seat: Seat,
+    pub permit: Seat,
     /// The logical cluster's path.
     pub cluster: String,
     /// The events that it received.
@@ -41,11 +41,11 @@ enum End {
 impl Client {
     /// Runs until the stop signal.
     pub async fn run(mut self) {
-        while !self.seat.is_over() {
-            self.seat.think().await;
+        while !self.permit.is_over() {
+            self.permit.think().await;
             let Some(from) = self.list().await else { continue };
             let mut stretch = Stretch { from, upto: from, events: Vec::new() };
-            while !self.seat.is_over() {
+            while !self.permit.is_over() {
                 if matches!(self.follow(&mut stretch).await, End::ListAgain) {
                     break;
                 }
@@ -55,7 +55,7 @@ impl Client {
     }
 
     async fn list(&mut self) -> Option<u64> {
-        match self.seat.ask("GET", maps(&self.cluster), &Value::Null).await {
+        match self.permit.ask("GET", maps(&self.cluster), &Value::Null).await {
             Ok((200, body)) => match shown(&body, 0, &mut BTreeMap::new())? {
                 Did::Read { revision, .. } => Some(revision),
                 _ => None,
@@ -65,17 +65,17 @@ impl Client {
     }
 
     async fn follow(&mut self, stretch: &mut Stretch) -> End {
-        let seconds = self.seat.dice.between(1, 4);
+        let seconds = self.permit.dice.between(1, 4);
         let target = format!(
             "{}?watch=true&allowWatchBookmarks=true&timeoutSeconds={seconds}&resourceVersion={}",
             maps(&self.cluster),
             stretch.upto
         );
-        match self.seat.ask("GET", target, &Value::Null).await {
+        match self.permit.ask("GET", target, &Value::Null).await {
             Ok((200, body)) => self.take_in(&body, stretch),
             Ok((410, _)) => End::ListAgain,
             _ => {
-                self.seat.think().await;
+                self.permit.think().await;
                 End::Resume
             }
         }
@@ -104,7 +104,7 @@ impl Client {
                 _ => return End::Resume,
             }
         }
-        self.seat.wire.note(stretch.upto, || format!("watch of {} is at {}", self.cluster, stretch.upto));
+        self.permit.wire.note(stretch.upto, || format!("watch of {} is at {}", self.cluster, stretch.upto));
         End::Resume
     }
 }

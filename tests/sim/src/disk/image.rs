@@ -186,7 +186,7 @@ impl Image {
     }
 
     /// Returns the journal's current end and the time needed to complete it.
-    pub(super) fn patience(&mut self) -> (u64, Option<Duration>) {
+    pub(super) fn timeout(&mut self) -> (u64, Option<Duration>) {
         let upto = self.next - 1;
         let syncs = std::mem::take(&mut self.unpaid_syncs).min(4);
         let mut wait = 0;

@@ -91,7 +91,7 @@ fn fails<T>(operation: &Operation, why: &str) -> Result<T, Broken> {
 impl Writes {
     fn collect(operations: &[Operation]) -> Result<Self, Broken> {
         let mut writes = Self::default();
-        let mut wanted: BTreeMap<(u64, u64), &Operation> = BTreeMap::new();
+        let mut desired: BTreeMap<(u64, u64), &Operation> = BTreeMap::new();
         for operation in operations {
             match operation.did {
                 Did::Wrote { object, value, revision, .. } => writes.add(operation, object, revision, value)?,
@@ -101,7 +101,7 @@ impl Writes {
                 }
                 Did::Deleted { object, at } => writes.perhaps_gone.entry(object).or_default().push(Some(at)),
                 Did::Perhaps { object, value: Some(value), .. } => {
-                    wanted.insert((object, value), operation);
+                    desired.insert((object, value), operation);
                 }
                 _ => {}
             }
@@ -114,7 +114,7 @@ impl Writes {
                 match writes.by_object.get(object).and_then(|known| known.get(&revision)) {
                     Some(known) if known.value == Some(value) => {}
                     Some(known) => return fails(operation, &format!("revision {revision} wrote {known:?}")),
-                    None => match wanted.get(&(*object, value)) {
+                    None => match desired.get(&(*object, value)) {
                         Some(write) if write.begun < operation.ended => {
                             writes.add(operation, *object, revision, Some(value))?;
                         }
@@ -146,7 +146,7 @@ impl Writes {
             None | Some((_, Known { value: None })) => true,
             Some((at, _)) => {
                 let perhaps = self.perhaps_gone.get(&object);
-                perhaps.is_some_and(|wanted| wanted.iter().any(|wanted| wanted.is_none_or(|wanted| wanted == at)))
+                perhaps.is_some_and(|desired| desired.iter().any(|desired| desired.is_none_or(|desired| desired == at)))
             }
         }
     }
@@ -177,8 +177,8 @@ impl Writes {
             Guard::None => Ok(()),
             Guard::Absent if self.may_be_absent(object, revision - 1) => Ok(()),
             Guard::Absent => fails(operation, &format!("object {object} was there: {last:?}")),
-            Guard::At(wanted) if last.is_none_or(|(last, _)| last <= wanted) => Ok(()),
-            Guard::At(wanted) => fails(operation, &format!("object {object} had changed since {wanted}: {last:?}")),
+            Guard::At(desired) if last.is_none_or(|(last, _)| last <= desired) => Ok(()),
+            Guard::At(desired) => fails(operation, &format!("object {object} had changed since {desired}: {last:?}")),
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{Broken, broken};
 ///
 /// # Errors
 /// The limit has passed and the client is not done.
-pub fn answers(what: &str, waited: Duration, limit: Duration, is_done: bool) -> Result<(), Broken> {
+pub fn responses(what: &str, waited: Duration, limit: Duration, is_done: bool) -> Result<(), Broken> {
     if !is_done && waited >= limit {
         return broken("live", format!("{what} {} s after the last fault", waited.as_secs()));
     }

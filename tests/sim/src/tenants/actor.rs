@@ -30,7 +30,7 @@ const WHOLE_MAX: usize = 12;
 /// The one client of a run.
 pub struct Actor {
     /// One client for each region.
-    pub(super) seats: Vec<Seat>,
+    pub(super) concurrency: Vec<Seat>,
     pub(super) dice: Dice,
     pub(super) shared: Shared,
     pub(super) model: Model,
@@ -60,15 +60,28 @@ pub(super) enum Outcome {
 impl Actor {
     /// Creates an actor with a client in each region.
     #[must_use]
-    pub fn new(seats: Vec<Seat>, dice: Dice, shared: Shared, observer: Observer) -> Self {
-        let (backups, formats) = (vec![None; seats.len()], vec![format::FIRST; seats.len()]);
+    pub fn new(concurrency: Vec<Seat>, dice: Dice, shared: Shared, observer: Observer) -> Self {
+        let (backups, formats) = (vec![None; concurrency.len()], vec![format::FIRST; concurrency.len()]);
         let (model, shut_out, types, unsure_places, bulky, serial) = Default::default();
-        Self { seats, dice, shared, model, backups, formats, shut_out, observer, types, unsure_places, bulky, serial }
+        Self {
+            concurrency,
+            dice,
+            shared,
+            model,
+            backups,
+            formats,
+            shut_out,
+            observer,
+            types,
+            unsure_places,
+            bulky,
+            serial,
+        }
     }
 
     /// Runs until the stop signal, and then until the regions agree.
     pub async fn run(mut self) {
-        while !self.seats[0].is_over() {
+        while !self.concurrency[0].is_over() {
             tokio::time::sleep(Duration::from_millis(self.dice.between(1, 30))).await;
             self.act().await;
             self.try_again().await;
@@ -313,7 +326,7 @@ impl Actor {
     }
 
     pub(super) fn living_regions(&self) -> Vec<usize> {
-        (0..self.seats.len()).filter(|region| !self.model.lost_regions.contains_key(region)).collect()
+        (0..self.concurrency.len()).filter(|region| !self.model.lost_regions.contains_key(region)).collect()
     }
 
     pub(super) fn new_name(&mut self, kind: &str) -> String {
@@ -322,7 +335,7 @@ impl Actor {
     }
 
     pub(super) fn now(&self) -> Duration {
-        self.seats[0].wire.now()
+        self.concurrency[0].wire.now()
     }
 
     /// Call this after the response to a request that was sent at `at`.
@@ -364,10 +377,10 @@ impl Actor {
         (cluster, rest): (&str, &str),
         body: Value,
     ) -> Outcome {
-        match self.seats[region].ask(method, format!("/clusters/{cluster}/{rest}"), &body).await {
+        match self.concurrency[region].ask(method, format!("/clusters/{cluster}/{rest}"), &body).await {
             Ok((200..300, body)) => Outcome::Done(json_of(&body)),
             Ok((400..500 | 503 | 507, _)) | Err(Lost::Unreachable(_)) => Outcome::NotDone,
-            Ok(_) | Err(Lost::Unanswered(_)) => Outcome::Unknown,
+            Ok(_) | Err(Lost::NoResponse(_)) => Outcome::Unknown,
         }
     }
 }

@@ -107,7 +107,7 @@ impl Actor {
 
     /// Reads the tree of some replica of a region and checks it against the model.
     pub(super) async fn forest(&mut self, region: usize) -> Option<Forest> {
-        let Ok(Answer::Tree(forest)) = self.seats[region].call(Call::Tree).await else { return None };
+        let Ok(Answer::Tree(forest)) = self.concurrency[region].call(Call::Tree).await else { return None };
         self.check(kept::in_tree(&self.model, &forest));
         self.formats[region] = self.formats[region].max(forest.format);
         Some(*forest)
@@ -115,7 +115,7 @@ impl Actor {
 
     /// Reads a region's state through a snapshot and checks it against the model.
     pub(super) async fn state(&mut self, region: usize) -> Option<State> {
-        let Ok(Answer::Backup(Ok(bytes))) = self.seats[region].call(Call::Backup).await else { return None };
+        let Ok(Answer::Backup(Ok(bytes))) = self.concurrency[region].call(Call::Backup).await else { return None };
         let state = snapshot::restore(&mut &bytes[..], &group_of(region), HistoryLimits::default());
         let state =
             state.map_err(|error| self.check(broken("kept", format!("a backup cannot be read: {error}")))).ok()?;
@@ -126,14 +126,14 @@ impl Actor {
     async fn strike(&mut self, region: usize, backup: Option<State>) {
         self.shared.notes().disaster = Some((region, backup));
         tokio::time::sleep(Duration::from_millis(5)).await;
-        self.seats[region].daemons.truncate(1);
+        self.concurrency[region].daemons.truncate(1);
     }
 
     async fn submit(&mut self, region: usize, operations: Vec<Operation>) -> Option<()> {
         let time_ms = WALL_START_MS + u64::try_from(self.now().as_millis()).ok()?;
         let txn = Txn { time_ms, preconditions: Vec::new(), operations };
-        let answer = self.seats[region].call(Call::Submit(Box::new(txn))).await;
-        matches!(answer, Ok(Answer::Submitted(Ok(Outcome::Done { .. })))).then_some(())
+        let response = self.concurrency[region].call(Call::Submit(Box::new(txn))).await;
+        matches!(response, Ok(Answer::Submitted(Ok(Outcome::Done { .. })))).then_some(())
     }
 }
 

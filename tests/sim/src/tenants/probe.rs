@@ -70,7 +70,7 @@ impl Actor {
     /// Lists as a user. Returns the list, or null after a 403.
     async fn read(&mut self, region: usize, user: &'static str, id: &str, target: String) -> Option<Value> {
         let at = self.now();
-        match self.seats[region].ask_as(user, "GET", target, &Value::Null).await.ok()? {
+        match self.concurrency[region].ask_as(user, "GET", target, &Value::Null).await.ok()? {
             (200, body) => {
                 if user != "admin" {
                     self.check(refused::entered(&self.model, user, id, self.moment(at)));

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use hanse_sync::pipe::Piece;
+use hanse_sync::pipe::Chunk;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 
@@ -20,7 +20,7 @@ pub type PipeId = u64;
 pub(super) struct Pipe {
     ends: [End; 2],
     /// The chunks in flight to each side, with their due times.
-    ways: [VecDeque<(Duration, Piece)>; 2],
+    ways: [VecDeque<(Duration, Chunk)>; 2],
     /// The receiver of each side's incoming chunks.
     taps: [Option<Tap>; 2],
     /// Whether each side has received the last chunk.
@@ -31,7 +31,7 @@ pub(super) struct Pipe {
 #[derive(Clone)]
 pub struct Tap {
     /// Receives the chunks.
-    pub arrived: mpsc::Sender<Piece>,
+    pub arrived: mpsc::Sender<Chunk>,
     /// Signals that the other side has stopped reading.
     pub stop: watch::Sender<Option<u32>>,
 }
@@ -45,7 +45,7 @@ impl Wire {
         &self,
         from: End,
         to: End,
-        lane: hanse_sync::lane::Lane,
+        stream_kind: hanse_sync::stream_kind::StreamKind,
         tap: Tap,
     ) -> Result<PipeId, &'static str> {
         let mut state = self.state();
@@ -58,7 +58,7 @@ impl Wire {
         let id = state.take_number();
         let ways = [VecDeque::new(), VecDeque::new()];
         state.pipes.insert(id, Pipe { ends: [from, to], ways, taps: [Some(tap), None], done: [false; 2] });
-        state.send(from, to, id, Packet::Call(Call::Open(lane)));
+        state.send(from, to, id, Packet::Call(Call::Open(stream_kind)));
         Ok(id)
     }
 
@@ -73,7 +73,7 @@ impl Wire {
 
     /// Sends a chunk from a side. Returns false if the pipe is gone.
     #[must_use]
-    pub fn put_piece(&self, id: PipeId, side: usize, piece: Piece) -> bool {
+    pub fn put_piece(&self, id: PipeId, side: usize, chunk: Chunk) -> bool {
         let mut state = self.state();
         let Some(ends) = state.pipes.get(&id).map(|pipe| pipe.ends) else { return false };
         if state.lives[ends[side]].is_none() {
@@ -84,7 +84,7 @@ impl Wire {
         let Some(pipe) = state.pipes.get_mut(&id) else { return false };
         let way = &mut pipe.ways[1 - side];
         let due = way.back().map_or(due, |(last, _)| due.max(*last));
-        way.push_back((due, piece));
+        way.push_back((due, chunk));
         state.tick(due, id, 1 - side);
         true
     }
@@ -127,12 +127,12 @@ impl Wire {
 impl State {
     fn tick(&mut self, at: Duration, id: PipeId, side: usize) {
         let number = self.take_number();
-        let packet = Packet::Piece(id, side);
+        let packet = Packet::Chunk(id, side);
         self.queue.push(Reverse(Flight { at, number, from: 0, to: 0, life: None, id, packet }));
     }
 
     /// Delivers the next chunk to a side, if possible.
-    pub(super) fn piece(&mut self, id: PipeId, side: usize) {
+    pub(super) fn chunk(&mut self, id: PipeId, side: usize) {
         let Some(pipe) = self.pipes.get_mut(&id) else { return };
         let way = (pipe.ends[1 - side], pipe.ends[side]);
         let is_cut = self.cuts.contains_key(&way);
@@ -140,16 +140,16 @@ impl State {
             let again = self.now + HELD_UP;
             return self.tick(again, id, side);
         };
-        let Some((due, piece)) = pipe.ways[side].pop_front() else { return };
-        let (sum, is_last) = if let Piece::Bytes(bytes) = &piece { (hash(bytes), false) } else { (7, true) };
+        let Some((due, chunk)) = pipe.ways[side].pop_front() else { return };
+        let (sum, is_last) = if let Chunk::Bytes(bytes) = &chunk { (hash(bytes), false) } else { (7, true) };
         let mut is_full = false;
-        match tap.arrived.try_send(piece) {
+        match tap.arrived.try_send(chunk) {
             Ok(()) => {
                 pipe.done[side] |= is_last;
                 self.trace.note(mix(sum ^ id) ^ side as u64);
             }
-            Err(TrySendError::Full(piece)) => {
-                pipe.ways[side].push_front((due, piece));
+            Err(TrySendError::Full(chunk)) => {
+                pipe.ways[side].push_front((due, chunk));
                 is_full = true;
             }
             Err(TrySendError::Closed(_)) => {
@@ -182,7 +182,7 @@ impl State {
         let Some(pipe) = self.pipes.remove(&id) else { return };
         for tap in pipe.taps.into_iter().flatten() {
             // If the channel is full, the reader sees the loss after draining it, because the sender is gone.
-            drop(tap.arrived.try_send(Piece::Lost(why.to_owned())));
+            drop(tap.arrived.try_send(Chunk::Lost(why.to_owned())));
             tap.stop.send_if_modified(|known| known.is_none() && known.replace(0).is_none());
         }
     }

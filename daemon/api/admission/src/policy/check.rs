@@ -3,19 +3,19 @@
 //! `hanse_schema::validate` checks the other fields of these kinds, without CEL.
 
 use hanse_schema::cause::Cause;
-use hanse_schema::kind::{Kind, Part};
+use hanse_schema::kind::{Kind, Subresource};
 use serde_json::Value;
 
 use crate::condition::Conditions;
 use crate::expression::Expression;
-use crate::policy::mutating::Form;
+use crate::policy::mutating::PatchKind;
 use crate::policy::{Policy, VARIABLES_MAX};
 
 /// Returns the validation errors of a new or changed object. `old` is the stored object, or null for a creation. An
 /// unchanged `spec` or `webhooks` is not checked again.
-pub(crate) fn causes(kind: &Kind, part: Part, object: &Value, old: &Value) -> Vec<Cause> {
+pub(crate) fn causes(kind: &Kind, part: Subresource, object: &Value, old: &Value) -> Vec<Cause> {
     let mut causes = Vec::new();
-    if kind.group != "admissionregistration.k8s.io" || part != Part::Object {
+    if kind.group != "admissionregistration.k8s.io" || part != Subresource::Object {
         return causes;
     }
     match &*kind.kind {
@@ -68,8 +68,8 @@ fn policy(spec: &Value, causes: &mut Vec<Cause>) {
     }
     for (index, mutation) in policy.mutations.iter().enumerate() {
         let form = match mutation.form() {
-            Form::ApplyConfiguration => "applyConfiguration",
-            Form::JsonPatch => "jsonPatch",
+            PatchKind::ApplyConfiguration => "applyConfiguration",
+            PatchKind::JsonPatch => "jsonPatch",
         };
         look(format!("spec.mutations[{index}].{form}.expression"), mutation.expression());
     }

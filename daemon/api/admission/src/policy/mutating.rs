@@ -22,21 +22,21 @@ use crate::authorizer;
 use crate::expression::{Expression, POLICY_COST_MAX};
 use crate::policy::params;
 use crate::policy::validating::details;
-use crate::policy::{Binding, MUTATING, MUTATING_BINDINGS, Policies, Policy, binds, namespace_of};
+use crate::policy::{AdmissionPolicies, MUTATING, MUTATING_BINDINGS, Policy, PolicyBinding, binds, namespace_of};
 use crate::reinvocation::Round;
 use crate::version;
-use hanse_api_http::status::{Denial, Failure};
+use hanse_api_http::status::{ApiError, Denial};
 
 /// One change that a policy makes.
 #[derive(Debug)]
 pub(crate) struct Mutation {
-    form: Form,
+    form: PatchKind,
     expression: Expression,
 }
 
 /// The patch type of a mutation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum PatchKind {
     /// An apply configuration, merged into the object.
     ApplyConfiguration,
     /// A list of JSON Patch operations.
@@ -50,14 +50,14 @@ impl Mutation {
         let object =
             |name: &str| Type::Object(Arc::new(ObjectType { name: name.into(), fields: [].into(), open: true }));
         let (form, source, ty) = match mutation.get("patchType")?.as_str()? {
-            "JSONPatch" => (Form::JsonPatch, source("jsonPatch")?, Type::List(Arc::new(object("JSONPatch")))),
-            "ApplyConfiguration" => (Form::ApplyConfiguration, source("applyConfiguration")?, object("Object")),
+            "JSONPatch" => (PatchKind::JsonPatch, source("jsonPatch")?, Type::List(Arc::new(object("JSONPatch")))),
+            "ApplyConfiguration" => (PatchKind::ApplyConfiguration, source("applyConfiguration")?, object("Object")),
             _ => return None,
         };
         Some(Self { form, expression: Expression::compile(environment, source, &[ty]) })
     }
 
-    pub(crate) fn form(&self) -> Form {
+    pub(crate) fn form(&self) -> PatchKind {
         self.form
     }
 
@@ -69,7 +69,7 @@ impl Mutation {
 /// A policy with one of its bindings and one parameter, for an operation that both match.
 struct Invocation {
     policy: Arc<Policy>,
-    binding: Arc<Binding>,
+    binding: Arc<PolicyBinding>,
     param: Value,
     kind: Arc<Kind>,
 }
@@ -81,7 +81,7 @@ struct PolicyError {
 }
 
 impl PolicyError {
-    fn new(policy: &Policy, binding: Option<&Binding>, why: &str, invalid: bool) -> Option<Self> {
+    fn new(policy: &Policy, binding: Option<&PolicyBinding>, why: &str, invalid: bool) -> Option<Self> {
         let message = match binding {
             Some(binding) => {
                 format!("policy '{}' with binding '{}' denied request: {why}", policy.name, binding.name)
@@ -92,7 +92,7 @@ impl PolicyError {
     }
 }
 
-impl Policies {
+impl AdmissionPolicies {
     /// Runs the matching policies on the object in name order. Returns whether any changed it.
     ///
     /// # Errors
@@ -102,7 +102,7 @@ impl Policies {
         attributes: &Attributes<'_>,
         operation: &mut Operation,
         round: Round<'_>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, ApiError> {
         let Round { state, again, steps, .. } = round;
         if again {
             steps.begin(&operation.object);
@@ -139,10 +139,10 @@ async fn invoked(
     operation: &Operation,
     state: &State,
     policy: &Arc<Policy>,
-    bindings: &[Arc<Binding>],
+    bindings: &[Arc<PolicyBinding>],
     errors: &mut Vec<PolicyError>,
 ) -> Vec<Invocation> {
-    let mut misconfigured = |binding: Option<&Binding>, why: String| {
+    let mut misconfigured = |binding: Option<&PolicyBinding>, why: String| {
         let what = if binding.is_some() { "binding" } else { "policy" };
         errors.extend(PolicyError::new(policy, binding, &format!("failed to configure {what}: {why}"), false));
     };
@@ -203,7 +203,7 @@ impl Invocation {
         operation: &mut Operation,
         Turn { namespace, only_conditions }: Turn<'_>,
         errors: &mut Vec<PolicyError>,
-    ) -> Result<Option<bool>, Failure> {
+    ) -> Result<Option<bool>, ApiError> {
         let (policy, binding) = (&*self.policy, &*self.binding);
         let request = Value::Object(attributes.request(&self.kind));
         let mut shown = version::both(attributes, operation, &self.kind).await?;
@@ -269,8 +269,8 @@ fn made(
     let value = mutation.expression.evaluate(&activation, &mut { POLICY_COST_MAX });
     let value = value.map_err(|over| over.to_string())??;
     match mutation.form {
-        Form::ApplyConfiguration => configured(&value, object, kind).map(Some),
-        Form::JsonPatch => patched(&value, object),
+        PatchKind::ApplyConfiguration => configured(&value, object, kind).map(Some),
+        PatchKind::JsonPatch => patched(&value, object),
     }
 }
 
@@ -373,10 +373,10 @@ fn check_elements(list: &List<'_>, expected: &str, wrong: &mut Vec<String>) {
 
 /// The denial for policies that failed. As upstream, the message and reason come from the first error, and the code is
 /// always 403.
-fn denied(attributes: &Attributes<'_>, operation: &Operation, errors: &[PolicyError]) -> Failure {
+fn denied(attributes: &Attributes<'_>, operation: &Operation, errors: &[PolicyError]) -> ApiError {
     let messages: Vec<String> = errors.iter().map(|error| error.message.clone()).collect();
     let invalid = errors.first().is_some_and(|error| error.invalid);
-    Failure::Denied(Box::new(Denial {
+    ApiError::Denied(Box::new(Denial {
         code: 403,
         reason: if invalid { "Invalid" } else { "Forbidden" }.to_owned(),
         message: messages.first().cloned().unwrap_or_default(),

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::attributes::Attributes;
-use hanse_api_kinds::definitions::Found;
+use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::view::View;
 use hanse_api_publication::parameters::{self, Parameters};
@@ -40,7 +40,7 @@ pub(crate) struct ParamRef {
 /// The location of a policy's parameters.
 pub(crate) enum Source {
     /// In this group, as objects of this kind.
-    Stored(Found),
+    Stored(ServedKind),
     /// In the published copies of the policy's bindings.
     Copied,
 }
@@ -96,7 +96,7 @@ pub(crate) fn find(
         return Ok(Some(Source::Copied));
     }
     let ParamKind { group, version, kind } = kind;
-    let found = attributes.context.services.definitions.by_kind(state, cluster, group, version, kind);
+    let found = attributes.context.services.crds.by_kind(state, cluster, group, version, kind);
     let version = if group.is_empty() { format!("/{version}") } else { format!("{group}/{version}") };
     let absent = || format!("failed to find resource referenced by paramKind: '{version}, Kind={kind}'");
     found.map(Source::Stored).map(Some).ok_or_else(absent)
@@ -139,7 +139,7 @@ fn copied(attributes: &Attributes<'_>, reference: &ParamRef) -> Result<Vec<Value
 async fn stored(
     attributes: &Attributes<'_>,
     state: &State,
-    found: &Found,
+    found: &ServedKind,
     reference: &ParamRef,
 ) -> Result<Vec<Value>, String> {
     let (kind, cluster) = (&found.kind, &attributes.origin.cluster);

@@ -7,26 +7,26 @@ use std::sync::Arc;
 use hanse_base::id::ClusterId;
 use hanse_cel::program::{CompileError, Program};
 use hanse_cel::ty::Type;
-use hanse_schema::kind::{Kind, Part, by_plural};
+use hanse_schema::kind::{Kind, Subresource, by_plural};
 use hanse_schema::metadata;
 use hanse_store::state::State;
 use serde_json::{Map, Value, json};
 
-use crate::environment::{Given, Typed, environment};
+use crate::environment::{ObjectTypes, OptionalVariables, environment};
 use crate::policy::params::ParamKind;
 use crate::policy::{compile_variables, types};
 use hanse_api_context::Context;
 
 /// Sets the status of a ValidatingAdmissionPolicy whose generation has changed. Leaves other objects unchanged.
-pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {
+pub(crate) fn compute_status(context: &Context<'_>, object: &mut Value) {
     let is_policy =
         context.kind.group == "admissionregistration.k8s.io" && context.kind.kind == "ValidatingAdmissionPolicy";
-    let Some(cluster) = context.cluster.filter(|_| is_policy && context.part == Part::Object) else { return };
+    let Some(cluster) = context.cluster.filter(|_| is_policy && context.part == Subresource::Object) else { return };
     let generation = metadata::generation(object);
     if object.pointer("/status/observedGeneration").and_then(Value::as_i64) == Some(generation) {
         return;
     }
-    let warnings = warnings(context, &context.home.view(), cluster, &object["spec"]);
+    let warnings = warnings(context, &context.home.read_local(), cluster, &object["spec"]);
     let mut checking = Map::new();
     if !warnings.is_empty() {
         checking.insert("expressionWarnings".to_owned(), Value::Array(warnings));
@@ -42,9 +42,9 @@ pub(crate) fn settle(context: &Context<'_>, object: &mut Value) {
 
 fn warnings(context: &Context<'_>, state: &State, cluster: &ClusterId, spec: &Value) -> Vec<Value> {
     let params = ParamKind::of(spec.get("paramKind"));
-    let given = Given { params: params.is_some(), authorizer: true, mutation: false };
+    let given = OptionalVariables { params: params.is_some(), authorizer: true, mutation: false };
     let params = params.and_then(|ParamKind { group, version, kind }| {
-        let found = context.services.definitions.by_kind(state, cluster, &group, &version, &kind)?;
+        let found = context.services.crds.by_kind(state, cluster, &group, &version, &kind)?;
         types::of(&found.kind)
     });
     let params = params.unwrap_or(Type::Dyn);
@@ -52,7 +52,7 @@ fn warnings(context: &Context<'_>, state: &State, cluster: &ClusterId, spec: &Va
     let checked: Vec<_> = kinds(context, state, cluster, spec)
         .into_iter()
         .filter_map(|kind| {
-            let typed = Typed { object: types::of(&kind)?, params: params.clone() };
+            let typed = ObjectTypes { object: types::of(&kind)?, params: params.clone() };
             let variables = compile_variables(variables, given, &typed);
             Some((kind, environment(given, &typed, Some(&variables))))
         })
@@ -95,7 +95,7 @@ fn kinds(context: &Context<'_>, state: &State, cluster: &ClusterId, spec: &Value
         }
         for (group, version, plural) in product(&groups, &versions, &texts("resources")) {
             let found = by_plural(group, version, plural).map(Arc::clone).or_else(|| {
-                let found = context.services.definitions.find(state, cluster, (group, version, plural));
+                let found = context.services.crds.find(state, cluster, (group, version, plural));
                 found.map(|found| found.kind)
             });
             if kinds.len() == KINDS_MAX {

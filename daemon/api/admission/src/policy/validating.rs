@@ -11,11 +11,13 @@ use crate::activation::{Activation, Props, resource_target};
 use crate::attributes::{Attributes, Operation};
 use crate::authorizer;
 use crate::expression::{Expression, OutOfBudget, POLICY_COST_MAX};
-use crate::policy::{BOOL, Binding, Policies, Policy, VALIDATING, VALIDATING_BINDINGS, binds, namespace_of, params};
-use crate::review::Shown;
+use crate::policy::{
+    AdmissionPolicies, BOOL, Policy, PolicyBinding, VALIDATING, VALIDATING_BINDINGS, binds, namespace_of, params,
+};
+use crate::review::VersionedObjects;
 use crate::version;
 use crate::warnings::Warnings;
-use hanse_api_http::status::{Denial, Failure, Subject};
+use hanse_api_http::status::{ApiError, Denial, Subject};
 
 /// One entry of `validations`.
 #[derive(Debug)]
@@ -34,14 +36,14 @@ pub(crate) struct Annotation {
 }
 
 impl Validation {
-    /// Compiles a validation. `told` is the environment for `messageExpression`.
-    pub(crate) fn compile(validation: &Value, environment: &Environment, told: &Environment) -> Self {
+    /// Compiles a validation. `warnings` is the environment for `messageExpression`.
+    pub(crate) fn compile(validation: &Value, environment: &Environment, warnings: &Environment) -> Self {
         let text = |field: &str| validation.get(field).and_then(Value::as_str).unwrap_or_default();
         let message_expression = Some(text("messageExpression")).filter(|source| !source.is_empty());
         Self {
             expression: Expression::compile(environment, text("expression"), BOOL),
             message: text("message").trim().to_owned(),
-            message_expression: message_expression.map(|source| Expression::compile(told, source, &[Type::String])),
+            message_expression: message_expression.map(|source| Expression::compile(warnings, source, &[Type::String])),
             reason: text("reason").to_owned(),
         }
     }
@@ -55,7 +57,7 @@ impl Validation {
     }
 
     /// The failure message: the result of `messageExpression` if usable, else `message`, else the expression's source.
-    fn told(&self, made: Option<&Cel<'_>>) -> String {
+    fn message(&self, made: Option<&Cel<'_>>) -> String {
         if let Some(Cel::String(made)) = made {
             let made = made.trim();
             if !made.is_empty() && made.len() <= MESSAGE_BYTES_MAX && !made.contains('\n') {
@@ -96,7 +98,7 @@ impl Refusal {
 
 /// The result of evaluating a policy with one parameter.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Said {
+struct Evaluation {
     /// The failed validations, by index.
     broken: Vec<(usize, Refusal)>,
     annotations: Vec<(String, String)>,
@@ -104,7 +106,7 @@ struct Said {
     failed: Vec<String>,
 }
 
-impl Policies {
+impl AdmissionPolicies {
     /// Evaluates the matching policies. If several deny the request, returns the first denial.
     ///
     /// # Errors
@@ -115,12 +117,12 @@ impl Policies {
         operation: &Operation,
         state: &State,
         warnings: &mut Warnings,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let namespace = namespace_of(attributes);
         let mut refusals: Vec<String> = Vec::new();
         let mut first_reason = String::new();
         for (policy, bindings) in self.bound(state, &attributes.origin, VALIDATING, VALIDATING_BINDINGS) {
-            let asked = Asking { policy: &policy, attributes, operation, namespace: &namespace, state };
+            let asked = Evaluator { policy: &policy, attributes, operation, namespace: &namespace, state };
             for (binding, refusal) in asked.all(&bindings, warnings).await? {
                 let name = &policy.name;
                 let with = binding.map(|binding| format!(" with binding '{binding}'")).unwrap_or_default();
@@ -138,7 +140,7 @@ impl Policies {
 }
 
 /// One policy and one operation.
-struct Asking<'a> {
+struct Evaluator<'a> {
     policy: &'a Policy,
     attributes: &'a Attributes<'a>,
     operation: &'a Operation,
@@ -147,23 +149,23 @@ struct Asking<'a> {
 }
 
 /// A denial, with the name of its binding.
-type Refused = (Option<String>, Refusal);
+type BindingRefusal = (Option<String>, Refusal);
 
 /// The combined result of a policy's bindings.
 #[derive(Default)]
 struct Outcome {
-    refused: Vec<Refused>,
+    refused: Vec<BindingRefusal>,
     annotations: Vec<(String, Vec<String>)>,
 }
 
-impl Asking<'_> {
+impl Evaluator<'_> {
     /// Evaluates the policy with each of its bindings and returns the denials.
     async fn all(
         &self,
-        bindings: &[std::sync::Arc<Binding>],
+        bindings: &[std::sync::Arc<PolicyBinding>],
         warnings: &mut Warnings,
-    ) -> Result<Vec<Refused>, Failure> {
-        let misconfigured = |binding: Option<&Binding>, why: String| {
+    ) -> Result<Vec<BindingRefusal>, ApiError> {
+        let misconfigured = |binding: Option<&PolicyBinding>, why: String| {
             let what = if binding.is_some() { "binding" } else { "policy" };
             let refusal = Refusal::error(format!("failed to configure {what}: {why}"));
             (!self.policy.fails_open).then(|| (binding.map(|binding| binding.name.clone()), refusal))
@@ -219,7 +221,7 @@ impl Asking<'_> {
     }
 
     /// Applies the binding's `validationActions` to the policy's result.
-    fn act(&self, binding: &Binding, said: Said, outcome: &mut Outcome, warnings: &mut Warnings) {
+    fn act(&self, binding: &PolicyBinding, said: Evaluation, outcome: &mut Outcome, warnings: &mut Warnings) {
         for (index, refusal) in said.broken {
             for action in &binding.actions {
                 match action.as_str() {
@@ -251,7 +253,7 @@ impl Asking<'_> {
     }
 
     /// Evaluates the policy with one parameter.
-    fn ask(&self, matched: &Kind, shown: &Shown, param: &Value) -> Said {
+    fn ask(&self, matched: &Kind, shown: &VersionedObjects, param: &Value) -> Evaluation {
         let null = Value::Null;
         let request = Value::Object(self.attributes.request(matched));
         let props = Props {
@@ -265,7 +267,7 @@ impl Asking<'_> {
         };
         match self.policy.conditions.met(&Activation::new(&props, &self.policy.variables)) {
             Ok(true) => {}
-            Ok(false) => return Said::default(),
+            Ok(false) => return Evaluation::default(),
             Err(why) => return self.failed(why),
         }
         match self.evaluate(&props) {
@@ -275,16 +277,16 @@ impl Asking<'_> {
     }
 
     /// The result when evaluation fails, according to `failurePolicy`.
-    fn failed(&self, why: String) -> Said {
+    fn failed(&self, why: String) -> Evaluation {
         if self.policy.fails_open {
-            return Said::default();
+            return Evaluation::default();
         }
-        Said { broken: vec![(0, Refusal::error(why))], ..Said::default() }
+        Evaluation { broken: vec![(0, Refusal::error(why))], ..Evaluation::default() }
     }
 
-    fn evaluate(&self, props: &Props<'_>) -> Result<Said, OutOfBudget> {
+    fn evaluate(&self, props: &Props<'_>) -> Result<Evaluation, OutOfBudget> {
         let policy = self.policy;
-        let mut said = Said::default();
+        let mut said = Evaluation::default();
         let mut budget = POLICY_COST_MAX;
         let activation = Activation::new(props, &policy.variables);
         let mut results = Vec::with_capacity(policy.validations.len());
@@ -302,7 +304,9 @@ impl Asking<'_> {
                 Err(_) if policy.fails_open => continue,
                 Err(why) => Refusal::error(why),
                 Ok(_) => match made(validation, &mut budget) {
-                    Ok(made) => Refusal { message: validation.told(made.as_ref()), reason: validation.reason.clone() },
+                    Ok(made) => {
+                        Refusal { message: validation.message(made.as_ref()), reason: validation.reason.clone() }
+                    }
                     Err(_) if policy.fails_open => continue,
                     Err(over) => Refusal::error(format!("failed messageExpression: {over}")),
                 },
@@ -313,7 +317,7 @@ impl Asking<'_> {
         Ok(said)
     }
 
-    fn annotate(&self, props: &Props<'_>, said: &mut Said) -> Result<(), OutOfBudget> {
+    fn annotate(&self, props: &Props<'_>, said: &mut Evaluation) -> Result<(), OutOfBudget> {
         let activation = Activation::new(props, &self.policy.variables);
         let mut budget = POLICY_COST_MAX;
         for annotation in &self.policy.annotations {
@@ -340,7 +344,7 @@ fn cut(text: &str) -> &str {
     &text[..end]
 }
 
-fn denied(subject: &Subject, message: String, reason: String) -> Failure {
+fn denied(subject: &Subject, message: String, reason: String) -> ApiError {
     let reason = if reason.is_empty() { "Invalid".to_owned() } else { reason };
     let code = match reason.as_str() {
         "Forbidden" => 403,
@@ -348,8 +352,8 @@ fn denied(subject: &Subject, message: String, reason: String) -> Failure {
         "RequestEntityTooLarge" => 413,
         _ => 422,
     };
-    let forbidden = Failure::forbidden(subject.clone(), message.clone());
-    Failure::Denied(Box::new(Denial {
+    let forbidden = ApiError::forbidden(subject.clone(), message.clone());
+    ApiError::Denied(Box::new(Denial {
         code,
         reason,
         message: forbidden.message(),

@@ -8,18 +8,18 @@ use hanse_schema::patch::json_patch;
 
 use crate::attributes::{Attributes, Operation};
 use crate::reinvocation::Round;
-use crate::review::Shown;
+use crate::review::VersionedObjects;
 use crate::version;
 use crate::warnings::Warnings;
 use crate::webhook::{CallError, Webhook, Webhooks, note};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// A webhook to call, with the objects to send.
 #[derive(Clone, Copy)]
-struct Matched<'a> {
+struct MatchedWebhook<'a> {
     webhook: &'a Webhook,
     kind: &'a Arc<Kind>,
-    shown: &'a Shown,
+    shown: &'a VersionedObjects,
 }
 
 impl Webhooks {
@@ -32,7 +32,7 @@ impl Webhooks {
         attributes: &Attributes<'_>,
         operation: &mut Operation,
         round: Round<'_>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, ApiError> {
         let Round { state, again, steps, warnings } = round;
         let configurations = self.of(state, &attributes.origin, true);
         if again {
@@ -45,7 +45,7 @@ impl Webhooks {
             if !webhook.wants(attributes, &kind, &shown)? || (again && !steps.asks(&webhook.id)) {
                 continue;
             }
-            let matched = Matched { webhook, kind: &kind, shown: &shown };
+            let matched = MatchedWebhook { webhook, kind: &kind, shown: &shown };
             let changed = self.mutate_by(matched, attributes, operation, warnings).await;
             let (changed, failure) = match changed {
                 Ok(changed) => (changed, Ok(())),
@@ -66,7 +66,7 @@ impl Webhooks {
 
     async fn mutate_by(
         &self,
-        Matched { webhook, kind, shown }: Matched<'_>,
+        MatchedWebhook { webhook, kind, shown }: MatchedWebhook<'_>,
         attributes: &Attributes<'_>,
         operation: &mut Operation,
         warnings: &mut Warnings,
@@ -79,13 +79,13 @@ impl Webhooks {
         }
         let Some(patch) = verdict.patch else { return Ok(false) };
         let Some(object) = &shown.object else {
-            return Err(refused(Failure::Internal(format!(
+            return Err(refused(ApiError::Internal(format!(
                 "admission webhook {} attempted to modify the object, which is not supported for this operation",
                 quote(&webhook.name)
             ))));
         };
         let made = json_patch::apply(object, &patch);
-        let made = made.map_err(|error| refused(Failure::Internal(error.to_string())))?;
+        let made = made.map_err(|error| refused(ApiError::Internal(error.to_string())))?;
         let (changed, taken) =
             version::taken(attributes.context, kind, &operation.object, object, &made).await.map_err(refused)?;
         operation.object = taken;

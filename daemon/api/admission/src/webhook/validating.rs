@@ -4,11 +4,11 @@ use futures_util::future::join_all;
 use hanse_store::state::State;
 
 use crate::attributes::{Attributes, Operation};
-use crate::review::{Shown, Verdict};
+use crate::review::{Verdict, VersionedObjects};
 use crate::version;
 use crate::warnings::Warnings;
 use crate::webhook::{CallError, Webhook, Webhooks, note};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 impl Webhooks {
     /// Calls the matching webhooks. If several deny the request, returns the first denial in configuration order.
@@ -21,11 +21,11 @@ impl Webhooks {
         operation: &Operation,
         state: &State,
         warnings: &mut Warnings,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let configurations = self.of(state, &attributes.origin, false);
         let mut matched = Vec::new();
         // Convert the objects only once for each version.
-        let mut forms: Vec<(String, Shown)> = Vec::new();
+        let mut forms: Vec<(String, VersionedObjects)> = Vec::new();
         for webhook in configurations.iter().flat_map(|webhooks| webhooks.iter()) {
             let Some(kind) = webhook.matches(attributes, operation)? else { continue };
             let form = kind.api_version();
@@ -54,7 +54,7 @@ impl Webhooks {
     }
 }
 
-fn judge(webhook: &Webhook, verdict: Result<Verdict, CallError>, warnings: &mut Warnings) -> Result<(), Failure> {
+fn judge(webhook: &Webhook, verdict: Result<Verdict, CallError>, warnings: &mut Warnings) -> Result<(), ApiError> {
     match verdict {
         Ok(mut verdict) => {
             note(warnings, webhook, &mut verdict);

@@ -18,7 +18,7 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Certificat
 use yasna::models::{GeneralizedTime, ObjectIdentifier, UTCTime};
 use yasna::{Tag, construct_der};
 
-use super::{Verified, user_of, validity};
+use super::{VerifiedChain, user_of, validity};
 use crate::token::{HomeKeys, Issuer};
 use crate::user::{MASTERS, SCOPES};
 
@@ -30,8 +30,9 @@ use crate::user::{MASTERS, SCOPES};
 pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Range<u64>) -> Result<String, String> {
     let (_, pem) = parse_x509_pem(request).or(Err("the request must be PEM"))?;
     let (_, request) = X509CertificationRequest::from_der(&pem.contents).or(Err("the request must be PKCS#10"))?;
-    let proof = request.verify_signature();
-    proof.or(Err("the request must be signed by its own key: RSA of 2048 bits or more, P-256, P-384 or Ed25519"))?;
+    let credentials = request.verify_signature();
+    credentials
+        .or(Err("the request must be signed by its own key: RSA of 2048 bits or more, P-256, P-384 or Ed25519"))?;
     let info = &request.certification_request_info;
     let user = user_of(&info.subject).ok_or("the subject must have a common name, which is the user's name")?;
     // An approver is shown one name only.
@@ -76,7 +77,7 @@ pub fn certified_key(chain: &[Vec<u8>]) -> Option<String> {
 }
 
 /// Verifies a certificate from [`issue`], and returns its user scoped to its logical cluster.
-pub(crate) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64, of_home: HomeKeys<'_>) -> Option<Verified> {
+pub(crate) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64, of_home: HomeKeys<'_>) -> Option<VerifiedChain> {
     let der = chain.first()?;
     // The handshake proves the key only of a certificate that rustls can parse.
     ParsedCertificate::try_from(&der.as_slice().into()).ok()?;
@@ -93,7 +94,7 @@ pub(crate) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64, of_home: H
     // A certificate with several common names may still be valid, and only its first name was checked when it was issued.
     let mut user = user_of(leaf.subject()).filter(|user| !is_reserved(&user.name))?;
     user.extra.insert(SCOPES.to_owned(), vec![format!("cluster:{cluster}")]);
-    Some(Verified { user: Arc::new(user), valid_s, signer: Some((cluster, key.id.clone())) })
+    Some(VerifiedChain { user: Arc::new(user), valid_s, signer: Some((cluster, key.id.clone())) })
 }
 
 fn is_reserved(name: &str) -> bool {

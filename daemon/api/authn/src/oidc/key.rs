@@ -3,7 +3,7 @@
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
-use crate::jws::{Head, decoded};
+use crate::jws::{Header, decoded};
 
 pub(super) struct Key {
     id: Option<String>,
@@ -36,7 +36,7 @@ impl Key {
     }
 
     /// The key's type limits the algorithms, so a token cannot choose `none` or an HMAC.
-    pub(super) fn has_signed(&self, head: &Head, message: &[u8], signed: &[u8]) -> bool {
+    pub(super) fn has_signed(&self, head: &Header, message: &[u8], signed: &[u8]) -> bool {
         if head.key.is_some() && head.key != self.id {
             return false;
         }

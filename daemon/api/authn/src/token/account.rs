@@ -12,45 +12,45 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde::Deserialize;
 
-use super::{Bearer, Claims, Compact, LEEWAY_MS, Private, Refused};
-use hanse_api_http::status::Failure;
+use super::{Bearer, Claims, Compact, LEEWAY_MS, Private, TokenError};
+use hanse_api_http::status::ApiError;
 
 /// Checks that the account and the bound Secret exist. A positive result from the local replica is trusted, as upstream
 /// trusts its caches. A negative one is checked again on a linearizable read.
 ///
 /// # Errors
 /// 503: the linearizable read failed.
-pub async fn confirm(home: &Arc<dyn Home>, bearer: &Bearer, now_ms: u64) -> Result<Result<(), Refused>, Failure> {
-    if check(&home.view(), bearer, now_ms).is_ok() {
+pub async fn confirm(home: &Arc<dyn Home>, bearer: &Bearer, now_ms: u64) -> Result<Result<(), TokenError>, ApiError> {
+    if check(&home.read_local(), bearer, now_ms).is_ok() {
         return Ok(Ok(()));
     }
-    Ok(check(&*home.read().await?, bearer, now_ms))
+    Ok(check(&*home.read_linearizable().await?, bearer, now_ms))
 }
 
-fn check(state: &State, bearer: &Bearer, now_ms: u64) -> Result<(), Refused> {
+fn check(state: &State, bearer: &Bearer, now_ms: u64) -> Result<(), TokenError> {
     let Private { namespace, account, secret, .. } = &bearer.claims.private;
     let find = |resource: &str, name: &str| find(state, resource, bearer.cluster(), namespace, name);
     let Some(object) = find("serviceaccounts", &account.name) else {
-        return Err(Refused::Missing(account.name.clone()));
+        return Err(TokenError::Missing(account.name.clone()));
     };
     let uid = object.uid().unwrap_or_default();
     if uid != account.uid {
-        return Err(Refused::Replaced(uid, account.uid.clone()));
+        return Err(TokenError::Replaced(uid, account.uid.clone()));
     }
     if is_gone(object, now_ms) {
-        return Err(Refused::Deleted(format!("{namespace}/{}", account.name)));
+        return Err(TokenError::Deleted(format!("{namespace}/{}", account.name)));
     }
     let Some(secret) = secret else { return Ok(()) };
-    let Some(object) = find("secrets", &secret.name) else { return Err(Refused::Invalidated) };
+    let Some(object) = find("secrets", &secret.name) else { return Err(TokenError::Invalidated) };
     let uid = object.uid().unwrap_or_default();
     if uid != secret.uid {
-        return Err(Refused::SecretReplaced(uid, secret.uid.clone()));
+        return Err(TokenError::SecretReplaced(uid, secret.uid.clone()));
     }
     if is_gone(object, now_ms) {
-        return Err(Refused::Invalidated);
+        return Err(TokenError::Invalidated);
     }
     let is_kept_there = bearer.claims.expires.is_none();
-    if is_kept_there && !holds(object, &bearer.claims.id) { Err(Refused::Overwritten) } else { Ok(()) }
+    if is_kept_there && !holds(object, &bearer.claims.id) { Err(TokenError::Overwritten) } else { Ok(()) }
 }
 
 /// Whether a Secret still holds the token with this id, which was issued for it. Overwriting the token revokes it.

@@ -66,12 +66,12 @@ pub(crate) enum Audiences {
 }
 
 impl Audiences {
-    /// The audiences that are also in `wanted`, in the token's order.
-    pub(crate) fn among(&self, wanted: &[String]) -> Vec<String> {
+    /// The audiences that are also in `desired`, in the token's order.
+    pub(crate) fn among(&self, desired: &[String]) -> Vec<String> {
         let own = match self {
             Self::Many(own) => own.as_slice(),
             Self::One(own) => std::slice::from_ref(own),
         };
-        own.iter().filter(|audience| wanted.contains(audience)).cloned().collect()
+        own.iter().filter(|audience| desired.contains(audience)).cloned().collect()
     }
 }

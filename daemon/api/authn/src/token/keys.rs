@@ -8,7 +8,7 @@ use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
 
-use super::Refused;
+use super::TokenError;
 use super::claims::Claims;
 use super::signer::{PublicKey, Signer};
 use crate::config_file::FileError;
@@ -70,17 +70,17 @@ impl PublicKeys {
     }
 
     /// The claims of a token that one of the keys has signed. The caller checks time and audience.
-    pub(super) fn claims(&self, token: &str) -> Result<Arc<Claims>, Refused> {
+    pub(super) fn claims(&self, token: &str) -> Result<Arc<Claims>, TokenError> {
         let hash = Sha256::digest(token).into();
         if let Some(claims) = self.verified.get(&hash) {
             return Ok(claims);
         }
-        let compact = Compact::new(token).ok_or(Refused::Unknown)?;
+        let compact = Compact::new(token).ok_or(TokenError::Unknown)?;
         if !self.all().any(|key| key.has_signed(&compact)) {
-            return Err(Refused::Signature);
+            return Err(TokenError::Signature);
         }
-        let payload = compact.payload().ok_or(Refused::Signature)?;
-        let claims = Arc::new(serde_json::from_slice(&payload).or(Err(Refused::Unknown))?);
+        let payload = compact.payload().ok_or(TokenError::Signature)?;
+        let claims = Arc::new(serde_json::from_slice(&payload).or(Err(TokenError::Unknown))?);
         if token.len() <= CACHED_TOKEN_BYTES_MAX {
             self.verified.put(hash, Arc::clone(&claims));
         }

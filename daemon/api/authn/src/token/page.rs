@@ -10,12 +10,12 @@ use serde_json::json;
 
 use super::signer::{ALGORITHM, PublicKey};
 use super::{Issuer, PublicKeys};
-use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::body::{Body, Response};
 use hanse_api_http::request::OpenIdPath;
 
 /// Builds the document for `path`. `url` is the address of the logical cluster, or of the host, for clients of this
 /// region.
-pub fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Answer {
+pub fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Response {
     let mut seen = BTreeSet::new();
     let distinct = keys.iter().flat_map(|keys| keys.all()).filter(|key| seen.insert(&key.id));
     let (media_type, content) = match path {
@@ -33,8 +33,8 @@ pub fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &s
             ("application/jwk-set+json", json!({"keys": distinct.map(PublicKey::to_json).collect::<Vec<_>>()}))
         }
     };
-    let mut answer = Answer::new(Body::whole(Bytes::from(content.to_string())));
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
-    answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
-    answer
+    let mut response = Response::new(Body::whole(Bytes::from(content.to_string())));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
+    response
 }

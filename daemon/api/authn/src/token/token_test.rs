@@ -6,8 +6,8 @@ use hanse_base::id::ClusterId;
 use proptest::prelude::proptest;
 use serde_json::{Value, json};
 
-use super::{Grant, Issuer, Reference, Refused, TOKEN_BYTES_MAX};
-use hanse_api_http::status::Failure;
+use super::{Grant, Issuer, Reference, TOKEN_BYTES_MAX, TokenError};
+use hanse_api_http::status::ApiError;
 
 const NAME: &str = "https://hanse.test";
 const NOW_S: u64 = 1_790_000_000;
@@ -29,7 +29,7 @@ fn grant<'a>(cluster: &'a ClusterId, audiences: &[&str]) -> Grant<'a> {
     }
 }
 
-fn verify(issuer: &Issuer, token: &str, at_s: u64) -> Result<String, Refused> {
+fn verify(issuer: &Issuer, token: &str, at_s: u64) -> Result<String, TokenError> {
     issuer.verify(token, &[NAME.to_owned()], at_s * 1_000, &|_| None).map(|bearer| bearer.user().name)
 }
 
@@ -57,9 +57,9 @@ fn a_token_counts_while_its_key_is_in_the_file() {
         assert!(issuer.set_keys(&file).unwrap_err().to_string().contains(why), "{why}");
     }
     assert_eq!(refusals(NOW_S), [None, None]);
-    assert_eq!(refusals(NOW_S + 700), [Some(Refused::Expired), Some(Refused::Expired)], "cached tokens expire");
+    assert_eq!(refusals(NOW_S + 700), [Some(TokenError::Expired), Some(TokenError::Expired)], "cached tokens expire");
     issuer.set_keys(&new).unwrap();
-    assert_eq!(refusals(NOW_S), [Some(Refused::Signature), None]);
+    assert_eq!(refusals(NOW_S), [Some(TokenError::Signature), None]);
 }
 
 #[test]
@@ -96,13 +96,13 @@ fn a_token_is_good_for_its_time_give_or_take_a_minute() {
     let (issuer, cluster) = (issuer(), ClusterId::new("abc").unwrap());
     let token = issuer.sign(grant(&cluster, &[NAME])).unwrap();
     let table = [
-        (NOW_S - 61, Err(Refused::NotYet)),
+        (NOW_S - 61, Err(TokenError::NotYet)),
         (NOW_S - 60, Ok(())),
         (NOW_S, Ok(())),
         (NOW_S + 660, Ok(())),
-        (NOW_S + 661, Err(Refused::Expired)),
-        (u64::MAX / 1_000, Err(Refused::Expired)),
-        (0, Err(Refused::NotYet)),
+        (NOW_S + 661, Err(TokenError::Expired)),
+        (u64::MAX / 1_000, Err(TokenError::Expired)),
+        (0, Err(TokenError::NotYet)),
     ];
     for (at, expected) in table {
         assert_eq!(verify(&issuer, &token, at).map(|_| ()), expected, "{at}");
@@ -118,8 +118,8 @@ fn a_token_is_for_its_audiences() {
         why.to_string(),
         r#"token audiences ["vault", "other"] is invalid for the target audiences ["https://hanse.test"]"#
     );
-    let wanted = ["other".to_owned(), NAME.to_owned()];
-    assert_eq!(issuer.verify(&token, &wanted, NOW_S * 1_000, &|_| None).unwrap().audiences, ["other"]);
+    let desired = ["other".to_owned(), NAME.to_owned()];
+    assert_eq!(issuer.verify(&token, &desired, NOW_S * 1_000, &|_| None).unwrap().audiences, ["other"]);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn what_others_have_signed_or_changed_is_refused() {
         other.sign(grant(&cluster, &[NAME])).unwrap(),
     ];
     for altered in table {
-        assert_eq!(verify(&own, &altered, NOW_S), Err(Refused::Signature), "{altered}");
+        assert_eq!(verify(&own, &altered, NOW_S), Err(TokenError::Signature), "{altered}");
     }
     for shapeless in ["", ".", "..", "a", "a.b", "a.b.c.d", &"a".repeat(TOKEN_BYTES_MAX + 1)] {
         assert!(verify(&own, shapeless, NOW_S).is_err(), "{shapeless}");
@@ -169,7 +169,7 @@ fn hmac_with_the_public_key_as_the_secret_is_no_signature() {
         let signed = format!("{}.{}", encoded(&json!({"alg": "HS256"})), token.split('.').nth(1).unwrap());
         let mac = ring::hmac::sign(&ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &secret), signed.as_bytes());
         let forged = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(mac));
-        assert_eq!(verify(&issuer, &forged, NOW_S), Err(Refused::Signature));
+        assert_eq!(verify(&issuer, &forged, NOW_S), Err(TokenError::Signature));
     }
 }
 
@@ -177,7 +177,7 @@ fn hmac_with_the_public_key_as_the_secret_is_no_signature() {
 fn a_token_that_fits_into_no_header_is_not_made() {
     let (issuer, cluster) = (issuer(), ClusterId::new("abc").unwrap());
     let refused = issuer.sign(grant(&cluster, &[&"a".repeat(TOKEN_BYTES_MAX)])).unwrap_err();
-    assert!(matches!(refused, Failure::TooLarge(_)), "{refused:?}");
+    assert!(matches!(refused, ApiError::TooLarge(_)), "{refused:?}");
 }
 
 #[test]

@@ -5,13 +5,13 @@ use hanse_base::id::ClusterId;
 use http::header::{CONNECTION, CONTENT_LENGTH, HeaderName, HeaderValue, TRANSFER_ENCODING, WARNING};
 use http::{HeaderMap, StatusCode};
 
-use crate::body::Answer;
-use crate::federation::CarriedAnswer;
+use crate::body::Response;
+use crate::federation::ForwardedResponse;
 use crate::headers::{AUDIT_ID, DEEP_REVIEW, IMPERSONATE, ROW_VERSION};
 use crate::request::Request;
 
 /// The headers that are forwarded with a request.
-const CARRIED_HEADERS: [HeaderName; 6] = [
+const FORWARDED_HEADERS: [HeaderName; 6] = [
     http::header::ACCEPT,
     http::header::CONTENT_TYPE,
     http::header::USER_AGENT,
@@ -27,9 +27,9 @@ pub fn target(cluster: &ClusterId, rest: &str, request: &Request) -> String {
 }
 
 /// Extracts the headers to forward.
-pub fn carried_headers(headers: &HeaderMap) -> Vec<(String, String)> {
+pub fn forwarded_headers(headers: &HeaderMap) -> Vec<(String, String)> {
     let text = |name: &HeaderName| Some((name.as_str().to_owned(), headers.get(name)?.to_str().ok()?.to_owned()));
-    CARRIED_HEADERS.iter().filter_map(text).chain(impersonation(headers)).collect()
+    FORWARDED_HEADERS.iter().filter_map(text).chain(impersonation(headers)).collect()
 }
 
 /// The impersonation headers. The home decides whether the sender may impersonate.
@@ -49,39 +49,39 @@ fn sent((name, value): (&HeaderName, &HeaderValue)) -> (String, String) {
 
 /// Filters the headers of a forwarded request at the home, regardless of what the forwarding daemon sent. A tunnel
 /// receives all headers and filters them itself.
-pub fn received_headers(carried: &[(String, String)], request: Option<&Request>) -> HeaderMap {
+pub fn received_headers(forwarded: &[(String, String)], request: Option<&Request>) -> HeaderMap {
     let takes_all = request.is_some_and(Request::is_tunneled);
     let header = |(name, value): &(String, String)| {
         let name = HeaderName::from_bytes(name.as_bytes())
             .ok()
-            .filter(|name| takes_all || CARRIED_HEADERS.contains(name) || name.as_str().starts_with(IMPERSONATE))?;
+            .filter(|name| takes_all || FORWARDED_HEADERS.contains(name) || name.as_str().starts_with(IMPERSONATE))?;
         Some((name, HeaderValue::from_str(value).ok()?))
     };
-    carried.iter().filter_map(header).collect()
+    forwarded.iter().filter_map(header).collect()
 }
 
 /// Converts the home's response into this daemon's response to the client.
-pub fn carried_answer(carried: CarriedAnswer) -> Answer {
-    let mut answer = Answer::new(carried.body);
-    *answer.status_mut() = StatusCode::from_u16(carried.status).unwrap_or(StatusCode::BAD_GATEWAY);
-    for (name, value) in &carried.headers {
+pub fn forwarded_response(forwarded: ForwardedResponse) -> Response {
+    let mut response = Response::new(forwarded.body);
+    *response.status_mut() = StatusCode::from_u16(forwarded.status).unwrap_or(StatusCode::BAD_GATEWAY);
+    for (name, value) in &forwarded.headers {
         let (Ok(name), Ok(value)) = (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_str(value)) else {
             continue;
         };
         // Drop the headers that apply only to the hop between the daemons.
-        if carried.status == 101 || ![CONTENT_LENGTH, TRANSFER_ENCODING, CONNECTION, ROW_VERSION].contains(&name) {
-            answer.headers_mut().append(name, value);
+        if forwarded.status == 101 || ![CONTENT_LENGTH, TRANSFER_ENCODING, CONNECTION, ROW_VERSION].contains(&name) {
+            response.headers_mut().append(name, value);
         }
     }
-    answer
+    response
 }
 
 /// Copies the home's warnings into a response that this daemon has built.
-pub fn with_warnings(mut answer: Answer, carried: &CarriedAnswer) -> Answer {
-    for (_, text) in carried.headers.iter().filter(|(name, _)| name == WARNING.as_str()) {
+pub fn with_warnings(mut response: Response, forwarded: &ForwardedResponse) -> Response {
+    for (_, text) in forwarded.headers.iter().filter(|(name, _)| name == WARNING.as_str()) {
         if let Ok(text) = HeaderValue::from_str(text) {
-            answer.headers_mut().append(WARNING, text);
+            response.headers_mut().append(WARNING, text);
         }
     }
-    answer
+    response
 }

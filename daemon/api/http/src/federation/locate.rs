@@ -6,11 +6,11 @@ use hanse_store::state::{ROOT, State};
 use sha2::{Digest, Sha224};
 
 use crate::request::ClusterText;
-use crate::status::Failure;
+use crate::status::ApiError;
 
 /// A logical cluster and its home group.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Located {
+pub struct ClusterLocation {
     pub cluster: ClusterId,
     pub group: GroupId,
 }
@@ -20,15 +20,15 @@ pub struct Located {
 ///
 /// # Errors
 /// 503: the linearizable read needs a quorum of the region.
-pub async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option<Located>, Failure> {
-    if let Some(located) = look(&home.view(), text) {
+pub async fn locate(home: &dyn Home, text: &ClusterText) -> Result<Option<ClusterLocation>, ApiError> {
+    if let Some(located) = look(&home.read_local(), text) {
         return Ok(Some(located));
     }
-    Ok(look(&*home.read().await?, text))
+    Ok(look(&*home.read_linearizable().await?, text))
 }
 
 /// Like [`locate`], in the given state only.
-pub fn look(state: &State, text: &ClusterText) -> Option<Located> {
+pub fn look(state: &State, text: &ClusterText) -> Option<ClusterLocation> {
     let cluster = match text.id() {
         Some(id) => id,
         None => match text.as_str().strip_prefix("user:") {
@@ -40,7 +40,7 @@ pub fn look(state: &State, text: &ClusterText) -> Option<Located> {
         },
     };
     let group = state.home_of(&cluster)?.clone();
-    Some(Located { cluster, group })
+    Some(ClusterLocation { cluster, group })
 }
 
 /// The logical cluster at the top of the tree.

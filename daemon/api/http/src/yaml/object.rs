@@ -8,15 +8,15 @@ use serde_json::Value;
 
 use super::to_json;
 use crate::negotiate::BodyType;
-use crate::status::Failure;
+use crate::status::ApiError;
 
 /// Decodes a YAML object of this kind. Reports duplicate keys with their line numbers, as upstream does.
 ///
 /// # Errors
 /// 400 as for JSON, and for invalid YAML.
-pub fn object(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<Decoded, Failure> {
+pub fn object(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<Decoded, ApiError> {
     let read =
-        to_json(body).map_err(|problem| Failure::BadRequest(unrecognized(&kind.kind, body, &problem.to_string())))?;
+        to_json(body).map_err(|problem| ApiError::BadRequest(unrecognized(&kind.kind, body, &problem.to_string())))?;
     let decoded = decode(kind, read.value.to_string().as_bytes(), validation);
     let Some(complaint) = read.complaint() else { return Ok(decoded?) };
     match (validation, decoded) {
@@ -28,12 +28,12 @@ pub fn object(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<D
         }
         (FieldValidation::Strict, Err(DecodeError::Strict { what, why })) => {
             let why = why.replacen(STRICT, &format!("{STRICT}{complaint}, "), 1);
-            Err(Failure::BadRequest(format!("{what}: {why}")))
+            Err(ApiError::BadRequest(format!("{what}: {why}")))
         }
         (FieldValidation::Strict, decoded) => {
             decoded?;
             let prefix = in_version(&kind.kind, &kind.api_version(), &kind.kind);
-            Err(Failure::BadRequest(format!("{prefix}: {STRICT}{complaint}")))
+            Err(ApiError::BadRequest(format!("{prefix}: {STRICT}{complaint}")))
         }
     }
 }
@@ -44,11 +44,11 @@ const STRICT: &str = "strict decoding error: ";
 ///
 /// # Errors
 /// 400 for invalid YAML.
-pub fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b, [u8]>, Failure> {
+pub fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b, [u8]>, ApiError> {
     if sent != BodyType::Yaml {
         return Ok(Cow::Borrowed(body));
     }
-    let read = to_json(body).map_err(|problem| Failure::BadRequest(unrecognized(name, body, &problem.to_string())))?;
+    let read = to_json(body).map_err(|problem| ApiError::BadRequest(unrecognized(name, body, &problem.to_string())))?;
     Ok(Cow::Owned(read.value.to_string().into_bytes()))
 }
 
@@ -56,8 +56,8 @@ pub fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b,
 ///
 /// # Errors
 /// 400 if the body is invalid YAML or not an object.
-pub fn applied(body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
-    let refused = |why: String| Failure::BadRequest(format!("error decoding YAML: {why}"));
+pub fn applied(body: &[u8]) -> Result<(Value, Vec<String>), ApiError> {
+    let refused = |why: String| ApiError::BadRequest(format!("error decoding YAML: {why}"));
     let read = to_json(body).map_err(|problem| refused(format!("{CONVERTING}{problem}")))?;
     let kind = match &read.value {
         Value::Object(_) => return Ok((read.value, read.duplicates)),
@@ -77,7 +77,7 @@ pub fn applied(body: &[u8]) -> Result<(Value, Vec<String>), Failure> {
 ///
 /// # Errors
 /// 400 if validation is strict and there are duplicates.
-pub fn applied_duplicates(duplicates: Vec<String>, validation: FieldValidation) -> Result<Vec<String>, Failure> {
+pub fn applied_duplicates(duplicates: Vec<String>, validation: FieldValidation) -> Result<Vec<String>, ApiError> {
     match validation {
         FieldValidation::Ignore => Ok(Vec::new()),
         FieldValidation::Warn => Ok(duplicates),
@@ -85,7 +85,7 @@ pub fn applied_duplicates(duplicates: Vec<String>, validation: FieldValidation) 
         FieldValidation::Strict => {
             let lines = duplicates.join("\n  ");
             let why = format!("error strict decoding YAML: {CONVERTING}yaml: unmarshal errors:\n  {lines}");
-            Err(Failure::BadRequest(why))
+            Err(ApiError::BadRequest(why))
         }
     }
 }

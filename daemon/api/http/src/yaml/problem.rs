@@ -21,7 +21,7 @@ impl Problem {
     /// Translates an error of the parser. Upstream's messages are shorter. It counts lines from 0 for grammar errors
     /// and from 1 for token errors, and omits the number for the first line.
     pub(super) fn of_parser(error: &ScanError) -> Self {
-        let (broken, said) = told(error.info());
+        let (broken, said) = classify(error.info());
         let line = error.marker().line().saturating_sub(1);
         match (line, broken) {
             (0, _) => Self::new(said),
@@ -38,7 +38,7 @@ enum Broken {
 }
 
 /// Maps the parser's message to upstream's.
-fn told(info: &str) -> (Broken, &str) {
+fn classify(info: &str) -> (Broken, &str) {
     match info {
         "recursion limit exceeded" => return (Broken::Token, "exceeded max depth of 255"),
         "simple key expect ':'" | "simple key expected" | "illegal placement of ':' indicator" => {

@@ -51,13 +51,13 @@ impl Tag {
 /// # Errors
 /// The text is not of the type that its tag names.
 pub(super) fn resolve(tag: &Tag, text: &str) -> Result<Scalar, Problem> {
-    let wanted = match tag {
+    let desired = match tag {
         Tag::Foreign => return Ok(Scalar::Text(text.to_owned())),
         Tag::Plain => return Ok(plain(text)),
         Tag::Core(name) => name.as_str(),
     };
     let found = plain(text);
-    match (wanted, found) {
+    match (desired, found) {
         ("binary", _) => {
             let bytes = STANDARD.decode(text).or(Err(Problem::new("!!binary value contains invalid base64 data")))?;
             Ok(Scalar::Text(String::from_utf8_lossy(&bytes).into_owned()))
@@ -67,10 +67,10 @@ pub(super) fn resolve(tag: &Tag, text: &str) -> Result<Scalar, Problem> {
             let float = number as f64;
             Ok(Scalar::Float(float))
         }
-        ("bool" | "int" | "float" | "null", found) if short_tag(&found) == wanted => Ok(found),
+        ("bool" | "int" | "float" | "null", found) if short_tag(&found) == desired => Ok(found),
         ("bool" | "int" | "float" | "null", found) => {
             let found = short_tag(&found);
-            Err(Problem::new(format!("cannot decode !!{found} `{text}` as a !!{wanted}")))
+            Err(Problem::new(format!("cannot decode !!{found} `{text}` as a !!{desired}")))
         }
         _ => Ok(Scalar::Text(text.to_owned())),
     }

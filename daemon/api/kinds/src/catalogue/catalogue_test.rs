@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use hanse_schema::kind::{Custom, Kind, NameRule, Part, SchemaText, Selectable, Shape, Verb};
+use hanse_schema::kind::{Custom, Kind, NameRule, SchemaText, Selectable, Shape, Subresource, Verb};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::structural::schema::Schema;
 use serde_json::{Value, json};
 
-use super::{Catalogue, Defined};
+use super::{Catalogue, CustomKind};
 use crate::{discovery, openapi};
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 
 const ALL: &[Verb] = &[
     Verb::Create,
@@ -23,7 +23,7 @@ const ALL: &[Verb] = &[
 ];
 
 /// A kind of `<plural>.<group>`, stored as `v1`, whose content the number stands for.
-fn defined(group: &'static str, version: &'static str, plural: &str, content: u8) -> Defined {
+fn defined(group: &'static str, version: &'static str, plural: &str, content: u8) -> CustomKind {
     let custom = Custom {
         rules: Arc::default(),
         bound_as: None,
@@ -46,7 +46,7 @@ fn defined(group: &'static str, version: &'static str, plural: &str, content: u8
         short_names: vec!["sh".into()],
         categories: vec!["all".into()],
         namespaced: true,
-        subresources: vec![Part::Status, Part::Scale],
+        subresources: vec![Subresource::Status, Subresource::Scale],
         verbs: ALL,
         shape: Shape::Structural(Arc::new(custom)),
         name_rule: NameRule::DnsSubdomain,
@@ -63,7 +63,7 @@ fn defined(group: &'static str, version: &'static str, plural: &str, content: u8
         deprecation: None,
         rules: KINDS[0].rules,
     };
-    Defined { kind: Arc::new(kind), digest: [content; 32] }
+    CustomKind { kind: Arc::new(kind), digest: [content; 32] }
 }
 
 /// A schema with every word that a definition can use.
@@ -95,20 +95,20 @@ fn everything() -> Value {
     })
 }
 
-fn json(answer: Answer) -> Value {
-    serde_json::from_slice(&answer.into_body().into_bytes().unwrap()).unwrap()
+fn json(response: Response) -> Value {
+    serde_json::from_slice(&response.into_body().into_bytes().unwrap()).unwrap()
 }
 
-fn discovered(catalogue: &Catalogue, place: discovery::Place<'_>) -> Value {
+fn discovered(catalogue: &Catalogue, place: discovery::DiscoveryTarget<'_>) -> Value {
     json(catalogue.discovery(place, None, None).unwrap())
 }
 
-fn opened(catalogue: &Catalogue, place: openapi::Place<'_>) -> Value {
+fn opened(catalogue: &Catalogue, place: openapi::OpenApiTarget<'_>) -> Value {
     json(catalogue.openapi(place, None, None).unwrap())
 }
 
 fn hash(catalogue: &Catalogue, path: &str) -> String {
-    let index = opened(catalogue, openapi::Place::Index);
+    let index = opened(catalogue, openapi::OpenApiTarget::Index);
     index["paths"][path]["serverRelativeURL"].as_str().unwrap().split_once("hash=").unwrap().1.to_owned()
 }
 
@@ -120,17 +120,17 @@ fn custom_kinds_stand_behind_the_built_in_ones() {
         defined("zoo.example.com", "v1", "ants", 2),
         defined("art.example.com", "v1", "cats", 3),
     ]);
-    let groups = discovered(&catalogue, discovery::Place::Groups);
+    let groups = discovered(&catalogue, discovery::DiscoveryTarget::Groups);
     let names: Vec<&str> = groups["groups"].as_array().unwrap().iter().map(|g| g["name"].as_str().unwrap()).collect();
     assert_eq!(names[0], "events.k8s.io");
     let place = |name: &str| names.iter().position(|own| *own == name).unwrap();
     assert!(place("coordination.k8s.io") < place("art.example.com"));
     assert_eq!(place("zoo.example.com"), names.len() - 1);
-    let group = discovered(&catalogue, discovery::Place::Group("zoo.example.com"));
+    let group = discovered(&catalogue, discovery::DiscoveryTarget::Group("zoo.example.com"));
     assert_eq!(group["preferredVersion"], json!({"groupVersion": "zoo.example.com/v1", "version": "v1"}));
     assert_eq!(group["versions"][1]["version"], "v1beta1");
     let accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
-    let all = catalogue.discovery(discovery::Place::Groups, Some(accept.as_bytes()), None).unwrap();
+    let all = catalogue.discovery(discovery::DiscoveryTarget::Groups, Some(accept.as_bytes()), None).unwrap();
     let all = json(all);
     let zoo = all["items"].as_array().unwrap().last().unwrap();
     let resources = zoo["versions"][0]["resources"].as_array().unwrap();
@@ -156,16 +156,19 @@ fn each_version_lists_its_resources_and_their_subresources() {
         defined("a.io", "v2", "cats", 1),
         defined("a.io", "v2", "ants", 1),
     ]);
-    let list = discovered(&catalogue, discovery::Place::Version("a.io", "v2"));
+    let list = discovered(&catalogue, discovery::DiscoveryTarget::Version("a.io", "v2"));
     let names: Vec<&Value> = list["resources"].as_array().unwrap().iter().map(|resource| &resource["name"]).collect();
     assert_eq!(names, ["ants", "ants/scale", "ants/status", "cats", "cats/scale", "cats/status"]);
     let scale = json!({"name": "cats/scale", "singularName": "", "namespaced": true, "group": "autoscaling",
         "version": "v1", "kind": "Scale", "verbs": ["get", "patch", "update"]});
     assert_eq!(list["resources"][4], scale);
     // The stored version is the same whichever version is looked at.
-    let older = discovered(&catalogue, discovery::Place::Version("a.io", "v1"));
+    let older = discovered(&catalogue, discovery::DiscoveryTarget::Version("a.io", "v1"));
     assert_eq!(older["resources"][0]["storageVersionHash"], list["resources"][3]["storageVersionHash"]);
-    assert_eq!(catalogue.discovery(discovery::Place::Version("a.io", "v3"), None, None).unwrap_err().code(), 404);
+    assert_eq!(
+        catalogue.discovery(discovery::DiscoveryTarget::Version("a.io", "v3"), None, None).unwrap_err().code(),
+        404
+    );
 }
 
 #[test]
@@ -186,7 +189,7 @@ fn a_hash_changes_with_the_kinds_of_its_version_only() {
         assert_eq!(hashes(&before)[1], hashes(other)[1]);
         assert_eq!(hash(&before, "api/v1"), hash(other, "api/v1"));
     }
-    let document = opened(&after, openapi::Place::Document("apis/a.io/v1", Some(&hashes(&after)[0])));
+    let document = opened(&after, openapi::OpenApiTarget::Document("apis/a.io/v1", Some(&hashes(&after)[0])));
     assert_eq!(document["components"]["schemas"]["io.a.v1.Kcats"]["properties"]["spec"]["description"], "2");
 }
 
@@ -196,7 +199,7 @@ fn what_a_definition_serves_is_part_of_the_hash() {
     let kind = defined("a.io", "v1", "cats", 1);
     let mut less = Arc::try_unwrap(defined("a.io", "v1", "cats", 1).kind).unwrap();
     less.verbs = &[Verb::Delete, Verb::Get, Verb::List, Verb::Watch];
-    let less = Defined { kind: Arc::new(less), digest: kind.digest };
+    let less = CustomKind { kind: Arc::new(less), digest: kind.digest };
     let path = "apis/a.io/v1";
     assert_ne!(hash(&Catalogue::new(&[kind]), path), hash(&Catalogue::new(&[less]), path));
 }
@@ -204,11 +207,11 @@ fn what_a_definition_serves_is_part_of_the_hash() {
 #[test]
 fn a_kind_may_join_a_group_of_the_system_but_not_take_a_place_there() {
     let catalogue = Catalogue::new(&[defined("", "v1", "pods", 1), defined("", "v1", "configmaps", 1)]);
-    let list = discovered(&catalogue, discovery::Place::Version("", "v1"));
+    let list = discovered(&catalogue, discovery::DiscoveryTarget::Version("", "v1"));
     let kinds: Vec<&Value> = list["resources"].as_array().unwrap().iter().map(|resource| &resource["kind"]).collect();
     assert!(kinds.contains(&&json!("Kpods")) && kinds.contains(&&json!("ConfigMap")));
     assert!(!kinds.contains(&&json!("Kconfigmaps")));
-    let document = opened(&catalogue, openapi::Place::Document("api/v1", None));
+    let document = opened(&catalogue, openapi::OpenApiTarget::Document("api/v1", None));
     let paths = document["paths"].as_object().unwrap();
     assert!(paths.contains_key("/api/v1/namespaces/{namespace}/pods/{name}/scale"));
     assert_eq!(paths["/api/v1/configmaps"]["get"]["x-kubernetes-group-version-kind"]["kind"], "ConfigMap");
@@ -217,7 +220,7 @@ fn a_kind_may_join_a_group_of_the_system_but_not_take_a_place_there() {
 #[test]
 fn v2_holds_built_in_and_custom_kinds() {
     let catalogue = Catalogue::new(&[defined("a.io", "v1", "cats", 1), defined("b.io", "v1", "cats", 1)]);
-    let document = opened(&catalogue, openapi::Place::V2);
+    let document = opened(&catalogue, openapi::OpenApiTarget::V2);
     for name in ["io.k8s.api.core.v1.ConfigMap", "io.a.v1.Kcats", "io.b.v1.KcatsList"] {
         assert!(document["definitions"][name].is_object(), "{name}");
     }
@@ -225,9 +228,9 @@ fn v2_holds_built_in_and_custom_kinds() {
         assert!(document["paths"][path].is_object(), "{path}");
     }
     // A second one with the same kinds has the same tag.
-    let tag = |kinds: &[Defined]| {
-        let answer = Catalogue::new(kinds).openapi(openapi::Place::V2, None, None).unwrap();
-        answer.headers()["etag"].clone()
+    let tag = |kinds: &[CustomKind]| {
+        let response = Catalogue::new(kinds).openapi(openapi::OpenApiTarget::V2, None, None).unwrap();
+        response.headers()["etag"].clone()
     };
     let (cats, dogs) = (defined("a.io", "v1", "cats", 1), defined("a.io", "v1", "dogs", 1));
     assert_eq!(tag(&[cats.clone(), dogs.clone()]), tag(&[dogs, cats.clone()]));

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hanse_schema::kind::{Kind, Part, Shape, Verb};
+use hanse_schema::kind::{Kind, Shape, Subresource, Verb};
 use hanse_schema::openapi::part::{Face, face};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -89,7 +89,7 @@ fn words(verbs: &[Verb]) -> Vec<&'static str> {
 
 /// A kind's subresources, by name.
 fn subresources(kind: &Kind) -> Vec<(&'static str, Face)> {
-    let described = |part: &Part| Some((part.segment()?, face(*part)?));
+    let described = |part: &Subresource| Some((part.segment()?, face(*part)?));
     let mut subresources: Vec<_> = kind.subresources.iter().filter_map(described).collect();
     subresources.sort_unstable_by_key(|(segment, _)| *segment);
     subresources

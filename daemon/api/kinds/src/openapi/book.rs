@@ -6,15 +6,15 @@ use bytes::Bytes;
 use hanse_schema::openapi::v2::Share;
 use serde_json::{Map, Value, json};
 
-use super::protobuf::{self, Form as Field, put_bytes};
-use super::{Form, JSON, PROTOBUF_V2, PROTOBUF_V3};
+use super::protobuf::{self, FieldEncoding as Field, put_bytes};
+use super::{Encoding, JSON, PROTOBUF_V2, PROTOBUF_V3};
 use crate::document::Document;
 use hanse_api_http::version;
 
 /// Encodes a v3 document.
-pub(super) fn v3(document: &Value, hash: &str, form: Form) -> Document {
+pub(super) fn v3(document: &Value, hash: &str, form: Encoding) -> Document {
     let (content_type, bytes) = match (form, document) {
-        (Form::Protobuf, Value::Object(document)) => (PROTOBUF_V3, protobuf::v3::DOCUMENT.written(document).into()),
+        (Encoding::Protobuf, Value::Object(document)) => (PROTOBUF_V3, protobuf::v3::DOCUMENT.written(document).into()),
         _ => (JSON, Bytes::from(document.to_string())),
     };
     Document::named(content_type, hash, bytes)
@@ -22,7 +22,7 @@ pub(super) fn v3(document: &Value, hash: &str, form: Form) -> Document {
 
 /// Builds the v2 document by concatenating the contributions of all group versions. Of schemas with the same name, the
 /// first wins.
-pub(super) fn v2(shares: impl Iterator<Item = Option<Share>>, hash: &str, form: Form) -> Document {
+pub(super) fn v2(shares: impl Iterator<Item = Option<Share>>, hash: &str, form: Encoding) -> Document {
     let version = format!("v{}.{}.0", version::KUBERNETES_MAJOR, version::KUBERNETES_MINOR);
     let info = json!({"title": "Kubernetes", "version": version});
     let mut names = BTreeSet::new();
@@ -30,13 +30,13 @@ pub(super) fn v2(shares: impl Iterator<Item = Option<Share>>, hash: &str, form: 
     for share in shares.flatten() {
         let definitions = share.definitions.into_iter().filter(|(name, _)| names.insert(name.clone())).collect();
         match form {
-            Form::Json => parts.add_json(share.paths, definitions),
-            Form::Protobuf => parts.add_protobuf(share.paths, definitions),
+            Encoding::Json => parts.add_json(share.paths, definitions),
+            Encoding::Protobuf => parts.add_protobuf(share.paths, definitions),
         }
     }
     let (content_type, bytes) = match form {
-        Form::Json => (JSON, parts.json(&info)),
-        Form::Protobuf => (PROTOBUF_V2, parts.protobuf(&info)),
+        Encoding::Json => (JSON, parts.json(&info)),
+        Encoding::Protobuf => (PROTOBUF_V2, parts.protobuf(&info)),
     };
     Document::named(content_type, hash, Bytes::from(bytes))
 }

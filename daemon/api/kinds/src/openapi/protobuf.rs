@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 /// The protobuf encoding of a JSON value.
 #[derive(Clone, Copy)]
-pub(super) enum Form {
+pub(super) enum FieldEncoding {
     /// A string.
     Text,
     /// A list of strings.
@@ -42,11 +42,11 @@ pub(super) enum Form {
 /// The mapping from a JSON object to a protobuf message.
 pub(super) struct Message {
     /// The keys, with their field numbers and encodings.
-    fields: &'static [(&'static str, u32, Form)],
+    fields: &'static [(&'static str, u32, FieldEncoding)],
     /// The field number for keys that begin with `x-`; 0 if the message has no extensions.
     extensions: u32,
     /// The field number and encoding for all other keys.
-    entries: Option<(u32, Form)>,
+    entries: Option<(u32, FieldEncoding)>,
     /// The field numbers in the enclosing wrapper messages, which select a `oneof` alternative.
     path: &'static [u32],
     /// Selects another message, depending on the object's content.
@@ -68,7 +68,7 @@ impl Message {
             if let Some((_, number, form)) = self.fields.iter().find(|(name, ..)| name == key) {
                 form.write(*number, value, &mut bytes);
             } else if self.extensions > 0 && key.starts_with("x-") {
-                named(self.extensions, key, Form::Any, value, &mut bytes);
+                named(self.extensions, key, FieldEncoding::Any, value, &mut bytes);
             } else if let Some((number, form)) = self.entries {
                 named(number, key, form, value, &mut bytes);
             }
@@ -81,7 +81,7 @@ impl Message {
     }
 }
 
-impl Form {
+impl FieldEncoding {
     fn write(self, number: u32, value: &Value, out: &mut Vec<u8>) {
         match (self, value) {
             (Self::Text, Value::String(text)) => put_bytes(number, text.as_bytes(), out),
@@ -141,7 +141,7 @@ impl Form {
 }
 
 /// Appends a map entry: its name as field 1, its value as field 2.
-pub(super) fn named(number: u32, name: &str, form: Form, value: &Value, out: &mut Vec<u8>) {
+pub(super) fn named(number: u32, name: &str, form: FieldEncoding, value: &Value, out: &mut Vec<u8>) {
     let mut entry = Vec::new();
     put_bytes(1, name.as_bytes(), &mut entry);
     form.write(2, value, &mut entry);

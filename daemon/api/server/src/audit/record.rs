@@ -13,15 +13,15 @@ use serde_json::{Value, json};
 
 use super::policy::{Attributes, Detail, Level, Stage, namespace_of};
 use super::{Audit, Overflow, body};
-use crate::route::authorization::{Permit, Place};
+use crate::route::authorization::{Permit, RouteTarget};
 use hanse_api_authn::user::User;
 use hanse_api_context::annotations::Annotations;
 use hanse_api_context::services::Services;
-use hanse_api_http::body::{Answer, Body};
+use hanse_api_http::body::{Body, Response};
 use hanse_api_http::headers::AUDIT_ID;
 use hanse_api_http::request::{Request, RequestKind, ResourcePath, Target, Verb};
 use hanse_api_http::request_body::RequestBody;
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 
 /// A request as received.
 pub(crate) struct Arrival<'a> {
@@ -63,7 +63,7 @@ impl Record {
         services: &Services,
         arrival: &Arrival<'_>,
         user: Option<&User>,
-    ) -> Result<Option<Box<Self>>, Failure> {
+    ) -> Result<Option<Box<Self>>, ApiError> {
         let (path, query) = arrival.target.split_once('?').unwrap_or((arrival.target, ""));
         let request = Request::parse(arrival.method, path, query).ok();
         let kind = request.as_ref().map(|request| &request.kind);
@@ -80,7 +80,7 @@ impl Record {
             return match kind {
                 // The operator needs these to see what is wrong, and a restart would lose the queue.
                 Some(RequestKind::Health(..) | RequestKind::Metrics) => Ok(None),
-                _ => Err(Failure::Unavailable("the audit log cannot be written, please try again".to_owned())),
+                _ => Err(ApiError::Unavailable("the audit log cannot be written, please try again".to_owned())),
             };
         }
         let is_secret = resource.is_some_and(body::is_secret);
@@ -96,25 +96,25 @@ impl Record {
             last_stage: Stage::ResponseComplete,
             annotations: (!is_secret).then(Annotations::default),
         });
-        let state = services.federation.local().view();
+        let state = services.federation.local().read_local();
         if let Some(Request { target: Target::Cluster(text), .. }) = &request
             && let Some(cluster) = text.id().or_else(|| state.resolve(text.as_str()))
         {
             record.locate(&state, &cluster);
         }
         record.log(Stage::RequestReceived);
-        record.event["responseStatus"] = Failure::Timeout("the client left before the answer".to_owned()).to_json();
+        record.event["responseStatus"] = ApiError::Timeout("the client left before the answer".to_owned()).to_json();
         Ok(Some(record))
     }
 
     /// Records the authorization decision and the impersonated user, if any.
-    pub(crate) fn authorized(&mut self, services: &Services, permit: &Result<Permit, Failure>, user: &User) {
+    pub(crate) fn authorized(&mut self, services: &Services, permit: &Result<Permit, ApiError>, user: &User) {
         let place = permit.as_ref().map(Permit::place);
-        if let Ok(Place::Here(located) | Place::Elsewhere(located)) = place {
-            self.locate(&services.federation.local().view(), &located.cluster);
+        if let Ok(RouteTarget::Here(located) | RouteTarget::Elsewhere(located)) = place {
+            self.locate(&services.federation.local().read_local(), &located.cluster);
         }
         match place {
-            Ok(Place::Elsewhere(located)) => {
+            Ok(RouteTarget::Elsewhere(located)) => {
                 self.annotate("hanse.dev/forwarded-to", located.group.as_str());
                 // The home logs the bodies. This daemon has not authorized the client.
                 self.detail.level = Level::Metadata;
@@ -133,7 +133,7 @@ impl Record {
     }
 
     /// Reads the body of an authorized write if the audit level requires it, and puts it back into the request.
-    pub(crate) async fn read_request(&mut self, request: &mut RequestBody) -> Result<(), Failure> {
+    pub(crate) async fn read_request(&mut self, request: &mut RequestBody) -> Result<(), ApiError> {
         if self.detail.level >= Level::Request && self.resource.as_ref().is_some_and(|path| !path.verb.reads()) {
             let bytes = request.read().await?;
             if self.fits(bytes.len() as u64)
@@ -151,8 +151,8 @@ impl Record {
     }
 
     /// Records the response. The record of a watch lives until its stream ends.
-    pub(crate) fn finish(mut self: Box<Self>, answer: Result<Answer, Failure>) -> Result<Answer, Failure> {
-        let answer = answer.inspect_err(|failure| {
+    pub(crate) fn finish(mut self: Box<Self>, response: Result<Response, ApiError>) -> Result<Response, ApiError> {
+        let response = response.inspect_err(|failure| {
             let mut status =
                 json!({"metadata": {}, "status": "Failure", "reason": failure.reason(), "code": failure.code()});
             if !self.resource.as_ref().is_some_and(body::is_secret) {
@@ -160,28 +160,28 @@ impl Record {
             }
             self.event["responseStatus"] = status;
         })?;
-        self.event["responseStatus"] = json!({"metadata": {}, "code": answer.status().as_u16()});
+        self.event["responseStatus"] = json!({"metadata": {}, "code": response.status().as_u16()});
         Ok(match self.resource.as_ref().map(|path| path.verb) {
             Some(Verb::Watch) => {
                 self.log(Stage::ResponseStarted);
-                answer.map(|stream| stream.holding(self))
+                response.map(|stream| stream.holding(self))
             }
             Some(verb) if verb == Verb::Create || self.detail.level == Level::RequestResponse => {
-                answer.map(|body| self.read_answer(body))
+                response.map(|body| self.read_response(body))
             }
-            _ => answer,
+            _ => response,
         })
     }
 
     /// Reads the response body for `responseObject`, and for the name of a new object, which may appear only there.
-    fn read_answer(&mut self, answer: Body) -> Body {
-        let Some(length) = http_body::Body::size_hint(&answer).exact() else { return answer };
+    fn read_response(&mut self, response: Body) -> Body {
+        let Some(length) = http_body::Body::size_hint(&response).exact() else { return response };
         let is_shown = self.detail.level == Level::RequestResponse && self.fits(length);
         let is_new = self.resource.as_ref().is_some_and(|path| path.verb == Verb::Create && path.name.is_none());
         if !is_shown && !is_new {
-            return answer;
+            return response;
         }
-        let bytes = match answer.into_bytes() {
+        let bytes = match response.into_bytes() {
             Ok(bytes) => bytes,
             Err(stream) => return stream,
         };

@@ -2,8 +2,8 @@
 
 use hanse_base::id::ClusterId;
 
-use crate::route::authorization::Place;
-use crate::route::inquiry::Inquiry;
+use crate::route::authenticated_request::AuthenticatedRequest;
+use crate::route::authorization::RouteTarget;
 use hanse_api_authn::user::{SCOPES, User};
 use hanse_api_http::federation::Purpose;
 use hanse_api_http::request::{RequestKind, Verb};
@@ -37,14 +37,14 @@ pub(super) const SEATS: [usize; 4] = [1_024, 256, 512, 256];
 
 impl<'a> Class<'a> {
     /// Whether the request never waits.
-    pub(crate) fn is_exempt(inquiry: &Inquiry<'_>) -> bool {
-        matches!(inquiry.request.kind, RequestKind::Health(..))
-            || inquiry.user.is_administrator()
-            || inquiry.request.is_tunneled()
+    pub(crate) fn is_exempt(authenticated: &AuthenticatedRequest<'_>) -> bool {
+        matches!(authenticated.request.kind, RequestKind::Health(..))
+            || authenticated.user.is_administrator()
+            || authenticated.request.is_tunneled()
     }
 
-    pub(crate) fn of(inquiry: &Inquiry<'_>, sender: &'a User, place: &Place) -> Self {
-        let path = if let RequestKind::Resource(path) = &inquiry.request.kind { Some(path) } else { None };
+    pub(crate) fn of(authenticated: &AuthenticatedRequest<'_>, sender: &'a User, place: &RouteTarget) -> Self {
+        let path = if let RequestKind::Resource(path) = &authenticated.request.kind { Some(path) } else { None };
         let verb_on = |group: &str, resource: &str| {
             path.filter(|path| path.group == group && path.resource == resource).map(|path| path.verb)
         };
@@ -52,16 +52,16 @@ impl<'a> Class<'a> {
             verb_on("coordination.k8s.io", "leases"),
             Some(Verb::Get | Verb::Create | Verb::Update | Verb::Patch)
         );
-        let is_nested =
-            inquiry.carried && (inquiry.purpose != Purpose::Plain || verb_on("tenancy.kcp.io", "workspaces").is_some());
+        let is_nested = authenticated.forwarded
+            && (authenticated.purpose != Purpose::Plain || verb_on("tenancy.kcp.io", "workspaces").is_some());
         let (level, cluster) = match place {
-            Place::Here(located) if is_nested => (Level::Nested, Some(located.cluster.clone())),
-            Place::Here(located) if is_lease => (Level::Lease, Some(located.cluster.clone())),
-            Place::Here(located) => (Level::Ordinary, Some(located.cluster.clone())),
-            Place::Elsewhere(located) => (Level::Forwarded, Some(located.cluster.clone())),
-            Place::Host | Place::Wildcard => (Level::Forwarded, None),
+            RouteTarget::Here(located) if is_nested => (Level::Nested, Some(located.cluster.clone())),
+            RouteTarget::Here(located) if is_lease => (Level::Lease, Some(located.cluster.clone())),
+            RouteTarget::Here(located) => (Level::Ordinary, Some(located.cluster.clone())),
+            RouteTarget::Elsewhere(located) => (Level::Forwarded, Some(located.cluster.clone())),
+            RouteTarget::Host | RouteTarget::Wildcard => (Level::Forwarded, None),
         };
-        Self { level, cluster, sender, is_lease, is_watch: inquiry.request.is_watch() }
+        Self { level, cluster, sender, is_lease, is_watch: authenticated.request.is_watch() }
     }
 
     /// The key of the user's flow. Tenants choose the names of their service accounts and certificates, so a name alone

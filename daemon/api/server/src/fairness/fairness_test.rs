@@ -13,7 +13,7 @@ fn fairness(shares: &str) -> Fairness {
 }
 
 /// `who` is `workspace/user`, and then `/watch`, `/lease` or `/forwarded`.
-async fn send(fairness: &Fairness, who: &str, work_s: u64) -> Result<Answer, Failure> {
+async fn send(fairness: &Fairness, who: &str, work_s: u64) -> Result<Response, ApiError> {
     let parts: Vec<&str> = who.split('/').chain([""]).collect();
     let (cluster, sender) = (ClusterId::new(parts[0]).unwrap(), &User { name: parts[1].to_owned(), ..User::default() });
     let level = match parts[2] {
@@ -27,7 +27,7 @@ async fn send(fairness: &Fairness, who: &str, work_s: u64) -> Result<Answer, Fai
         if work_s > 0 {
             tokio::time::sleep(Duration::from_secs(work_s)).await;
         }
-        Ok(Answer::new(Body::stream(futures_util::stream::pending())))
+        Ok(Response::new(Body::stream(futures_util::stream::pending())))
     };
     fairness.run(&class, std::pin::pin!(work)).await
 }
@@ -36,9 +36,9 @@ async fn send(fairness: &Fairness, who: &str, work_s: u64) -> Result<Answer, Fai
 async fn seconds(fairness: &Fairness, senders: &[&str]) -> Vec<Result<u64, u64>> {
     let began = Instant::now();
     let one = async |who: &&str| {
-        let answer =
+        let response =
             send(fairness, who, 1).await.inspect_err(|why| assert_eq!((why.code(), why.retry_after()), (429, Some(1))));
-        answer.map(|_| began.elapsed().as_secs()).or(Err(began.elapsed().as_secs()))
+        response.map(|_| began.elapsed().as_secs()).or(Err(began.elapsed().as_secs()))
     };
     tokio::task::unconstrained(join_all(senders.iter().map(one))).await
 }

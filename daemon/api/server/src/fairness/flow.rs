@@ -17,18 +17,18 @@ pub(super) struct Flow {
     pub(super) queue: Semaphore,
     /// Held by the request at the front of the queue.
     pub(super) turn: tokio::sync::Mutex<()>,
-    pub(super) seats: Semaphore,
+    pub(super) concurrency: Semaphore,
     pub(super) watches: Arc<Semaphore>,
     /// A leaky bucket: the time at which the flow's CPU share will have covered its usage.
     paid_at: Mutex<Instant>,
 }
 
 impl Flow {
-    fn new(queued: usize, seats: NonZeroU16, watches: NonZeroU16) -> Arc<Self> {
+    fn new(queued: usize, concurrency: NonZeroU16, watches: NonZeroU16) -> Arc<Self> {
         Arc::new(Self {
             queue: Semaphore::new(queued),
             turn: tokio::sync::Mutex::default(),
-            seats: Semaphore::new(seats.get().into()),
+            concurrency: Semaphore::new(concurrency.get().into()),
             watches: Arc::new(Semaphore::new(watches.get().into())),
             paid_at: Mutex::new(Instant::now()),
         })
@@ -80,8 +80,8 @@ impl Flows {
         let cluster = hasher.hash_one(&class.cluster);
         let workspace = hasher.hash_one((cluster, class.level, class.is_lease, is_forwarded.then(|| class.identity())));
         let user = hasher.hash_one((workspace, class.identity()));
-        let mut flow = |key, queued, seats, watches| {
-            Arc::clone(table.flows.entry(key).or_insert_with(|| Flow::new(queued, seats, watches)))
+        let mut flow = |key, queued, concurrency, watches| {
+            Arc::clone(table.flows.entry(key).or_insert_with(|| Flow::new(queued, concurrency, watches)))
         };
         let user = flow(user, USER_QUEUED_MAX, shares.user_requests_max, shares.user_watches_max);
         let workspace =

@@ -8,17 +8,17 @@ use hanse_schema::value::items;
 use hanse_store::state::State;
 use serde_json::json;
 
-use crate::route::inquiry::Inquiry;
+use crate::route::authenticated_request::AuthenticatedRequest;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{Rights, grants};
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::rule::{Action, RBAC};
 use hanse_api_context::services::Services;
-use hanse_api_http::answer::json_page;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::request::EXPORT_SERVICE;
-use hanse_api_http::status::Failure;
+use hanse_api_http::response::json_page;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::workspace_type::region_urls;
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::{EXPORTS, scope};
@@ -29,8 +29,8 @@ const SLICE: usize = 64;
 
 /// Lists the workspaces that the user may enter, from this region's state and copies. `incomplete` names the regions
 /// whose copy is too old or lagging.
-pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<Answer, Failure> {
-    let state = services.federation.local().read().await?;
+pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<Response, ApiError> {
+    let state = services.federation.local().read_linearizable().await?;
     let incomplete = too_old(services, &state, user);
     let ids: Vec<ClusterId> = state.tree().iter().map(|(id, _)| id.clone()).chain([root()]).collect();
     let mut found = BTreeSet::new();
@@ -49,8 +49,8 @@ pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<An
 }
 
 /// Like [`my_workspaces`], for the exports that the user may bind, or whose content the user may list.
-pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Answer, Failure> {
-    let state = services.federation.local().read().await?;
+pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Response, ApiError> {
+    let state = services.federation.local().read_linearizable().await?;
     let (incomplete, urls) = (too_old(services, &state, user), region_urls(&state));
     let mut found = BTreeMap::new();
     for all in [EXPORTS, &copy::stored_as(EXPORTS)].map(|resource| scope(resource, None)) {
@@ -89,18 +89,18 @@ fn too_old(services: &Services, state: &State, user: &User) -> BTreeSet<GroupId>
 /// list.
 pub(super) async fn who_can(
     services: &Services,
-    inquiry: &Inquiry<'_>,
+    authenticated: &AuthenticatedRequest<'_>,
     cluster: &ClusterId,
-) -> Result<Answer, Failure> {
-    let query = &inquiry.request.query;
+) -> Result<Response, ApiError> {
+    let query = &authenticated.request.query;
     let [verb, group, resource, subresource, namespace, name] =
         ["verb", "group", "resource", "subresource", "namespace", "name"].map(|field| query.text(field));
     let action = Action { verb, group, resource, subresource, namespace, name, path: query.get("path") };
     if verb.is_empty() || resource.is_empty() == action.path.is_none() {
-        return Err(Failure::BadRequest("give the parameter verb, and either resource or path".to_owned()));
+        return Err(ApiError::BadRequest("give the parameter verb, and either resource or path".to_owned()));
     }
-    let policy = services.policies.of(cluster, &inquiry.user, Freshness::Newest).await?;
-    let rights = Rights::of(&inquiry.user, &policy);
+    let policy = services.policies.of(cluster, &authenticated.user, Freshness::Newest).await?;
+    let rights = Rights::of(&authenticated.user, &policy);
     rights.expect(&Action { namespace, ..Action::new("list", RBAC, "rolebindings", "") })?;
     let complete = rights.grant(&Action::new("list", RBAC, "clusterrolebindings", ""));
     // A query without a namespace matches bindings in any namespace.

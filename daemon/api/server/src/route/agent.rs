@@ -11,19 +11,19 @@ use http::StatusCode;
 use http::header::UPGRADE;
 use serde_json::json;
 
-use crate::route::inquiry::Inquiry;
+use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::mounted::not_here;
 use hanse_api_authn::certificate::scoped::certified_key;
 use hanse_api_authn::user::User;
 use hanse_api_authz::identity::{confine, global_name};
 use hanse_api_context::services::Services;
-use hanse_api_http::answer::json_page;
-use hanse_api_http::body::{Answer, Body};
-use hanse_api_http::federation::envelope::{all_headers, carried_answer, target};
-use hanse_api_http::federation::locate::Located;
-use hanse_api_http::federation::{Carried, Proof, Purpose};
+use hanse_api_http::body::{Body, Response};
+use hanse_api_http::federation::envelope::{all_headers, forwarded_response, target};
+use hanse_api_http::federation::locate::ClusterLocation;
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose};
 use hanse_api_http::request::{AgentVerb, Request, RequestKind};
-use hanse_api_http::status::Failure;
+use hanse_api_http::response::json_page;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::shard;
 use hanse_api_mount::object::Agent;
 
@@ -37,17 +37,17 @@ pub(super) fn proved(
     state: &State,
     cluster: &ClusterId,
     request: &Request,
-    proof: &Proof,
-) -> Result<Agent, Failure> {
-    let RequestKind::Agent(name, verb) = &request.kind else { return Err(Failure::Unauthorized) };
-    let is_proved = |agent: &Agent| match proof {
-        Proof::Certificate(chain) => certified_key(chain).as_ref() == Some(&agent.id.key_hash),
-        Proof::Token(secret) => {
+    credentials: &ClientCredentials,
+) -> Result<Agent, ApiError> {
+    let RequestKind::Agent(name, verb) = &request.kind else { return Err(ApiError::Unauthorized) };
+    let is_proved = |agent: &Agent| match credentials {
+        ClientCredentials::Certificate(chain) => certified_key(chain).as_ref() == Some(&agent.id.key_hash),
+        ClientCredentials::Token(secret) => {
             *verb == AgentVerb::Register && agent.is_invited_by(secret.expose(), services.clock.wall_ms())
         }
-        Proof::Anonymous => false,
+        ClientCredentials::Anonymous => false,
     };
-    Agent::get(state, cluster, name).filter(is_proved).ok_or(Failure::Unauthorized)
+    Agent::get(state, cluster, name).filter(is_proved).ok_or(ApiError::Unauthorized)
 }
 
 /// The agent's user for admission and the audit log.
@@ -59,10 +59,14 @@ pub(super) fn user(agent: &Agent) -> User {
 
 /// Returns the data for an invitation, because tenants may not list Shards. The regions start with the home, and
 /// unreachable ones come last.
-pub(super) fn place(services: &Services, user: &User, Located { cluster, group }: &Located) -> Result<Answer, Failure> {
-    let (state, mut regions) = (services.federation.local().view(), services.federation.regions());
+pub(super) fn place(
+    services: &Services,
+    user: &User,
+    ClusterLocation { cluster, group }: &ClusterLocation,
+) -> Result<Response, ApiError> {
+    let (state, mut regions) = (services.federation.local().read_local(), services.federation.regions());
     if let Some(new) = regions.iter().find(|view| view.reachable && shard::get(&state, view.group.as_str()).is_none()) {
-        return Err(Failure::Unavailable(format!(
+        return Err(ApiError::Unavailable(format!(
             "the address of region {} is not known yet, please try again",
             new.region
         )));
@@ -79,14 +83,14 @@ pub(super) fn place(services: &Services, user: &User, Located { cluster, group }
 /// Accepts a control or a data connection.
 pub(super) async fn connect(
     services: &Services,
-    inquiry: &Inquiry<'_>,
+    authenticated: &AuthenticatedRequest<'_>,
     cluster: &ClusterId,
-) -> Result<Answer, Failure> {
-    let Inquiry { request, proof, headers, carried, .. } = inquiry;
-    let state = services.federation.local().view();
-    let agent = proved(services, &state, cluster, request, proof)?;
+) -> Result<Response, ApiError> {
+    let AuthenticatedRequest { request, credentials, headers, forwarded, .. } = authenticated;
+    let state = services.federation.local().read_local();
+    let agent = proved(services, &state, cluster, request, credentials)?;
     let region = agent.local_region(&state).cloned().ok_or_else(|| {
-        Failure::ForbiddenPath(format!(
+        ApiError::ForbiddenPath(format!(
             "region {} is not among spec.regions of the ClusterAgent {}",
             state.group(),
             agent.id.name
@@ -95,8 +99,8 @@ pub(super) async fn connect(
     let instance = headers.get(INSTANCE).and_then(|instance| instance.to_str().ok());
     let instance = instance.filter(|_| headers.get(UPGRADE).is_some_and(|protocol| protocol == PROTOCOL));
     let instance = instance
-        .ok_or_else(|| Failure::BadRequest(format!("ask for an upgrade to {PROTOCOL}, with the header {INSTANCE}")))?;
-    if matches!(request.kind, RequestKind::Agent(_, AgentVerb::Control)) && !carried {
+        .ok_or_else(|| ApiError::BadRequest(format!("ask for an upgrade to {PROTOCOL}, with the header {INSTANCE}")))?;
+    if matches!(request.kind, RequestKind::Agent(_, AgentVerb::Control)) && !forwarded {
         let (tunnels, process, closing) =
             (Arc::clone(&services.tunnels), (agent.id, instance.to_owned()), services.closing.subscribe());
         return Ok(switching(Body::upgrade(|connection| async move {
@@ -107,27 +111,27 @@ pub(super) async fn connect(
         return Ok(switching(tunnel.data()));
     }
     // A load balancer sent this data connection to a different daemon than the control connection.
-    for daemon in services.federation.daemons(&[region]).into_iter().filter(|_| !carried) {
-        let request = Carried {
+    for daemon in services.federation.daemons(&[region]).into_iter().filter(|_| !forwarded) {
+        let request = ForwardedRequest {
             method: "GET".to_owned(),
             target: target(cluster, &request.rest, request),
             headers: all_headers(headers),
             body: Bytes::new(),
-            proof: proof.clone(),
+            credentials: credentials.clone(),
             purpose: Purpose::Plain,
         };
-        if let Ok(answer) = services.federation.carry_to(daemon, request).await
-            && answer.status == StatusCode::SWITCHING_PROTOCOLS
+        if let Ok(response) = services.federation.forward_to(daemon, request).await
+            && response.status == StatusCode::SWITCHING_PROTOCOLS
         {
-            return Ok(carried_answer(answer));
+            return Ok(forwarded_response(response));
         }
     }
     Ok(not_here())
 }
 
-fn switching(body: Body) -> Answer {
-    let mut answer = Answer::new(body);
-    *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    upgrade(answer.headers_mut(), PROTOCOL);
-    answer
+fn switching(body: Body) -> Response {
+    let mut response = Response::new(body);
+    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    upgrade(response.headers_mut(), PROTOCOL);
+    response
 }

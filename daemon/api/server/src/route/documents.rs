@@ -7,19 +7,19 @@ use std::sync::Arc;
 use http::header::{ACCEPT, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderName};
 
-use crate::route::authorization::{Permit, Place};
+use crate::route::authenticated_request::AuthenticatedRequest;
+use crate::route::authorization::{Permit, RouteTarget};
 use crate::route::forwarding::forward;
-use crate::route::inquiry::Inquiry;
-use crate::route::provider::Opened;
+use crate::route::provider::ProviderTarget;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
-use hanse_api_http::answer::json_page;
-use hanse_api_http::body::Answer;
+use hanse_api_http::body::Response;
 use hanse_api_http::federation::Purpose;
-use hanse_api_http::federation::locate::Located;
+use hanse_api_http::federation::locate::ClusterLocation;
 use hanse_api_http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind};
 use hanse_api_http::request_body::RequestBody;
-use hanse_api_http::status::Failure;
+use hanse_api_http::response::json_page;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::catalogue::Catalogue;
 use hanse_api_kinds::{discovery, openapi};
 
@@ -27,28 +27,30 @@ use hanse_api_kinds::{discovery, openapi};
 ///
 /// # Errors
 /// There is no such document, group or logical cluster.
-pub(super) async fn answer(
+pub(super) async fn respond(
     services: &Arc<Services>,
-    inquiry: &Inquiry<'_>,
+    authenticated: &AuthenticatedRequest<'_>,
     permit: &Permit,
-) -> Result<Answer, Failure> {
+) -> Result<Response, ApiError> {
     let (home, place) = (services.federation.local(), permit.place());
-    if let Place::Elsewhere(located) = place
-        && let Some(answer) = forwarded(services, inquiry, located).await?
+    if let RouteTarget::Elsewhere(located) = place
+        && let Some(response) = forwarded(services, authenticated, located).await?
     {
-        return Ok(answer);
+        return Ok(response);
     }
     let catalogue = match (place, permit.opened()) {
-        (_, Some(Opened::Documents(catalogue))) => Arc::clone(catalogue),
-        (Place::Wildcard, _) => Catalogue::of_only("logicalclusters"),
-        (Place::Here(located), _) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
-        (Place::Here(located), _) => services.definitions.catalogue(&*home.read().await?, Some(&located.cluster)),
-        _ => services.definitions.catalogue(&home.view(), None),
+        (_, Some(ProviderTarget::Documents(catalogue))) => Arc::clone(catalogue),
+        (RouteTarget::Wildcard, _) => Catalogue::of_only("logicalclusters"),
+        (RouteTarget::Here(located), _) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
+        (RouteTarget::Here(located), _) => {
+            services.crds.catalogue(&*home.read_linearizable().await?, Some(&located.cluster))
+        }
+        _ => services.crds.catalogue(&home.read_local(), None),
     };
-    match &inquiry.request.kind {
-        RequestKind::OpenApi(path) => described(catalogue, path.clone(), inquiry).await,
-        RequestKind::Discovery(path) => discovered(services, &catalogue, path, inquiry),
-        _ => Err(Failure::NoSuchPath),
+    match &authenticated.request.kind {
+        RequestKind::OpenApi(path) => described(catalogue, path.clone(), authenticated).await,
+        RequestKind::Discovery(path) => discovered(services, &catalogue, path, authenticated),
+        _ => Err(ApiError::NoSuchPath),
     }
 }
 
@@ -56,25 +58,29 @@ fn discovered(
     services: &Services,
     catalogue: &Catalogue,
     path: &DiscoveryPath,
-    inquiry: &Inquiry<'_>,
-) -> Result<Answer, Failure> {
-    let header = |name: HeaderName| header(&inquiry.headers, name);
+    authenticated: &AuthenticatedRequest<'_>,
+) -> Result<Response, ApiError> {
+    let header = |name: HeaderName| header(&authenticated.headers, name);
     let place = match path {
         DiscoveryPath::Index => return Ok(index(services.issuer().is_some())),
-        DiscoveryPath::Core => discovery::Place::Core,
-        DiscoveryPath::Groups => discovery::Place::Groups,
-        DiscoveryPath::Group(group) => discovery::Place::Group(group),
-        DiscoveryPath::Version(group, version) => discovery::Place::Version(group, version),
+        DiscoveryPath::Core => discovery::DiscoveryTarget::Core,
+        DiscoveryPath::Groups => discovery::DiscoveryTarget::Groups,
+        DiscoveryPath::Group(group) => discovery::DiscoveryTarget::Group(group),
+        DiscoveryPath::Version(group, version) => discovery::DiscoveryTarget::Version(group, version),
     };
     catalogue.discovery(place, header(ACCEPT), header(IF_NONE_MATCH))
 }
 
 /// Builds an OpenAPI document on a blocking thread, because with many CRDs it takes long enough to stall other
 /// requests.
-async fn described(catalogue: Arc<Catalogue>, path: OpenApiPath, inquiry: &Inquiry<'_>) -> Result<Answer, Failure> {
-    let header = |name: HeaderName| header(&inquiry.headers, name).map(<[u8]>::to_vec);
+async fn described(
+    catalogue: Arc<Catalogue>,
+    path: OpenApiPath,
+    authenticated: &AuthenticatedRequest<'_>,
+) -> Result<Response, ApiError> {
+    let header = |name: HeaderName| header(&authenticated.headers, name).map(<[u8]>::to_vec);
     let (accept, known) = (header(ACCEPT), header(IF_NONE_MATCH));
-    let hash = inquiry.request.query.get("hash").map(str::to_owned);
+    let hash = authenticated.request.query.get("hash").map(str::to_owned);
     let work = move || {
         let document = match &path {
             OpenApiPath::V3(group, version) if group.is_empty() => format!("api/{version}"),
@@ -83,14 +89,16 @@ async fn described(catalogue: Arc<Catalogue>, path: OpenApiPath, inquiry: &Inqui
             OpenApiPath::V2 | OpenApiPath::V3Index => String::new(),
         };
         let place = match path {
-            OpenApiPath::V2 => openapi::Place::V2,
-            OpenApiPath::V3Index => openapi::Place::Index,
-            OpenApiPath::V3(..) | OpenApiPath::V3Outline(_) => openapi::Place::Document(&document, hash.as_deref()),
+            OpenApiPath::V2 => openapi::OpenApiTarget::V2,
+            OpenApiPath::V3Index => openapi::OpenApiTarget::Index,
+            OpenApiPath::V3(..) | OpenApiPath::V3Outline(_) => {
+                openapi::OpenApiTarget::Document(&document, hash.as_deref())
+            }
         };
         catalogue.openapi(place, accept.as_deref(), known.as_deref())
     };
     let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|_| Err(Failure::Internal("an OpenAPI document could not be made".to_owned())))
+    done.unwrap_or_else(|_| Err(ApiError::Internal("an OpenAPI document could not be made".to_owned())))
 }
 
 fn header(headers: &HeaderMap, name: HeaderName) -> Option<&[u8]> {
@@ -98,7 +106,7 @@ fn header(headers: &HeaderMap, name: HeaderName) -> Option<&[u8]> {
 }
 
 /// The paths at the host, sorted.
-fn index(signs_tokens: bool) -> Answer {
+fn index(signs_tokens: bool) -> Response {
     const PATHS: [&str; 10] = [
         "/api",
         "/api/v1",
@@ -121,26 +129,26 @@ fn index(signs_tokens: bool) -> Answer {
 /// kinds, some of which every region serves.
 async fn forwarded(
     services: &Arc<Services>,
-    inquiry: &Inquiry<'_>,
-    located: &Located,
-) -> Result<Option<Answer>, Failure> {
-    if inquiry.carried || !services.policies.reaches(&located.group) {
+    authenticated: &AuthenticatedRequest<'_>,
+    located: &ClusterLocation,
+) -> Result<Option<Response>, ApiError> {
+    if authenticated.forwarded || !services.policies.reaches(&located.group) {
         return Ok(None);
     }
-    let inquiry = Inquiry {
-        method: inquiry.method.clone(),
-        request: inquiry.request.clone(),
-        headers: inquiry.headers.clone(),
+    let authenticated = AuthenticatedRequest {
+        method: authenticated.method.clone(),
+        request: authenticated.request.clone(),
+        headers: authenticated.headers.clone(),
         body: &mut RequestBody::Whole(bytes::Bytes::new()),
-        user: Arc::clone(&inquiry.user),
-        proof: inquiry.proof.clone(),
+        user: Arc::clone(&authenticated.user),
+        credentials: authenticated.credentials.clone(),
         purpose: Purpose::Plain,
-        carried: false,
+        forwarded: false,
         annotations: None,
         warnings: RefusalWarnings::default(),
     };
-    match forward(services, inquiry, located).await {
-        Err(Failure::OutOfReach(_)) => Ok(None),
-        answer => answer.map(Some),
+    match forward(services, authenticated, located).await {
+        Err(ApiError::OutOfReach(_)) => Ok(None),
+        response => response.map(Some),
     }
 }

@@ -7,61 +7,64 @@ use futures_util::stream::StreamExt;
 use hanse_base::id::ClusterId;
 use http_body_util::BodyStream;
 
-use crate::route::inquiry::Inquiry;
-use hanse_api_context::metrics::CarriedOut;
-use hanse_api_context::services::{Services, Slot};
-use hanse_api_http::body::{Answer, Body, BodyError};
-use hanse_api_http::federation::envelope::{carried_answer, carried_headers, target};
-use hanse_api_http::federation::locate::Located;
-use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Purpose};
-use hanse_api_http::status::Failure;
+use crate::route::authenticated_request::AuthenticatedRequest;
+use hanse_api_context::metrics::ForwardOutcome;
+use hanse_api_context::services::{ConcurrencyPermit, Services};
+use hanse_api_http::body::{Body, BodyError, Response};
+use hanse_api_http::federation::envelope::{forwarded_headers, forwarded_response, target};
+use hanse_api_http::federation::locate::ClusterLocation;
+use hanse_api_http::federation::{ForwardError, ForwardedRequest, ForwardedResponse, Purpose};
+use hanse_api_http::status::ApiError;
 
 /// Forwards the request to the home of the logical cluster.
 pub(super) async fn forward(
     services: &Arc<Services>,
-    inquiry: Inquiry<'_>,
-    located: &Located,
-) -> Result<Answer, Failure> {
-    if inquiry.carried {
-        return Err(Failure::Unavailable(format!(
+    authenticated: AuthenticatedRequest<'_>,
+    located: &ClusterLocation,
+) -> Result<Response, ApiError> {
+    if authenticated.forwarded {
+        return Err(ApiError::Unavailable(format!(
             "this group is not the home of the logical cluster {}, please try again",
             located.cluster
         )));
     }
-    let watch = inquiry.request.is_watch();
-    let request = carried_request(inquiry, &located.cluster).await?;
-    let answer = services.federation.carry(&located.group, request).await;
-    services.metrics.carried_out(match &answer {
-        Ok(_) => CarriedOut::Answered,
-        Err(CarryError::Unreachable { .. }) => CarriedOut::Unreachable,
-        Err(CarryError::Unknown { .. }) => CarriedOut::Unknown,
+    let watch = authenticated.request.is_watch();
+    let request = forwarded_request(authenticated, &located.cluster).await?;
+    let response = services.federation.forward(&located.group, request).await;
+    services.metrics.forwarded_out(match &response {
+        Ok(_) => ForwardOutcome::Answered,
+        Err(ForwardError::Unreachable { .. }) => ForwardOutcome::Unreachable,
+        Err(ForwardError::Unknown { .. }) => ForwardOutcome::Unknown,
     });
-    let answer = answer?;
-    if watch { carried_watch(services, answer) } else { Ok(carried_answer(answer)) }
+    let response = response?;
+    if watch { forwarded_watch(services, response) } else { Ok(forwarded_response(response)) }
 }
 
 /// Builds the forwarded request, with the logical cluster's id in place of its path.
 ///
 /// # Errors
 /// The body cannot be read.
-async fn carried_request(inquiry: Inquiry<'_>, cluster: &ClusterId) -> Result<Carried, Failure> {
-    let Inquiry { method, request, headers, body, proof, .. } = inquiry;
-    Ok(Carried {
+async fn forwarded_request(
+    authenticated: AuthenticatedRequest<'_>,
+    cluster: &ClusterId,
+) -> Result<ForwardedRequest, ApiError> {
+    let AuthenticatedRequest { method, request, headers, body, credentials, .. } = authenticated;
+    Ok(ForwardedRequest {
         method: method.as_str().to_owned(),
         target: target(cluster, &request.rest, &request),
-        headers: carried_headers(&headers),
+        headers: forwarded_headers(&headers),
         body: body.read().await?,
-        proof,
+        credentials,
         purpose: Purpose::Plain,
     })
 }
 
-/// Like [`carried_answer`], but the stream counts as one of this daemon's watches, and ends when this server stops.
-fn carried_watch(services: &Arc<Services>, carried: CarriedAnswer) -> Result<Answer, Failure> {
-    let slot = Slot::watch(services)?;
+/// Like [`forwarded_response`], but the stream counts as one of this daemon's watches, and ends when this server stops.
+fn forwarded_watch(services: &Arc<Services>, forwarded: ForwardedResponse) -> Result<Response, ApiError> {
+    let slot = ConcurrencyPermit::watch(services)?;
     let mut closing = services.closing.subscribe();
     let closed = Box::pin(async move { drop(closing.wait_for(|closing| *closing).await) });
-    Ok(carried_answer(carried).map(|body| {
+    Ok(forwarded_response(forwarded).map(|body| {
         let frames = BodyStream::new(body).take_until(closed);
         Body::stream(frames.filter_map(move |frame| {
             // The permit lives as long as the stream.

@@ -10,14 +10,14 @@ use hanse_base::id::ClusterId;
 use hanse_schema::metadata::LOGICAL_CLUSTER_NAME;
 use hanse_store::history::{Event, EventKind};
 use hanse_store::home::Home;
-use hanse_store::hub::Subscription;
 use hanse_store::state::{ROOT, State};
+use hanse_store::watch_hub::Subscription;
 use hanse_store::workspace::{PHASE_LABEL, WORKSPACES, is_inactive};
 
-use crate::route::inquiry::Inquiry;
+use crate::route::authenticated_request::AuthenticatedRequest;
 use hanse_api_authz::rule::{Action, RBAC};
 use hanse_api_http::request::{Request, RequestKind};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, MARKED_INACTIVE};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::copy::Origin;
@@ -33,11 +33,15 @@ const WAYS_IN: [(&str, &str); 4] = [
 
 /// In an inactive workspace, rejects all requests except those that kubectl needs to reactivate it and those that
 /// administrators need to revoke access.
-pub(super) fn check(home: &dyn Home, cluster: &ClusterId, inquiry: &Inquiry<'_>) -> Result<(), Failure> {
-    if !is_offline(&home.view(), cluster) {
+pub(super) fn check(
+    home: &dyn Home,
+    cluster: &ClusterId,
+    authenticated: &AuthenticatedRequest<'_>,
+) -> Result<(), ApiError> {
+    if !is_offline(&home.read_local(), cluster) {
         return Ok(());
     }
-    let Inquiry { request, user, .. } = inquiry;
+    let AuthenticatedRequest { request, user, .. } = authenticated;
     let is_served = match &request.kind {
         _ if request.export.is_some() => false,
         RequestKind::Resource(path) if (&*path.group, &*path.resource) == ("core.kcp.io", "logicalclusters") => true,
@@ -88,7 +92,7 @@ pub(super) fn is_deleted(state: &State, cluster: &ClusterId) -> bool {
 /// Completes when the given workspace, in any region, is offline or satisfies `is_gone`.
 pub(super) async fn ended(home: Arc<dyn Home>, cluster: ClusterId, is_gone: fn(&State, &ClusterId) -> bool) {
     loop {
-        let state = home.view();
+        let state = home.read_local();
         if is_offline(&state, &cluster) || is_gone(&state, &cluster) {
             return;
         }
@@ -102,7 +106,7 @@ pub(super) async fn ended(home: Arc<dyn Home>, cluster: ClusterId, is_gone: fn(&
 
 /// Subscribes to future changes of one LogicalCluster, or of all.
 pub(super) fn subscribe(home: &dyn Home, cluster: Option<&ClusterId>) -> Subscription {
-    home.hub().subscribe(scope(LOGICAL_CLUSTERS, cluster), home.view().revision())
+    home.hub().subscribe(scope(LOGICAL_CLUSTERS, cluster), home.read_local().revision())
 }
 
 /// Completes when a subscribed logical cluster goes offline. With `is_one`, also when it moves or is deleted. A watch

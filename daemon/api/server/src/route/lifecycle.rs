@@ -9,7 +9,7 @@ use hanse_schema::value::text;
 use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
 
-use crate::route::inquiry::Inquiry;
+use crate::route::authenticated_request::AuthenticatedRequest;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::defaults::GLOBAL_GROUPS;
@@ -21,7 +21,7 @@ use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::locate;
 use hanse_api_http::lifecycle::{Lifecycle, Stage};
 use hanse_api_http::request::{ClusterText, RequestKind};
-use hanse_api_http::status::{Failure, Subject};
+use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::logical_cluster::{awaits, label};
 
 /// The initializer or terminator that a user may act as.
@@ -41,16 +41,16 @@ impl Controller {
         services: &Services,
         lifecycle: &Lifecycle,
         sender: &User,
-        wanted: Option<&User>,
-    ) -> Result<Self, Failure> {
+        desired: Option<&User>,
+    ) -> Result<Self, ApiError> {
         let stage = lifecycle.stage;
-        let (place, name) = lifecycle.of_type.rsplit_once(':').ok_or(Failure::NoSuchPath)?;
+        let (place, name) = lifecycle.of_type.rsplit_once(':').ok_or(ApiError::NoSuchPath)?;
         let action = Action::new(stage.verb, TENANCY, "workspacetypes", name);
-        let refused = || action.refused(&wanted.unwrap_or(sender).name, DENIED);
+        let refused = || action.refused(&desired.unwrap_or(sender).name, DENIED);
         let cluster =
             locate(&**services.federation.local(), &ClusterText::new(place)?).await?.ok_or_else(refused)?.cluster;
         let decide = |rights: &Rights<'_>| {
-            let user = wanted.map_or_else(|| Ok(sender.clone()), |wanted| impersonation::assume(rights, wanted))?;
+            let user = desired.map_or_else(|| Ok(sender.clone()), |desired| impersonation::assume(rights, desired))?;
             if !Rights::of(&user, rights.policy).grant(&action) {
                 return Err(refused());
             }
@@ -58,7 +58,7 @@ impl Controller {
             let object = rights
                 .policy
                 .workspace_type(name)
-                .ok_or_else(|| Failure::NotFound(Subject::new(TENANCY, action.resource, name)))?;
+                .ok_or_else(|| ApiError::NotFound(Subject::new(TENANCY, action.resource, name)))?;
             let rules = Rule::list(&object["spec"][format!("{}Permissions", stage.actor)]);
             Ok(Self { stage, name: format!("{cluster}:{name}"), rules, user })
         };
@@ -66,16 +66,16 @@ impl Controller {
     }
 
     /// Authorizes a wildcard request in this region. It sees only the LogicalClusters that wait for the controller.
-    pub(super) fn in_all(&self, inquiry: &mut Inquiry<'_>) -> Result<(), Failure> {
-        let action = Action::of(&inquiry.request);
+    pub(super) fn in_all(&self, authenticated: &mut AuthenticatedRequest<'_>) -> Result<(), ApiError> {
+        let action = Action::of(&authenticated.request);
         match action.verb {
-            _ if is_document(inquiry) => Ok(()),
-            _ if !is_description(&action) => Err(Failure::NoSuchPath),
+            _ if is_document(authenticated) => Ok(()),
+            _ if !is_description(&action) => Err(ApiError::NoSuchPath),
             "list" | "watch" => {
-                self.narrow(inquiry);
+                self.narrow(authenticated);
                 Ok(())
             }
-            verb => Err(Failure::MethodNotAllowed(
+            verb => Err(ApiError::MethodNotAllowed(
                 Subject::new(action.group, action.resource, action.name),
                 verb.to_owned(),
             )),
@@ -88,15 +88,15 @@ impl Controller {
     pub(super) async fn in_one(
         self,
         services: &Services,
-        inquiry: &mut Inquiry<'_>,
+        authenticated: &mut AuthenticatedRequest<'_>,
         cluster: &ClusterId,
         is_checked: bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let policy = services.policies.of(cluster, &self.user, Freshness::Newest).await?;
-        let (description, action) = (policy.description(), Action::of(&inquiry.request));
+        let (description, action) = (policy.description(), Action::of(&authenticated.request));
         if !awaits(description, self.stage, &self.name) {
             return Err(match is_description(&action) {
-                true => Failure::NotFound(Subject::new(action.group, action.resource, action.name)),
+                true => ApiError::NotFound(Subject::new(action.group, action.resource, action.name)),
                 false => action.refused(
                     &self.user.name,
                     &format!(
@@ -110,7 +110,7 @@ impl Controller {
         let is_own_matter = is_description(&action)
             && (action.subresource == "status" || matches!(action.verb, "get" | "list" | "watch"));
         let is_permitted = |rule: &Rule| is_checked || rule.grants(&action);
-        let mut user = if is_own_matter || is_document(inquiry) || self.rules.iter().any(is_permitted) {
+        let mut user = if is_own_matter || is_document(authenticated) || self.rules.iter().any(is_permitted) {
             let mut user = plain(&self.user, cluster.as_str());
             user.groups.push(format!("system:kcp:{}:{}", self.stage.actor, self.name));
             user
@@ -123,16 +123,16 @@ impl Controller {
             ));
         };
         if is_description(&action) {
-            self.narrow(inquiry);
+            self.narrow(authenticated);
         }
         confine(&mut user, cluster.as_str());
-        inquiry.user = Arc::new(user);
+        authenticated.user = Arc::new(user);
         Ok(())
     }
 
-    fn narrow(&self, inquiry: &mut Inquiry<'_>) {
+    fn narrow(&self, authenticated: &mut AuthenticatedRequest<'_>) {
         let (key, value) = label(self.stage, &self.name);
-        inquiry.request.query.require_label(&format!("{key}={value},{PHASE_LABEL}={}", self.stage.phase));
+        authenticated.request.query.require_label(&format!("{key}={value},{PHASE_LABEL}={}", self.stage.phase));
     }
 }
 
@@ -140,8 +140,8 @@ fn is_description(action: &Action<'_>) -> bool {
     (action.group, action.resource) == ("core.kcp.io", "logicalclusters")
 }
 
-fn is_document(inquiry: &Inquiry<'_>) -> bool {
-    matches!(inquiry.request.kind, RequestKind::Discovery(_) | RequestKind::OpenApi(_))
+fn is_document(authenticated: &AuthenticatedRequest<'_>) -> bool {
+    matches!(authenticated.request.kind, RequestKind::Discovery(_) | RequestKind::OpenApi(_))
 }
 
 fn creator(description: &Value) -> User {

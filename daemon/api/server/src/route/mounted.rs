@@ -12,31 +12,31 @@ use http::{HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt, Full};
 use serde_json::json;
 
+use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::inactive::{self, MOUNT_PAGE};
-use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::{SCOPES, User};
 use hanse_api_authz::decision::{NO_ENTRY, Rights};
 use hanse_api_authz::identity::{ACCOUNT_PREFIX, ORIGIN, global_name};
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
-use hanse_api_http::answer::json_page;
-use hanse_api_http::body::{Answer, Body, BodyError};
-use hanse_api_http::federation::envelope::{all_headers, carried_answer};
-use hanse_api_http::federation::{Carried, CarryError, Purpose};
+use hanse_api_http::body::{Body, BodyError, Response};
+use hanse_api_http::federation::envelope::{all_headers, forwarded_response};
+use hanse_api_http::federation::{ForwardError, ForwardedRequest, Purpose};
 use hanse_api_http::request::{Request, Target};
-use hanse_api_http::status::Failure;
+use hanse_api_http::response::json_page;
+use hanse_api_http::status::ApiError;
 use hanse_api_mount::object::Mount;
 use hanse_api_mount::presence::Presence;
 use hanse_api_mount::tunnel::SendError;
 use hanse_api_mount::watch::whole_events;
 
 /// The grace period for a response in flight when the daemon stops.
-const STOP_PATIENCE: Duration = Duration::from_secs(2);
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An authorized request for a mounted cluster.
-struct Entering<'a> {
+struct MountRequest<'a> {
     services: &'a Services,
-    inquiry: Inquiry<'a>,
+    authenticated: AuthenticatedRequest<'a>,
     cluster: &'a ClusterId,
     mount: Mount,
     /// The workspace, as the client names it.
@@ -51,64 +51,67 @@ struct Entering<'a> {
 ///
 /// # Errors
 /// 403: the user may not enter the workspace, or it is inactive.
-pub(super) fn role(rights: &Rights<'_>, inquiry: &Inquiry<'_>) -> Result<Option<&'static str>, Failure> {
+pub(super) fn role(
+    rights: &Rights<'_>,
+    authenticated: &AuthenticatedRequest<'_>,
+) -> Result<Option<&'static str>, ApiError> {
     if !rights.may_enter() {
-        return Err(inquiry.refused(NO_ENTRY));
+        return Err(authenticated.refused(NO_ENTRY));
     }
-    if inquiry.request.rest != MOUNT_PAGE {
-        rights.expect_active(&Action::of(&inquiry.request))?;
+    if authenticated.request.rest != MOUNT_PAGE {
+        rights.expect_active(&Action::of(&authenticated.request))?;
     }
     Ok(ROLES.into_iter().rfind(|role| rights.has_role(role)))
 }
 
 /// The response to another daemon when this one holds no tunnel and has done nothing.
-pub(super) fn not_here() -> Answer {
-    let mut answer = Answer::new(Body::empty());
-    *answer.status_mut() = StatusCode::MISDIRECTED_REQUEST;
-    answer
+pub(super) fn not_here() -> Response {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::MISDIRECTED_REQUEST;
+    response
 }
 
-pub(super) async fn answer(
+pub(super) async fn respond(
     services: &Services,
-    mut inquiry: Inquiry<'_>,
+    mut authenticated: AuthenticatedRequest<'_>,
     cluster: &ClusterId,
-) -> Result<Answer, Failure> {
-    let Request { target: Target::Cluster(path), rest, raw_query, .. } = &inquiry.request else {
-        return Err(Failure::NoSuchPath);
+) -> Result<Response, ApiError> {
+    let Request { target: Target::Cluster(path), rest, raw_query, .. } = &authenticated.request else {
+        return Err(ApiError::NoSuchPath);
     };
     if rest == MOUNT_PAGE {
         return Ok(json_page(json!({"cluster": cluster}).to_string().into()));
     }
     if !stays_below(rest) {
-        return Err(Failure::BadRequest("the path must not hold `..`".to_owned()));
+        return Err(ApiError::BadRequest("the path must not hold `..`".to_owned()));
     }
     let path = path.as_str().to_owned();
-    if inactive::is_deleted(&services.federation.local().view(), cluster) {
-        return Err(inquiry.refused("the workspace is being deleted"));
+    if inactive::is_deleted(&services.federation.local().read_local(), cluster) {
+        return Err(authenticated.refused("the workspace is being deleted"));
     }
-    let mount = match Mount::of(&services.federation.local().view(), cluster) {
+    let mount = match Mount::of(&services.federation.local().read_local(), cluster) {
         Ok(mount) => mount,
-        Err(_) if inquiry.carried => return Ok(not_here()),
+        Err(_) if authenticated.forwarded => return Ok(not_here()),
         Err(why) => return Err(away(&path, &why)),
     };
-    let seat = services.seats.take(cluster, &shown_name(&inquiry.user, cluster))?;
+    let permit = services.concurrency.take(cluster, &shown_name(&authenticated.user, cluster))?;
     let target = if raw_query.is_empty() { rest.clone() } else { format!("{rest}?{raw_query}") };
-    let is_watch = Request::parse(&inquiry.method, rest, raw_query).is_ok_and(|request| request.is_watch());
-    inquiry.headers = passing(&inquiry.headers);
-    inquiry.headers.remove(CONTENT_LENGTH);
-    let body = inquiry.body.read().await?;
-    let entering = Entering { services, inquiry, cluster, mount, path, target, body, is_watch };
-    let answer = match entering.here().await? {
-        Some(answer) => answer,
-        None if entering.inquiry.carried => return Ok(not_here()),
+    let is_watch = Request::parse(&authenticated.method, rest, raw_query).is_ok_and(|request| request.is_watch());
+    authenticated.headers = passing(&authenticated.headers);
+    authenticated.headers.remove(CONTENT_LENGTH);
+    let body = authenticated.body.read().await?;
+    let entering = MountRequest { services, authenticated, cluster, mount, path, target, body, is_watch };
+    let response = match entering.here().await? {
+        Some(response) => response,
+        None if entering.authenticated.forwarded => return Ok(not_here()),
         None => entering.elsewhere().await?,
     };
-    Ok(entering.finished(answer).map(|body| body.holding(seat)))
+    Ok(entering.finished(response).map(|body| body.holding(permit)))
 }
 
-impl Entering<'_> {
+impl MountRequest<'_> {
     /// Sends the request through a local tunnel. Returns `None` if none accepts it.
-    async fn here(&self) -> Result<Option<Answer>, Failure> {
+    async fn here(&self) -> Result<Option<Response>, ApiError> {
         // The second attempt is for an agent process that has replaced the first.
         for _ in 0..2 {
             let Some(tunnel) = self.services.tunnels.best(&self.mount.agent.id, &self.mount.name) else { break };
@@ -120,11 +123,11 @@ impl Entering<'_> {
                 }
             };
             match tunnel.send(self.for_agent().await?, given_up).await {
-                Ok(answer) if self.is_watch => {
-                    return self.located(answer.map(|body| body.until(tunnel.lost()))).map(Some);
+                Ok(response) if self.is_watch => {
+                    return self.located(response.map(|body| body.until(tunnel.lost()))).map(Some);
                 }
-                Ok(answer) => return self.located(answer).map(Some),
-                Err(SendError::Unanswered) if !self.can_be_repeated() => return Err(self.unanswered()),
+                Ok(response) => return self.located(response).map(Some),
+                Err(SendError::NoResponse) if !self.can_be_repeated() => return Err(self.no_response()),
                 Err(_) => {}
             }
         }
@@ -132,25 +135,25 @@ impl Entering<'_> {
     }
 
     /// Tries the daemons of the agent's regions in turn, starting with the one that served last.
-    async fn elsewhere(&self) -> Result<Answer, Failure> {
+    async fn elsewhere(&self) -> Result<Response, ApiError> {
         let (Services { federation, tunnels, .. }, agent) = (self.services, &self.mount.agent);
         let (mut daemons, last) = (federation.daemons(&agent.regions), tunnels.holders.get(&agent.id));
         daemons.sort_by_key(|(_, daemon)| Some(*daemon) != last);
         for (region, daemon) in daemons {
-            let request = Carried {
-                method: self.inquiry.method.to_string(),
+            let request = ForwardedRequest {
+                method: self.authenticated.method.to_string(),
                 target: format!("/clusters/{}{}", self.path, self.target),
-                headers: all_headers(&self.inquiry.headers),
+                headers: all_headers(&self.authenticated.headers),
                 body: self.body.clone(),
-                proof: self.inquiry.proof.clone(),
+                credentials: self.authenticated.credentials.clone(),
                 purpose: Purpose::Plain,
             };
-            match federation.carry_to((region, daemon), request).await {
-                Ok(answer) if answer.status != StatusCode::MISDIRECTED_REQUEST => {
+            match federation.forward_to((region, daemon), request).await {
+                Ok(response) if response.status != StatusCode::MISDIRECTED_REQUEST => {
                     tunnels.holders.put(agent.id.clone(), daemon);
-                    return Ok(carried_answer(answer));
+                    return Ok(forwarded_response(response));
                 }
-                Err(CarryError::Unknown { .. }) if !self.can_be_repeated() => return Err(self.unanswered()),
+                Err(ForwardError::Unknown { .. }) if !self.can_be_repeated() => return Err(self.no_response()),
                 _ => {}
             }
         }
@@ -159,60 +162,62 @@ impl Entering<'_> {
     }
 
     /// Builds the agent's request, with headers for the user and role. The home decides the role while it is reachable.
-    async fn for_agent(&self) -> Result<http::Request<Full<Bytes>>, Failure> {
-        let Inquiry { user, method, headers, .. } = &self.inquiry;
+    async fn for_agent(&self) -> Result<http::Request<Full<Bytes>>, ApiError> {
+        let AuthenticatedRequest { user, method, headers, .. } = &self.authenticated;
         let role = match user.is_administrator() {
             true => ROLES.last().copied(),
-            false => self.services.policies.decide(self.cluster, user, |rights| role(rights, &self.inquiry)).await?,
+            false => {
+                self.services.policies.decide(self.cluster, user, |rights| role(rights, &self.authenticated)).await?
+            }
         };
         let name = shown_name(user, self.cluster);
         // Header values lose surrounding spaces, which would turn one user name into another.
         let name = HeaderValue::from_str(&name).ok().filter(|_| name.trim() == name);
-        let name = name.ok_or_else(|| self.inquiry.refused("this name cannot be passed to a cluster"))?;
+        let name = name.ok_or_else(|| self.authenticated.refused("this name cannot be passed to a cluster"))?;
         let built = http::Request::builder()
             .method(method)
             .uri(&self.target)
             .header(CLUSTER, &self.mount.name)
             .header(USER, name);
         let mut built =
-            built.body(Full::new(self.body.clone())).map_err(|error| Failure::BadRequest(error.to_string()))?;
+            built.body(Full::new(self.body.clone())).map_err(|error| ApiError::BadRequest(error.to_string()))?;
         built.headers_mut().extend(headers.clone());
         built.headers_mut().extend(role.map(|role| (ROLE, HeaderValue::from_static(role))));
         Ok(built)
     }
 
     /// Keeps a redirect inside the cluster. Clients follow one with their credentials for Hanse (as in CVE-2022-3172).
-    fn located(&self, mut answer: Answer) -> Result<Answer, Failure> {
-        let Some(location) = answer.headers_mut().remove(LOCATION) else { return Ok(answer) };
+    fn located(&self, mut response: Response) -> Result<Response, ApiError> {
+        let Some(location) = response.headers_mut().remove(LOCATION) else { return Ok(response) };
         let inside = location.to_str().ok().filter(|location| stays_below(location));
         match inside.and_then(|location| format!("/clusters/{}{location}", self.path).try_into().ok()) {
-            Some(location) => drop(answer.headers_mut().insert(LOCATION, location)),
-            None if answer.status().is_redirection() => {
-                return Err(Failure::ForbiddenPath(format!(
+            Some(location) => drop(response.headers_mut().insert(LOCATION, location)),
+            None if response.status().is_redirection() => {
+                return Err(ApiError::ForbiddenPath(format!(
                     "cluster {} redirects to a place outside of it",
                     self.path
                 )));
             }
             None => {}
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Ends the response when the daemon stops, or when the workspace becomes inactive or is deleted. A watch ends
     /// cleanly. Any other body ends with an error, so that it does not look complete.
-    fn finished(&self, answer: Answer) -> Answer {
+    fn finished(&self, response: Response) -> Response {
         let mut closing = self.services.closing.subscribe();
         let closed = async move { drop(closing.wait_for(|closing| *closing).await) };
         let offline =
             inactive::ended(Arc::clone(self.services.federation.local()), self.cluster.clone(), inactive::is_deleted);
-        match answer.status() {
-            StatusCode::OK if self.is_watch => whole_events(answer).map(|body| body.until(closed).until(offline)),
-            StatusCode::SWITCHING_PROTOCOLS => answer.map(|body| body.until(closed).until(offline)),
-            _ => answer.map(|body| {
+        match response.status() {
+            StatusCode::OK if self.is_watch => whole_events(response).map(|body| body.until(closed).until(offline)),
+            StatusCode::SWITCHING_PROTOCOLS => response.map(|body| body.until(closed).until(offline)),
+            _ => response.map(|body| {
                 let mut chunks = body.into_data_stream().take_until(Box::pin(async {
                     let why = tokio::select! {
                         () = offline => "the workspace is inactive or deleted",
-                        () = closed.then(|()| tokio::time::sleep(STOP_PATIENCE)) => "the server is shutting down",
+                        () = closed.then(|()| tokio::time::sleep(STOP_TIMEOUT)) => "the server is shutting down",
                     };
                     Err(BodyError(why.to_owned()))
                 }));
@@ -225,19 +230,20 @@ impl Entering<'_> {
 
     /// Whether the request is safe to retry. An upgrade runs a command, whatever its method.
     fn can_be_repeated(&self) -> bool {
-        matches!(self.inquiry.method, Method::GET | Method::HEAD) && !self.inquiry.headers.contains_key(UPGRADE)
+        matches!(self.authenticated.method, Method::GET | Method::HEAD)
+            && !self.authenticated.headers.contains_key(UPGRADE)
     }
 
-    fn unanswered(&self) -> Failure {
+    fn no_response(&self) -> ApiError {
         let path = &self.path;
-        Failure::Timeout(format!(
+        ApiError::Timeout(format!(
             "the way to cluster {path} broke: the change may have happened or may still happen; read before trying again"
         ))
     }
 }
 
-fn away(path: &str, why: &str) -> Failure {
-    Failure::OutOfReach(format!("cluster {path} is out of reach: {why}"))
+fn away(path: &str, why: &str) -> ApiError {
+    ApiError::OutOfReach(format!("cluster {path} is out of reach: {why}"))
 }
 
 /// The user name that the cluster sees. Tenants choose the names of their workspaces' own users, so these names are

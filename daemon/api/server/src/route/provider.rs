@@ -13,29 +13,27 @@ use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
 
+use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::inactive;
-use crate::route::inquiry::Inquiry;
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::impersonation;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
 use hanse_api_export::offer::Offer;
-use hanse_api_export::{claims, definition, maximum};
+use hanse_api_export::{claims, crd, maximum};
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
-use hanse_api_http::status::{Failure, Subject, qualified};
-use hanse_api_kinds::binding::{
-    Binding, Claim, EXPORT_LABEL, Reach, definition_by_identity, definition_key, definitions_scope, hashed,
-};
+use hanse_api_http::status::{ApiError, Subject, qualified};
+use hanse_api_kinds::binding::{Binding, Claim, EXPORT_LABEL, Reach, crd_by_identity, crd_key, crds_scope, hashed};
 use hanse_api_kinds::catalogue::Catalogue;
-use hanse_api_kinds::definitions::Found;
+use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::permission_claim::claimable;
 use hanse_api_publication::excerpt;
 
 /// The documents or the resource that a provider's request is served from.
-pub(crate) enum Opened {
+pub(crate) enum ProviderTarget {
     Documents(Arc<Catalogue>),
-    Resource(Found, Box<Claim>),
+    Resource(ServedKind, Box<Claim>),
 }
 
 /// A user who has the request's verb on `apiexports/content`.
@@ -48,13 +46,19 @@ pub(super) struct Provider {
 
 impl Provider {
     /// Authorizes the provider. Impersonation is checked in the export's workspace.
-    pub(super) async fn of(services: &Services, inquiry: &Inquiry<'_>, wanted: Option<&User>) -> Result<Self, Failure> {
-        let export @ (cluster, name) = inquiry.request.export.as_ref().ok_or(Failure::NoSuchPath)?;
-        let (asked, sender) = (Action::of(&inquiry.request), &inquiry.user);
+    pub(super) async fn of(
+        services: &Services,
+        authenticated: &AuthenticatedRequest<'_>,
+        desired: Option<&User>,
+    ) -> Result<Self, ApiError> {
+        let export @ (cluster, name) = authenticated.request.export.as_ref().ok_or(ApiError::NoSuchPath)?;
+        let (asked, sender) = (Action::of(&authenticated.request), &authenticated.user);
         let content = |verb| Action { subresource: "content", ..Action::new(verb, GROUP, "apiexports", name) };
         let decide = |rights: &Rights<'_>| {
-            let user = wanted
-                .map_or_else(|| Ok(Arc::clone(sender)), |wanted| impersonation::assume(rights, wanted).map(Arc::new))?;
+            let user = desired.map_or_else(
+                || Ok(Arc::clone(sender)),
+                |desired| impersonation::assume(rights, desired).map(Arc::new),
+            )?;
             let [may, creates] =
                 [asked.verb, "create"].map(|verb| Rights::of(&user, rights.policy).grant(&content(verb)));
             match may {
@@ -72,54 +76,54 @@ impl Provider {
     pub(super) async fn open(
         &self,
         services: &Services,
-        inquiry: &mut Inquiry<'_>,
+        authenticated: &mut AuthenticatedRequest<'_>,
         consumer: Option<&ClusterId>,
-    ) -> Result<Opened, Failure> {
+    ) -> Result<ProviderTarget, ApiError> {
         let (home, (cluster, name)) = (services.federation.local(), &self.export);
-        inquiry.user = Arc::clone(&self.user);
-        let mut state = home.read().await?;
+        authenticated.user = Arc::clone(&self.user);
+        let mut state = home.read_linearizable().await?;
         if !Offer::find(services, &state, cluster, name)
             .is_some_and(|offer| offer.resources().all(|resource| state.get(&resource.key).is_some()))
         {
-            definition::catch_up(services, &self.user, cluster, name).await?;
-            state = home.read().await?;
+            crd::catch_up(services, &self.user, cluster, name).await?;
+            state = home.read_linearizable().await?;
         }
         let offer = Offer::find(services, &state, cluster, name)
             .filter(|_| !inactive::is_emptied(&state, cluster))
-            .ok_or_else(|| Failure::NotFound(Subject::new(GROUP, "apiexports", name)))?;
-        let (action, id) = (Action::of(&inquiry.request), offer.id());
+            .ok_or_else(|| ApiError::NotFound(Subject::new(GROUP, "apiexports", name)))?;
+        let (action, id) = (Action::of(&authenticated.request), offer.id());
         let refused = |why: &str| action.refused(&self.user.name, &format!("{DENIED}: {why}"));
-        let all = consumer.map(|consumer| services.definitions.bindings(&state, consumer)).unwrap_or_default();
+        let all = consumer.map(|consumer| services.crds.bindings(&state, consumer)).unwrap_or_default();
         let bindings: Vec<&Binding> = all.iter().filter(|binding| binding.export == id).collect();
         if consumer.is_some() && bindings.is_empty() {
             return Err(refused("the workspace does not bind the export"));
         }
         let scope = Scope { services, state: &state, offer: &offer, consumer, bindings };
-        let path = match &inquiry.request.kind {
+        let path = match &authenticated.request.kind {
             RequestKind::Resource(path) => path,
             RequestKind::Discovery(_) | RequestKind::OpenApi(_) => {
-                return Ok(Opened::Documents(scope.catalogue()));
+                return Ok(ProviderTarget::Documents(scope.catalogue()));
             }
-            _ => return Err(Failure::NoSuchPath),
+            _ => return Err(ApiError::NoSuchPath),
         };
         if consumer.is_none() && !matches!(path.verb, Verb::List | Verb::Watch) {
-            return Err(Failure::MethodNotAllowed(
+            return Err(ApiError::MethodNotAllowed(
                 Subject::new(action.group, action.resource, action.name),
                 action.verb.to_owned(),
             ));
         }
-        let (found, mut claim, requirement) = scope.resource(path).ok_or(Failure::NoSuchPath)?;
+        let (found, mut claim, requirement) = scope.resource(path).ok_or(ApiError::NoSuchPath)?;
         if !claim.allows(action.verb) || !matches!(action.subresource, "" | "status" | "scale") {
             return Err(refused("the export does not claim this, or the workspace has not accepted it"));
         }
-        if let Some(definition) = found.definition.as_ref().filter(|key| key.name() != id) {
-            maximum::check(services, definition, &self.user, cluster.as_str(), &action).await?;
+        if let Some(crd) = found.crd.as_ref().filter(|key| key.name() != id) {
+            maximum::check(services, crd, &self.user, cluster.as_str(), &action).await?;
         }
         if !self.creates {
             claim.verbs = vec![action.verb.to_owned()];
         }
-        requirement.iter().for_each(|requirement| inquiry.request.query.require_label(requirement));
-        Ok(Opened::Resource(found, Box::new(claim)))
+        requirement.iter().for_each(|requirement| authenticated.request.query.require_label(requirement));
+        Ok(ProviderTarget::Resource(found, Box::new(claim)))
     }
 }
 
@@ -135,9 +139,9 @@ struct Scope<'a> {
 
 impl Scope<'_> {
     /// The kind at a path, the provider's access to it, and the label selector for collection requests.
-    fn resource(&self, path: &ResourcePath) -> Option<(Found, Claim, Option<String>)> {
+    fn resource(&self, path: &ResourcePath) -> Option<(ServedKind, Claim, Option<String>)> {
         let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
-        let built_in = || by_plural(&path.group, &path.version, &path.resource).map(Found::built_in);
+        let built_in = || by_plural(&path.group, &path.version, &path.resource).map(ServedKind::built_in);
         if resource == (GROUP, "apibindings") {
             let (claim, requirement) = self.on_bindings(path)?;
             return Some((built_in()?, claim, requirement));
@@ -145,26 +149,24 @@ impl Scope<'_> {
         if resource == ("authorization.k8s.io", "selfsubjectaccessreviews") {
             return Some((built_in()?, Claim { export: id, ..with(&["create"]) }, None));
         }
-        let bound = self
-            .bindings
-            .iter()
-            .find_map(|binding| definition_key(binding.storage(&qualified(resource.0, resource.1))?, &id));
+        let bound =
+            self.bindings.iter().find_map(|binding| crd_key(binding.storage(&qualified(resource.0, resource.1))?, &id));
         let verbs: &[&str] = if bound.is_some() || self.consumer.is_none() { &["*"] } else { &[] };
         if let Some(key) =
             bound.or_else(|| Some(self.offer.resources().find(|own| (own.group, own.plural) == resource)?.key))
         {
-            return Some((self.services.definitions.at(self.state, &key, &path.version)?, with(verbs), None));
+            return Some((self.services.crds.at(self.state, &key, &path.version)?, with(verbs), None));
         }
         let Some((storage, claim, requirement)) = self.claim(path) else {
             let name = qualified(resource.0, resource.1);
             let key = self.former().into_iter().find(|key| shown_name(key.namespace()) == name)?;
-            return Some((self.services.definitions.at(self.state, &key, &path.version)?, with(verbs), None));
+            return Some((self.services.crds.at(self.state, &key, &path.version)?, with(verbs), None));
         };
         if storage == WORKSPACES {
             return Some((built_in()?, self.on_workspaces(path, claim), None));
         }
         let found = if storage.ends_with(':') {
-            self.services.definitions.at(self.state, &self.claimed(resource, &storage)?, &path.version)
+            self.services.crds.at(self.state, &self.claimed(resource, &storage)?, &path.version)
         } else {
             built_in()
         };
@@ -225,7 +227,7 @@ impl Scope<'_> {
                 let (id, mut by_consumer) = (self.offer.id(), BTreeMap::new());
                 let (label, all) = (hashed(&id), excerpt::scope(BINDINGS, None));
                 for (key, _) in self.state.list(&all, None).filter(|(_, own)| own.label(EXPORT_LABEL) == Some(&label)) {
-                    let bindings = self.services.definitions.bindings(self.state, &key.cluster());
+                    let bindings = self.services.crds.bindings(self.state, &key.cluster());
                     let mut claims = bindings.iter().filter(|own| own.export == id).flat_map(|own| &own.claims);
                     let accepted = claims.find(|claim| claim.storage == WORKSPACES && claim.allows("list"));
                     by_consumer.extend(accepted.map(|claim| (key.cluster_str().to_owned(), claim.clone())));
@@ -242,7 +244,7 @@ impl Scope<'_> {
         if self.consumer.is_some() {
             return Vec::new();
         }
-        let (offer, id, all) = (self.offer, self.offer.id(), definitions_scope());
+        let (offer, id, all) = (self.offer, self.offer.id(), crds_scope());
         let end = storage_name(("", ""), offer.identity(), offer.origin.cluster.as_str());
         let offered = offer.resources().map(|resource| (resource.group, resource.plural));
         let present: BTreeSet<String> = offered
@@ -262,18 +264,16 @@ impl Scope<'_> {
     /// The bound CRD of another export's resource.
     fn claimed(&self, resource: (&str, &str), start: &str) -> Option<Key> {
         match self.consumer {
-            Some(cluster) => self
-                .services
-                .definitions
-                .key(self.state, cluster, resource)
-                .filter(|key| key.namespace().starts_with(start)),
-            None => definition_by_identity(self.state, start),
+            Some(cluster) => {
+                self.services.crds.key(self.state, cluster, resource).filter(|key| key.namespace().starts_with(start))
+            }
+            None => crd_by_identity(self.state, start),
         }
     }
 
     fn catalogue(&self) -> Arc<Catalogue> {
         let mut keys: Vec<Key> = match self.consumer {
-            Some(_) => self.bindings.iter().flat_map(|binding| binding.definitions()).collect(),
+            Some(_) => self.bindings.iter().flat_map(|binding| binding.crds()).collect(),
             None => self.offer.resources().map(|resource| resource.key).chain(self.former()).collect(),
         };
         let mut kinds: Vec<Arc<Kind>> = KINDS.iter().filter(|kind| kind.plural == "apibindings").cloned().collect();
@@ -285,9 +285,9 @@ impl Scope<'_> {
                 false => kinds.extend(claimable(resource).cloned()),
             }
         }
-        let definitions = &self.services.definitions;
-        let bindings = self.consumer.map(|consumer| definitions.bindings(self.state, consumer)).unwrap_or_default();
-        definitions.catalogue_of(self.state, &keys, &bindings, Some(&kinds))
+        let crds = &self.services.crds;
+        let bindings = self.consumer.map(|consumer| crds.bindings(self.state, consumer)).unwrap_or_default();
+        crds.catalogue_of(self.state, &keys, &bindings, Some(&kinds))
     }
 }
 

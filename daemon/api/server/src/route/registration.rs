@@ -12,13 +12,13 @@ use hanse_tunnel::message::{CLUSTERS_MAX, Registered, Registration};
 use serde_json::{Value, json};
 
 use crate::route::agent;
-use crate::route::inquiry::Inquiry;
+use crate::route::authenticated_request::AuthenticatedRequest;
 use hanse_api_authn::certificate::scoped;
 use hanse_api_context::services::Services;
-use hanse_api_http::answer::json_page;
-use hanse_api_http::body::Answer;
-use hanse_api_http::federation::{Proof, Purpose};
-use hanse_api_http::status::Failure;
+use hanse_api_http::body::Response;
+use hanse_api_http::federation::{ClientCredentials, Purpose};
+use hanse_api_http::response::json_page;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::draft;
 use hanse_api_mount::object::{self, API_VERSION, Agent, OWNER_ANNOTATION};
@@ -38,39 +38,39 @@ pub(super) struct Write {
     pub(super) purpose: Purpose,
 }
 
-pub(super) async fn register<F: Future<Output = Result<(), Failure>>>(
+pub(super) async fn register<F: Future<Output = Result<(), ApiError>>>(
     services: &Services,
-    inquiry: &mut Inquiry<'_>,
+    authenticated: &mut AuthenticatedRequest<'_>,
     cluster: &ClusterId,
     write: impl Fn(Write) -> F,
-) -> Result<Answer, Failure> {
-    let Registration { request, clusters } =
-        serde_json::from_slice(&inquiry.body.read().await?).map_err(|error| Failure::BadRequest(error.to_string()))?;
+) -> Result<Response, ApiError> {
+    let Registration { request, clusters } = serde_json::from_slice(&authenticated.body.read().await?)
+        .map_err(|error| ApiError::BadRequest(error.to_string()))?;
     if clusters.len() > CLUSTERS_MAX {
-        return Err(Failure::BadRequest(format!("an agent offers at most {CLUSTERS_MAX} clusters: run a second one")));
+        return Err(ApiError::BadRequest(format!("an agent offers at most {CLUSTERS_MAX} clusters: run a second one")));
     }
-    let state = services.federation.local().read().await?;
-    let agent = agent::proved(services, &state, cluster, &inquiry.request, &inquiry.proof)?;
+    let state = services.federation.local().read_linearizable().await?;
+    let agent = agent::proved(services, &state, cluster, &authenticated.request, &authenticated.credentials)?;
     let name = agent::user(&agent).name;
     let key_hash = scoped::requested_key(request.as_bytes(), &name)
-        .ok_or_else(|| Failure::BadRequest(format!("send a signing request whose subject is CN={name} alone")))?;
+        .ok_or_else(|| ApiError::BadRequest(format!("send a signing request whose subject is CN={name} alone")))?;
     let now_s = services.clock.wall_ms() / 1_000;
     let valid_s = now_s.saturating_sub(SKEW_SECONDS)..now_s + CERTIFICATE_SECONDS;
     let certificate =
-        scoped::issue(services.expect_issuer()?, cluster, request.as_bytes(), valid_s).map_err(Failure::BadRequest)?;
+        scoped::issue(services.expect_issuer()?, cluster, request.as_bytes(), valid_s).map_err(ApiError::BadRequest)?;
     let is_unused = agent.object["status"]["tokenHash"] != agent.object["spec"]["tokenHash"];
-    match inquiry.proof {
-        Proof::Token(_) if is_unused => join(services, &state, &agent, &key_hash).await?,
-        _ if key_hash != agent.id.key_hash => return Err(Failure::Unauthorized),
+    match authenticated.credentials {
+        ClientCredentials::Token(_) if is_unused => join(services, &state, &agent, &key_hash).await?,
+        _ if key_hash != agent.id.key_hash => return Err(ApiError::Unauthorized),
         _ => {}
     }
     let mut refused = BTreeMap::new();
     for name in clusters {
         let offered = async {
-            for step in steps(&state, &agent, &name, new_id(services)?).map_err(Failure::BadRequest)? {
+            for step in steps(&state, &agent, &name, new_id(services)?).map_err(ApiError::BadRequest)? {
                 write(step).await?;
             }
-            Ok::<_, Failure>(())
+            Ok::<_, ApiError>(())
         };
         if let Err(failure) = offered.await {
             refused.insert(name, failure.message());
@@ -82,9 +82,9 @@ pub(super) async fn register<F: Future<Output = Result<(), Failure>>>(
 }
 
 /// Consumes the invitation. Afterwards only this key authenticates the agent.
-async fn join(services: &Services, state: &State, agent: &Agent, key_hash: &str) -> Result<(), Failure> {
-    let key = Key::new(AGENTS, &agent.id.cluster, "", &agent.id.name).or(Err(Failure::Unauthorized))?;
-    let (mut object, revision) = (agent.object.clone(), state.get(&key).ok_or(Failure::Unauthorized)?.revision());
+async fn join(services: &Services, state: &State, agent: &Agent, key_hash: &str) -> Result<(), ApiError> {
+    let key = Key::new(AGENTS, &agent.id.cluster, "", &agent.id.name).or(Err(ApiError::Unauthorized))?;
+    let (mut object, revision) = (agent.object.clone(), state.get(&key).ok_or(ApiError::Unauthorized)?.revision());
     object["status"] = json!({"keyHash": key_hash, "tokenHash": object["spec"]["tokenHash"]});
     let (preconditions, operations) =
         (vec![Precondition::At(key.clone(), revision)], vec![Operation::Put(key, draft(&object)?)]);
@@ -95,7 +95,7 @@ async fn join(services: &Services, state: &State, agent: &Agent, key_hash: &str)
         .await?
     {
         Outcome::Done { .. } => Ok(()),
-        Outcome::Refused(refusal) => Err(Failure::Unavailable(refusal.to_string())),
+        Outcome::Refused(refusal) => Err(ApiError::Unavailable(refusal.to_string())),
     }
 }
 

@@ -8,14 +8,14 @@ use bytes::Bytes;
 use crate::route::authorization::is_for_home;
 use crate::route::{agent, inactive};
 use hanse_api_authn::token::account::confirm;
-use hanse_api_authn::token::{Bearer, Refused};
+use hanse_api_authn::token::{Bearer, TokenError};
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
-use hanse_api_http::federation::locate::{Located, locate, look};
-use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
+use hanse_api_http::federation::locate::{ClusterLocation, locate, look};
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, Secret};
 use hanse_api_http::request::{ClusterText, Request, RequestKind, Target};
-use hanse_api_http::status::Failure;
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::MARKED_INACTIVE;
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::SERVICE_ACCOUNTS;
@@ -29,8 +29,8 @@ pub(crate) async fn user(
     services: &Services,
     bearer: &Bearer,
     request: &mut Request,
-    proof: &Proof,
-) -> Result<Arc<User>, Failure> {
+    credentials: &ClientCredentials,
+) -> Result<Arc<User>, ApiError> {
     let own = ClusterText::new(bearer.cluster().as_str())?;
     match (&request.target, &request.kind) {
         // These pages are the same for every user.
@@ -40,21 +40,21 @@ pub(crate) async fn user(
         _ => {}
     }
     let home = services.federation.local();
-    let origin = locate(&**home, &own).await?.ok_or(Failure::Unauthorized)?;
-    if inactive::is_offline(&home.view(), &origin.cluster) {
+    let origin = locate(&**home, &own).await?.ok_or(ApiError::Unauthorized)?;
+    if inactive::is_offline(&home.read_local(), &origin.cluster) {
         return Err(Action::of(request).refused(&bearer.user().name, MARKED_INACTIVE));
     }
     if origin.group == *home.group() {
         confirm(home, bearer, services.clock.wall_ms()).await?.or_else(refused)?;
     } else if is_published(services, bearer, request, &origin) {
         // Only a rejection by the home overrides a lagging copy.
-        if services.policies.must_ask_home(&home.view(), &origin.group)
-            && let Err(Failure::Unauthorized) = Box::pin(vouched(services, &origin, proof)).await
+        if services.policies.must_ask_home(&home.read_local(), &origin.group)
+            && let Err(ApiError::Unauthorized) = Box::pin(vouched(services, &origin, credentials)).await
         {
-            return Err(Failure::Unauthorized);
+            return Err(ApiError::Unauthorized);
         }
-    } else if !is_carried_there(services, request, &origin).await? {
-        Box::pin(vouched(services, &origin, proof)).await?;
+    } else if !is_forwarded_there(services, request, &origin).await? {
+        Box::pin(vouched(services, &origin, credentials)).await?;
     }
     Ok(Arc::new(bearer.user()))
 }
@@ -63,36 +63,45 @@ pub(crate) async fn user(
 ///
 /// # Errors
 /// 401: the workspace does not exist, or does not accept the token.
-pub(crate) async fn of_workspace(services: &Services, token: &Secret, request: &Request) -> Result<Arc<User>, Failure> {
-    let Target::Cluster(text) = &request.target else { return Err(Failure::Unauthorized) };
-    let state = services.federation.local().view();
-    let located = look(&state, text).ok_or(Failure::Unauthorized)?;
+pub(crate) async fn of_workspace(
+    services: &Services,
+    token: &Secret,
+    request: &Request,
+) -> Result<Arc<User>, ApiError> {
+    let Target::Cluster(text) = &request.target else { return Err(ApiError::Unauthorized) };
+    let state = services.federation.local().read_local();
+    let located = look(&state, text).ok_or(ApiError::Unauthorized)?;
     if let RequestKind::Agent(..) = request.kind {
-        let invited = agent::proved(services, &state, &located.cluster, request, &Proof::Token(token.clone()))?;
+        let invited =
+            agent::proved(services, &state, &located.cluster, request, &ClientCredentials::Token(token.clone()))?;
         return Ok(Arc::new(agent::user(&invited)));
     }
-    services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(Failure::Unauthorized)
+    services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(ApiError::Unauthorized)
 }
 
 /// Whether a provider's service account is in a usable copy of its region's publications. Its controllers then do not
 /// depend on that region.
-fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin: &Located) -> bool {
+fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin: &ClusterLocation) -> bool {
     let Some((name, uid)) = bearer.unbound_account().filter(|_| request.export.is_some()) else { return false };
-    let state = services.federation.local().view();
+    let state = services.federation.local().read_local();
     let account =
         copy::key(&origin.group, SERVICE_ACCOUNTS, &origin.cluster, &name).and_then(|key| state.get(&key)?.uid());
     account.as_deref() == Some(uid) && services.policies.expect_usable(&state, &origin.group, &origin.cluster).is_ok()
 }
 
 /// Logs the reason and returns 401 without it.
-fn refused(why: Refused) -> Result<(), Failure> {
+fn refused(why: TokenError) -> Result<(), ApiError> {
     tracing::debug!(%why, "a token is refused");
-    Err(Failure::Unauthorized)
+    Err(ApiError::Unauthorized)
 }
 
 /// Whether the request will be forwarded to the token's own logical cluster, whose home then checks the account. If so,
 /// readdresses the request by id, so that a rename cannot redirect it.
-async fn is_carried_there(services: &Services, request: &mut Request, origin: &Located) -> Result<bool, Failure> {
+async fn is_forwarded_there(
+    services: &Services,
+    request: &mut Request,
+    origin: &ClusterLocation,
+) -> Result<bool, ApiError> {
     let Target::Cluster(text) = &request.target else { return Ok(false) };
     if !is_for_home(request) || locate(&**services.federation.local(), text).await?.as_ref() != Some(origin) {
         return Ok(false);
@@ -103,21 +112,26 @@ async fn is_carried_there(services: &Services, request: &mut Request, origin: &L
 
 /// Asks the home of the logical cluster to check the account, with a SelfSubjectReview. The review succeeds only if the
 /// account exists.
-async fn vouched(services: &Services, located: &Located, proof: &Proof) -> Result<(), Failure> {
-    let question = Carried {
+async fn vouched(
+    services: &Services,
+    located: &ClusterLocation,
+    credentials: &ClientCredentials,
+) -> Result<(), ApiError> {
+    let question = ForwardedRequest {
         method: "POST".to_owned(),
         target: format!("/clusters/{}/apis/authentication.k8s.io/v1/selfsubjectreviews", located.cluster),
         headers: vec![("content-type".to_owned(), "application/json".to_owned())],
         body: Bytes::from_static(br#"{"kind":"SelfSubjectReview","apiVersion":"authentication.k8s.io/v1"}"#),
-        proof: proof.clone(),
+        credentials: credentials.clone(),
         purpose: Purpose::Plain,
     };
-    let answer = services.federation.carry(&located.group, question).await;
+    let response = services.federation.forward(&located.group, question).await;
     // A review changes nothing, so it does not matter whether it arrived.
-    let answer = answer.map_err(|error| Failure::OutOfReach(format!("nobody can tell whose token it is: {error}")))?;
-    match answer.status {
+    let response =
+        response.map_err(|error| ApiError::OutOfReach(format!("nobody can tell whose token it is: {error}")))?;
+    match response.status {
         201 => Ok(()),
-        401 => Err(Failure::Unauthorized),
-        _ => Err(Failure::Unavailable(format!("the logical cluster {} cannot tell who asks", located.cluster))),
+        401 => Err(ApiError::Unauthorized),
+        _ => Err(ApiError::Unavailable(format!("the logical cluster {} cannot tell who asks", located.cluster))),
     }
 }

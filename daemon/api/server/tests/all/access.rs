@@ -2,7 +2,7 @@
 //! messages.
 
 use bytes::Bytes;
-use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, Secret};
 use serde_json::{Value, json};
 
 use crate::fixture::{MAPS, Region, synchronize};
@@ -250,20 +250,22 @@ async fn impersonation_gives_no_rights_in_other_workspaces() {
 async fn headers_of_a_proxy_name_nobody() {
     let all = tenants().await;
     let forged = [("x-remote-user", "alice"), ("x-remote-group", "system:masters")];
-    for (token, proof) in [("", Proof::Anonymous), ("bob", Proof::Token(Secret::new("bob")))] {
+    for (token, credentials) in
+        [("", ClientCredentials::Anonymous), ("bob", ClientCredentials::Token(Secret::new("bob")))]
+    {
         all[1].by_with(token, &format!("GET {ACME}{MAPS}"), &forged, &Value::Null).await.expect(403);
         for headers in [&forged[..], &[("impersonate-user", "alice")]] {
-            let carried = Carried {
+            let forwarded = ForwardedRequest {
                 method: "GET".to_owned(),
                 target: format!("{ACME}{MAPS}"),
                 headers: headers.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
                 body: Bytes::new(),
-                proof: proof.clone(),
+                credentials: credentials.clone(),
                 purpose: Purpose::Plain,
             };
             let version = if headers.len() == 1 { 2 } else { 1 };
-            assert_eq!(carried.encode_head().unwrap()[0], version, "an older home must not run it as the sender");
-            assert_eq!(all[0].carried(carried).await.status, 403);
+            assert_eq!(forwarded.encode_head().unwrap()[0], version, "an older home must not run it as the sender");
+            assert_eq!(all[0].forwarded(forwarded).await.status, 403);
         }
     }
 }

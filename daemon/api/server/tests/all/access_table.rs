@@ -95,7 +95,7 @@ async fn every_relation_may_what_kubernetes_and_kcp_document_and_no_more() {
                     let line = format!("{method} {place}{resource}{end}");
                     for (region, name) in all.iter().zip(["eu", "us"]) {
                         let request = request(&line, &[("authorization", &bearer)], "");
-                        let status = region.api.answer(request, None).await.status().as_u16();
+                        let status = region.api.respond(request, None).await.status().as_u16();
                         let allowed = right == 'w' || right == 'r' && reads;
                         let expected: &[u16] = if allowed { &[200, 400, 404, 405, 415] } else { &[403] };
                         assert!(expected.contains(&status), "{relation:?} at {name}: {line}: {status}");

@@ -23,11 +23,11 @@ impl Log {
     async fn of(region: &Region, omitted: &str, overflow: Overflow) -> Self {
         let status = Arc::new(AtomicU16::new(200));
         let code = Arc::clone(&status);
-        let answer: Answering = Arc::new(move |list| {
+        let response: Answering = Arc::new(move |list| {
             let status = if list.to_string().contains("/indigestible") { 413 } else { code.load(Ordering::Relaxed) };
             Box::pin(std::future::ready((status, Vec::new(), "".into())))
         });
-        let hook = Hook::start(Certificate::Server, true, answer).await;
+        let hook = Hook::start(Certificate::Server, true, response).await;
         let rules = format!("omitManagedFields: true\nrules: [{{level: RequestResponse, omitStages: [{omitted}]}}]");
         let policy = Policy::parse(&format!("apiVersion: audit.k8s.io/v1\nkind: Policy\n{rules}")).unwrap();
         let sink = Box::new(Webhook::new(Endpoint::of(&hook.client_config()).unwrap()));
@@ -131,8 +131,8 @@ async fn events_outlast_a_failing_webhook_within_the_limit_of_the_queue() {
         let log = Log::of(&region, "", overflow).await;
         let long = format!("{MAPS}/a?x={}", "x".repeat(16_000));
         region.get(&long).await.expect(404);
-        for (answer, sent) in [(500, 2), (200, 2), (200, 0)] {
-            assert_eq!(log.events(answer).await.len(), sent);
+        for (response, sent) in [(500, 2), (200, 2), (200, 0)] {
+            assert_eq!(log.events(response).await.len(), sent);
         }
         for _ in 0..1_100 {
             region.get(&long).await;

@@ -10,10 +10,10 @@ use crate::fixture::{MAPS, Region, region, request};
 
 const YAML: (&str, &str) = ("content-type", "application/yaml");
 const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
-fn definition(spec: &Value) -> Value {
+fn crd(spec: &Value) -> Value {
     json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": {"name": "cats.zoo.example.com"},
@@ -130,10 +130,10 @@ async fn typed_clients_read_protobuf() {
 
 /// The frames of a watch: each a length of four bytes and a `WatchEvent`.
 async fn frames(region: &Region, line: &str, accept: &str, count: usize) -> Vec<Vec<u8>> {
-    let answer = region.api.answer(request(line, &[("accept", accept)], ""), None).await;
-    assert_eq!(answer.status(), 200);
-    assert_eq!(answer.headers()["content-type"], "application/vnd.kubernetes.protobuf;stream=watch");
-    let (mut body, mut bytes, mut frames) = (BodyStream::new(answer.into_body()), Vec::new(), Vec::new());
+    let response = region.api.respond(request(line, &[("accept", accept)], ""), None).await;
+    assert_eq!(response.status(), 200);
+    assert_eq!(response.headers()["content-type"], "application/vnd.kubernetes.protobuf;stream=watch");
+    let (mut body, mut bytes, mut frames) = (BodyStream::new(response.into_body()), Vec::new(), Vec::new());
     while frames.len() < count {
         bytes.extend_from_slice(&body.next().await.unwrap().unwrap().into_data().unwrap());
         while let Some((length, rest)) = bytes.split_first_chunk::<4>() {
@@ -174,7 +174,7 @@ async fn informers_watch_in_protobuf() {
 #[tokio::test]
 async fn custom_resources_are_text_and_their_metadata_may_be_protobuf() {
     let region = region();
-    region.post(DEFINITIONS, &definition(&spec())).await.expect(201);
+    region.post(CRDS, &crd(&spec())).await.expect(201);
     let cats = "/apis/zoo.example.com/v1/namespaces/default/cats";
     let text = "apiVersion: zoo.example.com/v1\nkind: Cat\nmetadata: {name: tom}\nspec: {lives: 9}\n";
     let made = region.send(&format!("POST {cats}"), &[YAML], text).await.expect(201);
@@ -209,7 +209,7 @@ fn group<'a>(list: &'a Value, name: &str) -> Option<&'a Value> {
 async fn a_definition_is_told_of_at_once_and_no_longer_than_it_is_there() {
     let region = region();
     assert!(group(&discovered(&region).await, "zoo.example.com").is_none());
-    region.post(DEFINITIONS, &definition(&spec())).await.expect(201);
+    region.post(CRDS, &crd(&spec())).await.expect(201);
     let list = discovered(&region).await;
     let cats = &group(&list, "zoo.example.com").unwrap()["versions"][0]["resources"][0];
     assert_eq!(
@@ -231,8 +231,8 @@ async fn a_definition_is_told_of_at_once_and_no_longer_than_it_is_there() {
     // New content gets a new URL, to which the old one leads.
     let mut other = spec();
     other["properties"]["color"]["description"] = json!("of the eyes");
-    let changed = json!({"spec": {"versions": definition(&other)["spec"]["versions"]}});
-    region.merge(&format!("{DEFINITIONS}/cats.zoo.example.com"), &changed).await.expect(200);
+    let changed = json!({"spec": {"versions": crd(&other)["spec"]["versions"]}});
+    region.merge(&format!("{CRDS}/cats.zoo.example.com"), &changed).await.expect(200);
     let moved = region.get(&url).await;
     assert_eq!(moved.status, 301);
     let target = url.replace(url.rsplit('/').next().unwrap(), moved.header("location"));
@@ -244,12 +244,12 @@ async fn a_definition_is_told_of_at_once_and_no_longer_than_it_is_there() {
 async fn nobody_defines_kinds_in_the_groups_of_kcps_own() {
     let region = region();
     for (group, status) in [("apis.kcp.io", 403), ("cache.apis.kcp.io", 403), ("contrib.kcp.io", 201)] {
-        let mut object = definition(&spec());
+        let mut object = crd(&spec());
         object["metadata"]["name"] = json!(format!("cats.{group}"));
         object["spec"]["group"] = json!(group);
         for master in ["admin", "master"] {
             let authorization = [("authorization", &*format!("Bearer {master}"))];
-            let path = format!("POST {DEFINITIONS}?dryRun=All");
+            let path = format!("POST {CRDS}?dryRun=All");
             let reply = region.send(&path, &authorization, object.to_string()).await;
             assert_eq!(reply.status, status, "{group} {reply:?}");
             if status == 403 {
@@ -262,7 +262,7 @@ async fn nobody_defines_kinds_in_the_groups_of_kcps_own() {
 #[tokio::test]
 async fn every_workspace_tells_of_its_own_definitions_only() {
     let region = region();
-    region.post(DEFINITIONS, &definition(&spec())).await.expect(201);
+    region.post(CRDS, &crd(&spec())).await.expect(201);
     let host = region.send("GET //apis", &[("accept", AGGREGATED)], "").await.expect(200);
     assert!(group(&host, "zoo.example.com").is_none());
     let first = discovered(&region).await;
@@ -277,15 +277,15 @@ async fn many_may_write_definitions_of_one_logical_cluster_at_the_same_time() {
     let region = region();
     region.gate.others_between.store(true, std::sync::atomic::Ordering::Relaxed);
     let made = futures_util::future::join_all((0..32).map(|number| {
-        let (region, mut object) = (&region, definition(&spec()));
+        let (region, mut object) = (&region, crd(&spec()));
         let (plural, kind) = (format!("cats{number}"), format!("Cat{number}"));
         object["metadata"]["name"] = json!(format!("{plural}.zoo.example.com"));
         object["spec"]["names"] =
             json!({"plural": plural, "singular": kind.to_lowercase(), "kind": kind, "shortNames": ["ct"]});
-        async move { region.post(DEFINITIONS, &object).await.expect(201) }
+        async move { region.post(CRDS, &object).await.expect(201) }
     }));
-    let accepted = |definition: &Value| {
-        let conditions = definition["status"]["conditions"].as_array().unwrap();
+    let accepted = |crd: &Value| {
+        let conditions = crd["status"]["conditions"].as_array().unwrap();
         conditions.iter().any(|condition| condition["type"] == "NamesAccepted" && condition["status"] == "True")
     };
     assert_eq!(made.await.iter().filter(|made| accepted(made)).count(), 1, "one has the short name that all want");

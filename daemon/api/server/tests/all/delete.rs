@@ -34,8 +34,8 @@ async fn a_deletion_is_answered_with_what_openapi_says() {
         let gone = region.delete(&format!("/api/v1/namespaces/default/{resource}/default")).await.expect(200);
         assert_eq!(gone["kind"], kind);
         let path = format!("/api/v1/namespaces/{{namespace}}/{resource}/{{name}}");
-        let answer = &document["paths"][&path]["delete"]["responses"]["200"]["content"]["application/json"];
-        assert_eq!(answer["schema"]["$ref"], format!("#/components/schemas/{schema}"));
+        let response = &document["paths"][&path]["delete"]["responses"]["200"]["content"]["application/json"];
+        assert_eq!(response["schema"]["$ref"], format!("#/components/schemas/{schema}"));
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hanse_api_egress::address::AddressRules;
 use hanse_api_egress::endpoint::Endpoint;
-use hanse_api_egress::{EGRESS_ANSWER_BYTES_MAX, Egress, EgressError, Fault, HttpsEgress, Post};
+use hanse_api_egress::{EGRESS_RESPONSE_BYTES_MAX, Egress, EgressError, Fault, HttpsEgress, Post};
 use hanse_base::id::ClusterId;
 use tokio::net::TcpListener;
 
@@ -17,14 +17,14 @@ fn local() -> HttpsEgress {
     HttpsEgress::new(AddressRules::default().with_loopback())
 }
 
-fn answering(answer: impl Fn() -> Replied + Send + Sync + 'static) -> Answering {
-    Arc::new(move |_| Box::pin(std::future::ready(answer())))
+fn answering(respond: impl Fn() -> Replied + Send + Sync + 'static) -> Answering {
+    Arc::new(move |_| Box::pin(std::future::ready(respond())))
 }
 
-fn call(url: &str, bundle: Option<&str>, patience: Duration) -> Post {
+fn call(url: &str, bundle: Option<&str>, timeout: Duration) -> Post {
     let endpoint = Arc::new(Endpoint::new(url, bundle).unwrap());
     let cluster = ClusterId::new("root").unwrap();
-    Post { endpoint, cluster, body: Bytes::from("{}"), patience, tells_patience: true }
+    Post { endpoint, cluster, body: Bytes::from("{}"), timeout, reports_timeout: true }
 }
 
 async fn post(egress: &HttpsEgress, url: &str, bundle: Option<&str>) -> Result<Bytes, EgressError> {
@@ -40,7 +40,7 @@ async fn a_webhook_is_called_on_a_kept_connection_in_either_protocol() {
             assert_eq!(post(&egress, &hook.url, Some(&hook.bundle)).await.unwrap(), "yes");
         }
         assert_eq!(*hook.connections.lock().unwrap(), 1, "h2: {h2}");
-        let quiet = Post { tells_patience: false, ..call(&hook.url, Some(&hook.bundle), Duration::from_secs(10)) };
+        let quiet = Post { reports_timeout: false, ..call(&hook.url, Some(&hook.bundle), Duration::from_secs(10)) };
         assert_eq!(egress.post(quiet).await.unwrap(), "yes");
         // In HTTP/2 the server's library puts the URL together from its parts.
         let host = if h2 { hook.url.trim_end_matches("/hook") } else { "" };
@@ -151,7 +151,7 @@ async fn an_answer_without_end_is_cut_off() {
     let hook = Hook::start(
         Certificate::Server,
         true,
-        answering(|| (200, Vec::new(), Bytes::from(vec![b'x'; EGRESS_ANSWER_BYTES_MAX + 1]))),
+        answering(|| (200, Vec::new(), Bytes::from(vec![b'x'; EGRESS_RESPONSE_BYTES_MAX + 1]))),
     )
     .await;
     let error = post(&local(), &hook.url, Some(&hook.bundle)).await.unwrap_err();

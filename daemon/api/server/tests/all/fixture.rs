@@ -13,8 +13,10 @@ use hanse_api_authn::token_file::TokenTable;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_egress::address::AddressRules;
 use hanse_api_export::reconciler::ExportReconciler;
-use hanse_api_http::body::Answer;
-use hanse_api_http::federation::{Carried, CarriedAnswer, CarryError, Federation, RegionView, Reserved};
+use hanse_api_http::body::Response;
+use hanse_api_http::federation::{
+    Federation, ForwardError, ForwardedRequest, ForwardedResponse, NameReservation, RegionView,
+};
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_server::api::{Api, ApiConfig};
@@ -25,10 +27,10 @@ use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
 use hanse_store::history::HistoryLimits;
 use hanse_store::home::{Home, HomeError};
-use hanse_store::hub::Hub;
 use hanse_store::memory::MemoryHome;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Refusal, Region as Described, Txn};
+use hanse_store::watch_hub::WatchHub;
 use http_body_util::{BodyExt, BodyStream};
 use serde_json::Value;
 
@@ -87,20 +89,20 @@ impl Home for Gate {
         self.home.group()
     }
 
-    fn view(&self) -> Arc<State> {
-        self.late.lock().unwrap().clone().unwrap_or_else(|| self.home.view())
+    fn read_local(&self) -> Arc<State> {
+        self.late.lock().unwrap().clone().unwrap_or_else(|| self.home.read_local())
     }
 
-    fn read(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+    fn read_linearizable(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
         if self.reads_fail.load(Ordering::Relaxed) {
             let error = HomeError::Unavailable { group: self.group().clone(), why: "no leader".into() };
             return Box::pin(std::future::ready(Err(error)));
         }
-        self.home.read()
+        self.home.read_linearizable()
     }
 
-    fn read_from(&self, revision: Revision, patience: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
-        self.home.read_from(revision, patience)
+    fn read_from(&self, revision: Revision, timeout: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+        self.home.read_from(revision, timeout)
     }
 
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>> {
@@ -119,7 +121,7 @@ impl Home for Gate {
         }
     }
 
-    fn hub(&self) -> &Arc<Hub> {
+    fn hub(&self) -> &Arc<WatchHub> {
         self.home.hub()
     }
 }
@@ -141,7 +143,7 @@ pub(crate) struct Link {
     /// Whether the region is cut from all others.
     pub(crate) cut: AtomicBool,
     peers: OnceLock<BTreeMap<GroupId, Peer>>,
-    pub(crate) carried: Mutex<Vec<String>>,
+    pub(crate) forwarded: Mutex<Vec<String>>,
 }
 
 struct Peer {
@@ -151,11 +153,11 @@ struct Peer {
 }
 
 impl Link {
-    fn reachable(&self, to: &GroupId) -> Result<&Peer, CarryError> {
+    fn reachable(&self, to: &GroupId) -> Result<&Peer, ForwardError> {
         let peer = self.peers.get().and_then(|peers| peers.get(to));
         let open = |peer: &&Peer| !self.cut.load(Ordering::Relaxed) && !peer.link.cut.load(Ordering::Relaxed);
         let region = RegionName::new(to.as_str()).unwrap();
-        peer.filter(open).ok_or(CarryError::Unreachable { region, why: "no link".into() })
+        peer.filter(open).ok_or(ForwardError::Unreachable { region, why: "no link".into() })
     }
 }
 
@@ -164,12 +166,12 @@ impl Federation for Link {
         Vec::new()
     }
 
-    fn carry_to(
+    fn forward_to(
         &self,
         (region, _): (RegionName, hanse_base::id::DaemonId),
-        _: Carried,
-    ) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
-        Box::pin(async { Err(CarryError::Unreachable { region, why: "it has no daemons".to_owned() }) })
+        _: ForwardedRequest,
+    ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>> {
+        Box::pin(async { Err(ForwardError::Unreachable { region, why: "it has no daemons".to_owned() }) })
     }
 
     fn local(&self) -> &Arc<dyn Home> {
@@ -192,16 +194,21 @@ impl Federation for Link {
             .collect()
     }
 
-    fn carry(&self, to: &GroupId, request: Carried) -> BoxFuture<'_, Result<CarriedAnswer, CarryError>> {
+    fn forward(
+        &self,
+        to: &GroupId,
+        request: ForwardedRequest,
+    ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>> {
         let to = to.clone();
         Box::pin(async move {
             let peer = self.reachable(&to)?.api.upgrade().expect("the region lives");
-            self.carried.lock().unwrap().push(format!("{} {}", request.method, request.target));
+            self.forwarded.lock().unwrap().push(format!("{} {}", request.method, request.target));
             let head = request.encode_head().expect("the request fits into a head");
-            let request = Carried::decode(&head, request.body).expect("a head is decoded");
-            let answer = peer.answer_carried(self.local.group(), request).await;
-            let head = answer.encode_head().expect("the answer fits into a head");
-            Ok(CarriedAnswer::decode(&head, hanse_api_http::body::Body::boxed(answer.body)).expect("a head is decoded"))
+            let request = ForwardedRequest::decode(&head, request.body).expect("a head is decoded");
+            let response = peer.serve_forwarded(self.local.group(), request).await;
+            let head = response.encode_head().expect("the answer fits into a head");
+            Ok(ForwardedResponse::decode(&head, hanse_api_http::body::Body::boxed(response.body))
+                .expect("a head is decoded"))
         })
     }
 
@@ -211,16 +218,16 @@ impl Federation for Link {
         parent: &ClusterId,
         name: &str,
         id: &ClusterId,
-    ) -> BoxFuture<'_, Result<Reserved, CarryError>> {
+    ) -> BoxFuture<'_, Result<NameReservation, ForwardError>> {
         let operation = Operation::ReserveName { parent: parent.clone(), name: name.to_owned(), id: id.clone() };
         let home = self.reachable(at).map(|peer| Arc::clone(&peer.home));
         Box::pin(async move {
             let home = home?;
             Ok(match apply(&home, vec![operation]) {
-                Outcome::Done { .. } => Reserved::Granted,
-                Outcome::Refused(Refusal::Missing { .. }) => Reserved::ParentMissing,
-                Outcome::Refused(Refusal::Deleting { .. }) => Reserved::ParentDeleting,
-                Outcome::Refused(_) => Reserved::Taken { by: ClusterId::new("another").unwrap() },
+                Outcome::Done { .. } => NameReservation::Granted,
+                Outcome::Refused(Refusal::Missing { .. }) => NameReservation::ParentMissing,
+                Outcome::Refused(Refusal::Deleting { .. }) => NameReservation::ParentDeleting,
+                Outcome::Refused(_) => NameReservation::Taken { by: ClusterId::new("another").unwrap() },
             })
         })
     }
@@ -301,7 +308,7 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
         local: Arc::clone(&gate) as Arc<dyn Home>,
         cut: AtomicBool::new(false),
         peers: OnceLock::new(),
-        carried: Mutex::default(),
+        forwarded: Mutex::default(),
     });
     let mut authenticator = Authenticator::new(TokenTable::parse(TOKENS).unwrap(), Some(crate::serve::clients()));
     if let Some(issuer) = issuer {
@@ -328,8 +335,8 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
 pub(crate) fn synchronize(regions: &[Region]) {
     for from in regions {
         for to in regions.iter().filter(|to| !Arc::ptr_eq(&to.home, &from.home)) {
-            let cursor = to.home.view().cursor(from.home.group());
-            let batch = from.home.view().changes().changes_after(&cursor, 1 << 24, 1 << 16);
+            let cursor = to.home.read_local().cursor(from.home.group());
+            let batch = from.home.read_local().changes().changes_after(&cursor, 1 << 24, 1 << 16);
             for change in batch.changes {
                 let (document, sequence) = (change.document, change.sequence);
                 let operation = Operation::MergeChanges { document, sequence, changes: vec![change.bytes] };
@@ -392,20 +399,20 @@ pub(crate) fn request(line: &str, headers: &[(&str, &str)], body: impl Into<Byte
 impl Region {
     /// From now on the local replica shows the state of this moment, while the group goes on.
     pub(crate) fn freeze(&self) {
-        *self.gate.late.lock().unwrap() = Some(self.home.view());
+        *self.gate.late.lock().unwrap() = Some(self.home.read_local());
     }
 
     /// Serves a request as if the region `us` had forwarded it.
-    pub(crate) async fn carried(&self, request: Carried) -> CarriedAnswer {
-        self.api.answer_carried(&GroupId::new("us").unwrap(), request).await
+    pub(crate) async fn forwarded(&self, request: ForwardedRequest) -> ForwardedResponse {
+        self.api.serve_forwarded(&GroupId::new("us").unwrap(), request).await
     }
 
     pub(crate) fn home_revision(&self) -> u64 {
-        self.home.view().revision().0
+        self.home.read_local().revision().0
     }
 
     pub(crate) async fn send(&self, line: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Reply {
-        read(self.api.answer(request(line, headers, body), None).await).await
+        read(self.api.respond(request(line, headers, body), None).await).await
     }
 
     pub(crate) async fn get(&self, path: &str) -> Reply {
@@ -450,9 +457,9 @@ impl Region {
     }
 
     async fn stream(&self, line: &str, headers: &[(&str, &str)]) -> Watcher {
-        let answer = self.api.answer(request(line, headers, ""), None).await;
-        assert_eq!(answer.status(), 200);
-        Watcher { frames: BodyStream::new(answer.into_body()), rest: Vec::new() }
+        let response = self.api.respond(request(line, headers, ""), None).await;
+        assert_eq!(response.status(), 200);
+        Watcher { frames: BodyStream::new(response.into_body()), rest: Vec::new() }
     }
 }
 
@@ -462,8 +469,8 @@ pub(crate) fn map(name: &str, labels: &Value) -> Value {
     serde_json::json!({"metadata": {"name": name, "labels": labels}, "data": {"k": "v"}})
 }
 
-pub(crate) async fn read(answer: Answer) -> Reply {
-    let (head, body) = answer.into_parts();
+pub(crate) async fn read(response: Response) -> Reply {
+    let (head, body) = response.into_parts();
     let bytes = body.collect().await.unwrap().to_bytes();
     Reply { status: head.status.as_u16(), headers: head.headers, bytes }
 }

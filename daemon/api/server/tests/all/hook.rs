@@ -43,13 +43,13 @@ pub(crate) enum Certificate {
 }
 
 impl Hook {
-    /// A webhook that responds to every review with the result of `answer`.
-    pub(crate) async fn reviewing(answer: impl Fn(&Value) -> Value + Send + Sync + 'static) -> Self {
+    /// A webhook that responds to every review with the result of `respond`.
+    pub(crate) async fn reviewing(respond: impl Fn(&Value) -> Value + Send + Sync + 'static) -> Self {
         Self::start(
             Certificate::Server,
             true,
             Arc::new(move |review: Value| {
-                let mut response = answer(&review["request"]);
+                let mut response = respond(&review["request"]);
                 if response.get("uid").is_none() {
                     response["uid"] = review["request"]["uid"].clone();
                 }
@@ -68,7 +68,7 @@ impl Hook {
         Self::reviewing(|_| json!({"allowed": true})).await
     }
 
-    pub(crate) async fn start(certificate: Certificate, h2: bool, answer: Answering) -> Self {
+    pub(crate) async fn start(certificate: Certificate, h2: bool, respond: Answering) -> Self {
         let (chain, key, pem) = made(certificate);
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config =
@@ -85,12 +85,12 @@ impl Hook {
             let mut serving = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 *opened.lock().unwrap() += 1;
-                let (acceptor, answer, seen) = (acceptor.clone(), Arc::clone(&answer), Arc::clone(&seen));
+                let (acceptor, respond, seen) = (acceptor.clone(), Arc::clone(&respond), Arc::clone(&seen));
                 serving.spawn(async move {
                     let Ok(stream) = acceptor.accept(stream).await else { return };
                     let service = hyper::service::service_fn(move |request: http::Request<hyper::body::Incoming>| {
-                        let (answer, seen) = (Arc::clone(&answer), Arc::clone(&seen));
-                        async move { serve(request, &answer, &seen).await }
+                        let (respond, seen) = (Arc::clone(&respond), Arc::clone(&seen));
+                        async move { serve(request, &respond, &seen).await }
                     });
                     let io = TokioIo::new(stream);
                     if h2 {
@@ -118,7 +118,7 @@ impl Hook {
 
 async fn serve(
     request: http::Request<hyper::body::Incoming>,
-    answer: &Answering,
+    respond: &Answering,
     seen: &Mutex<Vec<(String, Value)>>,
 ) -> Result<http::Response<Full<Bytes>>, h2::Error> {
     // As nginx, it refuses a request that names the host twice, or not at all.
@@ -129,7 +129,7 @@ async fn serve(
     let body = request.into_body().collect().await.unwrap().to_bytes();
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     seen.lock().unwrap().push((target, body.clone()));
-    let (status, headers, bytes) = answer(body).await;
+    let (status, headers, bytes) = respond(body).await;
     if status == REFUSED_STREAM {
         return Err(h2::Reason::REFUSED_STREAM.into());
     }

@@ -10,7 +10,7 @@ fn send(line: &str, headers: &[(&str, &str)], body: Vec<u8>) -> u16 {
     runtime.block_on(async {
         let region = region();
         region.map("a", &serde_json::json!({})).await;
-        region.api.answer(request(line, headers, body), None).await.status().as_u16()
+        region.api.respond(request(line, headers, body), None).await.status().as_u16()
     })
 }
 

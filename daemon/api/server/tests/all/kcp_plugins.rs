@@ -41,8 +41,8 @@ async fn the_plugins_get_the_answers_that_they_count_on_in_every_region() {
             get(format!("{SHOP}{CLUSTER}"), 200, "/metadata/annotations/kcp.io~1path", json!("root:acme:shop")),
         ];
         for (line, body, status, field, value) in table {
-            let answer = all[index].by_with("alice", &line, &[("accept", DISCOVERY)], &body).await.expect(status);
-            assert_eq!(answer.pointer(field), Some(&value), "{name}: {line}");
+            let response = all[index].by_with("alice", &line, &[("accept", DISCOVERY)], &body).await.expect(status);
+            assert_eq!(response.pointer(field), Some(&value), "{name}: {line}");
             synchronize(&all);
         }
     }

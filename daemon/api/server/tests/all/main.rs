@@ -10,7 +10,7 @@ mod access;
 mod access_table;
 mod audit;
 mod content;
-mod definitions;
+mod crds;
 mod delete;
 mod egress;
 mod gates;

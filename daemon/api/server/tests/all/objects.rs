@@ -188,13 +188,13 @@ async fn of_several_updates_that_find_nothing_one_makes_the_object_and_the_other
     let path = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings/b";
     let binding = json!({"metadata": {"name": "b"},
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "r"}});
-    let answers = join_all((0..3).map(|_| {
+    let responses = join_all((0..3).map(|_| {
         let (region, binding) = (&region, &binding);
         async move { region.put(path, binding).await.status }
     }));
-    let mut answers = answers.await;
-    answers.sort_unstable();
-    assert_eq!(answers, [200, 200, 201]);
+    let mut responses = responses.await;
+    responses.sort_unstable();
+    assert_eq!(responses, [200, 200, 201]);
 }
 
 #[tokio::test]
@@ -304,10 +304,10 @@ async fn an_object_that_lives_in_no_namespace_loses_the_one_that_its_body_names(
         };
         let made = region.post(path, &body("a")).await.expect(201);
         assert_eq!(made["metadata"].get("namespace"), None, "{kind}");
-        let mut wanted = made.clone();
-        wanted["metadata"]["namespace"] = json!("default");
-        wanted["metadata"]["labels"]["l"] = json!("1");
-        let changed = region.put(&format!("{path}/a"), &wanted).await.expect(200);
+        let mut desired = made.clone();
+        desired["metadata"]["namespace"] = json!("default");
+        desired["metadata"]["labels"]["l"] = json!("1");
+        let changed = region.put(&format!("{path}/a"), &desired).await.expect(200);
         assert_eq!((&changed["metadata"]["labels"]["l"], changed["metadata"].get("namespace")), (&json!("1"), None));
         let patch = json!({"metadata": {"namespace": "default"}});
         assert_eq!(region.merge(&format!("{path}/a"), &patch).await.expect(200), changed);

@@ -38,7 +38,7 @@ async fn orphaned(all: &[Region]) -> String {
     }
     eu.link.cut.store(false, Relaxed);
     synchronize(all);
-    let state = eu.home.view();
+    let state = eu.home.read_local();
     let content =
         state.cluster_content(&id, None).filter(|key| key.resource() != STORED).cloned().map(Operation::Delete);
     let finish = Operation::FinishWorkspace { id: id.clone() };
@@ -96,6 +96,6 @@ async fn an_order_names_a_grandchild_that_another_region_has_just_acknowledged()
     tokio::join!(all[0].delete(&acme), merging).0.expect(200);
     synchronize(&all);
     all[1].delete(&format!("{ACME}{WORKSPACES}/shop")).await.expect(200);
-    let state = all[1].home.view();
+    let state = all[1].home.read_local();
     assert_eq!(state.doomed().cloned().collect::<Vec<_>>(), [state.resolve("root:acme:shop:new").unwrap()]);
 }

@@ -160,7 +160,7 @@ const APPLY: &str = "application/apply-patch+yaml";
 async fn what_several_apply_for_the_first_time_at_once_holds_what_each_says() {
     let region = region();
     region.gate.others_between.store(true, Ordering::Relaxed);
-    let answers = join_all(["a", "b", "c"].map(|manager| {
+    let responses = join_all(["a", "b", "c"].map(|manager| {
         let region = &region;
         async move {
             let line = format!("PATCH {MAPS}/shared?fieldManager={manager}");
@@ -168,9 +168,9 @@ async fn what_several_apply_for_the_first_time_at_once_holds_what_each_says() {
             region.send(&line, &[("content-type", APPLY)], body.to_string()).await.status
         }
     }));
-    let mut answers = answers.await;
-    answers.sort_unstable();
-    assert_eq!(answers, [200, 200, 201]);
+    let mut responses = responses.await;
+    responses.sort_unstable();
+    assert_eq!(responses, [200, 200, 201]);
     let shared = region.get(&format!("{MAPS}/shared")).await.expect(200);
     assert_eq!(shared["data"], json!({"a": "1", "b": "1", "c": "1"}));
 }

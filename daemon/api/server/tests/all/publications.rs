@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hanse_api_http::federation::{Carried, Proof, Purpose};
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose};
 use hanse_base::id::ClusterId;
 use hanse_runner::reconciler::Reconciler;
 use hanse_store::history::HistoryLimits;
@@ -50,12 +50,13 @@ async fn the_copy_decides_while_the_home_is_away_and_fails_closed_when_it_is_old
     eu.link.cut.store(true, Relaxed);
     us.by("alice", &create, &named("d")).await.expect(201);
     follower(us, eu).forget().await.unwrap();
-    assert_eq!(us.home.view().usage(&ClusterId::new("system:published:eu").unwrap()).objects, 0);
+    assert_eq!(us.home.read_local().usage(&ClusterId::new("system:published:eu").unwrap()).objects, 0);
 }
 
 /// The subjects of all bindings, by name.
 fn subjects(region: &Region, resource: &str) -> BTreeMap<String, String> {
-    let (state, scope) = (region.home.view(), Scope { resource: resource.to_owned(), cluster: None, namespace: None });
+    let (state, scope) =
+        (region.home.read_local(), Scope { resource: resource.to_owned(), cluster: None, namespace: None });
     let read = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).unwrap()["subjects"].to_string();
     state.list(&scope, None).map(|(key, object)| (key.name().to_owned(), read(&object.bytes()))).collect()
 }
@@ -86,7 +87,7 @@ proptest! {
                 follower.step(Duration::from_secs(1)).await.unwrap();
             }
             assert_eq!(subjects(&all[1], &format!("published/{BINDINGS}")), subjects(&all[0], BINDINGS));
-            all[1].home.view().check();
+            all[1].home.read_local().check();
         });
     }
 }
@@ -105,15 +106,15 @@ async fn questions_of_version_1_are_answered_and_others_refused() {
     ];
     for (body, status) in table {
         let (method, target) = ("GET".to_owned(), "/publications/v1".to_owned());
-        let carried = Carried {
+        let forwarded = ForwardedRequest {
             method,
             target,
             headers: vec![],
             body: body.into(),
-            proof: Proof::Anonymous,
+            credentials: ClientCredentials::Anonymous,
             purpose: Purpose::Plain,
         };
-        assert_eq!(region.carried(carried).await.status, status, "{body}");
+        assert_eq!(region.forwarded(forwarded).await.status, status, "{body}");
     }
 }
 
@@ -124,12 +125,12 @@ async fn a_follower_that_begins_compares_its_copy_though_the_cursor_fits() {
     publish(&all).await;
     // As if `eu` had lost this binding with its disks.
     let copied = format!("published/{BINDINGS}");
-    let (state, scope) = (us.home.view(), Scope { resource: copied.clone(), cluster: None, namespace: None });
+    let (state, scope) = (us.home.read_local(), Scope { resource: copied.clone(), cluster: None, namespace: None });
     let (key, object) = state.list(&scope, None).next().unwrap();
     let lost = Key::new(&copied, &key.cluster(), key.namespace(), "lost").unwrap();
     apply(&us.home, vec![Operation::Put(lost.clone(), object.draft())]);
     publish(&all).await;
-    assert!(us.home.view().get(&lost).is_some());
+    assert!(us.home.read_local().get(&lost).is_some());
     follower(us, eu).reconcile().await.unwrap();
-    assert!(us.home.view().get(&lost).is_none());
+    assert!(us.home.read_local().get(&lost).is_none());
 }

@@ -34,8 +34,8 @@ async fn any_region_answers_for_what_lives_in_another() {
     assert_eq!(listed["items"][0]["metadata"]["name"], "a");
     assert_eq!(eu.get(&format!("{path}/none")).await.failure(404), r#"configmaps "none" not found"#);
     assert_eq!(eu.delete(&format!("{path}/a")).await.expect(200)["status"], "Success");
-    let carried = eu.link.carried.lock().unwrap();
-    assert!(carried.contains(&format!("GET /clusters/{id}{MAPS}?limit=5&labelSelector=%21x")), "{carried:?}");
+    let forwarded = eu.link.forwarded.lock().unwrap();
+    assert!(forwarded.contains(&format!("GET /clusters/{id}{MAPS}?limit=5&labelSelector=%21x")), "{forwarded:?}");
 }
 
 #[tokio::test]
@@ -79,25 +79,25 @@ async fn who_carries_is_not_who_asks() {
 
 #[tokio::test]
 async fn a_request_is_carried_once_only() {
-    use hanse_api_http::federation::{Carried, Proof, Purpose, Secret};
+    use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, Secret};
     let regions = two().await;
-    let carried = |token: &str| Carried {
+    let forwarded = |token: &str| ForwardedRequest {
         method: "GET".into(),
         target: format!("/clusters/root{MAPS}"),
         headers: vec![],
         body: bytes::Bytes::new(),
-        proof: Proof::Token(Secret::new(token)),
+        credentials: ClientCredentials::Token(Secret::new(token)),
         purpose: Purpose::Plain,
     };
     // `root` lives in eu: us is the wrong home.
-    let answer = regions[1].carried(carried("admin")).await;
-    assert_eq!(answer.status, 503);
-    assert!(answer.headers.iter().any(|(name, value)| name == "retry-after" && value == "1"));
-    assert_eq!(regions[0].carried(carried("admin")).await.status, 200);
-    assert_eq!(regions[0].carried(carried("user")).await.status, 403, "the home authorizes again");
-    assert_eq!(regions[0].carried(carried("nobody")).await.status, 401);
+    let response = regions[1].forwarded(forwarded("admin")).await;
+    assert_eq!(response.status, 503);
+    assert!(response.headers.iter().any(|(name, value)| name == "retry-after" && value == "1"));
+    assert_eq!(regions[0].forwarded(forwarded("admin")).await.status, 200);
+    assert_eq!(regions[0].forwarded(forwarded("user")).await.status, 403, "the home authorizes again");
+    assert_eq!(regions[0].forwarded(forwarded("nobody")).await.status, 401);
     for (method, target) in [("get x", "/"), ("GET", "no slash"), ("GET", "/clusters/%zz/api"), ("", "")] {
-        let junk = Carried { method: method.into(), target: target.into(), ..carried("admin") };
-        assert!((400..500).contains(&regions[0].carried(junk).await.status), "{method} {target}");
+        let junk = ForwardedRequest { method: method.into(), target: target.into(), ..forwarded("admin") };
+        assert!((400..500).contains(&regions[0].forwarded(junk).await.status), "{method} {target}");
     }
 }

@@ -147,16 +147,16 @@ async fn a_body_that_is_too_large_is_answered_to_who_writes_first_and_reads_then
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(&vec![b'x'; length]).await.unwrap();
     stream.flush().await.unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await.unwrap();
-    let answer = String::from_utf8(answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 413") && answer.contains("RequestEntityTooLarge"), "{answer}");
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await.unwrap();
+    let response = String::from_utf8(response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 413") && response.contains("RequestEntityTooLarge"), "{response}");
     server.stop.send_replace(true);
     server.task.await.unwrap();
 }
 
 /// Reads one HTTP/1.1 response: headers and body.
-async fn answer(stream: &mut Stream) -> String {
+async fn respond(stream: &mut Stream) -> String {
     let mut read = Vec::new();
     loop {
         let text = String::from_utf8_lossy(&read).into_owned();
@@ -191,9 +191,9 @@ async fn a_refused_write_leaves_its_connection_open() {
         stream.write_all(head.as_bytes()).await.unwrap();
         stream.write_all(body.as_bytes()).await.unwrap();
         stream.flush().await.unwrap();
-        let answer = answer(&mut stream).await;
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{method} {path}: {answer}");
-        assert!(!answer.contains("connection: close"), "{answer}");
+        let response = respond(&mut stream).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{method} {path}: {response}");
+        assert!(!response.contains("connection: close"), "{response}");
     }
     server.stop.send_replace(true);
     server.task.await.unwrap();
@@ -207,14 +207,14 @@ async fn a_large_body_is_refused_before_it_comes_and_its_sender_is_told_that_the
     let mut stream = connect(&server, b"http/1.1").await;
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.flush().await.unwrap();
-    let answered = answer(&mut stream).await;
+    let answered = respond(&mut stream).await;
     assert!(answered.starts_with("HTTP/1.1 403") && answered.contains("connection: close"), "{answered}");
     // A client that writes everything before it reads still gets the response.
     let mut stream = connect(&server, b"http/1.1").await;
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(&vec![b'x'; length]).await.unwrap();
     stream.flush().await.unwrap();
-    assert_eq!(answer(&mut stream).await.lines().next(), answered.lines().next());
+    assert_eq!(respond(&mut stream).await.lines().next(), answered.lines().next());
     server.stop.send_replace(true);
     server.task.await.unwrap();
 }
@@ -299,7 +299,7 @@ async fn every_connection_shows_its_certificate_anew() {
             let mut stream = dial(&server, Arc::clone(&config)).await;
             // Session tickets arrive with the first response.
             stream.write_all(b"GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
-            assert!(answer(&mut stream).await.starts_with("HTTP/1.1 200"));
+            assert!(respond(&mut stream).await.starts_with("HTTP/1.1 200"));
             assert_eq!(stream.get_ref().1.handshake_kind(), Some(HandshakeKind::Full), "{version:?}");
         }
     }
@@ -314,9 +314,9 @@ async fn a_stop_ends_streams_and_refuses_new_connections() {
     let mut streams = Vec::new();
     for h2 in [false, true] {
         let line = format!("GET /clusters/root{MAPS}?watch=true&resourceVersion={revision}");
-        let (answer, connection) = send(&server, h2, &line, "").await;
-        assert_eq!(answer.status(), 200);
-        streams.push((answer.into_body(), connection));
+        let (response, connection) = send(&server, h2, &line, "").await;
+        assert_eq!(response.status(), 200);
+        streams.push((response.into_body(), connection));
     }
     server.region.map("a", &json!({})).await;
     for (body, _) in &mut streams {
@@ -385,8 +385,8 @@ async fn a_full_listener_serves_probes_and_administrators_and_closes_silent_conn
     for (path, code) in [("/livez", 200), ("/version", 503)] {
         let mut stream = connect(&server, b"http/1.1").await;
         stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: a\r\n\r\n").as_bytes()).await.unwrap();
-        let answer = rest(stream).await;
-        assert!(answer.starts_with(&format!("HTTP/1.1 {code}")), "{answer}");
+        let response = rest(stream).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {code}")), "{response}");
     }
 }
 

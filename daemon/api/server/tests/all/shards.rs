@@ -13,8 +13,8 @@ const CORDON: &str = "experimental.core.kcp.io/unschedulable";
 async fn placed(region: &Region, labels: Value) -> String {
     let workspace =
         json!({"metadata": {"generateName": "w-"}, "spec": {"location": {"selector": {"matchLabels": labels}}}});
-    let answer = region.post(WORKSPACES, &workspace).await.json();
-    answer["metadata"]["labels"]["region"].as_str().or(answer["message"].as_str()).unwrap().to_owned()
+    let response = region.post(WORKSPACES, &workspace).await.json();
+    response["metadata"]["labels"]["region"].as_str().or(response["message"].as_str()).unwrap().to_owned()
 }
 
 #[tokio::test(start_paused = true)]
@@ -86,7 +86,7 @@ async fn a_write_through_a_copy_that_is_behind_is_not_lost() {
     us.merge(&path, &cordon("true".into())).await.expect(200);
     let uncordon = cordon(Value::Null);
     assert!(eu.merge(&path, &uncordon).await.failure(503).contains("has not arrived here"));
-    let (answer, ()) = tokio::join!(eu.merge(&path, &uncordon), settle(&all));
-    answer.expect(200);
+    let (response, ()) = tokio::join!(eu.merge(&path, &uncordon), settle(&all));
+    response.expect(200);
     assert_eq!(us.get(&path).await.expect(200)["metadata"]["annotations"][CORDON], Value::Null);
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api_http::limits::WorkspaceLimits;
-use hanse_api_publication::follower::Follower;
+use hanse_api_publication::mirror::PublicationMirror;
 use hanse_api_server::fairness::Shares;
 use hanse_api_workspace::system_objects::SystemObjects;
 use hanse_base::random::SystemRandom;
@@ -63,9 +63,9 @@ pub(crate) async fn settle(regions: &[Region]) {
     }
 }
 
-pub(crate) fn follower(to: &Region, from: &Region) -> Follower {
+pub(crate) fn follower(to: &Region, from: &Region) -> PublicationMirror {
     let limits = WorkspaceLimits { copy_age_max: Duration::from_secs(3600), ..WorkspaceLimits::default() };
-    Follower::new(to.link.clone(), to.clock.clone(), from.home.group().clone(), limits)
+    PublicationMirror::new(to.link.clone(), to.clock.clone(), from.home.group().clone(), limits)
 }
 
 pub(crate) fn named(name: &str) -> Value {

@@ -44,9 +44,9 @@ async fn the_webhook_names_users_and_its_answers_are_cached() {
         ("failing", 0, 401, 2),
     ] {
         region.clock.0.fetch_add(later_ms, Ordering::Relaxed);
-        let answer = region.send(&format!("GET {MAPS}"), &[("authorization", &format!("Bearer {token}"))], "").await;
+        let response = region.send(&format!("GET {MAPS}"), &[("authorization", &format!("Bearer {token}"))], "").await;
         assert_eq!(
-            (answer.status, hook.calls.lock().unwrap().drain(..).count()),
+            (response.status, hook.calls.lock().unwrap().drain(..).count()),
             (status, calls),
             "{token} {later_ms}"
         );

@@ -38,9 +38,9 @@ impl Region {
 
     /// The user name that the API reports for the token, or the error's status code.
     async fn who(&self, token: &str, below: &str) -> String {
-        let answer = self.show(token, &format!("POST {below}{WHO}"), &json!({})).await;
-        match answer.status {
-            201 => answer.json()["status"]["userInfo"]["username"].as_str().unwrap().to_owned(),
+        let response = self.show(token, &format!("POST {below}{WHO}"), &json!({})).await;
+        match response.status {
+            201 => response.json()["status"]["userInfo"]["username"].as_str().unwrap().to_owned(),
             code => code.to_string(),
         }
     }
@@ -93,9 +93,9 @@ async fn typed_clients_ask_in_protobuf() {
     let body = protobuf::encode(&TOKEN_REQUEST, asked.to_string().as_bytes()).unwrap();
     let media = "application/vnd.kubernetes.protobuf";
     let headers = [("content-type", media), ("accept", "application/vnd.kubernetes.protobuf,application/json")];
-    let answer = region.send(&format!("POST {ACCOUNTS}/builder/token"), &headers, body).await;
-    assert_eq!((answer.status, answer.header("content-type")), (201, media));
-    let granted = protobuf::decode(&TOKEN_REQUEST, &answer.bytes).unwrap();
+    let response = region.send(&format!("POST {ACCOUNTS}/builder/token"), &headers, body).await;
+    assert_eq!((response.status, response.header("content-type")), (201, media));
+    let granted = protobuf::decode(&TOKEN_REQUEST, &response.bytes).unwrap();
     assert_eq!(granted["spec"]["audiences"], json!(["a"]));
     assert!(granted["status"]["token"].as_str().unwrap().matches('.').count() == 2);
 }

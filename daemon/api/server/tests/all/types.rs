@@ -115,8 +115,8 @@ async fn a_workspace_inherits_labels_and_required_groups_and_keeps_its_type_acro
     )
     .await;
     us.annotate(SHOP, groups, Some("staff")).await;
-    let wanted = json!({"metadata": {"name": "w", "labels": {"a": "own"}, "annotations": {groups: "x"}}, "spec": {"type": {"name": "leaf"}}});
-    let made = eu.by("alice", &format!("POST {SHOP}{WORKSPACES}"), &wanted).await.expect(201);
+    let desired = json!({"metadata": {"name": "w", "labels": {"a": "own"}, "annotations": {groups: "x"}}, "spec": {"type": {"name": "leaf"}}});
+    let made = eu.by("alice", &format!("POST {SHOP}{WORKSPACES}"), &desired).await.expect(201);
     assert_eq!(made["spec"]["type"], of_acme("leaf"));
     assert_eq!(
         [&made["metadata"]["labels"]["a"], &made["metadata"]["labels"]["b"], &made["status"]["phase"]],
@@ -141,15 +141,15 @@ async fn controllers_see_and_enter_the_workspaces_that_wait_for_them_and_no_othe
     eu.grant_role(ACME, "ed", &role("controller", "initialize terminate", "tenancy.kcp.io", "workspacetypes")).await;
     let acme = eu.id(ACME).await;
     let [base, full] = ["base", "full"].map(|name| format!("{acme}:{name}"));
-    let door = |stage: &str, of_type: &str, cluster: &str| {
+    let acceptor = |stage: &str, of_type: &str, cluster: &str| {
         format!("//services/{stage}workspaces/{of_type}/clusters/{cluster}")
     };
-    let everywhere = door("initializing", "root:acme:full", "*");
+    let everywhere = acceptor("initializing", "root:acme:full", "*");
     us.get_by("bob", &format!("{everywhere}{CLUSTERS}")).await.expect(403);
     us.get_by("ed", &format!("{everywhere}/api/v1/secrets")).await.expect(404);
     assert_eq!(us.get_by("ed", &format!("{everywhere}/apis")).await.expect(200)["groups"][0]["name"], "core.kcp.io");
     let mut starting = us.open_as(&format!("GET {everywhere}{CLUSTERS}?watch=1"), "ed").await;
-    let ending = format!("{}{CLUSTERS}", door("terminating", &full, "*"));
+    let ending = format!("{}{CLUSTERS}", acceptor("terminating", &full, "*"));
 
     let made = us.by("master", &format!("POST {SHOP}{WORKSPACES}"), &typed("full")).await.expect(201);
     assert_eq!(made["status"], json!({"phase": "Initializing", "initializers": [base, full], "terminators": [full]}));
@@ -158,7 +158,7 @@ async fn controllers_see_and_enter_the_workspaces_that_wait_for_them_and_no_othe
     assert_eq!(starting.next().await.unwrap()["object"]["metadata"]["annotations"]["kcp.io/cluster"], id);
     assert_eq!(us.get_by("ed", &ending).await.expect(200)["items"], json!([]));
     let (as_base, as_full, as_end) =
-        (door("initializing", &base, id), door("initializing", &full, id), door("terminating", &full, id));
+        (acceptor("initializing", &base, id), acceptor("initializing", &full, id), acceptor("terminating", &full, id));
     let left = |names: &[&str]| json!({"status": {"initializers": names}});
     let table = [
         (format!("POST {as_base}{MAPS}"), named("a"), 201),
@@ -167,7 +167,7 @@ async fn controllers_see_and_enter_the_workspaces_that_wait_for_them_and_no_othe
         (format!("POST {as_full}{WORKSPACES}"), named("child"), 201),
         // As the creator, but without the creator's rights in other workspaces.
         (format!("POST {as_full}{WORKSPACES}/child/move"), json!({"parent": "root"}), 403),
-        (format!("GET {}{MAPS}", door("initializing", &full, &acme)), Value::Null, 403),
+        (format!("GET {}{MAPS}", acceptor("initializing", &full, &acme)), Value::Null, 403),
         (format!("GET {as_end}{MAPS}"), Value::Null, 403),
         (format!("GET /clusters/{id}{MAPS}"), Value::Null, 403),
         (format!("PATCH {as_base}{CLUSTER}/status"), left(&[]), 422),

@@ -45,14 +45,14 @@ async fn install(region: &Region, mutating: bool, name: &str, webhooks: Vec<Valu
     region.post(&format!("{CONFIGURATIONS}/{plural}"), &configuration).await.expect(201);
 }
 
-async fn validating(other: Value, answer: impl Fn(&Value) -> Value + Send + Sync + 'static) -> (Region, Hook) {
-    let (region, hook) = (region(), Hook::reviewing(answer).await);
+async fn validating(other: Value, response: impl Fn(&Value) -> Value + Send + Sync + 'static) -> (Region, Hook) {
+    let (region, hook) = (region(), Hook::reviewing(response).await);
     install(&region, false, "c", vec![webhook(&hook, &other)]).await;
     (region, hook)
 }
 
-async fn mutating(other: Value, answer: impl Fn(&Value) -> Value + Send + Sync + 'static) -> (Region, Hook) {
-    let (region, hook) = (region(), Hook::reviewing(answer).await);
+async fn mutating(other: Value, response: impl Fn(&Value) -> Value + Send + Sync + 'static) -> (Region, Hook) {
+    let (region, hook) = (region(), Hook::reviewing(response).await);
     install(&region, true, "c", vec![webhook(&hook, &other)]).await;
     (region, hook)
 }
@@ -416,7 +416,7 @@ async fn a_change_that_somebody_overtakes_is_put_to_the_webhooks_again() {
     let key =
         hanse_store::key::Key::new("configmaps", &hanse_base::id::ClusterId::new("root").unwrap(), "default", "a")
             .unwrap();
-    let mut object: Value = serde_json::from_slice(&home.view().get(&key).unwrap().bytes()).unwrap();
+    let mut object: Value = serde_json::from_slice(&home.read_local().get(&key).unwrap().bytes()).unwrap();
     object["data"]["other"] = json!("1");
     let draft = hanse_store::object::Draft::of(&object).unwrap();
     crate::fixture::apply(home, vec![hanse_store::txn::Operation::Put(key, draft)]);
@@ -482,7 +482,7 @@ async fn define(region: &Region) {
             "subresources": {"status": {}, "scale": scale},
         })
     };
-    let definition = json!({
+    let crd = json!({
         "kind": "CustomResourceDefinition",
         "apiVersion": "apiextensions.k8s.io/v1",
         "metadata": {"name": "crontabs.example.com"},
@@ -494,7 +494,7 @@ async fn define(region: &Region) {
         },
     });
     let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-    region.post(path, &definition).await.expect(201);
+    region.post(path, &crd).await.expect(201);
 }
 
 #[tokio::test]

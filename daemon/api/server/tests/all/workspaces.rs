@@ -36,7 +36,7 @@ async fn a_workspace_is_ready_in_the_answer() {
         let expected = json!({"type": format!("Workspace{name}"), "status": "True", "lastTransitionTime": since});
         assert_eq!(*condition, expected);
     }
-    let stored = region.home.view().tree().get(&ClusterId::new(id).unwrap()).unwrap().row.content.clone();
+    let stored = region.home.read_local().tree().get(&ClusterId::new(id).unwrap()).unwrap().row.content.clone();
     assert!(!String::from_utf8_lossy(&stored).contains("conditions"), "rows do not hold what all would say");
     assert_eq!(
         (&metadata["labels"]["region"], &metadata["labels"]["tenancy.kcp.io/phase"]),
@@ -143,11 +143,11 @@ async fn a_workspace_is_changed_at_its_rows_version() {
     assert_eq!(region.put(&path, &made).await.status, 409);
     let located = region.post(PATH, &placed("located", "eu")).await.expect(201);
     assert_eq!(region.merge(&format!("{PATH}/located"), &json!({})).await.expect(200), located);
-    let mut wanted = labelled.clone();
-    wanted["metadata"]["annotations"]["mine"] = json!("1");
-    wanted["metadata"]["finalizers"] = json!([]);
-    wanted["status"]["phase"] = json!("Scheduling");
-    let changed = region.put(&path, &wanted).await.expect(200);
+    let mut desired = labelled.clone();
+    desired["metadata"]["annotations"]["mine"] = json!("1");
+    desired["metadata"]["finalizers"] = json!([]);
+    desired["status"]["phase"] = json!("Scheduling");
+    let changed = region.put(&path, &desired).await.expect(200);
     assert_eq!(changed["metadata"]["annotations"]["mine"], "1");
     assert_eq!(changed["metadata"]["finalizers"], json!(["core.kcp.io/logicalcluster"]));
     assert_eq!(changed["status"]["phase"], "Ready");
@@ -220,7 +220,7 @@ async fn a_workspace_is_placed_and_read_and_written_from_every_region() {
     assert_eq!(made["metadata"]["labels"]["region"], "us");
     assert_eq!(made["spec"]["URL"], "https://eu.example:6443/clusters/root:org", "each region shows its own address");
     let id = ClusterId::new(made["spec"]["cluster"].as_str().unwrap()).unwrap();
-    assert_eq!(us.home.view().home_of(&id).unwrap().as_str(), "us");
+    assert_eq!(us.home.read_local().home_of(&id).unwrap().as_str(), "us");
     synchronize(&regions);
     let seen = ap.get(&format!("{PATH}/org")).await.expect(200);
     assert_eq!(
@@ -235,9 +235,9 @@ async fn a_workspace_is_placed_and_read_and_written_from_every_region() {
     assert_eq!(patched["spec"]["URL"], "https://ap.example:6443/clusters/root:org");
     assert_eq!(ap.get(&format!("{PATH}/org")).await.expect(200), patched, "one reads one's own write");
     assert_eq!(ap.put(&format!("{PATH}/org"), &seen).await.status, 409, "a revision seen before the write is stale");
-    let mut wanted = patched.clone();
-    wanted["metadata"]["labels"]["b"] = json!("2");
-    let put = synchronized(&regions, ap.put(&format!("{PATH}/org"), &wanted)).await.expect(200);
+    let mut desired = patched.clone();
+    desired["metadata"]["labels"]["b"] = json!("2");
+    let put = synchronized(&regions, ap.put(&format!("{PATH}/org"), &desired)).await.expect(200);
     assert_eq!(put["metadata"]["labels"]["b"], "2");
     let marked = synchronized(&regions, ap.delete(&format!("{PATH}/org"))).await.expect(200);
     assert_eq!(marked["status"]["phase"], "Deleting");
@@ -428,7 +428,7 @@ async fn a_watch_of_workspaces_sees_those_of_other_regions() {
 
 /// Finishes the deletion of a terminating workspace, as the controller does.
 pub(crate) fn finish(home: &MemoryHome, id: &ClusterId) {
-    let state = home.view();
+    let state = home.read_local();
     let everything = state.cluster_content(id, None).cloned().map(Operation::Delete);
     let end = Operation::FinishWorkspace { id: id.clone() };
     apply(home, everything.chain([end]).collect());

@@ -5,7 +5,7 @@ use hanse_base::id::ClusterId;
 use hanse_store::txn::NewWorkspace;
 use serde_json::{Value, json};
 
-use crate::definitions::{crontab, definition};
+use crate::crds::{crd, crontab};
 use crate::fixture::{MAPS, Region, map, region, regions, synchronize};
 use crate::hook::Hook;
 
@@ -85,7 +85,7 @@ fn rows() -> Vec<Row> {
 /// A region with one object of each kind.
 async fn furnished() -> Region {
     let region = region();
-    region.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", &definition("v1")).await.expect(201);
+    region.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", &crd("v1")).await.expect(201);
     region.post(MAPS, &map("a", &json!({"only": "1"}))).await.expect(201);
     region.post(CRONTABS, &crontab("v1", "c")).await.expect(201);
     region.post(WORKSPACES, &json!({"metadata": {"name": "org"}})).await.expect(201);
@@ -143,10 +143,10 @@ async fn every_write_is_up_to_policies() {
             let region = furnished().await;
             refusing(&region, mutating).await;
             // Policies do not change what is deleted.
-            let wanted = asked.iter().any(|asked| !mutating || !asked.starts_with("DELETE"));
+            let desired = asked.iter().any(|asked| !mutating || !asked.starts_with("DELETE"));
             let (status, message) = send(&region, &line, &body).await;
             let refused = status >= 400 && message.contains("'asked'");
-            assert_eq!(refused, wanted, "{line}, mutating: {mutating}: {status} {message}");
+            assert_eq!(refused, desired, "{line}, mutating: {mutating}: {status} {message}");
             assert!(refused || status < 300, "{line}, mutating: {mutating}: {status} {message}");
         }
     }

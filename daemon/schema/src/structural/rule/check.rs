@@ -3,7 +3,7 @@
 use super::Rule;
 use super::declare::NOT_DECLARED;
 use crate::cause::{Cause, CauseReason};
-use crate::definition::internal;
+use crate::crd::internal;
 use crate::structural::path::Path;
 use crate::structural::props::{Props, SchemaOrBool};
 use crate::structural::schema::Schema;
@@ -38,7 +38,7 @@ impl<'f> Check<'f> {
 
     /// Checks the rules of a schema.
     pub(crate) fn run(mut self, schema: &Schema, raw: &Value, path: &Path<'_>) {
-        self.node(schema, Props::of(raw), Place { path, cardinality: Some(1), uncorrelatable: None });
+        self.node(schema, Props::of(raw), SchemaPosition { path, cardinality: Some(1), uncorrelatable: None });
         if self.total <= ALL_COST_MAX {
             return;
         }
@@ -64,7 +64,7 @@ impl<'f> Check<'f> {
 }
 
 #[derive(Clone, Copy)]
-struct Place<'p> {
+struct SchemaPosition<'p> {
     path: &'p Path<'p>,
     /// Maximum number of the node's values in one object, or `None` if unbounded.
     cardinality: Option<u64>,
@@ -73,25 +73,25 @@ struct Place<'p> {
 }
 
 impl Check<'_> {
-    fn node(&mut self, schema: &Schema, raw: Props<'_>, place: Place<'_>) {
+    fn node(&mut self, schema: &Schema, raw: Props<'_>, place: SchemaPosition<'_>) {
         if !schema.rules_inside {
             return;
         }
         let cardinality = place.cardinality.zip(factor(raw)).map(|(outer, factor)| outer.saturating_mul(factor));
         let path = place.path;
         if let (Some(next), Some(SchemaOrBool::Schema(raw))) = (schema.additional.schema(), raw.additional()) {
-            self.node(next, raw, Place { path: &path.child("additionalProperties"), cardinality, ..place });
+            self.node(next, raw, SchemaPosition { path: &path.child("additionalProperties"), cardinality, ..place });
         }
         let properties = path.child("properties");
         for (name, property) in schema.properties.iter() {
             if let Some(raw) = raw.property(name) {
-                self.node(property, raw, Place { path: &properties.key(name), cardinality, ..place });
+                self.node(property, raw, SchemaPosition { path: &properties.key(name), cardinality, ..place });
             }
         }
         if let (Some(items), Some(item)) = (schema.items.as_deref(), raw.item()) {
             let told_apart = raw.text("x-kubernetes-list-type") == "map";
             let uncorrelatable = place.uncorrelatable.or(Some(path).filter(|_| !told_apart));
-            self.node(items, item, Place { path: &path.child("items"), cardinality, uncorrelatable });
+            self.node(items, item, SchemaPosition { path: &path.child("items"), cardinality, uncorrelatable });
         }
         if schema.rules.is_empty() || self.is_wrong(path) {
             return;
@@ -105,11 +105,11 @@ impl Check<'_> {
             return;
         }
         for (position, (rule, raw)) in schema.rules.iter().zip(raw.list(RULES)).enumerate() {
-            self.rule(rule, raw, Place { path: &list.index(position), ..place });
+            self.rule(rule, raw, SchemaPosition { path: &list.index(position), ..place });
         }
     }
 
-    fn rule(&mut self, rule: &Rule, raw: Props<'_>, place: Place<'_>) {
+    fn rule(&mut self, rule: &Rule, raw: Props<'_>, place: SchemaPosition<'_>) {
         let path = place.path;
         let cardinality = place.cardinality.unwrap_or(rule.cardinality_max);
         let cost = match &rule.program {

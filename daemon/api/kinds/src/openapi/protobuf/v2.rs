@@ -2,11 +2,15 @@
 
 use serde_json::Value;
 
-use super::{Form, Message, PLAIN};
+use super::{FieldEncoding, Message, PLAIN};
 
 /// `Info`
 pub(in super::super) static INFO: Message = Message {
-    fields: &[("title", 1, Form::Text), ("version", 2, Form::Text), ("description", 3, Form::Text)],
+    fields: &[
+        ("title", 1, FieldEncoding::Text),
+        ("version", 2, FieldEncoding::Text),
+        ("description", 3, FieldEncoding::Text),
+    ],
     extensions: 7,
     ..PLAIN
 };
@@ -14,15 +18,15 @@ pub(in super::super) static INFO: Message = Message {
 /// `PathItem`
 pub(in super::super) static PATH_ITEM: Message = Message {
     fields: &[
-        ("$ref", 1, Form::Text),
-        ("get", 2, Form::One(&OPERATION)),
-        ("put", 3, Form::One(&OPERATION)),
-        ("post", 4, Form::One(&OPERATION)),
-        ("delete", 5, Form::One(&OPERATION)),
-        ("options", 6, Form::One(&OPERATION)),
-        ("head", 7, Form::One(&OPERATION)),
-        ("patch", 8, Form::One(&OPERATION)),
-        ("parameters", 9, Form::Each(&PARAMETER)),
+        ("$ref", 1, FieldEncoding::Text),
+        ("get", 2, FieldEncoding::One(&OPERATION)),
+        ("put", 3, FieldEncoding::One(&OPERATION)),
+        ("post", 4, FieldEncoding::One(&OPERATION)),
+        ("delete", 5, FieldEncoding::One(&OPERATION)),
+        ("options", 6, FieldEncoding::One(&OPERATION)),
+        ("head", 7, FieldEncoding::One(&OPERATION)),
+        ("patch", 8, FieldEncoding::One(&OPERATION)),
+        ("parameters", 9, FieldEncoding::Each(&PARAMETER)),
     ],
     extensions: 10,
     ..PLAIN
@@ -30,17 +34,17 @@ pub(in super::super) static PATH_ITEM: Message = Message {
 
 static OPERATION: Message = Message {
     fields: &[
-        ("tags", 1, Form::Texts),
-        ("summary", 2, Form::Text),
-        ("description", 3, Form::Text),
-        ("externalDocs", 4, Form::One(&EXTERNAL_DOCS)),
-        ("operationId", 5, Form::Text),
-        ("produces", 6, Form::Texts),
-        ("consumes", 7, Form::Texts),
-        ("parameters", 8, Form::Each(&PARAMETER)),
-        ("responses", 9, Form::One(&RESPONSES)),
-        ("schemes", 10, Form::Texts),
-        ("deprecated", 11, Form::Bool),
+        ("tags", 1, FieldEncoding::Texts),
+        ("summary", 2, FieldEncoding::Text),
+        ("description", 3, FieldEncoding::Text),
+        ("externalDocs", 4, FieldEncoding::One(&EXTERNAL_DOCS)),
+        ("operationId", 5, FieldEncoding::Text),
+        ("produces", 6, FieldEncoding::Texts),
+        ("consumes", 7, FieldEncoding::Texts),
+        ("parameters", 8, FieldEncoding::Each(&PARAMETER)),
+        ("responses", 9, FieldEncoding::One(&RESPONSES)),
+        ("schemes", 10, FieldEncoding::Texts),
+        ("deprecated", 11, FieldEncoding::Bool),
     ],
     extensions: 13,
     ..PLAIN
@@ -58,11 +62,11 @@ static PARAMETER: Message = Message {
 
 static BODY_PARAMETER: Message = Message {
     fields: &[
-        ("description", 1, Form::Text),
-        ("name", 2, Form::Text),
-        ("in", 3, Form::Text),
-        ("required", 4, Form::Bool),
-        ("schema", 5, Form::One(&SCHEMA)),
+        ("description", 1, FieldEncoding::Text),
+        ("name", 2, FieldEncoding::Text),
+        ("in", 3, FieldEncoding::Text),
+        ("required", 4, FieldEncoding::Bool),
+        ("schema", 5, FieldEncoding::One(&SCHEMA)),
     ],
     extensions: 6,
     path: &[1, 1],
@@ -71,14 +75,14 @@ static BODY_PARAMETER: Message = Message {
 
 static QUERY_PARAMETER: Message = Message {
     fields: &[
-        ("required", 1, Form::Bool),
-        ("in", 2, Form::Text),
-        ("description", 3, Form::Text),
-        ("name", 4, Form::Text),
-        ("type", 6, Form::Text),
-        ("format", 7, Form::Text),
-        ("default", 10, Form::Any),
-        ("uniqueItems", 20, Form::Bool),
+        ("required", 1, FieldEncoding::Bool),
+        ("in", 2, FieldEncoding::Text),
+        ("description", 3, FieldEncoding::Text),
+        ("name", 4, FieldEncoding::Text),
+        ("type", 6, FieldEncoding::Text),
+        ("format", 7, FieldEncoding::Text),
+        ("default", 10, FieldEncoding::Any),
+        ("uniqueItems", 20, FieldEncoding::Bool),
     ],
     extensions: 23,
     path: &[1, 2, 3],
@@ -87,24 +91,27 @@ static QUERY_PARAMETER: Message = Message {
 
 static PATH_PARAMETER: Message = Message {
     fields: &[
-        ("required", 1, Form::Bool),
-        ("in", 2, Form::Text),
-        ("description", 3, Form::Text),
-        ("name", 4, Form::Text),
-        ("type", 5, Form::Text),
-        ("format", 6, Form::Text),
-        ("default", 9, Form::Any),
-        ("uniqueItems", 19, Form::Bool),
+        ("required", 1, FieldEncoding::Bool),
+        ("in", 2, FieldEncoding::Text),
+        ("description", 3, FieldEncoding::Text),
+        ("name", 4, FieldEncoding::Text),
+        ("type", 5, FieldEncoding::Text),
+        ("format", 6, FieldEncoding::Text),
+        ("default", 9, FieldEncoding::Any),
+        ("uniqueItems", 19, FieldEncoding::Bool),
     ],
     extensions: 22,
     path: &[1, 2, 4],
     ..PLAIN
 };
 
-static RESPONSES: Message = Message { entries: Some((1, Form::One(&RESPONSE))), extensions: 2, ..PLAIN };
+static RESPONSES: Message = Message { entries: Some((1, FieldEncoding::One(&RESPONSE))), extensions: 2, ..PLAIN };
 
 static RESPONSE: Message = Message {
-    fields: &[("description", 1, Form::Text), ("schema", 2, Form::Wrapped(&Form::One(&SCHEMA)))],
+    fields: &[
+        ("description", 1, FieldEncoding::Text),
+        ("schema", 2, FieldEncoding::Wrapped(&FieldEncoding::One(&SCHEMA))),
+    ],
     extensions: 5,
     path: &[1],
     ..PLAIN
@@ -113,41 +120,44 @@ static RESPONSE: Message = Message {
 /// `Schema`
 pub(in super::super) static SCHEMA: Message = Message {
     fields: &[
-        ("$ref", 1, Form::Text),
-        ("format", 2, Form::Text),
-        ("title", 3, Form::Text),
-        ("description", 4, Form::Text),
-        ("default", 5, Form::Any),
-        ("multipleOf", 6, Form::Double),
-        ("maximum", 7, Form::Double),
-        ("exclusiveMaximum", 8, Form::Bool),
-        ("minimum", 9, Form::Double),
-        ("exclusiveMinimum", 10, Form::Bool),
-        ("maxLength", 11, Form::Int),
-        ("minLength", 12, Form::Int),
-        ("pattern", 13, Form::Text),
-        ("maxItems", 14, Form::Int),
-        ("minItems", 15, Form::Int),
-        ("uniqueItems", 16, Form::Bool),
-        ("maxProperties", 17, Form::Int),
-        ("minProperties", 18, Form::Int),
-        ("required", 19, Form::Texts),
-        ("enum", 20, Form::Anys),
-        ("additionalProperties", 21, Form::BoolOr(&SCHEMA)),
-        ("type", 22, Form::Types),
-        ("items", 23, Form::Wrapped(&Form::One(&SCHEMA))),
-        ("allOf", 24, Form::Each(&SCHEMA)),
-        ("properties", 25, Form::One(&PROPERTIES)),
-        ("discriminator", 26, Form::Text),
-        ("readOnly", 27, Form::Bool),
-        ("externalDocs", 29, Form::One(&EXTERNAL_DOCS)),
-        ("example", 30, Form::Any),
+        ("$ref", 1, FieldEncoding::Text),
+        ("format", 2, FieldEncoding::Text),
+        ("title", 3, FieldEncoding::Text),
+        ("description", 4, FieldEncoding::Text),
+        ("default", 5, FieldEncoding::Any),
+        ("multipleOf", 6, FieldEncoding::Double),
+        ("maximum", 7, FieldEncoding::Double),
+        ("exclusiveMaximum", 8, FieldEncoding::Bool),
+        ("minimum", 9, FieldEncoding::Double),
+        ("exclusiveMinimum", 10, FieldEncoding::Bool),
+        ("maxLength", 11, FieldEncoding::Int),
+        ("minLength", 12, FieldEncoding::Int),
+        ("pattern", 13, FieldEncoding::Text),
+        ("maxItems", 14, FieldEncoding::Int),
+        ("minItems", 15, FieldEncoding::Int),
+        ("uniqueItems", 16, FieldEncoding::Bool),
+        ("maxProperties", 17, FieldEncoding::Int),
+        ("minProperties", 18, FieldEncoding::Int),
+        ("required", 19, FieldEncoding::Texts),
+        ("enum", 20, FieldEncoding::Anys),
+        ("additionalProperties", 21, FieldEncoding::BoolOr(&SCHEMA)),
+        ("type", 22, FieldEncoding::Types),
+        ("items", 23, FieldEncoding::Wrapped(&FieldEncoding::One(&SCHEMA))),
+        ("allOf", 24, FieldEncoding::Each(&SCHEMA)),
+        ("properties", 25, FieldEncoding::One(&PROPERTIES)),
+        ("discriminator", 26, FieldEncoding::Text),
+        ("readOnly", 27, FieldEncoding::Bool),
+        ("externalDocs", 29, FieldEncoding::One(&EXTERNAL_DOCS)),
+        ("example", 30, FieldEncoding::Any),
     ],
     extensions: 31,
     ..PLAIN
 };
 
-static PROPERTIES: Message = Message { entries: Some((1, Form::One(&SCHEMA))), ..PLAIN };
+static PROPERTIES: Message = Message { entries: Some((1, FieldEncoding::One(&SCHEMA))), ..PLAIN };
 
-static EXTERNAL_DOCS: Message =
-    Message { fields: &[("description", 1, Form::Text), ("url", 2, Form::Text)], extensions: 3, ..PLAIN };
+static EXTERNAL_DOCS: Message = Message {
+    fields: &[("description", 1, FieldEncoding::Text), ("url", 2, FieldEncoding::Text)],
+    extensions: 3,
+    ..PLAIN
+};

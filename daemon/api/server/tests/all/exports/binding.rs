@@ -62,19 +62,13 @@ async fn a_binding_waits_for_its_export_and_the_export_for_its_secret() {
 #[tokio::test(start_paused = true)]
 async fn a_resource_is_defined_or_bound_and_never_both() {
     let all = offered(&Value::Null).await;
-    let mut definition = json!({"spec": hanse_schema::export::definition(&schema("a", "Boat")).unwrap()["spec"]});
-    definition["metadata"]["name"] = "boats.sea.example.com".into();
+    let mut crd = json!({"spec": hanse_schema::export::crd(&schema("a", "Boat")).unwrap()["spec"]});
+    crd["metadata"]["name"] = "boats.sea.example.com".into();
     let crds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-    all[1].post(&format!("{GLOBEX}{crds}"), &definition).await.expect(201);
+    all[1].post(&format!("{GLOBEX}{crds}"), &crd).await.expect(201);
     assert_eq!(says(&all[1].bind("boats").await, "Ready"), "NamingConflicts");
     all[0].post(&format!("{ACME}{BINDINGS}"), &binding_of("boats")).await.expect(201);
-    assert!(
-        all[0]
-            .post(&format!("{ACME}{crds}"), &definition)
-            .await
-            .failure(403)
-            .ends_with("bound by APIBinding \"boats\"")
-    );
+    assert!(all[0].post(&format!("{ACME}{crds}"), &crd).await.failure(403).ends_with("bound by APIBinding \"boats\""));
 }
 
 #[tokio::test(start_paused = true)]

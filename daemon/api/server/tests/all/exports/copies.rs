@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_publication::copy;
-use hanse_api_publication::follower::Follower;
+use hanse_api_publication::mirror::PublicationMirror;
 use hanse_store::home::Home;
 
 use super::*;
@@ -14,7 +14,8 @@ use crate::tenants::{RBAC, WORKSPACES, named, publish};
 /// Copies the publications of `eu` to `us`, up to `copy_bytes_max`.
 async fn follow(all: &[Region], copy_bytes_max: u64) {
     let limits = WorkspaceLimits { copy_bytes_max, ..WorkspaceLimits::default() };
-    let mut follower = Follower::new(all[1].link.clone(), all[1].clock.clone(), all[0].home.group().clone(), limits);
+    let mut follower =
+        PublicationMirror::new(all[1].link.clone(), all[1].clock.clone(), all[0].home.group().clone(), limits);
     for _ in 0..3 {
         follower.step(Duration::ZERO).await.unwrap();
     }
@@ -37,19 +38,19 @@ async fn a_copy_that_stands_still_lets_the_home_decide() {
     rest(&all).await;
     let requests = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let before = us.link.carried.lock().unwrap().len();
+        let before = us.link.forwarded.lock().unwrap().len();
         for user in ["alice", &token] {
             us.get_by(user, &boats).await.expect(200);
         }
-        assert_eq!(us.link.carried.lock().unwrap().len(), before, "a current copy decides alone");
+        assert_eq!(us.link.forwarded.lock().unwrap().len(), before, "a current copy decides alone");
         eu.delete(&format!("{ACME}{RBAC}/clusterrolebindings/cluster-admin-alice")).await.expect(200);
         eu.delete(&account).await.expect(200);
         tokio::time::sleep(Duration::from_secs(2)).await;
         us.get_by("alice", &boats).await.failure(403);
         us.get_by(&token, &boats).await.failure(401);
-        assert!(us.api.lags().lag(&us.home.view(), group) >= Duration::from_secs(1));
+        assert!(us.api.lags().lag(&us.home.read_local(), group) >= Duration::from_secs(1));
         publish(&all).await;
-        assert_eq!(us.api.lags().lag(&us.home.view(), group), Duration::ZERO);
+        assert_eq!(us.api.lags().lag(&us.home.read_local(), group), Duration::ZERO);
     };
     tokio::select! {
         () = us.api.lags().watch(&*us.link, group.clone()) => panic!("it ends only when it is dropped"),
@@ -62,7 +63,7 @@ async fn a_full_copy_takes_revocations_and_completes_itself_when_there_is_room()
     let all = bound(&Value::Null).await;
     let (eu, us, limit) = (&all[0], &all[1], 400_000);
     let boats = format!("{}{ALL_BOATS}", us.virtual_workspace("boats").await.0);
-    let left_out = || copy::left_out(&us.home.view(), eu.home.group());
+    let left_out = || copy::left_out(&us.home.read_local(), eu.home.group());
     eu.post(WORKSPACES, &named("big")).await.expect(201);
     for user in ["nina", "ed"] {
         eu.grant(ACME, user, "cluster-admin").await;

@@ -37,7 +37,7 @@ async fn a_binding_cannot_be_forced_away_from_its_objects() {
 async fn objects_without_a_binding_do_not_hold_a_deleted_workspace() {
     let all = moored().await;
     let (us, id) = (&all[1], ClusterId::new(&all[1].id(GLOBEX).await).unwrap());
-    let has_boats = || us.home.view().cluster_resources(&id).any(|resource| resource.starts_with("boats."));
+    let has_boats = || us.home.read_local().cluster_resources(&id).any(|resource| resource.starts_with("boats."));
     us.delete(&format!("{WORKSPACES}/globex")).await.expect(200);
     us.reconcile().await;
     assert!(has_boats());

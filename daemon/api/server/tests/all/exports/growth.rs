@@ -2,12 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use hanse_schema::export::BOUND_DEFINITIONS;
+use hanse_schema::export::BOUND_CRDS;
 use hanse_store::home::Home;
 use hanse_store::key::Scope;
 
 use super::*;
-use crate::definitions::converter;
+use crate::crds::converter;
 use crate::tenants::SHOP;
 
 #[tokio::test(start_paused = true)]
@@ -184,9 +184,9 @@ async fn an_object_that_is_written_between_check_and_switch_holds_the_schema_bac
     us.freeze();
     us.post(&format!("{GLOBEX}{BOATS}"), &boat("cog")).await.expect(201);
     us.reconciler.lock().await.step().await.unwrap();
-    let state = us.home.view();
-    let definitions = Scope { resource: BOUND_DEFINITIONS.to_owned(), cluster: None, namespace: None };
-    let (_, served) = state.list(&definitions, None).next().unwrap();
+    let state = us.home.read_local();
+    let crds = Scope { resource: BOUND_CRDS.to_owned(), cluster: None, namespace: None };
+    let (_, served) = state.list(&crds, None).next().unwrap();
     assert_eq!((served.label("schema"), served.label("fence")), (Some("a.boats.sea.example.com"), None));
 }
 

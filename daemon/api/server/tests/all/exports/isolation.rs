@@ -1,6 +1,6 @@
 //! Isolation between providers and consumers.
 
-use hanse_api_http::federation::{Carried, Proof, Purpose};
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose};
 
 use super::*;
 use crate::tenants::{SHOP, named};
@@ -81,15 +81,15 @@ async fn strangers_and_unbound_workspaces_stay_closed() {
     assert_eq!(us.get_by("bob", "//access/exports").await.expect(200)["items"][0]["serves"], false);
     let body =
         json!({"spec": {"boundAs": format!("boats.sea.example.com:0:{}", us.id(ACME).await)}}).to_string().into();
-    let probe = Carried {
+    let probe = ForwardedRequest {
         method: "GET".into(),
         target: "/exports/v1/broken".into(),
         headers: vec![],
         body,
-        proof: Proof::Anonymous,
+        credentials: ClientCredentials::Anonymous,
         purpose: Purpose::Plain,
     };
-    assert_eq!(all[0].carried(probe).await.status, 403, "only the provider's region asks about his objects");
+    assert_eq!(all[0].forwarded(probe).await.status, 403, "only the provider's region asks about his objects");
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,7 +125,7 @@ async fn consumers_keep_the_objects_of_a_deleted_export_and_its_claims_end() {
     rest(&all).await;
     for region in &all {
         assert!(
-            !hanse_store::home::Home::view(&*region.home).resources().any(|resource| resource.starts_with("bo")),
+            !hanse_store::home::Home::read_local(&*region.home).resources().any(|resource| resource.starts_with("bo")),
             "boats and bound definitions are gone"
         );
     }
@@ -172,9 +172,9 @@ async fn the_maximal_permission_policy_bounds_a_consumer_in_another_region() {
         all[1].by("bob", &format!("{method} {GLOBEX}{BOATS}/cog"), &Value::Null).await.expect(status);
         let review =
             json!({"spec": {"resourceAttributes": {"verb": verb, "group": "sea.example.com", "resource": "boats"}}});
-        let answer = all[1]
+        let response = all[1]
             .by("bob", &format!("POST {GLOBEX}/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"), &review)
             .await;
-        assert_eq!(answer.expect(201)["status"]["allowed"], status == 200);
+        assert_eq!(response.expect(201)["status"]["allowed"], status == 200);
     }
 }

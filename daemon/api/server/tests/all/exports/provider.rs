@@ -101,9 +101,9 @@ async fn a_claim_names_another_export_and_says_when_it_matches_nothing() {
     );
     for user in ["alice", "bob"] {
         let review = json!({"spec": {"user": user, "resourceAttributes": {"verb": "get", "resource": "secrets"}}});
-        let answer =
+        let response =
             us.by("alice", &format!("POST {one}/apis/authorization.k8s.io/v1/subjectaccessreviews"), &review).await;
-        assert_eq!(answer.expect(201)["status"]["allowed"], user == "bob");
+        assert_eq!(response.expect(201)["status"]["allowed"], user == "bob");
     }
 }
 

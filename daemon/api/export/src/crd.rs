@@ -1,0 +1,218 @@
+//! Bound CRDs: a group serves each exported resource from one. A bound CRD outlives its export and its schema while a
+//! binding refers to it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hanse_base::id::{ClusterId, Revision};
+use hanse_schema::crd::compile::Crd;
+use hanse_schema::export::{self, BINDINGS};
+use hanse_schema::kind::by_storage;
+use hanse_schema::value::{items, text};
+use hanse_store::key::Key;
+use hanse_store::object::Draft;
+use hanse_store::state::State;
+use hanse_store::txn::Outcome;
+use serde_json::{Value, json};
+
+use super::breakage;
+use super::changes::{Changes, Problem};
+use super::offer::names_schema;
+use super::offer::{Offer, Resource};
+use hanse_api_authn::user::User;
+use hanse_api_authz::policies::Freshness;
+use hanse_api_context::services::Services;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::binding::{EXPORT_LABEL, hashed};
+use hanse_api_kinds::stored_object::{parsed, set_label};
+use hanse_api_publication::copy::Origin;
+use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+
+/// Labels of a bound CRD, which can be read without parsing it.
+pub(super) const SCHEMA_NAME: &str = "schema";
+pub(super) const SCHEMA_UID: &str = "uid";
+pub(super) const STORAGE_VERSIONS: &str = "versions";
+const CONVERSION_REVISION: &str = "conversion";
+/// The label with the start time of a [`switch`], in Unix milliseconds.
+const FENCE: &str = "fence";
+/// The maximum time for which a fence blocks writes.
+const FENCE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for the local copy of an export to catch up with a change at its home.
+const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Waits until a just-written export is visible here, and creates its missing bound CRDs. The export may be in this
+/// region or in a reachable one.
+pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, name: &str) -> Result<(), ApiError> {
+    let home = services.federation.local();
+    let newest = services.policies.of(cluster, user, Freshness::Newest).await?;
+    let Some(newest) = newest.object(EXPORTS, name) else { return Ok(()) };
+    let copy = |state: &State| Some(state.get(&Origin::of(state, cluster).key(EXPORTS, name)?)?.revision());
+    let before = copy(&home.read_local());
+    let copied = async {
+        loop {
+            let state = home.read_local();
+            match Offer::find(services, &state, cluster, name) {
+                Some(offer) if offer.origin.elsewhere.is_none() || offer.object["spec"] == newest["spec"] => {
+                    return offer;
+                }
+                // The home may have changed the export again.
+                Some(offer) if copy(&state) != before => return offer,
+                _ => home.hub().reached(state.revision().next()).await,
+            }
+        }
+    };
+    let Ok(offer) = tokio::time::timeout(COPY_TIMEOUT, copied).await else {
+        // An acknowledged binding must be recognized as a successor, or unbinding would delete the objects.
+        return Err(ApiError::Unavailable(format!("the export {name} is on its way to this region, please try again")));
+    };
+    let state = home.read_local();
+    for resource in offer.resources().filter(|resource| state.get(&resource.key).is_none()) {
+        if let Some(crd) = desired(&state, &offer, &resource) {
+            store(services, &state, &resource.key, &crd).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Updates the bound CRDs of an export. Returns false if one stays unchanged, as when the change would break stored
+/// objects.
+pub(super) async fn update(services: &Services, state: &State, offer: &Offer) -> Result<bool, ApiError> {
+    let mut is_done = true;
+    for resource in offer.resources() {
+        let Some(crd) = desired(state, offer, &resource) else { continue };
+        let broken = breakage::here(services, state, &offer.id(), &crd["spec"], Revision::default()).await;
+        is_done &= broken.is_empty() && switch(services, state, &resource.key, &crd).await?;
+    }
+    Ok(is_done)
+}
+
+/// Stores a bound CRD that is compatible with the objects of `checked`, if it is also compatible with those written
+/// since.
+///
+/// No precondition can cover the objects of all consumers. But each write has the revision of its CRD as a
+/// precondition. A fence on the old CRD therefore rejects the writes in flight, and blocks new ones until the remaining
+/// objects are checked.
+async fn switch(services: &Services, checked: &State, key: &Key, crd: &Value) -> Result<bool, ApiError> {
+    let Some(held) = checked.get(key) else { return store(services, checked, key, crd).await };
+    let old = parsed(&held.bytes())?;
+    let mut fenced = old.clone();
+    set_label(&mut fenced, FENCE, &services.clock.wall_ms().to_string());
+    if !store(services, checked, key, &fenced).await? {
+        return Ok(false);
+    }
+    let state = services.federation.local().read_linearizable().await?;
+    let fits = breakage::here(services, &state, key.name(), &crd["spec"], checked.revision()).await.is_empty();
+    Ok(store(services, &state, key, if fits { crd } else { &old }).await? && fits)
+}
+
+/// Whether writes must wait for a [`switch`]. A fence left by a lost leader expires.
+pub(super) fn is_fenced(services: &Services, state: &State, key: &Key) -> bool {
+    let since_ms = state.get(key).and_then(|held| held.label(FENCE)?.parse::<u64>().ok());
+    since_ms.is_some_and(|since_ms| Duration::from_millis(services.clock.wall_ms().abs_diff(since_ms)) < FENCE_TIMEOUT)
+}
+
+/// Waits until the fence on a bound CRD is removed or expires.
+pub(super) async fn switched(services: &Services, key: &Key) {
+    let home = services.federation.local();
+    let gone = async {
+        loop {
+            let state = home.read_local();
+            if !is_fenced(services, &state, key) {
+                return;
+            }
+            home.hub().reached(state.revision().next()).await;
+        }
+    };
+    tokio::time::timeout(FENCE_TIMEOUT, gone).await.unwrap_or_default();
+}
+
+/// The desired bound CRD of a resource. `None` if the stored one is current, or if the schema is missing or invalid.
+pub(super) fn desired(state: &State, offer: &Offer, resource: &Resource<'_>) -> Option<Value> {
+    let get = |kind| state.get(&offer.origin.key(kind, resource.schema)?);
+    let (schema, conversion, held) = (get(SCHEMAS)?, get(CONVERSIONS), state.get(&resource.key));
+    let (uid, revision) = (schema.uid()?, conversion.map(|conversion| conversion.revision().to_string()));
+    let label = |key| held.and_then(|held| held.label(key));
+    // Stored objects still need the rules of a deleted APIConversion.
+    if label(SCHEMA_UID) == Some(&uid) && (revision.is_none() || label(CONVERSION_REVISION) == revision.as_deref()) {
+        return None;
+    }
+    let conversion = conversion.and_then(|object| parsed(&object.bytes()).ok()).unwrap_or_default();
+    let spec = spec_of(resource, &parsed(&schema.bytes()).ok()?, &conversion)?;
+    let before: BTreeSet<&str> = label(STORAGE_VERSIONS).unwrap_or_default().split(',').collect();
+    let stored = items(&spec["versions"])
+        .iter()
+        .filter(|version| version["storage"] == true || before.contains(text(&version["name"])));
+    let versions = stored.map(|version| text(&version["name"])).collect::<Vec<_>>().join(",");
+    let labels = json!({CONVERSION_REVISION: revision.unwrap_or_default(), SCHEMA_NAME: resource.schema, SCHEMA_UID: uid, STORAGE_VERSIONS: versions});
+    let status = json!({"acceptedNames": spec["names"], "conditions": [{"type": "Established", "status": "True"}]});
+    Some(json!({"metadata": {"labels": labels}, "spec": spec, "status": status}))
+}
+
+/// Whether this group serves a resource with a different schema or APIConversion than the export's. Cheap enough to
+/// call for each binding.
+pub(super) fn is_behind(state: &State, offer: &Offer, resource: &Resource<'_>) -> bool {
+    let Some(held) = state.get(&resource.key) else { return false };
+    let get = |kind| state.get(&offer.origin.key(kind, resource.schema)?);
+    let Some(schema) = get(SCHEMAS) else { return held.label(SCHEMA_NAME) != Some(resource.schema) };
+    held.label(SCHEMA_NAME) != Some(resource.schema)
+        || schema.revision() > held.revision() && schema.uid().as_deref() != held.label(SCHEMA_UID)
+        || get(CONVERSIONS).is_some_and(|own| held.label(CONVERSION_REVISION) != Some(&own.revision().to_string()))
+}
+
+/// The first problem with an export's schemas that this group knows of. `old` is the stored export: a schema that it
+/// does not name yet has just been checked, and will be served in a moment.
+pub(super) fn problem(state: &State, offer: &Offer, old: &Value) -> Option<Problem> {
+    offer.resources().find_map(|resource| {
+        let schema = resource.schema;
+        if offer.origin.key(SCHEMAS, schema).is_none_or(|key| state.get(&key).is_none()) {
+            Some(("APIResourceSchemaNotFound", format!("the APIResourceSchema {schema} is missing")))
+        } else if by_storage(resource.group, resource.plural).is_some() {
+            Some(("APIResourceSchemaInvalid", format!("{schema} defines a built-in resource")))
+        } else if is_behind(state, offer, &resource) && names_schema(old, schema) {
+            Some(("SchemaHeldBack", format!("{schema} or its APIConversion would break stored objects of this region")))
+        } else {
+            None
+        }
+    })
+}
+
+/// Builds the spec of a bound CRD from a schema and its APIConversion, which may be null. `None` if the schema is
+/// invalid for the resource.
+pub(super) fn spec_of(resource: &Resource<'_>, schema: &Value, conversion: &Value) -> Option<Value> {
+    let mut spec = export::crd(schema).ok()?["spec"].take();
+    if (text(&spec["group"]), text(&spec["names"]["plural"])) != (resource.group, resource.plural)
+        || by_storage(resource.group, resource.plural).is_some()
+    {
+        return None;
+    }
+    spec["boundAs"] = resource.key.namespace().into();
+    spec["nameValidation"] = schema["spec"]["nameValidation"].clone();
+    spec["conversions"] = conversion["spec"]["conversions"].clone();
+    Crd::compile(&spec).ok()?;
+    Some(spec)
+}
+
+/// Deletes a bound CRD that its export no longer offers, unless a binding refers to it. Returns whether no work
+/// remains.
+pub(super) async fn collect(services: &Services, state: &State, key: &Key) -> Result<bool, ApiError> {
+    let is_offered = |offer: Offer| offer.resources().any(|resource| resource.key == *key);
+    if state.get(key).is_none() || Offer::named(services, state, key.name()).is_some_and(is_offered) {
+        return Ok(true);
+    }
+    let (all, label) = (scope(BINDINGS, None), hashed(key.name()));
+    let mut of_export = state.list(&all, None).filter(|(_, binding)| binding.label(EXPORT_LABEL) == Some(&label));
+    if of_export.any(|(binding, _)| breakage::binds(services, state, &binding.cluster(), key.namespace(), key.name())) {
+        return Ok(false);
+    }
+    let cluster = key.cluster();
+    let mut changes = Changes::new(services, state, &cluster);
+    changes.delete(key);
+    Ok(matches!(services.federation.local().submit(changes.txn).await?, Outcome::Done { .. }))
+}
+
+async fn store(services: &Services, state: &State, key: &Key, crd: &Value) -> Result<bool, ApiError> {
+    let cluster = key.cluster();
+    let mut changes = Changes::new(services, state, &cluster);
+    changes.put_draft(key.clone(), Draft::of(crd).unwrap_or_default());
+    Ok(matches!(services.federation.local().submit(changes.txn).await?, Outcome::Done { .. }))
+}

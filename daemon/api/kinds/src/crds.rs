@@ -1,0 +1,421 @@
+//! The custom kinds of a logical cluster: those of its CustomResourceDefinitions and of its APIBindings.
+//!
+//! A CRD is an ordinary stored object; there is no registry beside the state. Its compiled schemas are looked up by the
+//! object's key and revision. They are shared by content, so a thousand logical clusters with the same CRD hold one
+//! copy.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use hanse_base::id::{ClusterId, Revision};
+use hanse_schema::crd::compile::Crd;
+use hanse_schema::crd::status;
+use hanse_schema::export::{BINDINGS, BOUND_CRDS};
+use hanse_schema::kind::{Kind, Verb};
+use hanse_schema::kinds::KINDS;
+use hanse_schema::metadata;
+use hanse_store::home::Home;
+use hanse_store::key::{Key, Scope};
+use hanse_store::object::Object;
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Precondition};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::binding::{Binding, crd_key, crds_scope};
+use crate::catalogue::Catalogue;
+use crate::cluster_lock::{ClusterLock, ClusterLocks};
+use crate::openapi::CustomKind;
+use crate::stored_object::parsed;
+use hanse_api_http::cache::Cache;
+use hanse_api_http::limits::{CATALOGUES_CACHED, CRDS_CACHED};
+use hanse_api_http::status::{ApiError, Subject, qualified};
+
+/// The storage resource name of CustomResourceDefinitions.
+pub const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
+
+/// A kind that a logical cluster serves, and since when.
+#[derive(Clone)]
+pub struct ServedKind {
+    pub kind: Arc<Kind>,
+    /// The revision of its CRD; 0 for built-in kinds.
+    pub since: Revision,
+    /// The key of its CRD.
+    pub crd: Option<Key>,
+}
+
+impl ServedKind {
+    pub fn built_in(kind: &Arc<Kind>) -> Self {
+        Self { kind: Arc::clone(kind), since: Revision::default(), crd: None }
+    }
+
+    /// Whether the state has a newer revision of its CRD.
+    pub fn is_outdated(&self, state: &State) -> bool {
+        self.crd.as_ref().and_then(|key| state.get(key)).is_some_and(|object| object.revision() > self.since)
+    }
+}
+
+/// The cached data of one CRD.
+#[derive(Clone)]
+struct CrdEntry {
+    /// Its group and accepted names, as a partial CRD.
+    holder: Arc<Value>,
+    /// Its compiled kinds; `None` if it is not established.
+    compiled: Option<Arc<CompiledCrd>>,
+}
+
+/// The compiled kinds of a CRD, shared by content.
+struct CompiledCrd {
+    digest: ContentDigest,
+    kinds: Vec<Arc<Kind>>,
+    /// As [`CrdEntry::holder`]. It can be shared because group and names are part of the content.
+    holder: Arc<Value>,
+}
+
+impl CompiledCrd {
+    fn defined(&self) -> impl Iterator<Item = CustomKind> {
+        self.kinds.iter().map(|kind| CustomKind { kind: Arc::clone(kind), digest: self.digest })
+    }
+
+    /// As [`CompiledCrd::defined`], without the verb `create`.
+    fn closed(&self) -> impl Iterator<Item = CustomKind> {
+        const VERBS: &[Verb] =
+            &[Verb::Delete, Verb::DeleteCollection, Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch];
+        self.defined().map(|own| CustomKind { kind: Arc::new(Kind { verbs: VERBS, ..Kind::clone(&own.kind) }), ..own })
+    }
+}
+
+type ContentDigest = [u8; 32];
+
+/// The caches of CRDs, bindings and catalogues for all logical clusters.
+pub struct CrdCache {
+    /// By the CRD's key and revision.
+    known: Cache<(Key, Revision), CrdEntry>,
+    by_content: Mutex<HashMap<ContentDigest, Weak<CompiledCrd>>>,
+    catalogues: Cache<ContentDigest, Arc<Catalogue>>,
+    /// The catalogue of a logical cluster, and the revision of the last CRD or binding change that it reflects.
+    latest: Cache<ClusterId, (Revision, Arc<Catalogue>)>,
+    built_in: Arc<Catalogue>,
+    /// The bindings of a logical cluster, and their last change.
+    bindings: Cache<ClusterId, (Revision, Arc<[Binding]>)>,
+    /// Lets bindings of one export share their list of resources.
+    resources: Cache<Arc<[String]>, Arc<[String]>>,
+    /// Serializes the writers of CRDs, exports and bindings in each logical cluster.
+    pub writers: ClusterLocks,
+}
+
+impl CrdCache {
+    /// Creates empty caches.
+    pub fn new() -> Self {
+        Self {
+            known: Cache::new(CRDS_CACHED),
+            by_content: Mutex::new(HashMap::new()),
+            catalogues: Cache::new(CATALOGUES_CACHED),
+            latest: Cache::new(CATALOGUES_CACHED),
+            built_in: Catalogue::built_in(),
+            bindings: Cache::new(CRDS_CACHED),
+            resources: Cache::new(CATALOGUES_CACHED),
+            writers: ClusterLocks::default(),
+        }
+    }
+
+    /// The kind of a custom resource in a logical cluster.
+    pub fn find(
+        &self,
+        state: &State,
+        cluster: &ClusterId,
+        (group, version, plural): (&str, &str, &str),
+    ) -> Option<ServedKind> {
+        self.at(state, &self.key(state, cluster, (group, plural))?, version)
+    }
+
+    /// The kind that the CRD at a key serves in a version.
+    pub fn at(&self, state: &State, key: &Key, version: &str) -> Option<ServedKind> {
+        let object = state.get(key)?;
+        let compiled = self.known(key, object).compiled?;
+        let kind = compiled.kinds.iter().find(|kind| kind.version == version)?;
+        Some(ServedKind { kind: Arc::clone(kind), since: object.revision(), crd: Some(key.clone()) })
+    }
+
+    /// The key of a resource's CRD, local or bound. No resource has both.
+    pub fn key(&self, state: &State, cluster: &ClusterId, (group, plural): (&str, &str)) -> Option<Key> {
+        crd_of(cluster, group, plural).filter(|key| state.get(key).is_some()).or_else(|| {
+            let resource = qualified(group, plural);
+            self.bindings(state, cluster)
+                .iter()
+                .find_map(|binding| crd_key(binding.storage(&resource)?, &binding.export))
+        })
+    }
+
+    /// The bindings of a logical cluster.
+    pub fn bindings(&self, state: &State, cluster: &ClusterId) -> Arc<[Binding]> {
+        let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
+        if state.count(&scope) == 0 {
+            return Arc::default();
+        }
+        let changed = state.last_change(cluster, BINDINGS);
+        if let Some((_, bindings)) = self.bindings.get(cluster).filter(|(at, _)| *at == changed) {
+            return bindings;
+        }
+        let read = |(_, object): (_, &Arc<Object>)| {
+            let mut binding = Binding::of(&parsed(&object.bytes()).unwrap_or_default());
+            match self.resources.get(&binding.resources) {
+                Some(shared) => binding.resources = shared,
+                None => self.resources.put(Arc::clone(&binding.resources), Arc::clone(&binding.resources)),
+            }
+            binding
+        };
+        let bindings: Arc<[Binding]> = state.list(&scope, None).map(read).collect();
+        self.bindings.put(cluster.clone(), (changed, Arc::clone(&bindings)));
+        bindings
+    }
+
+    /// Finds a served kind, built-in or custom, by group, version and kind name.
+    pub fn by_kind(
+        &self,
+        state: &State,
+        cluster: &ClusterId,
+        group: &str,
+        version: &str,
+        name: &str,
+    ) -> Option<ServedKind> {
+        if let Some(kind) = hanse_schema::kind::by_kind(group, version, name) {
+            return Some(ServedKind::built_in(kind));
+        }
+        let keys = self.all(state, cluster);
+        keys.iter()
+            .filter_map(|key| self.at(state, key, version))
+            .find(|found| found.kind.group == group && found.kind.kind == name)
+    }
+
+    /// The served versions of a custom resource in a logical cluster.
+    pub fn versions(&self, state: &State, cluster: &ClusterId, group: &str, plural: &str) -> Vec<Arc<Kind>> {
+        let Some(key) = self.key(state, cluster, (group, plural)) else { return Vec::new() };
+        let compiled = state.get(&key).and_then(|object| self.known(&key, object).compiled);
+        compiled.map(|compiled| compiled.kinds.clone()).unwrap_or_default()
+    }
+
+    /// The discovery and OpenAPI documents of a logical cluster.
+    pub fn catalogue(&self, state: &State, cluster: Option<&ClusterId>) -> Arc<Catalogue> {
+        let Some(cluster) = cluster else { return Arc::clone(&self.built_in) };
+        let bound = crds_scope().cluster.map(|all| state.last_change(&all, BOUND_CRDS)).unwrap_or_default();
+        let changed = state.last_change(cluster, CRDS).max(state.last_change(cluster, BINDINGS)).max(bound);
+        if let Some((at, catalogue)) = self.latest.get(cluster)
+            && at == changed
+        {
+            return catalogue;
+        }
+        let keys = self.all(state, cluster);
+        let catalogue = if keys.is_empty() {
+            Arc::clone(&self.built_in)
+        } else {
+            self.catalogue_of(state, &keys, &self.bindings(state, cluster), None)
+        };
+        self.latest.put(cluster.clone(), (changed, Arc::clone(&catalogue)));
+        catalogue
+    }
+
+    /// The catalogue of these CRDs, with all built-in kinds or `only` some. `bindings` are those of the logical
+    /// cluster: the kinds of a binding that is being deleted lose the verb `create`.
+    pub fn catalogue_of(
+        &self,
+        state: &State,
+        keys: &[Key],
+        bindings: &[Binding],
+        only: Option<&[Arc<Kind>]>,
+    ) -> Arc<Catalogue> {
+        let closed: Vec<Key> = bindings.iter().filter(|binding| binding.deletes).flat_map(Binding::crds).collect();
+        let all: Vec<(Arc<CompiledCrd>, bool)> = keys
+            .iter()
+            .filter_map(|key| Some((self.known(key, state.get(key)?).compiled?, closed.contains(key))))
+            .collect();
+        let names: Vec<String> = only.into_iter().flatten().map(|kind| kind.qualified_resource()).collect();
+        let digest: ContentDigest = all
+            .iter()
+            .fold(Sha256::new_with_prefix(names.join(" ")), |hash, (compiled, is_closed)| {
+                hash.chain_update(compiled.digest).chain_update([u8::from(*is_closed)])
+            })
+            .finalize()
+            .into();
+        if let Some(catalogue) = self.catalogues.get(&digest) {
+            return catalogue;
+        }
+        let mut kinds: Vec<CustomKind> = Vec::new();
+        for (compiled, is_closed) in &all {
+            if *is_closed {
+                kinds.extend(compiled.closed());
+            } else {
+                kinds.extend(compiled.defined());
+            }
+        }
+        let catalogue = Arc::new(only.map_or_else(|| Catalogue::new(&kinds), |only| Catalogue::of_some(only, &kinds)));
+        self.catalogues.put(digest, Arc::clone(&catalogue));
+        catalogue
+    }
+
+    /// The keys of a logical cluster's own and bound CRDs.
+    fn all(&self, state: &State, cluster: &ClusterId) -> Vec<Key> {
+        let (scope, bindings) = (crds_of(cluster), self.bindings(state, cluster));
+        state.list(&scope, None).map(|(key, _)| key.clone()).chain(bindings.iter().flat_map(Binding::crds)).collect()
+    }
+
+    /// The group and accepted names of the CRD at a key.
+    pub fn holder(&self, state: &State, key: &Key) -> Option<Arc<Value>> {
+        Some(self.known(key, state.get(key)?).holder)
+    }
+
+    fn known(&self, key: &Key, object: &Object) -> CrdEntry {
+        let place = (key.clone(), object.revision());
+        if let Some(known) = self.known.get(&place) {
+            return known;
+        }
+        let bytes = object.bytes();
+        let compiled = self.compile(key, &bytes);
+        let unserved = || holder_of(&parsed(&bytes).unwrap_or_default());
+        let holder = compiled.as_ref().map_or_else(unserved, |compiled| Arc::clone(&compiled.holder));
+        let known = CrdEntry { holder, compiled };
+        self.known.put(place, known.clone());
+        known
+    }
+
+    /// The names already taken in an API group of a logical cluster: by the built-in kinds, and by all CRDs except the
+    /// one named `but`.
+    pub fn holders(&self, state: &State, cluster: &ClusterId, group: &str, but: &str) -> Vec<Arc<Value>> {
+        let scope = crds_of(cluster);
+        // A CRD's name is `<plural>.<group>`.
+        let is_other = |name: &str| name != but && name.split_once('.').is_some_and(|(_, of)| of == group);
+        let others = state.list(&scope, None).filter(|(key, _)| is_other(key.name()));
+        let mut holders: Vec<Arc<Value>> = others.map(|(key, object)| self.known(key, object).holder).collect();
+        holders.extend(KINDS.iter().filter(|kind| kind.group == group).map(|kind| {
+            let names = json!({
+                "plural": kind.plural, "singular": kind.singular, "shortNames": kind.short_names,
+                "kind": kind.kind, "listKind": kind.list_kind,
+            });
+            Arc::new(json!({"spec": {"group": kind.group}, "status": {"acceptedNames": names}}))
+        }));
+        holders
+    }
+
+    /// Compiles a CRD; `None` if it is not established. Skips parsing the schemas if the same content is already
+    /// compiled.
+    fn compile(&self, key: &Key, stored: &[u8]) -> Option<Arc<CompiledCrd>> {
+        let StoredCrd { spec, status } = serde_json::from_slice(stored).ok()?;
+        let mut crd = Value::from_iter([("status", status)]);
+        if !status::is_true(&crd, status::ESTABLISHED) {
+            return None;
+        }
+        let names = crd["status"]["acceptedNames"].clone();
+        let digest: ContentDigest =
+            Sha256::new_with_prefix(spec.get()).chain_update(names.to_string()).finalize().into();
+        let mut by_content = self.by_content.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(compiled) = by_content.get(&digest).and_then(Weak::upgrade) {
+            return Some(compiled);
+        }
+        drop(by_content);
+        let mut spec = parsed(spec.get().as_bytes()).ok().filter(Value::is_object)?;
+        if names.is_object() {
+            spec["names"] = names;
+        }
+        crd["spec"] = spec;
+        let kinds = match Crd::compile(&crd["spec"]) {
+            Ok(crd) => crd.kinds(),
+            Err(error) => {
+                tracing::error!(crd = key.name(), %error, "a stored definition cannot be compiled");
+                return None;
+            }
+        };
+        let compiled = Arc::new(CompiledCrd { digest, kinds, holder: holder_of(&crd) });
+        by_content = self.by_content.lock().unwrap_or_else(PoisonError::into_inner);
+        if by_content.len() >= 2 * CRDS_CACHED {
+            by_content.retain(|_, compiled| compiled.strong_count() > 0);
+        }
+        by_content.insert(digest, Arc::downgrade(&compiled));
+        Some(compiled)
+    }
+
+    /// Computes the status of a CRD that is about to be stored, so that the commit that creates it also establishes it.
+    /// Does nothing for other kinds.
+    ///
+    /// # Errors
+    /// 503: the linearizable read of the other CRDs failed. 403: an APIBinding already binds the resource.
+    pub async fn compute_status(
+        &self,
+        home: &dyn Home,
+        now: &str,
+        cluster: Option<&ClusterId>,
+        kind: &Kind,
+        crd: &mut Value,
+    ) -> Result<StatusCommit, ApiError> {
+        let Some(cluster) = cluster.filter(|_| is_crd(kind)) else { return Ok(StatusCommit::default()) };
+        let lock = self.writers.take(cluster).await;
+        let state = home.read_linearizable().await?;
+        let own = metadata::name(crd).to_owned();
+        let group = crd["spec"]["group"].as_str().unwrap_or_default().to_owned();
+        let (mut holders, bindings) = (self.holders(&state, cluster, &group, &own), self.bindings(&state, cluster));
+        if let Some(binding) = bindings.iter().find(|binding| binding.storage(&own).is_some()) {
+            let why = format!("cannot create because resource is bound by APIBinding {}", json!(binding.name));
+            return Err(ApiError::forbidden(Subject::new(&kind.group, &kind.plural, &own), why));
+        }
+        holders.extend(bindings.iter().flat_map(Binding::crds).filter_map(|key| self.holder(&state, &key)));
+        status::update(crd, holders.iter().map(|holder| &**holder), now);
+        Ok(StatusCommit {
+            conditions: names_unchanged(&state, cluster).into(),
+            operations: Vec::new(),
+            lock: Some(lock),
+        })
+    }
+}
+
+/// Preconditions that hold while no CRD or binding of the logical cluster changes, so that no resource name is taken or
+/// released.
+pub fn names_unchanged(state: &State, cluster: &ClusterId) -> [Precondition; 2] {
+    [CRDS, BINDINGS].map(|resource| Precondition::ResourceUnchanged {
+        cluster: cluster.clone(),
+        resource: resource.to_owned(),
+        since: state.revision(),
+    })
+}
+
+/// A CRD's group and accepted names, as a partial CRD.
+fn holder_of(crd: &Value) -> Arc<Value> {
+    Arc::new(json!({
+        "spec": {"group": crd["spec"]["group"]},
+        "status": {"acceptedNames": crd["status"]["acceptedNames"]},
+    }))
+}
+
+/// The key of a custom resource's CRD. `None` for names that no CRD can have.
+pub fn crd_of(cluster: &ClusterId, group: &str, plural: &str) -> Option<Key> {
+    Key::new(CRDS, cluster, "", &format!("{plural}.{group}")).ok()
+}
+
+/// The storage scope of a logical cluster's CRDs.
+pub(crate) fn crds_of(cluster: &ClusterId) -> Scope {
+    Scope { resource: CRDS.to_owned(), cluster: Some(cluster.clone()), namespace: None }
+}
+
+/// Whether the kind is CustomResourceDefinition.
+pub fn is_crd(kind: &Kind) -> bool {
+    kind.group == "apiextensions.k8s.io" && kind.plural == "customresourcedefinitions"
+}
+
+/// The additions to a transaction that stores an object with its computed status.
+#[derive(Default)]
+pub struct StatusCommit {
+    /// Preconditions that no concurrent write has taken names.
+    pub conditions: Vec<Precondition>,
+    /// Additional writes in the same commit.
+    pub operations: Vec<Operation>,
+    /// Must be held until the CRD is stored, so that the next CRD writer on this daemon sees it.
+    pub lock: Option<ClusterLock>,
+}
+
+/// The fields of a stored CRD that determine its served kinds.
+#[derive(Deserialize)]
+struct StoredCrd<'a> {
+    #[serde(borrow)]
+    spec: &'a RawValue,
+    status: Value,
+}

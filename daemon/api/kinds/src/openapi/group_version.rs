@@ -1,0 +1,136 @@
+//! The kinds of one group and version, and their document.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hanse_schema::kind::Kind;
+use hanse_schema::kinds::KINDS;
+use hanse_schema::openapi::{self, group_versions, v2::Share};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use super::{DOCUMENT_CACHE, Encoding, StaticDocuments, book, hex};
+use crate::document::Document;
+use crate::openapi::CustomKind;
+
+/// One group and version.
+#[derive(Debug)]
+pub(super) struct GroupVersion {
+    kinds: Vec<Arc<Kind>>,
+    /// The hash in the document's URL. Changes whenever the document changes.
+    pub(super) hash: String,
+    source: Source,
+}
+
+/// The source of the document.
+#[derive(Debug)]
+enum Source {
+    /// Built once and kept permanently.
+    Kept(Box<StaticDocuments>),
+    /// Cached, and rebuilt after eviction.
+    DocumentCache,
+    /// The fixed document of an endpoint without kinds.
+    Outline(Value),
+}
+
+/// The group versions of the built-in kinds, by path.
+pub(super) fn built_in() -> BTreeMap<String, Arc<GroupVersion>> {
+    let chapters = group_versions(KINDS.iter()).into_iter().map(|(group, version)| {
+        let kinds = KINDS.iter().filter(|kind| kind.group == group && kind.version == version).cloned().collect();
+        let path = openapi::path(group, version);
+        let hash = hex(&Sha256::digest(format!("{BUILT_IN_DIGEST} {path}")));
+        (path, Arc::new(GroupVersion { kinds, hash, source: Source::Kept(Box::default()) }))
+    });
+    chapters.collect()
+}
+
+/// Groups kinds by the path of their group version.
+pub(super) fn by_path(kinds: &[CustomKind]) -> BTreeMap<String, Vec<&CustomKind>> {
+    let mut paths: BTreeMap<String, Vec<&CustomKind>> = BTreeMap::new();
+    for defined in kinds {
+        let path = openapi::path(&defined.kind.group, &defined.kind.version);
+        paths.entry(path).or_default().push(defined);
+    }
+    paths
+}
+
+impl GroupVersion {
+    /// Creates a group version from `base` and further kinds. An existing resource is not replaced.
+    pub(super) fn new(path: &str, base: Option<&Arc<Self>>, mut further: Vec<&CustomKind>) -> Self {
+        let mut kinds = base.map(|base| base.kinds.clone()).unwrap_or_default();
+        further.sort_by(|left, right| left.kind.plural.cmp(&right.kind.plural));
+        let mut digest = Sha256::new();
+        digest.update(format!("{FORM} {path} {}\n", base.map_or("", |base| &base.hash)));
+        for defined in further {
+            if kinds.iter().any(|kind| kind.plural == defined.kind.plural) {
+                continue;
+            }
+            digest.update(served(&defined.kind));
+            digest.update(defined.digest);
+            kinds.push(Arc::clone(&defined.kind));
+        }
+        Self { kinds, hash: hex(&digest.finalize()), source: Source::DocumentCache }
+    }
+
+    /// The entry for a discovery endpoint, or for `/version`.
+    pub(super) fn outline(path: &str) -> Self {
+        let get = json!({"description": "what is served here", "responses": {"200": {"description": "OK"}}});
+        let info = json!({"title": "Hanse", "version": "unversioned"});
+        let document = json!({"openapi": "3.0.0", "info": info, "paths": {format!("/{path}/"): {"get": get}}});
+        Self { kinds: Vec::new(), hash: hex(&Sha256::digest(document.to_string())), source: Source::Outline(document) }
+    }
+
+    /// The v3 document. It has the same hash in every encoding.
+    pub(super) fn document(&self, form: Encoding) -> Document {
+        match &self.source {
+            Source::Kept(kept) => kept.get(form, || self.made(form)).clone(),
+            Source::DocumentCache => DOCUMENT_CACHE.get((self.hash.clone(), form), || self.made(form)),
+            Source::Outline(document) => book::v3(document, &self.hash, form),
+        }
+    }
+
+    /// This group version's contribution to the v2 document.
+    pub(super) fn v2(&self) -> Option<Share> {
+        let first = self.kinds.first()?;
+        openapi::v2::share(&self.kinds, &first.group, &first.version)
+    }
+
+    fn made(&self, form: Encoding) -> Document {
+        let first = self.kinds.first();
+        let document = first.and_then(|kind| openapi::document(&self.kinds, &kind.group, &kind.version));
+        book::v3(&document.unwrap_or_default(), &self.hash, form)
+    }
+}
+
+/// The served names, verbs and subresources of a kind, as hash input. The CRD's digest is not enough: a CRD that is
+/// being deleted serves less.
+fn served(kind: &Kind) -> String {
+    let verbs: Vec<&str> = kind.verbs.iter().map(|verb| verb.as_str()).collect();
+    let parts: Vec<&str> = kind.subresources.iter().filter_map(|part| part.segment()).collect();
+    format!("{} {} {} {} {verbs:?} {parts:?}\n", kind.plural, kind.kind, kind.list_kind, kind.namespaced)
+}
+
+/// Increment this when a release produces different documents for the same kinds, because clients cache URLs with a
+/// hash for a year.
+const FORM: u32 = 1;
+/// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
+/// changes.
+const BUILT_IN_DIGEST: &str = "0FA1031960EA0D9D09AF22BE5F9D09B532ADD4C7CDA6D6AE5C3DF492B5BB9034";
+
+#[cfg(test)]
+mod tests {
+    use sha2::{Digest, Sha256};
+
+    use super::{BUILT_IN_DIGEST, Encoding, built_in, hex};
+
+    #[test]
+    fn the_digest_is_that_of_the_built_in_documents() {
+        let mut digest = Sha256::new();
+        built_in().values().for_each(|group_version| digest.update(group_version.document(Encoding::Json).bytes()));
+        assert_eq!(
+            hex(&digest.finalize()),
+            BUILT_IN_DIGEST,
+            "a document has changed: write the left value into the constant"
+        );
+    }
+}
