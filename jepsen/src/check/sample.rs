@@ -1,7 +1,5 @@
 //! A builder of explicit histories, for the checkers' tests.
 
-#![expect(clippy::too_many_arguments, reason = "histories of tests are tables: one line an operation")]
-
 use serde_json::Value;
 
 use crate::history::{Kind, Op, Process};

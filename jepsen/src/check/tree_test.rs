@@ -1,7 +1,5 @@
 //! Each rule of trees is broken once; a simulated federation without partitions passes.
 
-#![expect(clippy::too_many_arguments, reason = "histories of tests are tables: one line an operation")]
-
 use std::collections::HashSet;
 
 use serde_json::{Value, json};

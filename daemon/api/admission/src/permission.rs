@@ -4,7 +4,7 @@ use hanse_api_kinds::type_spec::TypeSpec;
 use hanse_schema::cause::quote;
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
-use hanse_schema::value::{items, text};
+use hanse_schema::value::text;
 use serde_json::Value;
 
 use crate::attributes::Operation;

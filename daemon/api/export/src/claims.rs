@@ -7,18 +7,16 @@
 use std::collections::BTreeMap;
 
 use hanse_api_kinds::permission_claim::PermissionClaim;
-use hanse_schema::export::{resource_of, set_asked_places, shown_name};
+use hanse_schema::export::{set_asked_places, shown_name};
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
-use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::object::{Draft, Object, take_over};
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::changes::{Changes, Problem, listed};
 use super::offer::Offer;
-use hanse_api_http::status::qualified;
 use hanse_api_kinds::binding::{Binding, CLAIMED, Claim, crd_by_identity, hashed};
 use hanse_api_kinds::stored_object::{parsed, set_label};
 use hanse_api_publication::excerpt::scope;

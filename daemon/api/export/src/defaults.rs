@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::changes::{Changes, listed};
 use super::offer::{Offer, provider};
-use super::{binding, claims, crd, system};
+use super::{binding, crd, system};
 use hanse_api_context::Context;
 use hanse_api_http::lifecycle::INITIALIZING;
 use hanse_api_http::status::ApiError;

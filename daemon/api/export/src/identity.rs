@@ -5,9 +5,8 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use hanse_api_kinds::path_reference::PathReference;
 use hanse_api_kinds::permission_claim::PermissionClaim;
-use hanse_schema::export::resource_of;
 use hanse_schema::metadata;
-use hanse_schema::value::{items, text};
+use hanse_schema::value::text;
 use serde_json::{Value, json};
 
 use super::changes::Changes;

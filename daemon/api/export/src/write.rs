@@ -7,7 +7,7 @@ use hanse_schema::cause::Cause;
 use hanse_schema::export::{BINDINGS, GROUP, bound_export};
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
-use hanse_schema::value::{items, text};
+use hanse_schema::value::text;
 use hanse_store::state::State;
 use hanse_store::txn::Precondition;
 use serde_json::Value;

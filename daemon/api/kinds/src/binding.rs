@@ -4,20 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
-use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_CRDS, resource_of};
-use hanse_schema::kind::{Kind, by_storage};
+use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
-use hanse_schema::value::{items, text, texts};
+use hanse_schema::value::{items, text};
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::Value;
-use sha2::{Digest, Sha224, Sha256};
+use sha2::{Digest, Sha224};
 
 use crate::permission_claim::PermissionClaim;
-use crate::workspace_type::SYSTEM_EXPORTS;
-use hanse_api_http::status::qualified;
 
 /// Label of bindings and endpoint slices: the [`hashed`] export.
 pub const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";

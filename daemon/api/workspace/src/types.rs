@@ -1,7 +1,6 @@
 //! Resolves a new workspace's WorkspaceType: computes its inheritance from the type and the parent, and checks that the
 //! creator may use that type there.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,7 +8,6 @@ use hanse_api_kinds::path_reference::PathReference;
 use hanse_api_kinds::type_spec::{TypeLimit, TypeSpec};
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
-use hanse_schema::value::{items, text};
 use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 

@@ -43,7 +43,7 @@ impl Webhooks {
         let calls = matched.iter().filter_map(|(webhook, kind)| {
             let form = kind.api_version();
             let (_, shown) = forms.iter().find(|(known, _)| *known == form)?;
-            Some(async move { (*webhook, self.ask(webhook, attributes, &**kind, shown, false).await) })
+            Some(async move { (*webhook, self.ask(webhook, attributes, kind, shown, false).await) })
         });
         let mut first = Ok(());
         for (webhook, verdict) in join_all(calls).await {

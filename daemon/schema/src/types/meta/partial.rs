@@ -1,6 +1,6 @@
 //! Response types that are not resources: partial objects (apimachinery's `meta/v1`).
 
-use crate::field::{FieldKind, JsonType, List, Presence, TypeDescriptor, field};
+use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::meta::{LIST_META, OBJECT_META};
 
 /// An object of any kind, with its metadata only.
