@@ -52,6 +52,7 @@ pub struct Operation {
     pub old: Value,
     /// The options of a deletion; null for other operations, whose options are read from the query.
     pub options: Value,
+    /// Whether the write is only checked, and not stored.
     pub dry_run: bool,
 }
 

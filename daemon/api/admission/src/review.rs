@@ -14,7 +14,9 @@ use hanse_api_http::status::{ApiError, Denial};
 /// The AdmissionReview version sent to a webhook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReviewVersion {
+    /// `admission.k8s.io/v1`.
     V1,
+    /// `admission.k8s.io/v1beta1`.
     V1Beta1,
 }
 

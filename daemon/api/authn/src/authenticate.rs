@@ -75,6 +75,7 @@ impl Authenticator {
         Self { believed: Some(regions), ..self }
     }
 
+    /// Whether `region` is trusted to forward requests that use client certificates.
     pub fn believes(&self, region: &GroupId) -> bool {
         self.believed.as_ref().is_none_or(|believed| believed.contains(region))
     }

@@ -75,6 +75,7 @@ pub struct KeyPossession {
 }
 
 impl KeyPossession {
+    /// Creates a verifier that asks clients for a certificate of `authorities` or of the issuer of scoped certificates.
     pub fn new(authorities: Arc<dyn ClientCertVerifier>) -> Self {
         let issuers = [authorities.root_hint_subjects(), &[scoped::issuer_name().into()]].concat();
         Self { authorities, issuers }

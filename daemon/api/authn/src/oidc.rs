@@ -63,6 +63,10 @@ struct JwtIssuer {
 }
 
 impl JwtAuthenticator {
+    /// Creates an authenticator for the issuers in `entries`. It fetches their keys through `caller`.
+    ///
+    /// # Errors
+    /// A message that names the problem: too many issuers, an invalid entry, or a URL that repeats or is `own_issuer`.
     pub fn new(entries: Vec<spec::Jwt>, own_issuer: &str, caller: &Caller) -> Result<Self, String> {
         if entries.len() > ISSUERS_MAX {
             return Err(format!("jwt: write at most {ISSUERS_MAX} issuers"));

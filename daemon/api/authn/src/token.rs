@@ -54,10 +54,15 @@ pub(crate) type HomeKeys<'a> = &'a (dyn Fn(&ClusterId) -> Option<Arc<PublicKeys>
 
 /// The contents of a token to be issued.
 pub struct Grant<'a> {
+    /// The logical cluster of the service account.
     pub cluster: &'a ClusterId,
+    /// The namespace of the service account.
     pub namespace: &'a str,
+    /// The service account that the token authenticates.
     pub account: Reference,
+    /// The Secret that the token is bound to. Deleting it invalidates the token.
     pub secret: Option<Reference>,
+    /// The audiences for which the token is valid.
     pub audiences: Vec<String>,
     /// Chosen at random.
     pub id: String,
@@ -70,32 +75,46 @@ pub struct Grant<'a> {
 /// The reason for rejecting a token, with upstream's messages. Never contains the token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
+    /// No authenticator recognizes the token.
     #[error("invalid bearer token")]
     Unknown,
+    /// The check of an OIDC token failed, for the given reason.
     #[error("oidc: {0}")]
     Oidc(String),
+    /// The call to the token webhook failed, or its response is unusable.
     #[error("the token webhook gave no usable answer")]
     Webhook,
+    /// No known key verifies the signature.
     #[error("invalid signature")]
     Signature,
+    /// The token's audiences (first) include none of the accepted ones (second).
     #[error("token audiences {0:?} is invalid for the target audiences {1:?}")]
     Audience(Vec<String>, Vec<String>),
+    /// The `exp` claim is in the past.
     #[error("service account token has expired")]
     Expired,
+    /// The `nbf` claim is in the future.
     #[error("service account token is not valid yet")]
     NotYet,
+    /// The `iat` claim is in the future.
     #[error("service account token is issued in the future")]
     Future,
+    /// The named service account does not exist.
     #[error("serviceaccounts {0:?} not found")]
     Missing(String),
+    /// The service account was recreated: its uid (first) differs from the token's (second).
     #[error("service account UID ({0}) does not match claim ({1})")]
     Replaced(String, String),
+    /// The named service account has been deleted.
     #[error("service account {0} has been deleted")]
     Deleted(String),
+    /// The token's Secret is missing or has been deleted.
     #[error("service account token has been invalidated")]
     Invalidated,
+    /// The token's Secret holds a different token.
     #[error("token does not match server's copy")]
     Overwritten,
+    /// The Secret was recreated: its uid (first) differs from the token's (second).
     #[error("secret UID ({0}) does not match service account secret ref claim ({1})")]
     SecretReplaced(String, String),
 }
@@ -136,6 +155,7 @@ impl Issuer {
         self.published.subscribe()
     }
 
+    /// Returns the current public keys, which verify this issuer's tokens.
     pub fn public_keys(&self) -> Arc<PublicKeys> {
         Arc::clone(&self.keys.load().public)
     }

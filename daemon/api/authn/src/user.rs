@@ -98,6 +98,7 @@ impl User {
         Value::Object(info)
     }
 
+    /// Creates a user whose last group is `system:authenticated`. Drops empty group names.
     pub fn authenticated(name: &str, uid: &str, groups: impl Iterator<Item = String>) -> Self {
         let mut groups: Vec<String> = groups.filter(|group| !group.is_empty() && group != AUTHENTICATED).collect();
         groups.push(AUTHENTICATED.to_owned());

@@ -26,12 +26,14 @@ const GRANTORS_MAX: usize = 5;
 
 /// The permissions of one user in one logical cluster.
 pub struct Rights<'a> {
+    /// The policy that grants the permissions.
     pub policy: &'a Policy,
     pub(crate) user: &'a User,
     who: Identity<'a>,
 }
 
 impl<'a> Rights<'a> {
+    /// Resolves the identity of `user` in the logical cluster of `policy`.
     pub fn of(user: &'a User, policy: &'a Policy) -> Self {
         Self { policy, user, who: Identity::of(user, policy.cluster.as_str()) }
     }

@@ -23,7 +23,9 @@ const WARRANTS_MAX: usize = 64;
 /// The names and groups under which the bindings of one logical cluster match a user.
 #[derive(Debug, Default)]
 pub struct Identity<'a> {
+    /// The names that match a binding's user subjects.
     pub names: Vec<Cow<'a, str>>,
+    /// The groups that match a binding's group subjects.
     pub groups: Vec<Cow<'a, str>>,
     /// Whether the user is a service account.
     pub is_account: bool,

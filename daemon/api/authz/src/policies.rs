@@ -45,6 +45,7 @@ pub struct RbacCache {
     federation: Arc<dyn Federation>,
     clock: Arc<dyn Clock>,
     copy_age_max: Duration,
+    /// Tracks how far the local copies of other groups' publications are behind.
     pub lags: Arc<Lags>,
     held: Cache<ClusterId, Arc<LocalPolicy>>,
     /// Policies fetched from other homes, each with its revision at the home.
@@ -63,6 +64,7 @@ struct LocalPolicy {
 }
 
 impl RbacCache {
+    /// Creates an empty cache. `copy_age_max` limits the age of the copies that it uses for other regions' policies.
     pub fn new(federation: Arc<dyn Federation>, clock: Arc<dyn Clock>, copy_age_max: Duration) -> Self {
         Self {
             federation,

@@ -47,6 +47,7 @@ type ByName<T> = HashMap<Arc<str>, T>;
 /// RoleBindings.
 #[derive(Debug)]
 pub struct Policy {
+    /// The logical cluster that the policy governs.
     pub cluster: ClusterId,
     /// By namespace and name.
     roles: ByName<ByName<Arc<Role>>>,

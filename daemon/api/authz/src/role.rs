@@ -32,13 +32,17 @@ impl Role {
 /// A RoleBinding, or a ClusterRoleBinding.
 #[derive(Debug, Default)]
 pub struct RoleBinding {
+    /// The binding's `metadata.name`.
     pub name: String,
     /// Empty for a ClusterRoleBinding.
     pub namespace: String,
+    /// The name of the granted role, from `roleRef`.
     pub role: String,
+    /// Whether `role` names a Role or a ClusterRole.
     pub role_kind: RoleKind,
     /// Includes service accounts, by their user names.
     pub users: Vec<Arc<str>>,
+    /// The names of the group subjects.
     pub groups: Vec<Arc<str>>,
 }
 

@@ -16,11 +16,17 @@ pub const TENANCY: &str = "tenancy.kcp.io";
 /// A verb on a resource or on a path. An empty namespace or name stands for all.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Action<'a> {
+    /// The RBAC verb, such as `get` or `escalate`.
     pub verb: &'a str,
+    /// The API group; empty for the core group.
     pub group: &'a str,
+    /// The resource's plural name.
     pub resource: &'a str,
+    /// The subresource; empty for the object itself.
     pub subresource: &'a str,
+    /// The namespace; empty for all namespaces or a cluster-scoped resource.
     pub namespace: &'a str,
+    /// The object's name; empty for a collection.
     pub name: &'a str,
     /// Set for a non-resource URL.
     pub path: Option<&'a str>,
@@ -86,10 +92,15 @@ const FIELDS: [&str; 5] = ["verbs", "apiGroups", "resources", "resourceNames", "
 /// A `PolicyRule`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rule {
+    /// The allowed verbs; `*` matches all.
     pub verbs: Vec<String>,
+    /// The rule's `apiGroups`; `*` matches all.
     pub groups: Vec<String>,
+    /// Plural names, each with an optional `/subresource`; `*` matches all.
     pub resources: Vec<String>,
+    /// The rule's `resourceNames`; an empty list matches all.
     pub names: Vec<String>,
+    /// The rule's `nonResourceURLs`; a final `*` matches any suffix.
     pub paths: Vec<String>,
 }
 

@@ -18,6 +18,7 @@ impl Annotations {
         }
     }
 
+    /// Removes and returns the annotations collected so far.
     pub fn take(&self) -> BTreeMap<String, String> {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -36,21 +36,31 @@ use hanse_api_kinds::view::View;
 
 /// A parsed and authorized request, routed to the daemon that serves it.
 pub struct Context<'a> {
+    /// The state that all requests of this daemon share.
     pub services: &'a Arc<Services>,
+    /// The group that serves the request's reads and writes.
     pub home: &'a Arc<dyn Home>,
     /// The logical cluster; `None` for a wildcard request.
     pub cluster: Option<&'a ClusterId>,
+    /// The kind that the path addresses.
     pub kind: &'a Arc<Kind>,
+    /// The part of the object that the path addresses.
     pub part: Subresource,
     /// Reads and writes the kind's objects in the request's API version.
     pub view: View,
+    /// The resource, namespace and name from the URL.
     pub path: &'a ResourcePath,
+    /// The parsed query parameters.
     pub query: &'a Query,
+    /// The request's HTTP headers.
     pub headers: &'a HeaderMap,
+    /// The user that the request runs as, after impersonation.
     pub user: &'a User,
+    /// The operation that a forwarding daemon requests; `Plain` for an ordinary request.
     pub purpose: &'a Purpose,
     /// `None` if the request is not audited.
     pub annotations: Option<&'a Annotations>,
+    /// Collects the warnings to send if the request is refused.
     pub warnings: &'a RefusalWarnings,
     /// For a provider's request: the permission claim that replaces the workspace's RBAC.
     pub claim: Option<&'a Claim>,

@@ -144,12 +144,18 @@ pub struct Metrics {
     durations: Box<[Histogram]>,
     forwarded_out: Counters,
     watch_ends: Counters,
+    /// Events sent to watchers.
     pub watch_events: Counter,
+    /// Bytes sent to watchers.
     pub watch_bytes: Counter,
+    /// Bytes of request bodies, as clients announce them.
     pub request_bytes: Counter,
     response_bytes: Histogram,
+    /// Client connections accepted since the start.
     pub connections_accepted: Counter,
+    /// TLS handshakes with clients that failed.
     pub handshakes_failed: Counter,
+    /// Panics caught while serving requests.
     pub panics: Counter,
     /// Log lines suppressed by the rate limit.
     pub lines_held_back: Counter,
@@ -157,6 +163,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
+    /// Creates the metrics, all at zero.
     pub fn new() -> Self {
         Self {
             requests: Counters::new(ORIGINS.len() * VERBS.len() * CLASSES.len() * CODES.len()),
@@ -191,14 +198,17 @@ impl Metrics {
         }
     }
 
+    /// Counts a request that this daemon forwarded, by its outcome.
     pub fn forwarded_out(&self, outcome: ForwardOutcome) {
         self.forwarded_out.at(outcome as usize).count();
     }
 
+    /// Counts a finished watch, by the reason for its end.
     pub fn watch_ended(&self, end: WatchEnd) {
         self.watch_ends.at(end as usize).count();
     }
 
+    /// Sets the gauge of open client connections.
     pub fn connections_are(&self, count: usize) {
         self.connections.store(count, Ordering::Relaxed);
     }

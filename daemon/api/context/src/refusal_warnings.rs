@@ -13,6 +13,7 @@ const WARNINGS_MAX: usize = 256;
 pub struct RefusalWarnings(Arc<Mutex<Vec<String>>>);
 
 impl RefusalWarnings {
+    /// Records warnings. Drops duplicates, and those beyond the limit on their number.
     pub fn add(&self, texts: &[String]) {
         for text in texts {
             let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -22,6 +23,7 @@ impl RefusalWarnings {
         }
     }
 
+    /// Returns `refusal` with the recorded warnings as `Warning` headers.
     pub fn attached_to(&self, mut refusal: Response) -> Response {
         response::warn(&mut refusal, &self.0.lock().unwrap_or_else(PoisonError::into_inner));
         refusal

@@ -29,25 +29,40 @@ pub struct Services {
     pub url: String,
     /// The CA certificates with which clients verify this API, in PEM; empty if unknown.
     pub root_ca: String,
+    /// The commit of the program and its time, for `/version`.
     pub commit: (&'static str, &'static str),
+    /// The client for the webhooks and issuers that tenants configure.
     pub egress: Arc<dyn Egress>,
+    /// Turns credentials into users.
     pub authenticator: Authenticator,
+    /// The public keys that other regions publish.
     pub region_keys: Arc<RegionKeys>,
+    /// The port to other regions.
     pub federation: Arc<dyn Federation>,
+    /// The source of timestamps and timeouts.
     pub clock: Arc<dyn Clock>,
+    /// The source of uids and generated names.
     pub random: Arc<dyn Random>,
+    /// The compiled CRDs of all logical clusters.
     pub crds: CrdCache,
+    /// The RBAC policies of all logical clusters.
     pub policies: RbacCache,
+    /// The OIDC issuers that workspaces configure.
     pub workspace_issuers: WorkspaceIssuers,
+    /// The region's limits for each workspace.
     pub workspaces: hanse_api_http::limits::WorkspaceLimits,
+    /// The tunnels that agents hold to this daemon.
     pub tunnels: Arc<Tunnels>,
     /// The concurrency limit of requests for mounted clusters.
     pub concurrency: ConcurrencyLimit,
+    /// The counters and histograms of the API server.
     pub metrics: Metrics,
     /// Becomes true once, when the server stops or has nothing left to serve. Watches then end and new requests are
     /// rejected.
     pub closing: watch::Sender<bool>,
+    /// The number of request permits in use; see [`ConcurrencyPermit::request`].
     pub requests: AtomicUsize,
+    /// The number of watch permits in use; see [`ConcurrencyPermit::watch`].
     pub watches: AtomicUsize,
 }
 
@@ -84,10 +99,18 @@ pub struct ConcurrencyPermit {
 }
 
 impl ConcurrencyPermit {
+    /// Takes a permit for a request. `reserve` raises the limit for this request.
+    ///
+    /// # Errors
+    /// 429: the limit of requests in flight is reached.
     pub fn request(services: &Arc<Services>, reserve: usize) -> Result<Self, ApiError> {
         Self::take(services, false, REQUESTS_IN_FLIGHT_MAX + reserve)
     }
 
+    /// Takes a permit for a watch.
+    ///
+    /// # Errors
+    /// 429: the limit of open watches is reached.
     pub fn watch(services: &Arc<Services>) -> Result<Self, ApiError> {
         Self::take(services, true, WATCHES_MAX)
     }

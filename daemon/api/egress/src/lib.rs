@@ -101,7 +101,9 @@ pub trait Egress: Send + Sync + 'static {
 /// A client, and the logical cluster whose limits its calls count against.
 #[derive(Clone)]
 pub struct Caller {
+    /// The client that makes the calls.
     pub egress: Arc<dyn Egress>,
+    /// The key under which the client limits concurrent calls.
     pub cluster: ClusterId,
 }
 
@@ -117,10 +119,18 @@ impl Caller {
         Self { egress, cluster: ClusterId::new("system:operator").expect("it is an id") }
     }
 
+    /// Sends a GET to `endpoint` and returns the response body.
+    ///
+    /// # Errors
+    /// [`Fault`]: the call failed or the status is not 2xx.
     pub async fn get(&self, endpoint: &Arc<Endpoint>) -> Result<Bytes, Fault> {
         self.egress.get(self.call(endpoint, Bytes::new())).await
     }
 
+    /// Posts `body` to `endpoint` and returns the response body.
+    ///
+    /// # Errors
+    /// [`EgressError`]: the call failed or the status is not 2xx. The server may have processed the request.
     pub async fn post(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Result<Bytes, EgressError> {
         self.egress.post(self.call(endpoint, body)).await
     }

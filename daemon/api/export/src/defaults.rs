@@ -28,7 +28,9 @@ pub const INITIALIZER: &str = "system:apibindings";
 /// An item of `defaultAPIBindings`, resolved.
 #[derive(Debug, Clone)]
 pub struct DefaultExport {
+    /// The logical cluster that holds the APIExport.
     pub cluster: ClusterId,
+    /// The name of the APIExport.
     pub name: String,
 }
 

@@ -20,7 +20,9 @@ use hanse_api_kinds::binding::crd_key;
 use hanse_api_publication::copy::Origin;
 use hanse_api_publication::excerpt::EXPORTS;
 
+/// An APIExport as this group holds it: the original, a published copy, or a system export.
 pub struct Offer {
+    /// The provider's logical cluster, and the local source of its publications.
     pub origin: Origin,
     pub(crate) name: String,
     pub(crate) object: Arc<Value>,
@@ -28,7 +30,9 @@ pub struct Offer {
 
 /// One resource of an export.
 pub struct Resource<'a> {
+    /// The API group; empty for the core group.
     pub group: &'a str,
+    /// The plural name, as used in URLs.
     pub plural: &'a str,
     /// Name of the APIResourceSchema.
     pub(crate) schema: &'a str,
@@ -42,6 +46,7 @@ impl Offer {
         Self { origin: Origin::of(state, cluster), name: metadata::name(&export).to_owned(), object: Arc::new(export) }
     }
 
+    /// Looks up an export in the local state, then among the system exports. Calls no other region.
     pub fn find(services: &Services, state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
         let stored = services.policies.held(state, cluster).object(EXPORTS, name).cloned();
         let object = stored.or_else(|| system::is_export(cluster, name).then(|| Arc::new(system::export(name))))?;
@@ -69,10 +74,12 @@ impl Offer {
         format!("{}:{}", self.origin.cluster, self.name)
     }
 
+    /// The export's `status.identityHash`; empty if it has none.
     pub fn identity(&self) -> &str {
         text(&self.object["status"]["identityHash"])
     }
 
+    /// The permission claims that the export requests from its consumers.
     pub fn claims(&self) -> impl Iterator<Item = PermissionClaim<'_>> + Clone {
         PermissionClaim::all(&self.object)
     }

@@ -70,6 +70,7 @@ pub struct ExportReconciler {
 }
 
 impl ExportReconciler {
+    /// Creates the reconciler for one term. Its first step runs the initial scan.
     pub fn new(services: Arc<Services>) -> Self {
         Self {
             services,

@@ -49,6 +49,7 @@ pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc
     Arc::new(state.with_implied(implied))
 }
 
+/// Whether `name` is one of the built-in exports and `cluster` is `root`.
 pub fn is_export(cluster: &ClusterId, name: &str) -> bool {
     cluster.as_str() == ROOT && SYSTEM_EXPORTS.contains(&name)
 }

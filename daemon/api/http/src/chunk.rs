@@ -80,6 +80,7 @@ impl Chunk {
         }
     }
 
+    /// Returns the segment's identity. Two live segments with the same identity have the same bytes.
     pub fn place(&self) -> ChunkAddress {
         let address = match &self.source {
             Source::Bytes(bytes) => bytes.as_ptr().addr(),

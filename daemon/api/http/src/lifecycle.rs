@@ -15,6 +15,7 @@ pub struct Stage {
     pub prefix: &'static str,
 }
 
+/// The stage in which initializers prepare a new workspace.
 pub const INITIALIZING: Stage = Stage {
     actor: "initializer",
     list: "initializers",
@@ -22,6 +23,7 @@ pub const INITIALIZING: Stage = Stage {
     phase: "Initializing",
     prefix: "/services/initializingworkspaces/",
 };
+/// The stage in which terminators clean up a deleted workspace.
 pub const TERMINATING: Stage = Stage {
     actor: "terminator",
     list: "terminators",
@@ -29,11 +31,13 @@ pub const TERMINATING: Stage = Stage {
     phase: "Terminating",
     prefix: "/services/terminatingworkspaces/",
 };
+/// Both stages, in the order in which a workspace passes them.
 pub const STAGES: [Stage; 2] = [INITIALIZING, TERMINATING];
 
 /// The virtual workspace that a request addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lifecycle {
+    /// The stage whose workspaces it serves.
     pub stage: &'static Stage,
     /// The WorkspaceType: the id or path of its logical cluster, then `:` and its name.
     pub of_type: String,

@@ -342,7 +342,9 @@ pub fn dry_run_causes<'a>(values: impl Iterator<Item = &'a str>) -> Vec<Cause> {
 /// The meaning of `+`: itself in a path, a space in a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Plus {
+    /// `+` stays unchanged, as in a path.
     IsPlus,
+    /// `+` decodes to a space, as in a query.
     IsSpace,
 }
 

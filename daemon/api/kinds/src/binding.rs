@@ -21,13 +21,16 @@ pub const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";
 /// The prefix of the label on claimed objects. The [`hashed`] export follows it.
 pub const CLAIMED: &str = "claimed.internal.apis.kcp.io/";
 
+/// The parts of an APIBinding that serving its resources and claims needs.
 #[derive(Debug)]
 pub struct Binding {
+    /// The APIBinding's `metadata.name`.
     pub name: String,
     /// `<logical cluster>:<name>`.
     pub export: String,
     /// Storage names.
     pub resources: Arc<[String]>,
+    /// The permission claims that the binding grants to the provider.
     pub claims: Vec<Claim>,
     /// Whether the binding is being deleted, and its objects with it.
     pub deletes: bool,
@@ -40,9 +43,11 @@ pub struct Claim {
     pub export: String,
     /// See [`PermissionClaim::storage`].
     pub storage: String,
+    /// The verbs that the provider may use; `*` matches all.
     pub verbs: Vec<String>,
     /// The key of the label.
     pub label: String,
+    /// The label selector that restricts the claimed objects.
     pub selector: Selector,
     /// The selector's `matchLabels`, which are added to the objects that the provider writes.
     pub labels: Value,
@@ -55,12 +60,14 @@ pub struct Claim {
 /// The objects that several claims grant access to together.
 #[derive(Debug)]
 pub enum Reach {
+    /// The objects that at least one of the claims covers.
     AnyOf(Vec<Claim>),
     /// By logical cluster.
     ByConsumer(BTreeMap<String, Claim>),
 }
 
 impl Reach {
+    /// Whether one of the claims grants access to the object.
     pub fn opens(&self, key: &Key, object: &Object) -> bool {
         match self {
             Self::AnyOf(claims) => claims.iter().any(|claim| claim.opens(key, object)),
@@ -70,6 +77,7 @@ impl Reach {
 }
 
 impl Binding {
+    /// Reads an APIBinding. Omits claims that have no storage name or an invalid selector.
     pub fn of(object: &Value) -> Self {
         let export = export::bound_export(object);
         let claim = |json: &Value| {
@@ -102,16 +110,19 @@ impl Binding {
         self.resources.iter().map(String::as_str).find(|storage| export::shown_name(storage) == resource)
     }
 
+    /// The keys of the bound CRDs that the binding serves.
     pub fn crds(&self) -> impl Iterator<Item = Key> {
         self.resources.iter().filter_map(|storage| crd_key(storage, &self.export))
     }
 }
 
 impl Claim {
+    /// Whether the claim covers the resource with this storage name. A claimed name that ends in `:` is a prefix.
     pub fn is_on(&self, storage: &str) -> bool {
         if self.storage.ends_with(':') { storage.starts_with(&self.storage) } else { storage == self.storage }
     }
 
+    /// Whether the claim lists `verb` or `*`.
     pub fn allows(&self, verb: &str) -> bool {
         self.verbs.iter().any(|own| own == "*" || own == verb)
     }
@@ -131,6 +142,7 @@ impl Claim {
     }
 }
 
+/// The scope of all bound CRDs of a group.
 pub fn crds_scope() -> Scope {
     Scope { resource: BOUND_CRDS.to_owned(), cluster: ClusterId::new(BOUND_CLUSTER).ok(), namespace: None }
 }

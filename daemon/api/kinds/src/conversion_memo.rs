@@ -14,6 +14,7 @@ use crate::conversion::Converter;
 /// Maximum number of memoized conversions. An apply needs up to four for each version in which a manager owns fields.
 const CONVERSIONS_MAX: usize = 64;
 
+/// The conversion results of one write, and the conversion that it needs next.
 #[derive(Default)]
 pub struct ConversionMemo(Mutex<Conversions>);
 
@@ -31,6 +32,10 @@ impl ConversionMemo {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the memoized conversion of `object` to `api_version`. Records a missing one for the caller to fetch.
+    ///
+    /// # Errors
+    /// The conversion failed, has not been fetched yet, or exceeds the limit on their number.
     pub fn get(&self, object: &Value, api_version: &str) -> Result<Value, String> {
         let mut all = self.lock();
         if let Some((_, result)) = all.known.iter().find(|((from, to), _)| to == api_version && from == object) {

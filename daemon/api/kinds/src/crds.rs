@@ -39,6 +39,7 @@ pub const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 /// A kind that a logical cluster serves, and since when.
 #[derive(Clone)]
 pub struct ServedKind {
+    /// The kind's names, schema and rules.
     pub kind: Arc<Kind>,
     /// The revision of its CRD; 0 for built-in kinds.
     pub since: Revision,
@@ -47,6 +48,7 @@ pub struct ServedKind {
 }
 
 impl ServedKind {
+    /// Wraps a built-in kind, which has no CRD and is served from revision 0.
     pub fn built_in(kind: &Arc<Kind>) -> Self {
         Self { kind: Arc::clone(kind), since: Revision::default(), crd: None }
     }

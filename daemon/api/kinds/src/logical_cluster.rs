@@ -22,6 +22,7 @@ pub const PATH_ANNOTATION: &str = "kcp.io/path";
 pub(crate) const INACTIVE: [&str; 2] = ["core.kcp.io/inactive", "internal.kcp.io/inactive"];
 /// Annotations that replace the region's limits for one logical cluster. 0 lifts a limit.
 pub const OBJECTS_MAX: &str = "core.kcp.io/max-total-objects";
+/// The annotation that replaces the region's limit on the bytes of one logical cluster. 0 lifts the limit.
 pub const BYTES_MAX: &str = "hanse.dev/max-total-bytes";
 /// kcp's reason for refusing a request to an inactive logical cluster.
 pub const MARKED_INACTIVE: &str = "logical cluster is marked inactive";

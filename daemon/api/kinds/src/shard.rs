@@ -21,9 +21,13 @@ pub const REPRESENTATION: &str = "core.kcp.io/shard-representation";
 /// A region's capacity for a new workspace, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Capacity {
+    /// The region is below its limits, or has none.
     Free,
+    /// The number of workspaces has reached the Shard's soft limit.
     AboveSoftLimit,
+    /// The number of workspaces has reached the Shard's hard limit.
     AtHardLimit,
+    /// The Shard has the cordon annotation, whatever its number of workspaces.
     Cordoned,
 }
 
@@ -32,10 +36,15 @@ pub fn is_shards(path: &ResourcePath) -> bool {
     path.resource == "shards" && path.group == "core.kcp.io"
 }
 
+/// The logical cluster that stores the Shards.
+///
+/// # Panics
+/// Never: the id is a constant that follows the grammar.
 pub fn cluster() -> ClusterId {
     ClusterId::new(ADMIN_CLUSTER).expect("a constant that follows the grammar")
 }
 
+/// The scope of all Shards that this region holds.
 pub fn scope() -> Scope {
     Scope { resource: SHARDS.to_owned(), cluster: Some(cluster()), namespace: None }
 }

@@ -24,6 +24,10 @@ pub struct ConcurrencyLimit(Arc<Mutex<HashMap<Scope, usize>>>);
 pub struct ConcurrencyPermit(ConcurrencyLimit, [Scope; 3]);
 
 impl ConcurrencyLimit {
+    /// Takes a permit for one request of `user` to a mounted cluster. Dropping the permit releases it.
+    ///
+    /// # Errors
+    /// 429: the user, the mounted cluster or the daemon has reached its limit of open requests.
     pub fn take(&self, cluster: &ClusterId, user: &str) -> Result<ConcurrencyPermit, ApiError> {
         let scopes = [(Some(cluster.clone()), Some(user.to_owned())), (Some(cluster.clone()), None), (None, None)];
         let mut counts = self.counts();

@@ -33,6 +33,7 @@ const REQUESTS: Metric =
 /// The metrics of mounts, for the reference page.
 pub const METRICS: [&Metric; 2] = [&TUNNELS, &REQUESTS];
 
+/// Writes the gauges of this daemon's tunnels and of its open requests to mounted clusters.
 pub fn write_metrics(
     out: &mut Exposition,
     tunnels: &tunnels::Tunnels,

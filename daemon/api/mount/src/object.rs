@@ -16,6 +16,7 @@ use hanse_api_http::request::ClusterText;
 use hanse_api_publication::copy::Origin;
 use hanse_api_publication::excerpt::{AGENTS, MOUNTS};
 
+/// The `apiVersion` of ClusterMounts and ClusterAgents.
 pub const API_VERSION: &str = "mounts.hanse.dev/v1alpha1";
 /// Annotation of a new mounted Workspace: the user who administers it in place of its creator.
 pub const OWNER_ANNOTATION: &str = "mounts.hanse.dev/owner";
@@ -42,8 +43,11 @@ pub fn is_mounted(state: &State, text: &ClusterText) -> bool {
 
 /// A ClusterMount, with the agent that serves it.
 pub struct Mount {
+    /// The name of the ClusterMount, in the parent of the mounted workspace.
     pub name: String,
+    /// The ClusterAgent that `spec.agent` names.
     pub agent: Agent,
+    /// The ClusterMount's `status.lastContact`, in milliseconds since the epoch.
     pub last_contact_ms: Option<u64>,
 }
 
@@ -69,19 +73,26 @@ impl Mount {
 /// The identity of a joined agent. An agent that rejoins under the same name has a different key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AgentId {
+    /// The logical cluster that holds the ClusterAgent.
     pub cluster: ClusterId,
+    /// The name of the ClusterAgent.
     pub name: String,
+    /// The ClusterAgent's `status.keyHash`; empty until the agent has joined.
     pub key_hash: String,
 }
 
 /// A ClusterAgent.
 pub struct Agent {
+    /// The identity under which its tunnels are held.
     pub id: AgentId,
+    /// The valid names in `spec.regions`: the regions that the agent connects to.
     pub regions: Vec<RegionName>,
+    /// The ClusterAgent as this region holds it.
     pub object: Value,
 }
 
 impl Agent {
+    /// Reads a ClusterAgent from the local state; `None` if this region holds none of that name.
     pub fn get(state: &State, cluster: &ClusterId, name: &str) -> Option<Self> {
         let object = get(state, AGENTS, cluster, name)?;
         let key_hash = text(&object["status"]["keyHash"]).to_owned();

@@ -16,6 +16,7 @@ pub const TARGET: &str = "/presence/v1";
 const TIMEOUT: Duration = Duration::from_secs(1);
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
+/// The connection state of one agent, as daemons report it to each other.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Presence {
     /// Set while the agent is connected.

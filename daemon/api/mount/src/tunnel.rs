@@ -44,11 +44,13 @@ pub(super) enum Link {
 
 /// The reason that a request got no response.
 pub enum SendError {
+    /// The request did not reach the cluster, so a retry is safe.
     NotSent,
     /// The cluster may have received the request.
     NoResponse,
 }
 
+/// The connections of one agent process to this daemon: its control connection and a pool of data connections.
 pub struct Tunnel {
     pub(super) instance: String,
     pub(super) link: watch::Sender<Link>,

@@ -40,6 +40,7 @@ pub struct Tunnels {
 }
 
 impl Tunnels {
+    /// Creates a daemon's registry of tunnels, with no agent connected.
     pub fn new(home: Arc<dyn Home>, clock: Arc<dyn Clock>) -> Self {
         Self {
             home,

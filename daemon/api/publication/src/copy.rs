@@ -111,6 +111,7 @@ pub fn last_change(state: &State, group: &GroupId) -> Revision {
     DECIDING.iter().map(|resource| state.last_change(&place, &stored_as(resource))).max().unwrap_or_default()
 }
 
+/// The storage name under which copies of `resource` are stored.
 pub fn stored_as(resource: &str) -> String {
     format!("{COPY_PREFIX}{resource}")
 }
@@ -118,12 +119,14 @@ pub fn stored_as(resource: &str) -> String {
 /// The local source of one logical cluster's publications: its own objects, or their copies.
 #[derive(Debug, Clone)]
 pub struct Origin {
+    /// The logical cluster that publishes the objects.
     pub cluster: ClusterId,
     /// Its home, if that is another group.
     pub elsewhere: Option<GroupId>,
 }
 
 impl Origin {
+    /// Determines the source from the tree. A logical cluster without a known home counts as local.
     pub fn of(state: &State, cluster: &ClusterId) -> Self {
         Self {
             cluster: cluster.clone(),
@@ -131,6 +134,7 @@ impl Origin {
         }
     }
 
+    /// The local scope that holds the logical cluster's published objects of `resource`.
     pub fn scope(&self, resource: &str) -> Scope {
         match &self.elsewhere {
             Some(group) => scope(group, resource, Some(&self.cluster)),
@@ -138,6 +142,7 @@ impl Origin {
         }
     }
 
+    /// The local key of one published object; `None` if the names form no valid key.
     pub fn key(&self, resource: &str, name: &str) -> Option<Key> {
         match &self.elsewhere {
             Some(group) => key(group, resource, &self.cluster, name),

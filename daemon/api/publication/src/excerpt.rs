@@ -15,14 +15,22 @@ use hanse_api_kinds::reference::PINNED;
 use hanse_api_kinds::shard::{REPRESENTATION, SHARDS};
 use hanse_api_kinds::workspace_type::{AUTHENTICATIONS, WORKSPACE_TYPES};
 
+/// The storage name of ClusterRoleBindings.
 pub const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
+/// The storage name of ClusterRoles.
 pub const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 
+/// The storage name of APIExports.
 pub const EXPORTS: &str = "apiexports.apis.kcp.io";
+/// The storage name of APIResourceSchemas.
 pub const SCHEMAS: &str = "apiresourceschemas.apis.kcp.io";
+/// The storage name of APIConversions.
 pub const CONVERSIONS: &str = "apiconversions.apis.kcp.io";
+/// The storage name of ClusterAgents.
 pub const AGENTS: &str = "clusteragents.mounts.hanse.dev";
+/// The storage name of ClusterMounts.
 pub const MOUNTS: &str = "clustermounts.mounts.hanse.dev";
+/// The storage name of ServiceAccounts.
 pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
 
 /// The resources that affect authorization in a logical cluster.

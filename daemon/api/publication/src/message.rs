@@ -15,6 +15,7 @@ pub const TARGET: &str = "/publications/v1";
 /// pages.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
+/// A request for a group's publications, sent by a daemon of another group.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PublicationRequest {
@@ -29,17 +30,21 @@ pub enum PublicationRequest {
     Head { known: Revision, wait_ms: u64 },
 }
 
+/// The response to a [`PublicationRequest`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Page {
     /// The items hold all changes up to this revision of the publishing group.
     pub revision: Revision,
+    /// The listed or changed publications.
     pub items: Vec<Item>,
     /// Whether the page was full.
     pub(crate) more: bool,
 }
 
+/// One published object, or its removal.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Item {
+    /// The storage name of the object's resource.
     pub resource: String,
     pub(crate) cluster: ClusterId,
     pub(crate) name: String,

@@ -22,14 +22,17 @@ const REGIONS_CACHED: usize = 256;
 pub struct RegionKeys(Cache<GroupId, (Revision, Arc<PublicKeys>)>);
 
 impl RegionKeys {
+    /// Creates an empty cache.
     pub fn new() -> Self {
         Self(Cache::new(REGIONS_CACHED))
     }
 
+    /// The public keys of the home of `cluster`; `None` if the home is unknown or this region has no copy of its keys.
     pub fn of_cluster(&self, state: &State, cluster: &ClusterId) -> Option<Arc<PublicKeys>> {
         self.of_group(state, state.home_of(cluster)?)
     }
 
+    /// The public keys in the local copy of a group's Shard; `None` if there is no copy or it has no keys.
     pub fn of_group(&self, state: &State, group: &GroupId) -> Option<Arc<PublicKeys>> {
         let object = state.get(&copy::key(group, SHARDS, &shard::cluster(), group.as_str())?)?;
         let before = match self.0.get(group) {

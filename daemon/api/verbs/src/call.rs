@@ -7,7 +7,9 @@ use hanse_api_context::Context;
 
 /// The request's context, and the admission chain for its writes.
 pub struct Call<'a> {
+    /// The authorized and routed request.
     pub context: Context<'a>,
+    /// The chain that admits the request's writes.
     pub admission: &'a Admission,
 }
 

@@ -17,6 +17,7 @@ use hanse_api_http::yaml;
 /// `DeleteOptions`, from the body and from the query.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteOptions {
+    /// Whether the deletion is only checked, and not committed.
     pub dry_run: bool,
     /// The uid that the object must have.
     pub(crate) uid: Option<String>,

@@ -23,6 +23,7 @@ use hanse_api_kinds::view::View;
 /// One page of a list.
 pub struct Page<T = (Key, Arc<Object>)> {
     pub(crate) head: ListHead,
+    /// The selected objects, in the order of the response.
     pub objects: Vec<T>,
 }
 
@@ -215,6 +216,7 @@ pub struct Token {
 }
 
 impl Token {
+    /// Encodes the token as the value of `metadata.continue`, in URL-safe Base64.
     pub fn encode(&self) -> String {
         let number = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
         let head = format!("{}:{}:", number(self.revision.map(|revision| revision.0)), number(self.remaining));

@@ -27,11 +27,15 @@ pub struct NamespaceTemplate<'a> {
 pub struct Plain<'a> {
     /// Storage name of its resource.
     pub resource: &'a str,
+    /// The value of the object's `kind`.
     pub kind: &'a str,
+    /// The value of the object's `apiVersion`.
     pub api_version: &'a str,
     /// Empty for none.
     pub namespace: &'a str,
+    /// The value of `metadata.name`.
     pub name: &'a str,
+    /// The key and value of its only label, if it has one.
     pub label: Option<(&'a str, &'a str)>,
     /// An annotation in addition to that of its logical cluster.
     pub annotation: Option<(&'a str, &'a str)>,
@@ -100,6 +104,9 @@ impl NamespaceTemplate<'_> {
 }
 
 /// Encodes a text as a JSON string.
+///
+/// # Panics
+/// Never: serializing a string to memory cannot fail.
 pub fn quoted(text: &str) -> String {
     serde_json::to_string(text).expect("writing text to memory cannot fail")
 }

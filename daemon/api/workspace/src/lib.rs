@@ -62,8 +62,11 @@ pub use parent_admission::is_question;
 
 /// The client's credentials and original request, for forwarding.
 pub struct Sender<'a> {
+    /// The token or certificate chain, which the other region authenticates again.
     pub credentials: &'a ClientCredentials,
+    /// The request as parsed from the client's URL.
     pub request: &'a Request,
+    /// Whether another daemon forwarded the request here. Such a request is not forwarded again.
     pub forwarded: bool,
 }
 

@@ -51,7 +51,9 @@ pub(crate) struct Private {
 /// Identifies one object. The uid distinguishes it from a later object of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reference {
+    /// The object's `metadata.name`.
     pub name: String,
+    /// The object's `metadata.uid`.
     pub uid: String,
 }
 

@@ -11,7 +11,9 @@ use crate::status::ApiError;
 /// A logical cluster and its home group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterLocation {
+    /// The id of the logical cluster.
     pub cluster: ClusterId,
+    /// The group that stores its objects.
     pub group: GroupId,
 }
 
@@ -44,6 +46,9 @@ pub fn look(state: &State, text: &ClusterText) -> Option<ClusterLocation> {
 }
 
 /// The logical cluster at the top of the tree.
+///
+/// # Panics
+/// Never: `root` is a valid id.
 pub fn root() -> ClusterId {
     ClusterId::new(ROOT).expect("root is the id of a logical cluster")
 }
@@ -58,6 +63,9 @@ pub fn home_name(user: &str) -> String {
 }
 
 /// The first of `name`, `name-2`, `name-3` … that no deleted workspace has had: an id is never used twice.
+///
+/// # Panics
+/// `name` is not a valid id, or the suffix makes it too long. Callers pass a short segment.
 pub fn unburied(state: &State, name: &str) -> ClusterId {
     let names = [name.to_owned()].into_iter().chain((2_u64..).map(|round| format!("{name}-{round}")));
     let mut ids = names.map_while(|name| ClusterId::new(&name).ok());
