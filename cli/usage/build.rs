@@ -1,4 +1,4 @@
-//! Names the commit of a release. A debug build names none, so that a commit does not rebuild the programs.
+//! Embeds the commit in a release build. A debug build omits it, so that a new commit does not rebuild the programs.
 
 use std::process::Command;
 

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! verbs ──► Home::submit(MembershipChange) ──► roster ──► reconciler (leader): step ──► raft::Group
-//!                                                 └─────► follow (every daemon): directory, links
+//!                                                 └─────► DirectoryUpdater (every daemon): directory, links
 //! ```
 //!
 //! Admin commands change the roster and nothing else. The leader's next safe step is a pure function of the roster and
@@ -12,7 +12,7 @@
 //! (`peers/roster_exchange.rs`).
 //!
 //! Reading order: [`order`], [`step`], [`reconciler`], [`verbs`], [`own_address`], [`mod@format`]; joining:
-//! [`join_token`], [`admission`], and `setup/join.rs` for the joining side.
+//! [`join_token`], [`join`], and `setup/join.rs` for the joining side.
 
 pub(crate) mod format;
 pub(crate) mod join;

@@ -57,7 +57,8 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
 
 /// The commands of many callers in one entry. Cloning shares them.
 ///
-/// The serde implementations exist only because openraft requires them. Files and frames use the encodings in `form`.
+/// The serde implementations exist only because openraft requires them. Files and frames use the encodings in
+/// `encoding`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Bytes>", into = "Vec<Bytes>")]
 pub(crate) struct Commands(pub(crate) Arc<[Bytes]>);

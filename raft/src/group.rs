@@ -495,7 +495,7 @@ fn engine_config(config: &GroupConfig) -> Result<Config, StartError> {
         heartbeat_interval: config.heartbeat_ms,
         election_timeout_min: config.election_ms_min,
         election_timeout_max: config.election_ms_max,
-        // `keep` triggers snapshots and purges, because it counts bytes instead of entries.
+        // `maintenance` triggers snapshots and purges, because it counts bytes instead of entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         max_payload_entries: 1024,

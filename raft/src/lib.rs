@@ -24,7 +24,7 @@
 //! - crash recovery: `recover`;
 //! - the state machine and its snapshots: `state`, `snapshots`, `snapshot_file`;
 //! - between daemons: `frame`, `network`, `serve`;
-//! - background tasks: `keep`, `disk_watch`;
+//! - background tasks: `maintenance`, `disk_watch`;
 //! - membership changes: `membership`; metrics: `measure`.
 
 pub mod config;

@@ -11,7 +11,7 @@
 //!   TLS 1.3, no certificate          ────▶
 //!                                    ◀────     its chain, and the root: compared with the fingerprint
 //!   the request, one stream, ended   ────▶     at most REQUEST_BYTES_MAX, within Limits::handshake_timeout
-//!                                    ◀────     the response, at most ANSWER_BYTES_MAX
+//!                                    ◀────     the response, at most RESPONSE_BYTES_MAX
 //! ```
 //!
 //! The application defines the content of request and response. The response can be lost after the request was

@@ -12,22 +12,22 @@
 //! Must not know: Kubernetes, Raft, automerge, or what the bytes mean.
 //!
 //! ```text
-//!            open, call                                   Incoming { peer, lane, stream }
+//!            open, call                                   Incoming { peer, stream_kind, stream }
 //!                │                                                      ▲
 //!   mesh.rs ─────┤                                                      │ bounded channel
 //!                ▼                                                      │
-//!   way.rs   one supervisor for each peer and class ──── dials, replaces, closes links
+//!   peer_connection.rs  one supervisor per peer and class ── dials, replaces, closes links
 //!                │                                                      ▲
 //!   link.rs  one QUIC connection: serves its streams, detects silence   │
 //!                                                                       │
-//!   door.rs  accepts connections, bounded ──── tls.rs: authenticates ───┤
+//!   acceptor.rs  accepts connections, bounded ── tls.rs: authenticates ─┤
 //!                                                                       │
 //!   directory.rs   the current peers: checks membership ────────────────┘
 //! ```
 //!
-//! Reading order: [`peer`], [`identity`], [`stream_kind`] (stream kinds), [`limit`], [`error`], [`stream`], [`mesh`],
-//! [`transport`], [`pipe`]. Then the mesh's internals: `directory`, `tls`, `hello` (hello), `acceptor` (acceptor),
-//! `link`, `connection` (peer connection). Then the protocols on top: [`net`], [`cursor`], [`message`], [`session`].
+//! Reading order: [`peer`], [`identity`], [`stream_kind`], [`limit`], [`error`], [`stream`], [`mesh`],
+//! [`transport`], [`pipe`]. Then the mesh's internals: `directory`, `tls`, `hello`, `acceptor`,
+//! `link`, `peer_connection`. Then the protocols on top: [`net`], [`cursor`], [`message`], [`session`].
 //! Separately, [`join`] lets a daemon without a certificate request one.
 
 pub mod peer;

@@ -7,24 +7,25 @@ use std::path::PathBuf;
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Args, Command, Error};
 
-/// `0.1.0 (1a2b3c4 2026-12-25)`.
+/// The version text. A release build adds the commit and its date: `0.1.0 (1a2b3c4 2026-12-25)`.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("HANSE_SUFFIX"));
-/// The commit and its time; empty where they are not known.
+/// The commit and its time; both are empty in a debug build or outside a Git checkout.
 pub const COMMIT: (&str, &str) = (env!("HANSE_COMMIT"), env!("HANSE_DATE"));
 /// The directory in which an installed daemon keeps its data and its admin socket.
 pub const STATE_DIRECTORY: &str = "/var/lib/hanse";
 
-/// A path as one word of a command that is printed to be typed.
+/// Quotes a path as one shell word, for a command that is printed for the user to run.
 #[must_use]
 pub fn quoted(path: &std::path::Path) -> String {
     let text = path.to_string_lossy();
     shlex::try_quote(&text).map_or_else(|_| text.to_string(), Into::into)
 }
 
-/// A typing error must not lead to these.
+/// Subcommands that are never suggested for a mistyped one, because they can destroy data.
 const DESTRUCTIVE: [&str; 3] = ["recover", "restore", "remove"];
 
-/// Corrects what an error suggests. `synonyms` has words of other tools, each with our commands for it.
+/// Rewrites the subcommands that a clap error suggests, and removes destructive ones. `synonyms` maps the command names
+/// of other programs to the equivalent subcommands.
 #[must_use]
 pub fn advise(mut error: Error, synonyms: &[(&str, &[&str])]) -> Error {
     let typed = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
@@ -41,8 +42,8 @@ pub fn advise(mut error: Error, synonyms: &[(&str, &[&str])]) -> Error {
     error
 }
 
-/// For each argument of each command, the command lines that give it, one for each of a few values. clap finds some mistakes in a
-/// definition only while it reads such a line, and panics then.
+/// Generates command lines for tests: for each argument of each command, one line per sample value. clap detects some
+/// errors in a definition only when it parses such a line, and then panics.
 #[must_use]
 pub fn lines_with_each_argument(mut root: Command) -> Vec<Vec<Vec<String>>> {
     root.build();
@@ -58,7 +59,7 @@ pub fn lines_with_each_argument(mut root: Command) -> Vec<Vec<Vec<String>>> {
     all
 }
 
-/// The words of a command with one of its arguments, and with those that clap then asks for.
+/// Builds a command line that sets `argument` to `sample` and includes the other arguments that clap then requires.
 fn line_with(root: &Command, words: &[String], command: &Command, argument: &Arg, sample: &str) -> Vec<String> {
     let line = |missing: &[String]| -> Vec<String> {
         let is_given =
@@ -76,7 +77,7 @@ fn line_with(root: &Command, words: &[String], command: &Command, argument: &Arg
 }
 
 fn typed(argument: &Arg, sample: &str) -> Vec<String> {
-    // A host's name would be looked up.
+    // Use an IP address: a host name would cause a DNS lookup.
     let is_host = argument.get_value_names().into_iter().flatten().any(|name| name.contains("HOST"));
     let sample = if is_host { "127.0.0.1:7000" } else { sample };
     let value = argument.get_possible_values().first().map_or(sample, |value| value.get_name()).to_owned();

@@ -8,23 +8,25 @@
 //! events enqueue work, and a new leader scans the store's indexes once.
 //!
 //! The crate must not know HTTP, Raft, tokio or links. It reaches a group only through [`hanse_store::home::Home`], and
-//! time and leadership only through [`run::Duty`].
+//! time only through `Clock`. `hanse_runner` owns the loop: leadership, wake-up and retry. Each term starts with a new
+//! [`run::Controllers`].
 //!
 //! ```text
-//!            state, time                       transactions
-//! hub ──► run ─────────► desk (plans) ───────────────────► run ──► Home::submit
-//!                         ├─ notice, survey: find work               │
-//!                         ├─ namespace, workspace, definition        │
-//!                         ├─ collector (owners and dependents)       │
-//!                         ├─ quota, role, essentials, place          │
-//!                         └─ expiry, signing, staged ◄─ outcomes ────┘
+//!               state, time                    transactions
+//! Runner ──► run ─────────► work_queue (plans) ───────────► run ──► Home::submit
+//!                            ├─ triggers, initial_scan: find work           │
+//!                            ├─ namespace, workspace, crd                   │
+//!                            ├─ collector (owners and dependents)           │
+//!                            ├─ quota, role, namespace_defaults             │
+//!                            ├─ cluster_path, crd_naming                    │
+//!                            └─ expiry, signing, staged ◄─ outcomes ────────┘
 //! ```
 //!
-//! The work queue ([`work_queue`]) is pure: the same states and times give the same transactions. The loop in [`run`] does
-//! the I/O.
+//! The work queue ([`work_queue`]) is pure: the same states and times give the same transactions. [`run`] does the I/O
+//! of one step.
 //!
-//! Reading order: [`run`], [`work_queue`], [`task`], `triggers` (event triggers), `initial_scan` (initial scan), `sweep`,
-//! `namespace`, `workspace`, `collector`, then the others.
+//! Reading order: [`run`], [`work_queue`], [`task`], `triggers`, `initial_scan`, `sweep`, `namespace`, `workspace`,
+//! `collector`, then the others.
 
 pub mod controller_metrics;
 pub mod run;

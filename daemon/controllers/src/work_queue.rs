@@ -31,7 +31,7 @@ use crate::{cluster_path, crd, crd_naming, namespace_defaults, quota, role, stag
 /// A transaction and its work item. The entries of one plan are for different items and can be submitted concurrently.
 #[derive(Debug, Clone)]
 pub struct Work {
-    /// The work item, to be passed to [`WorkQueue::answered`].
+    /// The work item, to be passed to [`WorkQueue::record_result`].
     pub item: Item,
     /// The transaction.
     pub txn: Txn,
@@ -127,8 +127,8 @@ impl WorkQueue {
         }
     }
 
-    /// Plans the next transactions, at most [`PARALLEL_MAX`]. If the result is empty, [`WorkQueue::due`] says when to plan
-    /// again.
+    /// Plans the next transactions, at most [`PARALLEL_MAX`]. If the result is empty, [`WorkQueue::due`] says when to
+    /// plan again.
     pub fn plan(&mut self, state: &State, now: Now) -> Vec<Work> {
         let mut work = Vec::new();
         for _ in 0..TURNS_MAX {

@@ -1,7 +1,7 @@
 //! CustomResourceDefinitions (`apiextensions.k8s.io/v1`): defaulting, validation, status and compilation.
 //!
 //! ```text
-//! decoded CRD ──default──▶ ──validate──▶ ──status──▶ stored ──compile──▶ Definition
+//! decoded CRD ──default──▶ ──validate──▶ ──status──▶ stored ──compile──▶ Crd
 //! ```
 //!
 //! Validation includes the CEL rules and their costs. The status is a function of the CRD and of the other CRDs in its

@@ -7,7 +7,7 @@
 //!
 //! ```text
 //!   other region's replica                             this region's leader
-//!   Source: State::changes ──── session (Lane::Tree) ────► follow ──► Home::submit(MergeChanges)
+//!   Source: State::changes ─ session (StreamKind::Tree) ─► follow ──► Home::submit(MergeChanges)
 //! ```
 //!
 //! After a restore, other regions' copies of this group's documents may be newer than its own. The restored group

@@ -1,7 +1,7 @@
 //! Bootstraps a group: records its region, seeds its roster, and in the founding region creates `root`.
 //!
-//! Every leader runs the bootstrap at the start of its term; it is idempotent. For the rest of the term the leader
-//! maintains the system objects.
+//! `hanse_runner` starts a new [`BootstrapReconciler`] in each term, and retries a failed step. The reconciler first
+//! runs the bootstrap, which is idempotent. For the rest of the term it maintains the system objects.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Publishes whether this daemon leads its group.
+//! Publishes whether this daemon leads its group. `hanse_runner` starts and stops the reconcilers on this signal.
 
 use hanse_base::id::DaemonId;
 use hanse_raft::group::Group;

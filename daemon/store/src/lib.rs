@@ -6,7 +6,7 @@
 //! The crate must not know HTTP, Raft, tokio, disks or peers.
 //!
 //! ```text
-//! Txn bytes ──► machine ──► apply ──► State (objects, counts, owners, history, tree, clusters) ──► Hub wakes watchers
+//! Txn bytes ──► machine ──► apply ──► State (objects, counts, owners, history, tree, clusters) ──► WatchHub
 //!                              └─────► Outcome bytes
 //! ```
 //!
@@ -22,7 +22,7 @@
 //! `continue` and `Exact` rebuild a list at a past revision (`past`).
 //!
 //! Reading order: [`key`], [`object`], [`format`](mod@format), [`txn`], [`state`] with [`owned`], `apply`, [`machine`],
-//! [`hub`], [`home`].
+//! [`watch_hub`], [`home`].
 
 mod chunk;
 mod encode;

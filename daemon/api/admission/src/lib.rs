@@ -16,7 +16,7 @@
 //! This crate must not know how objects are stored or how verbs respond: it takes an [`Operation`] and returns the
 //! result.
 //!
-//! Reading order: [`attributes`], [`matching`], [`webhook`], [`expression`], [`policy`], [`quota`].
+//! Reading order: `attributes`, `matching`, `webhook`, `expression`, `policy`, `quota`.
 
 mod activation;
 mod attributes;

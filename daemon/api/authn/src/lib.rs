@@ -1,7 +1,7 @@
 //! Authentication: turns the credentials of a request into a user.
 //!
 //! Credentials are a client certificate or a bearer token. A token is checked against the token file, the service
-//! account keys, the OIDC issuers and the token webhook, in this order. This layer must not know RBAC, kinds or
+//! account keys, the OIDC issuers and the token webhook, in this order. This crate must not know RBAC, kinds or
 //! routing.
 //!
 //! A forwarded request contains the client's own token or certificate chain, and the home authenticates it again. A
@@ -12,7 +12,11 @@
 //! regions verify them with the public keys of that logical cluster's home. `docs/operate/authentication.md` describes
 //! what a compromised region can still do.
 //!
-//! Reading order: [`user`], [`authenticate`], [`token`], `certificate`, `token_file`, `oidc`, `token_webhook`.
+//! [`config_file`] reads the files that an operator writes, such as kubeconfigs. The shared `limits`, the bounded
+//! `cache` and the `federation` port are in `hanse_api_http`.
+//!
+//! Reading order: [`user`], [`authenticate`], [`token`], `certificate`, `token_file`, `oidc`, `token_webhook`,
+//! [`config_file`].
 
 pub mod authenticate;
 pub mod certificate;

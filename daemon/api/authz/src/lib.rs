@@ -4,7 +4,7 @@
 //! user ──► identities in one logical cluster ──► required groups ──► `access` on `/` ──► rules of the bound roles
 //! ```
 //! A decision is a pure function of a user, an action and the policy of one logical cluster. Only `policies` and
-//! `workspace_issuers` keep state or do I/O. Default roles are defined in code. This layer must not know routing, verbs
+//! `workspace_issuers` keep state or do I/O. Default roles are defined in code. This crate must not know routing, verbs
 //! or admission: they call it.
 //!
 //! `policies` caches each parsed policy until one of its objects changes. The local replica may allow a request. A

@@ -74,7 +74,7 @@ pub struct AddressRules {
 }
 
 impl AddressRules {
-    /// Creates an operator's rules. `denied` applies in addition to [`ALWAYS_DENIED`].
+    /// Creates an operator's rules. `denied` applies in addition to `ALWAYS_DENIED`.
     #[must_use]
     pub fn new(allowed: Vec<Network>, denied: Vec<Network>) -> Self {
         Self { allowed, denied }

@@ -13,10 +13,10 @@
 //! It must not know the meaning of requests and responses.
 //!
 //! ```text
-//! Post ──► permits (cluster, host, total) ──► pool ──► connect (resolve, rules, TCP, TLS) ──► HTTP/1.1 or HTTP/2 ──► Bytes
+//! Post ─► permits (cluster, host, total) ─► pool ─► connect (resolve, rules, TCP, TLS) ─► HTTP/1.1 or HTTP/2 ─► Bytes
 //! ```
 //!
-//! Reading order: this file, `endpoint`, `address`, `slots`, `pool`, `connect`, `trust`, `metrics`.
+//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `trust`, `metrics`.
 
 pub mod address;
 mod concurrency_limit;
@@ -60,7 +60,7 @@ pub struct Post {
     pub cluster: ClusterId,
     /// The document.
     pub body: Bytes,
-    /// The timeout, from the start of the call to the last byte of the response. Capped at [`EGRESS_TIMEOUT_MAX`].
+    /// The timeout, from the start of the call to the last byte of the response. Capped at `EGRESS_TIMEOUT_MAX`.
     pub timeout: Duration,
     /// Whether to send the timeout as a URL parameter. As upstream, admission webhooks receive it and conversion
     /// webhooks do not.

@@ -13,7 +13,8 @@
 //! watch topic. Claimed objects have a label, so they enter and leave a provider's watch through ordinary events.
 //!
 //! Every status is a function of the group's own state. The write path (`write`) computes it for the object that it
-//! commits. The leader ([`reconciler`]) recomputes it when something else changes.
+//! commits. The [`reconciler`] recomputes it when something else changes. `hanse_runner` runs the reconciler while this
+//! daemon leads, and retries a failed step.
 //!
 //! This crate must not know the verbs or routing: they call it.
 //!

@@ -1,4 +1,4 @@
-//! Reconciles bound CRDs, bindings, claim labels and endpoint slices. The leader of a group runs it.
+//! Reconciles bound CRDs, bindings, claim labels and endpoint slices. The runner runs it on the group's leader.
 //!
 //! Events enqueue logical clusters. A new leader's initial scan enqueues all that have an object of these kinds. The
 //! reconciler keeps no state that this scan cannot rebuild.

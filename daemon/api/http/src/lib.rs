@@ -4,9 +4,13 @@
 //! `metav1.Status` with Kubernetes' wording. A response shares the stored bytes of objects, and copies them only into
 //! the chunk that is being sent.
 //!
+//! The crate also holds three modules that the other API crates share. [`limits`] has the server's limits. [`cache`] is
+//! a bounded cache. [`federation`] is the port to other regions, with the encoding of forwarded requests.
+//!
 //! It must not know the meaning of any object, nor authentication, authorization or routing.
 //!
-//! Reading order: [`request`], [`query`], [`negotiate`], [`body`], [`status`], `response`.
+//! Reading order: [`request`], [`query`], [`negotiate`], [`body`], [`status`], [`response`]; then [`limits`],
+//! [`cache`], [`federation`].
 
 pub mod body;
 pub mod chunk;

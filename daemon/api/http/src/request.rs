@@ -224,7 +224,7 @@ pub enum RequestKind {
     Mounted,
 }
 
-/// An agent's request in the protocol of [`hanse_tunnel`].
+/// An agent's request in the protocol of `hanse_tunnel`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgentVerb {
     /// Join, renew, offer.

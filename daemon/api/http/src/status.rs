@@ -165,7 +165,7 @@ pub(crate) const RETRY_AFTER_SECONDS: u64 = 1;
 pub(crate) const CAUSES_MAX: usize = 100;
 
 impl ApiError {
-    /// Builds a 422 from the first [`CAUSES_MAX`] causes, plus one that counts the omitted ones. A small request can
+    /// Builds a 422 from the first `CAUSES_MAX` causes, plus one that counts the omitted ones. A small request can
     /// break a rule tens of thousands of times, and each cause appears twice in the response.
     #[must_use]
     pub fn invalid<C: Into<Cause>>(group: &str, kind: &str, name: &str, causes: Vec<C>) -> Self {

@@ -14,7 +14,7 @@
 //!
 //! It must not know users, authorization, admission or routing.
 //!
-//! Reading order: [`crds`](self), `view` with `conversion`, [`table`], `catalogue` with [`discovery`] and
+//! Reading order: [`crds`], `view` with `conversion`, [`table`], `catalogue` with [`discovery`] and
 //! [`openapi`].
 
 pub mod cluster_lock;

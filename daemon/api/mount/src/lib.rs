@@ -1,7 +1,7 @@
 //! Mounts: workspaces that proxy to Kubernetes clusters through agents' tunnels.
 //!
 //! ```text
-//! Workspace ── spec.mount ──► ClusterMount ── spec.agent ──► ClusterAgent ── status.keyHash ──► tunnels, at daemons of its regions
+//! Workspace ── spec.mount ──► ClusterMount ── spec.agent ──► ClusterAgent ── status.keyHash ──► tunnels
 //! ```
 //! The path of a mounted workspace resolves to the Kubernetes cluster. Its id resolves to an ordinary logical cluster,
 //! which holds the grants. All these objects are in the tree or are published, so every region can authorize a request
@@ -12,9 +12,10 @@
 //! the tunnel authenticates the user, from publications.
 //!
 //! This crate holds the tunnels and writes the status of mounts. It must not know routing, authorization or the verbs.
-//! Requests enter through `route`.
+//! Requests enter through `route` in `hanse_api_server`. `hanse_runner` runs the [`reconciler`] while this daemon
+//! leads, and retries a failed step.
 //!
-//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `concurrency`, `watch`, [`reconciler`].
+//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `concurrency_limit`, `watch`, [`reconciler`].
 
 pub mod concurrency_limit;
 pub mod object;

@@ -1,5 +1,5 @@
-//! Writes the status of each mounted cluster into its ClusterMount and its Workspace. The leader of a group runs it.
-//! Requests do not depend on it.
+//! Writes the status of each mounted cluster into its ClusterMount and its Workspace. The runner runs it on the group's
+//! leader. Requests do not depend on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -9,9 +9,12 @@
 //! durable as the region that holds it, and a region can corrupt only the copies of its own logical clusters. Every
 //! daemon can determine whether a copy is too old, behind or incomplete.
 //!
+//! [`mirror`] has the reconcilers that maintain and remove copies. `hanse_runner` runs them while this daemon leads,
+//! and retries a failed step.
+//!
 //! It must not know how the copies are used: authorization, admission and exports read them.
 //!
-//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], `intake`, [`follower`], [`lag`],
+//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], `intake`, [`mirror`], [`lag`],
 //! `region_keys`.
 
 pub mod excerpt;

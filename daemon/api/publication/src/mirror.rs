@@ -1,5 +1,5 @@
-//! Maintains the copy of one other group's publications: lists them, then follows changes from a cursor. The leader of
-//! a group runs it.
+//! Maintains the copy of one other group's publications: lists them, then follows changes from a cursor. The runner
+//! runs it on the group's leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,8 +69,8 @@ impl PublicationMirror {
         }
     }
 
-    /// After a start or a failure, confirms the copy at once and compares it with a full list: the other region may have been
-    /// restored meanwhile, and may have given the cursor's revision to another change.
+    /// After a start or a failure, confirms the copy at once and compares it with a full list: the other region may
+    /// have been restored meanwhile, and may have given the cursor's revision to another change.
     async fn follow(&mut self) -> Result<(), PublicationError> {
         if std::mem::take(&mut self.is_following) {
             self.step(self.confirm_every).await?;

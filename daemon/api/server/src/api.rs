@@ -1,4 +1,4 @@
-//! The API server, one for each daemon. It serves requests from clients ([`Api::response`]) and requests that other
+//! The API server, one for each daemon. It serves requests from clients ([`Api::respond`]) and requests that other
 //! daemons forward here ([`Api::serve_forwarded`]).
 
 use std::panic::AssertUnwindSafe;

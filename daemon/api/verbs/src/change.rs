@@ -6,7 +6,7 @@
 //! a linearizable read.
 //!
 //! As upstream, the number of attempts is unbounded: an attempt fails only because another write succeeded, and the
-//! request's timeout ends the loop ([`REQUEST_TIMEOUT`](hanse_api_http::limits::REQUEST_PATIENCE)). A client that
+//! request's timeout ends the loop ([`REQUEST_TIMEOUT`](hanse_api_http::limits::REQUEST_TIMEOUT)). A client that
 //! sends a stale `resourceVersion` is rejected at once.
 
 use std::sync::Arc;

@@ -11,10 +11,10 @@
 //! proposal is decided on a linearizable read. A write that changes nothing is not proposed.
 //!
 //! The verbs see a `Kind` and treat built-in, custom and bound kinds alike. This crate must not know routing, Raft or
-//! the rows of the tree: Workspaces are committed by `workspace`.
+//! the rows of the tree: Workspaces are committed by `hanse_api_workspace`.
 //!
-//! Reading order: [`call`], [`get`], [`list`], [`watch`], [`create`], `change` with its callers [`update`] and
-//! [`patch`], then [`delete`] and [`delete_collection`].
+//! Reading order: [`call`], `get`, [`list`], `watch`, [`create`], `change` with its callers `update` and
+//! [`patch`], then [`delete`] and `delete_collection`.
 
 pub mod body;
 pub mod call;

@@ -1,11 +1,11 @@
 //! The write path that all verbs share, from the desired object to the committed one:
 //!
 //! ```text
-//! defaults ──► managed fields ──► mutating admission ──► rules, validation ──► validating admission, quotas ──► status of
-//! CRDs, policies, exports and bindings ──► encoding
+//! defaults ──► managed fields ──► mutating admission ──► rules, validation ──► validating admission, quotas ──►
+//! status of CRDs, policies, exports and bindings ──► encoding
 //! ```
 //! Verbs differ in how they compute the desired object. Kinds differ in where it is committed: in a transaction of the
-//! group ([`create`](crate::create), [`change`](crate::change)), or in a row of the tree (`workspace`). Add a check for
+//! group ([`create`](crate::create), `change`), or in a row of the tree (`hanse_api_workspace`). Add a check for
 //! all writes here, or to [`Admission`](hanse_api_admission::Admission).
 
 use bytes::Bytes;

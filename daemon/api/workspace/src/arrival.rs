@@ -75,7 +75,7 @@ fn entries<'a>(object: &'a Value, map: &str) -> impl Iterator<Item = (String, Va
     object["metadata"][map].as_object().into_iter().flatten().map(|(key, value)| (key.clone(), value.clone()))
 }
 
-/// Like [`admit`], for a workspace that an operator restores through the admin socket. Returns the content of its row.
+/// Like `admit`, for a workspace that an operator restores through the admin socket. Returns the content of its row.
 pub async fn admit_restored(
     services: &Arc<Services>,
     admission: &Admission,

@@ -20,6 +20,9 @@
 //! both here and when the name cannot be reserved. A move is an UPDATE at the old name and a CREATE at the new one. A
 //! restored Workspace is a CREATE.
 //!
+//! [`system_objects`] has the reconciler for Shards and built-in types. `hanse_runner` runs it while this daemon leads,
+//! and retries a failed step.
+//!
 //! This crate must not know routing, Raft or QUIC: it reaches its group through `Home` and other regions through
 //! `Federation`.
 //!

@@ -1,5 +1,5 @@
 //! Maintains the system's objects: one Shard for each region, the built-in types of `root`, the URLs in the status of
-//! every type, and the objects that reflect the configuration. The leader of a group runs it.
+//! every type, and the objects that reflect the configuration. The runner runs it on the group's leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
