@@ -116,11 +116,6 @@ impl<'b> Meter<'b> {
         self.budget.left = 0;
         Err(EvalError::Cost)
     }
-
-    /// Counts a list of `length` values that is about to be allocated.
-    pub(crate) const fn allocate_values(&mut self, length: usize) -> Result<(), EvalError> {
-        self.allocate(length.saturating_mul(size_of::<crate::value::Value<'static>>()))
-    }
 }
 
 #[cfg(test)]

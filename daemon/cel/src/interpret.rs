@@ -15,10 +15,7 @@ use crate::library::{cost, regex};
 use crate::plan::{Append, Appended, Call, Equality, Fallback, Match, Matcher, Plan, Step, Struct};
 use crate::value::list::List;
 use crate::value::map::{self, Key, Map};
-use crate::value::{Value, compare};
-
-/// A value, or the error that prevented it.
-pub(crate) type Outcome<'a> = Result<Value<'a>, EvalError>;
+use crate::value::{Outcome, Value, compare};
 
 /// Provides the values of an expression's variables.
 pub trait Variables<'a> {

@@ -7,9 +7,9 @@
 //! Must not know: custom resources, admission, HTTP. Whoever evaluates gives the types of the variables and their values.
 //!
 //! Reading order: [`ast`], [`ty`], [`environment`], [`program`]: text is parsed (`parse`), its types checked (`check`) against
-//! what is declared (`declare`), its cost estimated (`estimate`), and its evaluation planned (`plan`). Then [`value`],
-//! [`budget`] and [`interpret`], with the functions in [`library`]. [`quantity`], [`name`], [`calendar`] and [`re2`] serve
-//! objects as well as expressions.
+//! what is declared (`declare`), its cost estimated (`estimate`), and its evaluation planned (`planner`). Then, each
+//! built on those before it: [`budget`], [`value`], the functions in [`library`], `plan` and [`interpret`]. [`quantity`],
+//! [`name`], [`calendar`] and [`re2`] serve objects as well as expressions.
 
 pub mod ast;
 pub mod budget;
@@ -24,6 +24,7 @@ pub mod library;
 pub mod name;
 mod parse;
 mod plan;
+mod planner;
 pub mod problem;
 pub mod program;
 pub mod quantity;

@@ -6,27 +6,26 @@
 
 pub mod amount;
 pub mod authorizer;
-pub mod cidr;
+pub(crate) mod cidr;
 pub(crate) mod clock;
 pub(crate) mod convert;
 pub(crate) mod cost;
-pub mod format;
+pub(crate) mod format;
 pub(crate) mod ip;
 pub(crate) mod lists;
 pub(crate) mod operators;
 pub(crate) mod optional;
 pub(crate) mod pattern;
 pub(crate) mod regex;
-pub mod semver;
+pub(crate) mod semver;
 pub(crate) mod sets;
 pub(crate) mod template;
 pub(crate) mod text;
-pub mod url;
+pub(crate) mod url;
 
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
-use crate::value::Value;
 use crate::value::opaque::Opaque;
+use crate::value::{Outcome, Value};
 
 /// A function: values in, a value out. The receiver of a call is the first value.
 pub(crate) type Function = for<'a> fn(&[Value<'a>], &mut Meter<'_>) -> Outcome<'a>;

@@ -6,9 +6,7 @@
 //! variables cost nothing. Constants and folded constants cost nothing.
 
 mod attribute;
-mod build;
 mod constants;
-mod types;
 
 use std::sync::Arc;
 
@@ -16,15 +14,9 @@ use regex::Regex;
 
 pub(crate) use self::attribute::{Attribute, Head, Index, Qualifier};
 pub(crate) use self::constants::Constants;
-use crate::ast::Expr;
-use crate::budget::EvalError;
 use crate::library::Function;
 use crate::library::cost::Rule;
-use crate::ty::Type;
 use crate::value::Value;
-
-/// Limit of a plan's nesting depth, which is also the interpreter's recursion depth.
-const DEPTH_MAX: usize = 250;
 
 /// An expression that is ready to be evaluated, any number of times, by any number of threads.
 #[derive(Debug)]
@@ -131,15 +123,4 @@ pub(crate) struct Fold {
     pub(crate) condition: Step,
     pub(crate) step: Step,
     pub(crate) result: Step,
-}
-
-impl Plan {
-    /// Plans a checked expression. `types` returns the checked type of a node; where it returns `None`, costs depend on
-    /// the run-time values.
-    ///
-    /// # Errors
-    /// A constant subexpression fails (`int('x')`, an invalid pattern), or the expression is nested too deeply.
-    pub(crate) fn new(expr: &Expr, types: &dyn Fn(u32) -> Option<Type>) -> Result<Self, EvalError> {
-        build::plan(expr, types, DEPTH_MAX)
-    }
 }

@@ -13,6 +13,7 @@ use crate::environment::Environment;
 use crate::estimate;
 use crate::parse;
 use crate::plan::Plan;
+use crate::planner;
 use crate::problem::Problems;
 use crate::ty::Type;
 
@@ -101,7 +102,8 @@ impl Program {
         }
         let cost = estimate::estimate(&checked, environment);
         let types = checked.types;
-        let plan = Plan::new(&checked.root, &|id| types.get(id as usize).cloned()).map_err(CompileError::Constant)?;
+        let plan =
+            planner::plan(&checked.root, &|id| types.get(id as usize).cloned()).map_err(CompileError::Constant)?;
         Ok(Self { compiled: Arc::new(Compiled { root: checked.root, ty, cost, names: checked.names, plan }) })
     }
 

@@ -2,17 +2,24 @@
 //! accesses them.
 //!
 //! Reading order: [`shape`] (how JSON is read), [`json`], [`list`], [`map`], [`time`], [`compare`] (equality and
-//! order), [`mod@print`] (formatting for messages), [`escape`] (field names).
+//! order), [`mod@print`] (formatting for messages), [`escape`] (field names). Then [`opaque`], the values of
+//! Kubernetes' libraries: [`url`], `ip`, [`cidr`], [`semver`], [`mod@format`], [`authorizer`].
 
+pub mod authorizer;
+pub mod cidr;
 pub mod compare;
 pub mod escape;
+pub mod format;
+pub(crate) mod ip;
 pub mod json;
 pub mod list;
 pub mod map;
 pub mod opaque;
 pub mod print;
+pub mod semver;
 pub mod shape;
 pub mod time;
+pub mod url;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -22,6 +29,7 @@ use self::map::Map;
 use self::opaque::Opaque;
 use self::time::{Duration, Timestamp};
 use crate::ast::Literal;
+use crate::budget::{EvalError, Meter};
 
 /// A value of an expression. `'a` is the lifetime of the JSON that it may borrow.
 #[derive(Clone, Debug)]
@@ -58,6 +66,9 @@ pub enum Value<'a> {
     /// `variables.f`, so only the used ones are evaluated.
     Scope(&'static str),
 }
+
+/// A value, or the error that prevented it.
+pub(crate) type Outcome<'a> = Result<Value<'a>, EvalError>;
 
 /// A string that is shared or borrowed.
 #[derive(Clone, Debug)]
@@ -157,6 +168,13 @@ impl<'a> Value<'a> {
             Self::Optional(inner) => inner.as_ref().is_none_or(|inner| inner.is_zero()),
             Self::Type(_) | Self::Opaque(_) | Self::Scope(_) => false,
         }
+    }
+}
+
+impl Meter<'_> {
+    /// Counts a list of `length` values that is about to be allocated.
+    pub(crate) const fn allocate_values(&mut self, length: usize) -> Result<(), EvalError> {
+        self.allocate(length.saturating_mul(size_of::<Value<'static>>()))
     }
 }
 

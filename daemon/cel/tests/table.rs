@@ -12,10 +12,11 @@ use std::sync::Arc;
 
 use hanse_cel::budget::{Budget, EvalError};
 use hanse_cel::environment::Environment;
-use hanse_cel::library::authorizer::{self, Authorizer, Decision, Question, ResourceTarget, Target};
+use hanse_cel::library::authorizer;
 use hanse_cel::program::{CompileError, Program};
 use hanse_cel::ty::{FieldType, ObjectType, Type};
 use hanse_cel::value::Value;
+use hanse_cel::value::authorizer::{Authorizer, Decision, Question, ResourceTarget, Target};
 use hanse_cel::value::map::Map;
 use hanse_cel::value::opaque::Opaque;
 use hanse_cel::value::print;

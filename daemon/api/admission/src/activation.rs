@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use hanse_cel::budget::{Budget, EvalError};
 use hanse_cel::interpret::Variables;
-use hanse_cel::library::authorizer::{Authorizer, ResourceTarget, request_resource, variable};
+use hanse_cel::library::authorizer::{request_resource, variable};
 use hanse_cel::value::Value;
+use hanse_cel::value::authorizer::{Authorizer, ResourceTarget};
 use serde_json::Value as Json;
 
 use crate::attributes::Attributes;

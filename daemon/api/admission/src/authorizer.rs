@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
-use hanse_cel::library::authorizer::{Authorizer, Decision, Question, Target};
+use hanse_cel::value::authorizer::{Authorizer, Decision, Question, Target};
 
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::Rights;

@@ -1,9 +1,9 @@
 //! Evaluates folds (comprehensions).
 
-use super::{Local, Outcome, Run};
+use super::{Local, Run};
 use crate::budget::EvalError;
 use crate::plan::Fold;
-use crate::value::Value;
+use crate::value::{Outcome, Value};
 
 impl<'r, 'a> Run<'r, '_, 'a> {
     pub(super) fn fold(&mut self, fold: &'r Fold) -> Outcome<'a> {

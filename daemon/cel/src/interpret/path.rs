@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::{Outcome, Run};
+use super::Run;
 use crate::budget::EvalError;
 use crate::plan::{Attribute, Head, Index, Qualifier};
 use crate::value::print::brief;
-use crate::value::{Value, map::Map};
+use crate::value::{Outcome, Value, map::Map};
 
 /// The value that a path has reached so far.
 struct PathValue<'a> {

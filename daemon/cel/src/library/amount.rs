@@ -2,12 +2,11 @@
 
 use std::cmp::Ordering;
 
-use super::semver;
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
 use crate::quantity::Quantity;
-use crate::value::Value;
 use crate::value::opaque::Opaque;
+use crate::value::semver::Semver;
+use crate::value::{Outcome, Value};
 
 /// `quantity`
 pub(crate) fn quantity<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {
@@ -78,9 +77,7 @@ pub(crate) fn sub<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {
 fn order(args: &[Value<'_>]) -> Result<Ordering, EvalError> {
     match args {
         [Value::Opaque(Opaque::Quantity(left)), Value::Opaque(Opaque::Quantity(right))] => Ok(left.cmp(right)),
-        [Value::Opaque(Opaque::Semver(left)), Value::Opaque(Opaque::Semver(right))] => {
-            Ok(semver::Semver::cmp(left, right))
-        }
+        [Value::Opaque(Opaque::Semver(left)), Value::Opaque(Opaque::Semver(right))] => Ok(Semver::cmp(left, right)),
         _ => Err(EvalError::no_such_overload()),
     }
 }

@@ -1,103 +1,14 @@
 //! Authorization checks in expressions: Kubernetes' `authz` libraries.
 
-use std::fmt;
 use std::sync::Arc;
 
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
 use crate::name::{dns_label, dns_subdomain};
-use crate::value::Value;
+use crate::value::authorizer::{
+    Authorizer, Decision, GroupCheck, PathCheck, Question, ResourceCheck, ResourceTarget, Subject, Target,
+};
 use crate::value::opaque::Opaque;
-
-/// Decides whether a user may perform an action. The caller of the evaluation supplies it.
-pub trait Authorizer: Send + Sync {
-    /// Decides one authorization check.
-    fn authorize(&self, question: &Question) -> Decision;
-}
-
-/// The attributes of one authorization check.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
-    /// The subject: namespace and name of a service account, or `None` for the user of the request.
-    pub service_account: Option<(Box<str>, Box<str>)>,
-    /// The verb.
-    pub verb: Box<str>,
-    /// The resource or path that the verb applies to.
-    pub target: Target,
-}
-
-/// The target of an authorization check.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
-    /// A non-resource path.
-    Path(Box<str>),
-    /// Resources, in any version.
-    Resource(ResourceTarget),
-}
-
-/// The resource attributes of a check. An empty field does not restrict: all names, all namespaces.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ResourceTarget {
-    /// API group.
-    pub group: Box<str>,
-    /// Name of the resource, in the plural.
-    pub resource: Box<str>,
-    /// Subresource.
-    pub subresource: Box<str>,
-    /// Namespace.
-    pub namespace: Box<str>,
-    /// Name of the object.
-    pub name: Box<str>,
-    /// The field selector as the expression gives it; not validated.
-    pub field_selector: Box<str>,
-    /// The label selector as the expression gives it; not validated.
-    pub label_selector: Box<str>,
-}
-
-/// The result of an authorization check.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decision {
-    /// Whether the action is allowed.
-    pub allowed: bool,
-    /// The authorizer's reason.
-    pub reason: Box<str>,
-    /// The error that occurred during the decision, if any.
-    pub error: Option<Box<str>>,
-}
-
-/// The request's user or a service account, with the authorizer that decides for it.
-#[derive(Clone)]
-pub struct Subject {
-    authorizer: Arc<dyn Authorizer>,
-    service_account: Option<(Box<str>, Box<str>)>,
-}
-
-/// An authorization check of a non-resource path, before its verb is given.
-#[derive(Debug)]
-pub struct PathCheck {
-    subject: Arc<Subject>,
-    path: Box<str>,
-}
-
-/// An authorization check in an API group, before its resource is given.
-#[derive(Debug)]
-pub struct GroupCheck {
-    subject: Arc<Subject>,
-    group: Box<str>,
-}
-
-/// An authorization check of resources, before its verb is given.
-#[derive(Clone, Debug)]
-pub struct ResourceCheck {
-    subject: Arc<Subject>,
-    target: ResourceTarget,
-}
-
-impl fmt::Debug for Subject {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Subject").field("service_account", &self.service_account).finish_non_exhaustive()
-    }
-}
+use crate::value::{Outcome, Value};
 
 /// The variable `authorizer`.
 pub fn variable(authorizer: Arc<dyn Authorizer>) -> Value<'static> {

@@ -4,9 +4,8 @@ use jiff::tz::TimeZone;
 
 use crate::budget::{EvalError, Meter};
 use crate::calendar::Civil;
-use crate::interpret::Outcome;
-use crate::value::Value;
 use crate::value::time::{Duration, Timestamp};
+use crate::value::{Outcome, Value};
 
 /// Seconds east of UTC in a zone at a time. Without a zone, times are shown in UTC.
 fn offset(time: &Timestamp, zone: &str) -> Result<i32, EvalError> {

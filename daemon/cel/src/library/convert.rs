@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
 use crate::value::opaque::Opaque;
 use crate::value::time::{Duration, Timestamp};
-use crate::value::{Text, Value, print};
+use crate::value::{Outcome, Text, Value, print};
 
 const TWO_63: f64 = 9_223_372_036_854_775_808.0;
 

@@ -1,14 +1,13 @@
 //! Runtime costs of calls: cel-go's `interpreter/runtimecost.go`, its extension libraries, and Kubernetes'
 //! `apiserver/pkg/cel/library/cost.go` together.
 
-use super::format::NamedFormat;
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
 use crate::ty::Type;
-use crate::value::Value;
+use crate::value::format::NamedFormat;
 use crate::value::list::List;
 use crate::value::map::Map;
 use crate::value::opaque::Opaque;
+use crate::value::{Outcome, Value};
 
 /// A list literal.
 pub(crate) const LIST: u64 = 10;

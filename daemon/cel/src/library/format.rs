@@ -1,25 +1,13 @@
 //! Named formats: Kubernetes' `format` library, with the messages of apimachinery's `util/validation`.
 
-use super::url;
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
 use crate::name::{self, Complaint, masked};
-use crate::value::Value;
+use crate::value::format::NamedFormat;
 use crate::value::json::decodes_base64;
 use crate::value::opaque::Opaque;
 use crate::value::time::Timestamp;
-
-/// A named string format.
-#[derive(Debug)]
-pub struct NamedFormat {
-    /// Its name in Kubernetes.
-    pub name: &'static str,
-    /// Its name after `format.`.
-    pub function: &'static str,
-    /// The length of the format's actual or notional regex, which determines the cost of a check.
-    pub pattern_size: u64,
-    check: fn(&str) -> Vec<Complaint>,
-}
+use crate::value::url::Url;
+use crate::value::{Outcome, Value};
 
 static FORMATS: [NamedFormat; 13] = [
     NamedFormat { name: "DNS1123Label", function: "dns1123Label", pattern_size: 30, check: name::dns_label },
@@ -86,7 +74,7 @@ pub(crate) fn validate<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome
 }
 
 fn uri(text: &str) -> Vec<Complaint> {
-    url::Url::parse_request(text).err().map(Complaint::from).into_iter().collect()
+    Url::parse_request(text).err().map(Complaint::from).into_iter().collect()
 }
 
 fn uuid(text: &str) -> Vec<Complaint> {

@@ -4,11 +4,10 @@ use std::cmp::Ordering;
 
 use super::{Function, operators, text};
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
 use crate::ty::Type;
 use crate::value::list::List;
 use crate::value::time::Duration;
-use crate::value::{Value, compare};
+use crate::value::{Outcome, Value, compare};
 
 /// `isSorted`
 pub(crate) fn is_sorted<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<'a> {

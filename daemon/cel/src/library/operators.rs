@@ -4,8 +4,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
-use crate::value::{Value, compare};
+use crate::value::{Outcome, Value, compare};
 
 fn overflow() -> EvalError {
     EvalError::other("integer overflow")

@@ -1,8 +1,7 @@
 //! Optional values.
 
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
-use crate::value::Value;
+use crate::value::{Outcome, Value};
 
 /// `optional.of`
 pub(crate) fn of<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {

@@ -4,8 +4,7 @@ use regex::Regex;
 
 use super::pattern;
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
-use crate::value::Value;
+use crate::value::{Outcome, Value};
 
 /// `matches`
 pub(crate) fn matches<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {

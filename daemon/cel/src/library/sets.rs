@@ -1,9 +1,8 @@
 //! Lists as sets: cel-go's sets extension.
 
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
 use crate::value::list::List;
-use crate::value::{Value, compare};
+use crate::value::{Outcome, Value, compare};
 
 /// `sets.contains`: whether the first list has all elements of the second.
 pub(crate) fn contains<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<'a> {

@@ -3,11 +3,10 @@
 use std::fmt::Write;
 
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
-use crate::value::Value;
 use crate::value::list::List;
 use crate::value::map::Map;
 use crate::value::print;
+use crate::value::{Outcome, Value};
 
 /// The default number of digits after the decimal point.
 const PRECISION: usize = 6;

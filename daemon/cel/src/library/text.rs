@@ -1,8 +1,7 @@
 //! Functions of strings: those of the standard, and cel-go's strings extension, version 2.
 
 use crate::budget::{EvalError, Meter};
-use crate::interpret::Outcome;
-use crate::value::{Text, Value};
+use crate::value::{Outcome, Text, Value};
 
 fn out_of_range(index: i64) -> EvalError {
     EvalError::other(format!("index out of range: {index}"))

@@ -16,7 +16,7 @@ pub(crate) struct Constants {
 
 impl Constants {
     /// Builds the set; `None` if an element is neither a valid map key nor a double.
-    pub(super) fn of(list: &List<'static>) -> Option<Self> {
+    pub(crate) fn of(list: &List<'static>) -> Option<Self> {
         let mut constants = Self { keys: BTreeSet::new(), fractions: Vec::new() };
         for element in list.iter() {
             let element = element.ok()?;

@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use super::authorizer::{Decision, GroupCheck, PathCheck, ResourceCheck, Subject};
+use super::cidr::Cidr;
+use super::format::NamedFormat;
+use super::semver::Semver;
+use super::url::Url;
 use crate::budget::EvalError;
-use crate::library::authorizer::{Decision, GroupCheck, PathCheck, ResourceCheck, Subject};
-use crate::library::cidr::Cidr;
-use crate::library::format::NamedFormat;
-use crate::library::semver::Semver;
-use crate::library::url::Url;
 use crate::quantity::Quantity;
 
 /// A value of a library. Cheap to clone.

@@ -1,27 +1,37 @@
-//! Builds the plan of an expression from its syntax tree.
+//! Builds the plan of an expression from its syntax tree. Constants are folded by running the interpreter.
+
+mod type_names;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::{
-    Append, Appended, Attribute, Call, Constants, Equality, Fallback, Fold, Head, Index, Match, Matcher, Plan,
-    Qualifier, Step, Struct, types,
-};
 use crate::ast::{self, Comprehension, Expr, Node, Select};
 use crate::budget::{Budget, EvalError, Meter};
 use crate::interpret;
 use crate::library::cost::Rule;
 use crate::library::{self, pattern};
+use crate::plan::{
+    Append, Appended, Attribute, Call, Constants, Equality, Fallback, Fold, Head, Index, Match, Matcher, Plan,
+    Qualifier, Step, Struct,
+};
 use crate::ty::Type;
 use crate::value::{Text, Value};
+
+/// Limit of a plan's nesting depth, which is also the interpreter's recursion depth.
+const DEPTH_MAX: usize = 250;
 
 /// Variables whose names have a dot.
 const QUALIFIED_VARIABLES: [&str; 1] = ["authorizer.requestResource"];
 
-pub(super) fn plan(expr: &Expr, types: &dyn Fn(u32) -> Option<Type>, depth_max: usize) -> Result<Plan, EvalError> {
+/// Plans a checked expression. `types` returns the checked type of a node; where it returns `None`, costs depend on
+/// the run-time values.
+///
+/// # Errors
+/// A constant subexpression fails (`int('x')`, an invalid pattern), or the expression is nested too deeply.
+pub(crate) fn plan(expr: &Expr, types: &dyn Fn(u32) -> Option<Type>) -> Result<Plan, EvalError> {
     let mut builder = Builder {
         types,
-        depth_left: depth_max,
+        depth_left: DEPTH_MAX,
         scopes: Vec::new(),
         next_slot: 0,
         slots: 0,
@@ -93,7 +103,7 @@ impl<'e> Builder<'e> {
 
     /// The type that a path of names stands for.
     fn type_path(&self, expr: &Expr) -> Option<&'static str> {
-        types::named(self.path(expr)?.trim_start_matches('.'))
+        type_names::named(self.path(expr)?.trim_start_matches('.'))
             .filter(|_| matches!((self.types)(expr.id), None | Some(Type::Type(_))))
     }
 
