@@ -14,7 +14,6 @@
 //! leader to serve reads.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hanse_base::id::DaemonId;
@@ -61,32 +60,6 @@ pub(crate) async fn run(replica: Arc<Replica>) {
             has_offered = (has_offered || offered.is_some()) && is_leader(&replica);
             tried = Some(now);
         }
-    }
-}
-
-/// The progress of the log writer thread. It is busy while it has started more jobs than it has finished.
-#[derive(Debug, Default)]
-pub(crate) struct WriterProgress {
-    begun: AtomicU64,
-    ended: AtomicU64,
-}
-
-impl WriterProgress {
-    /// Records the start of a job that may take long.
-    pub(crate) fn begin(&self) {
-        self.begun.fetch_add(1, Ordering::Release);
-    }
-
-    /// Records the end of that job.
-    pub(crate) fn end(&self) {
-        self.ended.fetch_add(1, Ordering::Release);
-    }
-
-    /// The number of the current job; `None` when the thread is idle.
-    pub(crate) fn at(&self) -> Option<u64> {
-        let ended = self.ended.load(Ordering::Acquire);
-        let begun = self.begun.load(Ordering::Acquire);
-        (begun != ended).then_some(begun)
     }
 }
 

@@ -19,8 +19,8 @@
 //! a torn tail, which it truncates, from damage to acknowledged data, which it refuses.
 //!
 //! Reading order:
-//! - the API: [`machine`] and [`config`] (supplied by the user), [`group`] (returned to the user);
-//! - the write path: `propose`, `replica`, `storage`, `log`, `fetch`, `writer`, `record`, `segment`;
+//! - the API: [`machine`] and [`config`] (supplied by the user), [`group`] (returned to the user), [`directories`];
+//! - the write path: `propose`, `replica`, `storage`, `log`, `fetch`, `log::writer`, `record`, `segment`;
 //! - crash recovery: `recover`;
 //! - the state machine and its snapshots: `state`, `snapshots`, `snapshot_file`;
 //! - between daemons: `frame`, `network`, `serve`;
@@ -28,6 +28,7 @@
 //! - membership changes: `membership`; metrics: `measure`.
 
 pub mod config;
+pub mod directories;
 pub mod error;
 pub mod group;
 pub mod machine;
@@ -57,7 +58,6 @@ mod snapshots;
 mod state;
 mod storage;
 mod work;
-mod writer;
 
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]

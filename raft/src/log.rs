@@ -5,6 +5,7 @@
 //! `cached` slots hold their entries, and every slot without an entry has a location in a file.
 
 mod slots;
+mod writer;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -18,20 +19,19 @@ use hanse_base::disk::{Disk, DiskFile};
 use hanse_base::mutant::Mutant;
 use tokio::sync::{Notify, watch};
 
+use self::writer::{Hand, Job, LogWriter, Marked, NewEntry, Start, Work, WriterProgress};
 use crate::codec::Writer as Form;
 use crate::config::Limits;
 use crate::consensus::{Entry, LogId, Vote, log_id};
-use crate::disk_watch::WriterProgress;
+use crate::directories::log_directory;
 use crate::encoding::{entry_bytes, put_entry};
 use crate::error::{Failure, StartError};
 use crate::fetch::{Source, read_sources};
 use crate::measure::Measures;
 use crate::recover::{Base, EntryLocation, FIRST_SEQUENCE, Recovered, recover};
-use crate::restore::log_directory;
 use crate::segment::{Identity, Segment};
 use crate::status::LogPosition;
 use crate::work::work;
-use crate::writer::{Hand, Job, LogWriter, Marked, NewEntry, Start, Work};
 
 /// A handle to the log; clones share it.
 #[derive(Clone)]

@@ -1,7 +1,7 @@
 //! Restarts a group with one voter from a given state: a backup, or the data that one replica has left on its disk.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use hanse_base::disk::Disk;
@@ -17,7 +17,6 @@ use crate::log::Log;
 use crate::machine::{Machine, Snapshot};
 use crate::segment::Identity;
 use crate::snapshots::Snapshots;
-pub use crate::snapshots::snapshot_directory;
 use crate::work::work;
 
 /// The starting point of a restored group's log.
@@ -44,13 +43,6 @@ pub struct Remains {
     pub last: Option<(Term, LogIndex)>,
     /// The last entry that it knows to be committed.
     pub committed: Option<LogIndex>,
-}
-
-/// The log's directory within a group's directory. A replica whose log is empty has lost its votes, regardless of other
-/// files.
-#[must_use]
-pub fn log_directory(group_directory: &Path) -> PathBuf {
-    group_directory.join("log")
 }
 
 /// Loads the data of a stopped replica into the machine. Applies the whole log, including entries after the commit

@@ -17,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::config::GroupConfig;
 use crate::consensus::SnapshotMeta;
+use crate::directories::snapshot_directory;
 use crate::error::StartError;
 use crate::log::lock;
 use crate::machine::{Machine, Snapshot};
@@ -74,12 +75,6 @@ impl Drop for Unfinished {
             tracing::warn!(file = %path.display(), %error, "an unfinished snapshot stays behind until the next start");
         }
     }
-}
-
-/// The snapshot directory within a group's directory.
-#[must_use]
-pub fn snapshot_directory(group_directory: &Path) -> PathBuf {
-    group_directory.join("snapshot")
 }
 
 impl Snapshots {

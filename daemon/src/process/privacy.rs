@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
-use hanse_raft::restore::{log_directory, snapshot_directory};
+use hanse_raft::directories::{log_directory, snapshot_directory};
 use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
 

@@ -200,7 +200,7 @@ pub(crate) fn mark(config: &Config) -> PathBuf {
 /// Whether the directory holds a log. Other content is ignored: entries in a file system's root, leftovers of storage
 /// snapshots, and a joiner's record of the lineage that it joins.
 pub(super) fn holds_log(data: &Path) -> Result<bool, FoundingError> {
-    let log = hanse_raft::restore::log_directory(data);
+    let log = hanse_raft::directories::log_directory(data);
     match fs::read_dir(&log) {
         Ok(mut entries) => Ok(entries.next().is_some()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

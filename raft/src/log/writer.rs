@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -28,6 +29,32 @@ use crate::segment::{HEADER_BYTES, Header, Identity, Segment};
 const IDLE: Duration = Duration::from_millis(2);
 /// The maximum bytes that one append takes from the queue, unless a single job is larger.
 const BATCH_BYTES_MAX: usize = 8 << 20;
+
+/// The progress of the log writer thread. It is busy while it has started more jobs than it has finished.
+#[derive(Debug, Default)]
+pub(crate) struct WriterProgress {
+    begun: AtomicU64,
+    ended: AtomicU64,
+}
+
+impl WriterProgress {
+    /// Records the start of a job that may take long.
+    pub(crate) fn begin(&self) {
+        self.begun.fetch_add(1, Ordering::Release);
+    }
+
+    /// Records the end of that job.
+    pub(crate) fn end(&self) {
+        self.ended.fetch_add(1, Ordering::Release);
+    }
+
+    /// The number of the current job; `None` when the thread is idle.
+    pub(crate) fn at(&self) -> Option<u64> {
+        let ended = self.ended.load(Ordering::Acquire);
+        let begun = self.begun.load(Ordering::Acquire);
+        (begun != ended).then_some(begun)
+    }
+}
 
 /// A queued write.
 pub(crate) enum Job {
