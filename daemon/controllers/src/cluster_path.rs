@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata::LOGICAL_CLUSTER_NAME;
-use hanse_store::history::{Event, EventKind};
+use hanse_store::event_kind::EventKind;
+use hanse_store::history::Event;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;

@@ -7,7 +7,8 @@
 
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
-use hanse_store::history::{Event, EventKind};
+use hanse_store::event_kind::EventKind;
+use hanse_store::history::Event;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::ClusterId;
 use hanse_schema::export::BINDINGS;
-use hanse_store::history::{Event, EventKind};
+use hanse_store::event_kind::EventKind;
+use hanse_store::history::Event;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hanse_base::id::{ClusterId, Revision};
-use hanse_store::history::{Event, EventKind};
+use hanse_store::event_kind::EventKind;
+use hanse_store::history::Event;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Txn};

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
 
-use crate::history::EventKind;
+use crate::event_kind::EventKind;
 use crate::key::Key;
 use crate::line::{self, InFlight};
 use crate::object::Relations;

@@ -13,32 +13,10 @@ use hanse_base::id::Revision;
 use imbl::Vector;
 
 use crate::chunk::Pool;
+use crate::event_kind::EventKind;
 use crate::key::{Key, Scope};
 use crate::object::{Draft, Object};
 use retained::Retained;
-
-/// The kind of change to an object.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EventKind {
-    /// The object was created.
-    Added,
-    /// An existing object was replaced.
-    Modified,
-    /// The object was deleted.
-    Deleted,
-}
-
-impl EventKind {
-    /// The `type` of a watch event: `ADDED`, `MODIFIED` or `DELETED`.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Added => "ADDED",
-            Self::Modified => "MODIFIED",
-            Self::Deleted => "DELETED",
-        }
-    }
-}
 
 /// One change of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]

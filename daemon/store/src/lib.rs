@@ -26,6 +26,7 @@
 
 mod chunk;
 mod encode;
+pub mod event_kind;
 pub mod format;
 pub mod key;
 pub mod object;

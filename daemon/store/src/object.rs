@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::chunk::{Body, Pool};
-use crate::history::EventKind;
+use crate::event_kind::EventKind;
 use crate::key::Key;
 
 /// Labels as pairs, sorted by key, so that a selector need not parse the JSON.
@@ -265,7 +265,7 @@ const BEHIND_UID: &[u8] = b"\",\"resourceVersion\":\"";
 mod tests {
     use super::{Draft, Object, take_over};
     use crate::chunk::Pool;
-    use crate::history::EventKind;
+    use crate::event_kind::EventKind;
     use bytes::Bytes;
     use hanse_base::id::Revision;
 

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use hanse_base::id::Revision;
 
-use crate::history::{Compacted, EventKind};
+use crate::event_kind::EventKind;
+use crate::history::Compacted;
 use crate::key::{Key, Scope};
 use crate::object::Object;
 use crate::state::State;

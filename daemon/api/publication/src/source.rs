@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::select_all;
 use hanse_base::id::{ClusterId, Revision};
-use hanse_store::history::{Compacted, EventKind};
+use hanse_store::event_kind::EventKind;
+use hanse_store::history::Compacted;
 use hanse_store::home::Home;
 use hanse_store::key::Key;
 use hanse_store::state::State;

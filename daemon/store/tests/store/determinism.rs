@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use hanse_base::id::Revision;
-use hanse_store::history::{EventKind, HistoryLimits};
+use hanse_store::event_kind::EventKind;
+use hanse_store::history::HistoryLimits;
 use hanse_store::key::Key;
 use hanse_store::machine::Machine;
 use proptest::prelude::{Strategy, any, prop_oneof, proptest};

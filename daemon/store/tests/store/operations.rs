@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use hanse_base::id::Revision;
-use hanse_store::history::EventKind;
+use hanse_store::event_kind::EventKind;
 use hanse_store::key::Key;
 use hanse_store::machine::Machine;
 use hanse_store::object::Draft;
