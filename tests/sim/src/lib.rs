@@ -33,7 +33,7 @@
 //! workspaces and objects must exist and which users may read them. A new feature adds its verb to that scenario.
 //!
 //! Reading order: [`run`], [`plan`], [`world`], [`machine`], [`process`]; then [`wire`], [`disk`], [`clock`], [`dice`];
-//! [`chaos`], [`client`], [`tenants`]; [`observer`], [`invariants`].
+//! [`fault`], [`chaos`], [`client`], [`tenants`]; [`observer`], [`invariants`].
 
 pub mod run;
 
@@ -55,6 +55,7 @@ pub mod wire;
 pub mod chaos;
 pub mod client;
 pub mod crowd;
+pub mod fault;
 pub mod history;
 pub mod tenants;
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::Context;
 use clap::{Parser, Subcommand};
 use hanse_base::mutant::Mutant;
-use hanse_sim::chaos::Kind;
+use hanse_sim::fault::Kind;
 use hanse_sim::plan::{Plan, Shape};
 use hanse_sim::run::{Report, run};
 

@@ -3,9 +3,20 @@
 
 use std::time::Duration;
 
+use hanse_api_http::limits::WorkspaceLimits;
+
 use crate::dice::Dice;
 use crate::disk::DiskMood;
 use crate::wire::Weather;
+
+/// The time for which a copy stays authoritative while its home is unreachable, in the tenant scenario.
+pub const COPY_AGE_MAX: Duration = Duration::from_secs(12);
+
+/// The limits of the tenant scenario, low enough that a run reaches them.
+#[must_use]
+pub fn tenant_limits() -> WorkspaceLimits {
+    WorkspaceLimits { copy_age_max: COPY_AGE_MAX, copy_bytes_max: 48 << 10, ..WorkspaceLimits::default() }
+}
 
 /// All parameters that a seed determines.
 #[derive(Debug, Clone)]
@@ -34,7 +45,7 @@ pub struct Plan {
     pub disk: DiskMood,
     /// The maximum clock drift, in parts per million.
     pub drift_ppm: u64,
-    /// Weights of the kinds of faults, in the order of [`crate::chaos::Kind::ALL`].
+    /// Weights of the kinds of faults, in the order of [`crate::fault::Kind::ALL`].
     pub weights: Vec<u64>,
     /// Mean time between faults.
     pub fault_every: Duration,
@@ -67,7 +78,7 @@ impl Plan {
         let regions: Vec<usize> = (0..count).map(|_| shape.daemons.unwrap_or_else(|| daemons(&mut dice))).collect();
         let has_api = count > 1 || dice.happens(500_000);
         let api = |many: usize| if has_api { many } else { 0 };
-        let weights = crate::chaos::Kind::ALL.iter().map(|_| if dice.happens(400_000) { 0 } else { dice.below(10) });
+        let weights = crate::fault::Kind::ALL.iter().map(|_| if dice.happens(400_000) { 0 } else { dice.below(10) });
         let weights = weights.collect();
         let heartbeat = *dice.pick(&[50, 50, 100]);
         Self {

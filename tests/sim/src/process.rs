@@ -32,8 +32,7 @@ use crate::links::SimLinks;
 use crate::machine::{Birth, Ended, Spec, Window};
 use crate::message::{Answer, Call, Forest, Http, Reading};
 use crate::observer::{Observer, WatchedMachine};
-use crate::plan::Plan;
-use crate::tenants;
+use crate::plan::{Plan, tenant_limits};
 use crate::wire::{Arrived, End, Lost, Wire};
 
 /// The network as one process sees it.
@@ -182,7 +181,7 @@ fn embedded(
         daemon: spec.daemon,
         places: places.collect(),
         reads_format: spec.reads_format,
-        workspaces: if orders.plan.tenants { tenants::limits() } else { WorkspaceLimits::default() },
+        workspaces: if orders.plan.tenants { tenant_limits() } else { WorkspaceLimits::default() },
         tokens: TOKENS.to_owned(),
         environment,
         group,
@@ -280,7 +279,7 @@ fn forest(state: &State) -> Forest {
     Forest { digest: state.tree_digest(), format: state.format(), nodes: nodes.collect() }
 }
 
-/// The token file: the administrator, and [`tenants::USERS`].
+/// The token file: the administrator, and [`crate::tenants::USERS`].
 const TOKENS: &str = "admin,kcp-admin,1,\"system:kcp:admin\"\nann,ann,2\nben,ben,3\ncat,cat,4\n";
 /// The most streams that wait to be accepted.
 const STREAMS_MAX: usize = 1024;

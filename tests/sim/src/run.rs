@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use crate::chaos::{Chaos, Kind};
+use crate::chaos::Chaos;
 use crate::client::workspaces::Made;
 use crate::crowd::Crowd;
 use crate::dice::Dice;
+use crate::fault::Kind;
 use crate::invariants::{Broken, live, tree};
 use crate::message::Forest;
 use crate::plan::{Plan, Shape};

@@ -17,7 +17,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hanse_api_http::limits::WorkspaceLimits;
 use hanse_store::state::State;
 use tokio::sync::watch;
 
@@ -30,18 +29,10 @@ use crate::world::World;
 
 /// The users, whose tokens are their names.
 pub const USERS: [&str; 3] = ["ann", "ben", "cat"];
-/// The time for which a copy stays authoritative while its home is unreachable.
-pub const COPY_AGE_MAX: Duration = Duration::from_secs(12);
 const STORMS: u32 = 2;
 const CALM: Duration = Duration::from_secs(14);
 /// The time allowed for elections and reconnects after the last fault.
 const RECOVERY: Duration = Duration::from_secs(3);
-
-/// Limits low enough that a run reaches them.
-#[must_use]
-pub fn limits() -> WorkspaceLimits {
-    WorkspaceLimits { copy_age_max: COPY_AGE_MAX, copy_bytes_max: 48 << 10, ..WorkspaceLimits::default() }
-}
 
 /// The count of each action.
 pub type Counts = BTreeMap<&'static str, u64>;

@@ -12,9 +12,9 @@ use hanse_store::format;
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
-use crate::chaos::Remedy;
 use crate::dice::Dice;
 use crate::disk::SimDisk;
+use crate::fault::Remedy;
 use crate::invariants::Broken;
 use crate::machine::{Ended, Machine, Spec, runtime};
 use crate::message::{Answer, Call, Forest};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{Broken, broken};
-use crate::tenants::COPY_AGE_MAX;
+use crate::plan::COPY_AGE_MAX;
 use crate::tenants::model::Model;
 
 /// Without faults, a change takes effect in every region within this time.
