@@ -5,8 +5,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hanse_schema::decode::{FieldValidation, decode};
-use hanse_schema::kind::by_kind;
+use hanse_schema::decode::FieldValidation;
+use hanse_schema::decode::object::decode;
+use hanse_schema::kinds::by_kind;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 use serde_saphyr::DuplicateKeyPolicy;

@@ -2,7 +2,8 @@
 //! conflict on such a field names the expected manager.
 
 use hanse_schema::apply::{Force, OneVersion, Set, Shape, Writer, ignored};
-use hanse_schema::kind::{self, Kind, Shape as KindShape, Subresource};
+use hanse_schema::kind::{Kind, Shape as KindShape, Subresource};
+use hanse_schema::kinds;
 use serde_json::Value;
 
 use crate::object::written_time;
@@ -37,7 +38,7 @@ impl Write<'_> {
 
     fn with_writer<T>(&self, act: impl FnOnce(&Writer<'_>) -> T) -> Option<T> {
         let (group, plural) = self.resource;
-        let kind: &Kind = kind::by_storage(group, plural)?;
+        let kind: &Kind = kinds::by_storage(group, plural)?;
         let KindShape::Typed(descriptor) = &kind.shape else { return None };
         let (shape, api_version) = (Shape::Type(descriptor), kind.api_version());
         let ignored: Set = ignored(kind, self.part);

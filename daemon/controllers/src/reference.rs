@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::export::{self, BINDINGS, BOUND_CLUSTER, BOUND_CRDS};
-use hanse_schema::kind;
+use hanse_schema::kinds;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND};
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
@@ -152,7 +152,7 @@ impl Crds {
             Some((group, version)) => (group, version),
             None => ("", version),
         };
-        if let Some(kind) = kind::by_kind(group, version, kind) {
+        if let Some(kind) = kinds::by_kind(group, version, kind) {
             return Some((kind.storage_name(), kind.namespaced));
         }
         let likely = format!("{}s.{group}", kind.to_lowercase());

@@ -10,6 +10,7 @@ use crate::decode::written_field;
 use crate::export::v1alpha1;
 use crate::field::TypeDescriptor;
 use crate::kind::Kind;
+use crate::kinds::storage_kind;
 use crate::types::{core, events};
 
 /// Converts an object from the served version to the storage version.
@@ -53,7 +54,7 @@ pub fn is_converted(kind: &Kind) -> bool {
 }
 
 fn is_older_version(kind: &Kind) -> bool {
-    kind.version != kind.stored().version
+    kind.version != storage_kind(kind).version
 }
 
 fn is_events_form(kind: &Kind) -> bool {
@@ -106,8 +107,9 @@ const NAMES: [(&str, &str); 7] = [
 #[cfg(test)]
 mod tests {
     use super::{applied_to_stored, from_stored, to_stored};
-    use crate::decode::{FieldValidation, decode};
-    use crate::kind::by_kind;
+    use crate::decode::FieldValidation;
+    use crate::decode::object::decode;
+    use crate::kinds::by_kind;
     use serde_json::json;
 
     #[test]

@@ -11,6 +11,7 @@
 //! top of `spec`. Its messages use the field paths of that version (`spec.validation.openAPIV3Schema`), and so do the
 //! messages here.
 
+mod approval;
 pub mod compile;
 pub mod default;
 mod kinds;

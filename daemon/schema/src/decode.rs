@@ -1,4 +1,4 @@
-//! Decodes a request body into an object in canonical form.
+//! Decodes a request body into an object in canonical form. The entry point is [`object::decode`].
 //!
 //! One pass over the text, driven by the kind's descriptors, checks types and drops unknown fields. The result has its
 //! fields in descriptor order, its map keys sorted, and zero values omitted or written as upstream does. Equal objects
@@ -10,18 +10,16 @@
 mod base64;
 mod decoder;
 mod number;
+pub mod object;
 pub(crate) mod untyped;
 pub(crate) mod zero;
-
-use std::borrow::Cow;
 
 use serde_json::{Map, Value};
 
 use crate::cause::quote;
 use crate::field::TypeDescriptor;
-use crate::json::{Duplicates, Malformed, Reader, complaint};
-use crate::kind::{Kind, Shape};
-use crate::structural;
+use crate::json::{Duplicates, Malformed, Reader, lossy, words};
+use crate::kind::Kind;
 
 pub(crate) use base64::decoded_len;
 use decoder::Decoder;
@@ -88,18 +86,6 @@ impl DecodeError {
     }
 }
 
-/// Decodes an object that was sent to an endpoint of this kind.
-///
-/// # Errors
-/// The body is malformed, has a value of the wrong type, is of another kind or version, or fails strict field
-/// validation.
-pub fn decode(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<Decoded, DecodeError> {
-    match &kind.shape {
-        Shape::Typed(descriptor) => decode_typed(kind, descriptor, body, validation),
-        Shape::Structural(custom) => structural::decode::decode(kind, &custom.schema, body, validation),
-    }
-}
-
 fn decode_typed(
     kind: &Kind,
     descriptor: &'static TypeDescriptor,
@@ -148,14 +134,6 @@ pub fn decode_type(descriptor: &'static TypeDescriptor, body: &[u8]) -> Result<V
     }
 }
 
-/// Restores the canonical form of a patched object, with the checks of [`decode`].
-///
-/// # Errors
-/// The same as for [`decode`].
-pub fn redecode(kind: &Kind, patched: &Value, validation: FieldValidation) -> Result<Decoded, DecodeError> {
-    decode(kind, patched.to_string().as_bytes(), validation)
-}
-
 /// Parses any JSON, such as a patch. Returns the value and the paths of duplicate keys.
 ///
 /// # Errors
@@ -166,12 +144,6 @@ pub(crate) fn parse(body: &[u8]) -> Result<(Value, Vec<String>), String> {
     let mut duplicates = Duplicates::default();
     let value = reader.value(&mut duplicates).and_then(|value| reader.end().map(|()| value));
     value.map(|value| (value, duplicates.paths)).map_err(|malformed| words(malformed, &text))
-}
-
-/// Go replaces invalid UTF-8 instead of rejecting it.
-fn lossy(body: &[u8]) -> Cow<'_, str> {
-    // The strict check is faster: it reads a machine word at a time, and the lossy one a byte.
-    std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
 }
 
 /// The kind and version that a body declares, or the endpoint's own where it omits them.
@@ -235,14 +207,6 @@ fn fill(descriptor: &TypeDescriptor, slots: &mut [Option<Value>], name: &str, ow
     }
 }
 
-pub(crate) fn words(malformed: Malformed, text: &str) -> String {
-    match malformed {
-        Malformed::Deep => "exceeded max depth".to_owned(),
-        Malformed::Large => TOO_MANY_VALUES.to_owned(),
-        Malformed::Syntax => complaint(text.as_bytes()),
-    }
-}
-
 fn malformed_json(kind: &str, text: &str, malformed: Malformed) -> DecodeError {
     DecodeError::Malformed(unidentified(kind, text, &words(malformed, text)))
 }
@@ -284,7 +248,6 @@ fn summary(bytes: &[u8]) -> String {
 /// Unknown and duplicate fields beyond this many are not listed.
 const COMPLAINTS_MAX: usize = 100;
 const SUMMARY_BYTES: usize = 30;
-pub(crate) const TOO_MANY_VALUES: &str = "exceeded max number of values";
 
 #[cfg(test)]
 mod decode_test;

@@ -4,6 +4,7 @@
 
 pub mod change;
 pub mod conversion;
+pub(crate) mod names;
 pub(crate) mod v1alpha1;
 pub(crate) mod validate;
 

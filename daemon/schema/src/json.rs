@@ -7,18 +7,22 @@
 mod complaint;
 mod reader;
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 
-pub(crate) use complaint::complaint;
+use complaint::complaint;
 pub(crate) use reader::{Duplicates, Malformed, Reader, Token};
 
 /// Maximum number of values in an object: list items, map entries, and the fields that are always written for each
 /// nested object. A value in memory is many times larger than its shortest text, so a byte limit alone does not bound
 /// memory. Real objects are far below the limit; larger ones are rejected.
 pub(crate) const VALUES_MAX: usize = 100_000;
+/// The error message for more than [`VALUES_MAX`] values.
+pub(crate) const TOO_MANY_VALUES: &str = "exceeded max number of values";
 
-/// Maximum nesting depth of any JSON text. [`depth_limit`] is lower, to leave room for managed fields, lists and
-/// reviews.
+/// Maximum nesting depth of any JSON text. [`crate::kind::Kind::depth_limit`] is lower, to leave room for managed
+/// fields, lists and reviews.
 pub const DEPTH_MAX: usize = 256;
 /// The levels by which a field's entry in `managedFields` is deeper than the field.
 const MANAGED_LEVELS: usize = 5;
@@ -29,16 +33,25 @@ const MANAGED_LEVELS: usize = 5;
 /// # Errors
 /// The JSON is malformed. The message is Go's.
 pub fn parse(bytes: &[u8]) -> Result<Value, String> {
-    let text = crate::decode::untyped::text(bytes);
+    let text = lossy(bytes);
     let mut reader = Reader::new(&text);
     let read = reader.plain_value().and_then(|value| reader.end().map(|()| value));
-    read.map_err(|malformed| crate::decode::words(malformed, &text))
+    read.map_err(|malformed| words(malformed, &text))
 }
 
-/// Maximum depth of an object of this kind. Built-in kinds stay within serde_json's limit of 128.
-#[must_use]
-pub fn depth_limit(kind: &crate::kind::Kind) -> usize {
-    if kind.custom().is_some() { 240 } else { 110 }
+/// The text of a body. Go replaces invalid UTF-8 instead of rejecting it.
+pub(crate) fn lossy(body: &[u8]) -> Cow<'_, str> {
+    // The strict check is faster: it reads a machine word at a time, and the lossy one a byte.
+    std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
+}
+
+/// The error message for a text that cannot be read.
+pub(crate) fn words(malformed: Malformed, text: &str) -> String {
+    match malformed {
+        Malformed::Deep => "exceeded max depth".to_owned(),
+        Malformed::Large => TOO_MANY_VALUES.to_owned(),
+        Malformed::Syntax => complaint(text.as_bytes()),
+    }
 }
 
 /// The depth of an object. Managed fields count as deep as the fields that they refer to, so they never push an object

@@ -8,7 +8,6 @@ use serde_json::Value;
 
 use crate::cause::Cause;
 use crate::field::TypeDescriptor;
-use crate::kinds::KINDS;
 use crate::structural::jsonpath::JsonPath;
 use crate::structural::schema::Schema;
 
@@ -171,15 +170,6 @@ impl Kind {
         qualified(&self.plural, &self.group)
     }
 
-    /// The kind of the storage version: this kind, except for built-in kinds that share storage.
-    #[must_use]
-    pub fn stored(&self) -> &Self {
-        if (&self.group, &self.plural) == (&self.storage.0, &self.storage.1) && self.group != crate::export::GROUP {
-            return self;
-        }
-        by_storage(&self.storage.0, &self.storage.1).map_or(self, |kind| kind)
-    }
-
     /// The resource that its objects are stored under.
     #[must_use]
     pub fn storage_name(&self) -> String {
@@ -222,29 +212,17 @@ impl Kind {
         }
     }
 
+    /// Maximum depth of an object of this kind. Built-in kinds stay within serde_json's limit of 128.
+    #[must_use]
+    pub fn depth_limit(&self) -> usize {
+        if self.custom().is_some() { 240 } else { 110 }
+    }
+
     /// The schema of a kind from a CRD.
     #[must_use]
     pub fn schema(&self) -> Option<&Schema> {
         self.custom().map(|custom| &*custom.schema)
     }
-}
-
-/// The built-in kind with this group, version and resource.
-#[must_use]
-pub fn by_plural(group: &str, version: &str, plural: &str) -> Option<&'static Arc<Kind>> {
-    KINDS.iter().find(|kind| kind.plural == plural && kind.group == group && kind.version == version)
-}
-
-/// The built-in kind with this name.
-#[must_use]
-pub fn by_kind(group: &str, version: &str, name: &str) -> Option<&'static Arc<Kind>> {
-    KINDS.iter().find(|kind| kind.kind == name && kind.group == group && kind.version == version)
-}
-
-/// The built-in kind that is stored under this group and plural.
-#[must_use]
-pub fn by_storage(group: &str, plural: &str) -> Option<&'static Arc<Kind>> {
-    KINDS.iter().find(|kind| kind.group == group && kind.plural == plural)
 }
 
 fn qualified(name: &str, group: &str) -> String {

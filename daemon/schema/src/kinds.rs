@@ -1,4 +1,4 @@
-//! The table of kinds.
+//! The table of built-in kinds, and the lookups in it.
 
 mod admission;
 mod certificate;
@@ -70,6 +70,33 @@ pub static SCALE: LazyLock<Kind> = LazyLock::new(|| Kind {
     singular: "scale".into(),
     ..core_kind("Scale", &autoscaling::SCALE)
 });
+
+/// The built-in kind with this group, version and resource.
+#[must_use]
+pub fn by_plural(group: &str, version: &str, plural: &str) -> Option<&'static Arc<Kind>> {
+    KINDS.iter().find(|kind| kind.plural == plural && kind.group == group && kind.version == version)
+}
+
+/// The built-in kind with this name.
+#[must_use]
+pub fn by_kind(group: &str, version: &str, name: &str) -> Option<&'static Arc<Kind>> {
+    KINDS.iter().find(|kind| kind.kind == name && kind.group == group && kind.version == version)
+}
+
+/// The built-in kind that is stored under this group and plural.
+#[must_use]
+pub fn by_storage(group: &str, plural: &str) -> Option<&'static Arc<Kind>> {
+    KINDS.iter().find(|kind| kind.group == group && kind.plural == plural)
+}
+
+/// The kind of the storage version: `kind` itself, except for built-in kinds that share storage.
+#[must_use]
+pub fn storage_kind(kind: &Kind) -> &Kind {
+    if (&kind.group, &kind.plural) == (&kind.storage.0, &kind.storage.1) && kind.group != crate::export::GROUP {
+        return kind;
+    }
+    by_storage(&kind.storage.0, &kind.storage.1).map_or(kind, |stored| stored)
+}
 
 /// The settings that most Kubernetes kinds share. The caller sets names and storage.
 fn core_kind(kind: &'static str, object: &'static TypeDescriptor) -> Kind {

@@ -1,8 +1,9 @@
 //! Applies JSON patches, merge patches and strategic merge patches to a stored object.
 //!
 //! Only [`strategic`] depends on the kind: it reads the descriptors. The result is not validated; the caller passes it
-//! to [`crate::decode::redecode`].
+//! to [`crate::decode::object::redecode`].
 
+pub mod error;
 pub mod json_patch;
 pub mod merge_patch;
 pub mod strategic;
@@ -12,20 +13,7 @@ use serde_json::Value;
 use crate::cause::quote;
 use crate::decode::{FieldValidation, parse};
 use crate::kind::Kind;
-
-/// The reason that a patch is rejected, always a client error. `Display` gives the complete message.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PatchError {
-    /// Not a patch of this type: 400 `BadRequest`.
-    #[error("{0}")]
-    Malformed(String),
-    /// More operations than are allowed: 413 `RequestEntityTooLarge`.
-    #[error("{0}")]
-    TooLarge(String),
-    /// The patch does not fit the object: 422 with an empty reason, as upstream.
-    #[error("{0}")]
-    Inapplicable(String),
-}
+use error::PatchError;
 
 /// The types of patches that are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,18 +98,6 @@ pub fn apply(kind: &Kind, object: &Value, parsed: &Parsed) -> Result<Value, Patc
             None => Err(PatchError::Malformed(format!("{} has no strategic merge patch", kind.kind))),
         },
     }
-}
-
-/// The error message for a patch that is not a JSON object.
-fn not_an_object(patch: &Value) -> String {
-    let found = match patch {
-        Value::Null | Value::Object(_) => "null",
-        Value::Bool(_) => "bool",
-        Value::Number(_) => "number",
-        Value::String(_) => "string",
-        Value::Array(_) => "array",
-    };
-    format!("json: cannot unmarshal {found} into Go value of type map[string]interface {{}}")
 }
 
 #[cfg(test)]

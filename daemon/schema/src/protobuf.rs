@@ -38,8 +38,8 @@ pub fn speaks(kind: &Kind) -> bool {
     kind.descriptor().is_some_and(|descriptor| descriptor.fields.iter().any(|field| !field.wire.is_empty()))
 }
 
-/// Decodes an object that was sent to an endpoint of this kind. The result equals that of [`crate::decode::decode`] for
-/// the same object in JSON.
+/// Decodes an object that was sent to an endpoint of this kind. The result equals that of
+/// [`crate::decode::object::decode`] for the same object in JSON.
 ///
 /// # Errors
 /// The body is malformed or is of another kind or version, or the kind has no protobuf encoding.

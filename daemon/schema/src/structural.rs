@@ -9,10 +9,12 @@
 //! Validation checks values, then list types, then CEL rules. On update, ratcheting tolerates invalid values that did
 //! not change. The rules are compiled with the CRD and run under a cost budget.
 //!
-//! Reading order: [`schema`] and [`validation`] (the compiled schema), [`mod@format`] and [`pattern`] (string checks),
-//! [`rule`]; `props`, `check` and [`build`] (compilation); [`decode`] with [`prune`](mod@prune), [`default`] and
-//! `object_meta`; [`object`] with `validate`, `list` and `ratchet`; [`jsonpath`].
+//! Reading order: [`schema`] with [`json_type`] and [`validation`] (the compiled schema), [`mod@format`] and
+//! [`pattern`] (string checks), [`rule`]; `props`, `check` and [`build`] (compilation); [`decode`] with
+//! [`prune`](mod@prune), [`default`] and `object_meta`; [`object`] with `validate`, `list` and `ratchet`;
+//! [`jsonpath`].
 
+pub mod json_type;
 pub mod schema;
 pub mod validation;
 

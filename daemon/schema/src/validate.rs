@@ -40,7 +40,7 @@ pub fn create(kind: &Kind, object: &Value) -> Vec<Cause> {
         return structural::object::create(kind, schema, object);
     }
     let mut causes = Vec::new();
-    metadata::validate(kind, object, &mut causes);
+    metadata::validation::validate(kind, object, &mut causes);
     (kind.rules.validate)(object, &mut causes);
     new_names(kind, object, &Value::Null, &mut causes);
     causes
@@ -49,7 +49,7 @@ pub fn create(kind: &Kind, object: &Value) -> Vec<Cause> {
 /// Rules that apply only to names that the stored object does not have yet.
 fn new_names(kind: &Kind, object: &Value, old: &Value, causes: &mut Vec<Cause>) {
     if kind.group == crate::export::GROUP && (kind.kind == "APIExport" || kind.kind == "APIBinding") {
-        crate::export::validate::resource_names(object, old, causes);
+        crate::export::names::resource_names(object, old, causes);
     }
 }
 
@@ -63,13 +63,13 @@ pub fn update(kind: &Kind, part: Subresource, object: &Value, old: &Value) -> Ve
         };
     }
     let mut causes = Vec::new();
-    metadata::validate_update(object, old, &mut causes);
+    metadata::validation::validate_update(object, old, &mut causes);
     (kind.rules.validate_update)(object, old, part, &mut causes);
     new_names(kind, object, old, &mut causes);
     // A CRD update has its own rules, which tolerate some existing values that a create would reject.
     if part == Subresource::Object && kind.kind != "CustomResourceDefinition" {
         let mut again = Vec::new();
-        metadata::validate(kind, object, &mut again);
+        metadata::validation::validate(kind, object, &mut again);
         (kind.rules.validate)(object, &mut again);
         for cause in again {
             if !causes.contains(&cause) {

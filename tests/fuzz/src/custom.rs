@@ -8,11 +8,12 @@ use hanse_cel::program::Program;
 use hanse_cel::ty::{FieldType, Size, Type};
 use hanse_cel::value::Value as CelValue;
 use hanse_schema::crd::compile::Crd;
-use hanse_schema::decode::{FieldValidation, decode, redecode};
+use hanse_schema::decode::FieldValidation;
+use hanse_schema::decode::object::{decode, redecode};
 use hanse_schema::default::{defaults, for_create, for_update};
 use hanse_schema::export::conversion::Rules;
 use hanse_schema::kind::{Kind, Subresource};
-use hanse_schema::kinds::KINDS;
+use hanse_schema::kinds::{KINDS, storage_kind};
 use hanse_schema::structural::build::build;
 use hanse_schema::structural::jsonpath::JsonPath;
 use hanse_schema::structural::pattern::Pattern;
@@ -97,10 +98,10 @@ fn crds() -> Vec<Vec<u8>> {
 
 /// A valid export or binding keeps its claims in a round trip through v1alpha1.
 fn export_versions(bytes: &[u8]) -> bool {
-    let mut older = KINDS.iter().filter(|kind| kind.version != kind.stored().version);
+    let mut older = KINDS.iter().filter(|kind| kind.version != storage_kind(kind).version);
     older.any(|kind| {
         drop(serde_json::from_slice(bytes).map(|applied| convert::applied_to_stored(kind, applied)));
-        let Ok(decoded) = decode(kind.stored(), bytes, FieldValidation::Warn) else { return false };
+        let Ok(decoded) = decode(storage_kind(kind), bytes, FieldValidation::Warn) else { return false };
         let back = convert::to_stored(kind, convert::from_stored(kind, decoded.value.clone()));
         if validate::create(kind, &decoded.value).is_empty() {
             assert_eq!(back["spec"]["permissionClaims"], decoded.value["spec"]["permissionClaims"]);

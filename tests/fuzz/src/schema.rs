@@ -6,10 +6,11 @@ use hanse_cel::quantity::{Quantity, canonical};
 use hanse_schema::apply::{
     Force, OneVersion, Set, Shape, Writer, decode_entries, encode_entries, fields, keep_times, path::PathElement,
 };
-use hanse_schema::decode::{FieldValidation, decode, decode_type, redecode};
+use hanse_schema::decode::object::{decode, redecode};
+use hanse_schema::decode::{FieldValidation, decode_type};
 use hanse_schema::default::{defaults, for_create, for_update};
-use hanse_schema::kind::{Kind, Subresource, by_kind};
-use hanse_schema::kinds::KINDS;
+use hanse_schema::kind::{Kind, Subresource};
+use hanse_schema::kinds::{KINDS, by_kind};
 use hanse_schema::patch::{PatchType, apply, parse_body};
 use hanse_schema::selector::{field, label};
 use hanse_schema::time::{Moment, Precision};

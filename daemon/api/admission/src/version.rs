@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use hanse_schema::convert::{from_stored, to_stored};
-use hanse_schema::decode::{FieldValidation, redecode};
+use hanse_schema::decode::FieldValidation;
+use hanse_schema::decode::object::redecode;
 use hanse_schema::kind::{Kind, Scale, Shape, Subresource};
 use hanse_schema::kinds::TOKEN_REQUEST;
 use hanse_schema::{default, structural};

@@ -11,7 +11,7 @@ use hanse_metrics::counter::{Counter, Counters};
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::histogram::{Histogram, SIZES};
 use hanse_metrics::metric::Metric;
-use hanse_schema::kind::by_plural;
+use hanse_schema::kinds::by_plural;
 
 use hanse_api_http::request::{Request, RequestKind, ResourcePath, Verb};
 

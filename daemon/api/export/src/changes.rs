@@ -1,9 +1,11 @@
 //! Builds a transaction on one logical cluster, and sets status conditions.
 
 use hanse_base::id::ClusterId;
-use hanse_schema::decode::{FieldValidation, redecode};
+use hanse_schema::decode::FieldValidation;
+use hanse_schema::decode::object::redecode;
 use hanse_schema::export::condition;
-use hanse_schema::kind::{Kind, by_storage};
+use hanse_schema::kind::Kind;
+use hanse_schema::kinds::{by_storage, storage_kind};
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::{items, text};
@@ -148,7 +150,7 @@ impl<'a> Changes<'a> {
 }
 
 pub(super) fn canonical(kind: &Kind, object: &Value) -> Result<Value, ApiError> {
-    Ok(redecode(kind.stored(), object, FieldValidation::Ignore)?.value)
+    Ok(redecode(storage_kind(kind), object, FieldValidation::Ignore)?.value)
 }
 
 /// The `ownerReferences` of an object that the server creates for `owner`.

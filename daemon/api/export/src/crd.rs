@@ -7,7 +7,7 @@ use std::time::Duration;
 use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::crd::compile::Crd;
 use hanse_schema::export::{self, BINDINGS};
-use hanse_schema::kind::by_storage;
+use hanse_schema::kinds::by_storage;
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::object::Draft;

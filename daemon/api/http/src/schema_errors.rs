@@ -3,7 +3,7 @@
 use hanse_schema::apply::ApplyError;
 use hanse_schema::apply::FIELD_MANAGER_CONFLICT;
 use hanse_schema::decode::DecodeError;
-use hanse_schema::patch::PatchError;
+use hanse_schema::patch::error::PatchError;
 use hanse_schema::protobuf::Unencodable;
 
 use crate::status::{ApiError, Cause};

@@ -183,7 +183,7 @@ impl CrdCache {
         version: &str,
         name: &str,
     ) -> Option<ServedKind> {
-        if let Some(kind) = hanse_schema::kind::by_kind(group, version, name) {
+        if let Some(kind) = hanse_schema::kinds::by_kind(group, version, name) {
             return Some(ServedKind::built_in(kind));
         }
         let keys = self.all(state, cluster);

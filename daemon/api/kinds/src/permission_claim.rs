@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use hanse_api_http::status::qualified;
 use hanse_schema::export::resource_of;
-use hanse_schema::kind::{Kind, by_storage};
+use hanse_schema::kind::Kind;
+use hanse_schema::kinds::by_storage;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};

@@ -362,7 +362,8 @@ mod tests {
 
     use bytes::Bytes;
     use hanse_base::id::Revision;
-    use hanse_schema::kind::{Kind, by_plural};
+    use hanse_schema::kind::Kind;
+    use hanse_schema::kinds::by_plural;
     use serde_json::{Value, json};
 
     use super::{Include, ListEncoder, ListHead, Shaper};

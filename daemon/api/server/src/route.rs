@@ -18,7 +18,8 @@ use std::sync::Arc;
 use hanse_base::id::ClusterId;
 use hanse_schema::export::provider_of;
 use hanse_schema::kind::Verb as KindVerb;
-use hanse_schema::kind::{Kind, Subresource, by_plural};
+use hanse_schema::kind::{Kind, Subresource};
+use hanse_schema::kinds::by_plural;
 use hanse_store::state::{ROOT, State};
 
 use crate::route::authenticated_request::AuthenticatedRequest;

@@ -1,6 +1,7 @@
 //! Decodes a request body into an object of the path's kind, name and namespace.
 
-use hanse_schema::decode::{FieldValidation, decode};
+use hanse_schema::decode::FieldValidation;
+use hanse_schema::decode::object::decode;
 use hanse_schema::kind::Kind;
 use hanse_schema::{convert, metadata, protobuf};
 use serde_json::Value;

@@ -5,6 +5,7 @@ use hanse_schema::apply::shape::Shape;
 use hanse_schema::apply::update::{Force, OneVersion, Versions};
 use hanse_schema::apply::{Scaled, Writer, ignored, name};
 use hanse_schema::kind::{CustomVersion, Kind};
+use hanse_schema::kinds::storage_kind;
 use hanse_schema::metadata;
 use hanse_schema::types::autoscaling::SCALE;
 use http::header::USER_AGENT;
@@ -39,7 +40,7 @@ impl<'a> Manager<'a> {
 
     fn writer(&self) -> Writer<'_> {
         // Events have one stored representation, which is all that the code after the decoder sees.
-        let (kind, subresource) = (self.call.kind.stored(), self.call.part.segment().unwrap_or_default());
+        let (kind, subresource) = (storage_kind(self.call.kind), self.call.part.segment().unwrap_or_default());
         Writer {
             shape: Shape::from(&kind.shape),
             api_version: &self.versions.api_version,
@@ -137,7 +138,7 @@ struct AllVersions<'a> {
 
 impl<'a> AllVersions<'a> {
     fn of(call: &'a Call<'a>) -> Self {
-        let kind = call.kind.stored();
+        let kind = storage_kind(call.kind);
         Self { api_version: kind.api_version(), kind, memo: call.view.memo.as_deref() }
     }
 }

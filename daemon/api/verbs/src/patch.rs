@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use hanse_schema::cause::Cause;
 use hanse_schema::convert::{from_stored, to_stored};
-use hanse_schema::decode::{DecodeError, FieldValidation, redecode};
+use hanse_schema::decode::object::redecode;
+use hanse_schema::decode::{DecodeError, FieldValidation};
 use hanse_schema::patch::{Parsed, PatchType, apply, parse_body};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;

@@ -59,7 +59,8 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Response, Api
     review["status"] = status;
     // Put the fields in the order of the kind's table, as in every response.
     let review =
-        hanse_schema::decode::redecode(call.kind, &review, hanse_schema::decode::FieldValidation::Ignore)?.value;
+        hanse_schema::decode::object::redecode(call.kind, &review, hanse_schema::decode::FieldValidation::Ignore)?
+            .value;
     let mut response = form.object(StatusCode::CREATED, &Bytes::from(review.to_string()))?;
     response::warn(&mut response, &warnings);
     response::warn(&mut response, &validate::warnings(call.kind, &review, None));

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use hanse_schema::cause::Cause;
-use hanse_schema::decode::redecode;
+use hanse_schema::decode::object::redecode;
 use hanse_schema::kind::Scale;
 use hanse_schema::kinds::SCALE;
 use hanse_schema::metadata;

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use hanse_schema::convert::applied_to_stored;
-use hanse_schema::decode::redecode;
+use hanse_schema::decode::object::redecode;
+use hanse_schema::kinds::storage_kind;
 use hanse_schema::metadata;
 use serde_json::Value;
 
@@ -119,7 +120,7 @@ impl ApplyPatch {
         // Events are applied in the form in which they are stored.
         let applied = applied_to_stored(call.kind, self.applied.clone());
         let merged = manager.apply(live, &applied, options.force)?;
-        let mut decoded = redecode(call.kind.stored(), &merged, options.field_validation)?;
+        let mut decoded = redecode(storage_kind(call.kind), &merged, options.field_validation)?;
         agree_on_namespace(call, &mut decoded.value)?;
         if call.kind.custom().is_some() {
             keep_nulls(&applied, &merged, &mut decoded.value);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hanse_schema::cause::Cause;
-use hanse_schema::decode::{FieldValidation, redecode};
+use hanse_schema::decode::FieldValidation;
+use hanse_schema::decode::object::redecode;
 use hanse_schema::kinds::TOKEN_REQUEST;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::types::authentication;

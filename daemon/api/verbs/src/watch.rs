@@ -20,6 +20,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::stream;
 use hanse_base::id::Revision;
 use hanse_base::net::BoxFuture;
+use hanse_schema::kinds::storage_kind;
 use hanse_schema::protobuf;
 use hanse_schema::types::meta::STATUS;
 use hanse_store::event_kind::EventKind;
@@ -118,7 +119,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
 /// `"kind":"ConfigMap","apiVersion":"v1"`, for bookmarks.
 fn kind_line(call: &Call<'_>) -> String {
     // A bookmark is converted like every object, from the stored representation to the requested one.
-    let stored = call.kind.stored();
+    let stored = storage_kind(call.kind);
     format!(r#""kind":"{}","apiVersion":"{}""#, stored.kind, stored.api_version())
 }
 

@@ -149,7 +149,7 @@ impl<'a> Write<'a> {
             keep_times(old, &mut operation.object);
         }
         let (object, old) = (&operation.object, old_of(&operation.old));
-        let (levels, limit) = (json::object_depth(object), json::depth_limit(call.kind));
+        let (levels, limit) = (json::object_depth(object), call.kind.depth_limit());
         if levels > limit {
             return Err(ApiError::BadRequest(format!(
                 "the object is nested {levels} levels deep, the limit is {limit}"

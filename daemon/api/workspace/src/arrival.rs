@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
-use hanse_schema::kind::{Subresource, by_plural};
+use hanse_schema::kind::Subresource;
+use hanse_schema::kinds::by_plural;
 use hanse_schema::metadata;
 use hanse_store::txn::NewWorkspace;
 use http::{HeaderMap, Method};

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
-use hanse_schema::decode::{FieldValidation, redecode};
-use hanse_schema::kind::by_kind;
+use hanse_schema::decode::FieldValidation;
+use hanse_schema::decode::object::redecode;
+use hanse_schema::kinds::by_kind;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::text;
@@ -286,7 +287,8 @@ pub(super) fn keep_system_fields(user: &User, object: &mut Value, old: &Value) {
 mod tests {
     use hanse_base::id::{ClusterId, Revision};
     use hanse_base::random::SystemRandom;
-    use hanse_schema::decode::{FieldValidation, decode};
+    use hanse_schema::decode::FieldValidation;
+    use hanse_schema::decode::object::decode;
     use hanse_schema::kinds::KINDS;
     use hanse_store::object::{Draft, Object};
     use serde_json::{Value, json};

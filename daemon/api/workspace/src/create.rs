@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
-use hanse_schema::decode::{FieldValidation, redecode};
+use hanse_schema::decode::FieldValidation;
+use hanse_schema::decode::object::redecode;
 use hanse_schema::{default, metadata};
 use hanse_store::state::State;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Precondition, Refusal, Txn};

@@ -7,8 +7,9 @@ use serde_json::{Map, Value, json};
 
 use super::schema_json::schema;
 use crate::apply::{ApplyError, Force, OneVersion, Set, Shape, Versions, Writer};
-use crate::decode::{FieldValidation, redecode};
-use crate::kind::by_kind;
+use crate::decode::FieldValidation;
+use crate::decode::object::redecode;
+use crate::kinds::by_kind;
 use crate::structural::schema::Schema;
 
 /// A custom resource with some versions. In each, fields of `spec` may have other names than in the first.

@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use crate::structural::format::Format;
-use crate::structural::schema::{Additional, JsonType, ListType, Schema};
+use crate::structural::json_type::JsonType;
+use crate::structural::schema::{Additional, ListType, Schema};
 use crate::structural::validation::Validation;
 
 pub(super) fn schema(json: &Value) -> Schema {

@@ -4,8 +4,10 @@ use serde_json::{Map, Value, json};
 
 use super::{Force, OneVersion, Scaled, Set, Shape, Writer, fields, ignored, keep_times, last_applied, name};
 use crate::cause::Cause;
-use crate::decode::{FieldValidation, redecode};
-use crate::kind::{Subresource, by_kind};
+use crate::decode::FieldValidation;
+use crate::decode::object::redecode;
+use crate::kind::Subresource;
+use crate::kinds::by_kind;
 
 #[test]
 fn a_write_that_changes_only_times_changes_nothing() {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
+use super::approval::{Approval, is_protected};
 use super::bundle::bundle_complaint;
-use super::validate::{Approval, is_protected};
 use crate::cause::quote;
 use crate::metadata;
 use crate::structural::props::Props;

@@ -2,7 +2,6 @@
 //!
 //! Metadata is validated as for any object. This module checks the rest.
 
-mod approval;
 mod conversion;
 mod schema;
 mod spec;
@@ -13,6 +12,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::approval;
 use crate::cause::{Cause, CauseReason};
 use crate::kind::Subresource;
 use crate::metadata::{self, IS_IMMUTABLE};
@@ -20,7 +20,6 @@ use crate::structural::path::Path;
 use crate::structural::props::Props;
 use crate::structural::words::{Findings, about, json};
 
-pub(crate) use approval::{Approval, is_protected};
 use view::View;
 
 /// Exemptions for an update: values that a new CRD may not have, but that an update may leave unchanged.

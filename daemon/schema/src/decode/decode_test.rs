@@ -1,7 +1,8 @@
-use super::{DecodeError, FieldValidation, decode, decode_type, redecode};
+use super::object::{decode, redecode};
+use super::{DecodeError, FieldValidation, decode_type};
 use crate::json::DEPTH_MAX;
-use crate::kind::{Kind, by_kind};
-use crate::kinds::KINDS;
+use crate::kind::Kind;
+use crate::kinds::{KINDS, by_kind};
 use crate::types::meta;
 use proptest::prelude::{ProptestConfig, Strategy, any, prop, prop_assert, prop_assert_eq, prop_oneof, proptest};
 use serde_json::{Value, json};

@@ -1,13 +1,11 @@
 //! Decoding code that custom resources share with built-in kinds.
 
-use std::borrow::Cow;
-
 use serde_json::{Map, Value};
 
 use super::decoder::Decoder;
 use super::{DecodeError, FieldValidation, build};
 use crate::field::TypeDescriptor;
-use crate::json::{Malformed, Reader};
+use crate::json::{Malformed, Reader, words};
 
 /// An object of a built-in type that is embedded in an untyped object.
 pub(crate) struct Fields {
@@ -28,7 +26,7 @@ pub(crate) fn fields(
 ) -> Result<Fields, String> {
     let text = value.to_string();
     let mut decoder = Decoder::new(Reader::new(&text), validation);
-    let slots = decoder.root(descriptor).map_err(|malformed| super::words(malformed, &text))?;
+    let slots = decoder.root(descriptor).map_err(|malformed| words(malformed, &text))?;
     let Some(mut slots) = slots else {
         let found = match value {
             Value::Array(_) => "array",
@@ -43,11 +41,6 @@ pub(crate) fn fields(
         Some(mistyped) => Err(mistyped),
         None => Ok(Fields { map: build(descriptor, &mut slots), complaints: decoder.complaints() }),
     }
-}
-
-/// The text of a body.
-pub(crate) fn text(body: &[u8]) -> Cow<'_, str> {
-    super::lossy(body)
 }
 
 /// The error for a body that is not JSON, or is too large.

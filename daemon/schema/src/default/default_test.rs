@@ -1,7 +1,8 @@
 use super::{defaults, for_create, for_update};
-use crate::decode::{FieldValidation, decode};
-use crate::kind::{Kind, Subresource, by_kind};
-use crate::kinds::KINDS;
+use crate::decode::FieldValidation;
+use crate::decode::object::decode;
+use crate::kind::{Kind, Subresource};
+use crate::kinds::{KINDS, by_kind, storage_kind};
 use serde_json::{Value, json};
 
 fn created(kind: &Kind, body: &Value) -> Value {
@@ -95,7 +96,7 @@ fn deletion_cannot_be_called_off() {
 
 #[test]
 fn defaults_are_stable_and_canonical() {
-    for kind in KINDS.iter().map(|kind| kind.stored()) {
+    for kind in KINDS.iter().map(|kind| storage_kind(kind)) {
         let body = json!({"metadata": {"name": "cluster"}});
         let once = created(kind, &body);
         let mut twice = once.clone();

@@ -1,6 +1,7 @@
-use super::{ANNOTATIONS_BYTES_MAX, validate, validate_update};
+use super::ANNOTATIONS_BYTES_MAX;
+use super::validation::{validate, validate_update};
 use crate::cause::{CauseReason, aggregate};
-use crate::kind::by_kind;
+use crate::kinds::by_kind;
 use serde_json::{Value, json};
 
 const SUBDOMAIN: &str = "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')";

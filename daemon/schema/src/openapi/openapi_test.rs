@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{document, group_versions, path};
 use crate::field::{TypeDescriptor, used_types};
-use crate::kind::by_kind;
-use crate::kinds::KINDS;
+use crate::kinds::{KINDS, by_kind, storage_kind};
 use crate::types::{core, meta};
 use serde_json::Value;
 
@@ -143,7 +142,12 @@ fn the_table_of_kinds_holds_together() {
     for kind in KINDS.iter() {
         assert!(!kind.plural.is_empty() && !kind.singular.is_empty() && !kind.columns.is_empty(), "{}", kind.kind);
         assert_eq!(by_kind(&kind.group, &kind.version, &kind.kind).unwrap().plural, kind.plural);
-        assert_eq!((&kind.stored().group, &kind.stored().plural), (&kind.storage.0, &kind.storage.1), "{}", kind.kind);
+        assert_eq!(
+            (&storage_kind(kind).group, &storage_kind(kind).plural),
+            (&kind.storage.0, &kind.storage.1),
+            "{}",
+            kind.kind
+        );
         for (part, fields) in kind.keeps {
             assert!(part.segment().is_none() || kind.subresources.contains(part));
             assert!(fields.iter().all(|field| kind.descriptor().unwrap().field(field).is_some()), "{}", kind.kind);

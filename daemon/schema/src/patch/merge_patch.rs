@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::PatchError;
+use super::error::{PatchError, not_an_object};
 
 /// Merges a patch into an object.
 ///
@@ -10,7 +10,7 @@ use super::PatchError;
 /// The patch is not an object, and so would replace the whole object.
 pub fn apply(object: &Value, patch: &Value) -> Result<Value, PatchError> {
     if !patch.is_object() {
-        return Err(PatchError::Malformed(format!("error decoding patch: {}", super::not_an_object(patch))));
+        return Err(PatchError::Malformed(format!("error decoding patch: {}", not_an_object(patch))));
     }
     let mut merged = object.clone();
     merge(&mut merged, patch);

@@ -1,6 +1,7 @@
-use super::{PatchError, PatchType, apply, json_patch, merge_patch, parse_body, strategic};
+use super::error::PatchError;
+use super::{PatchType, apply, json_patch, merge_patch, parse_body, strategic};
 use crate::decode::FieldValidation;
-use crate::kind::by_kind;
+use crate::kinds::by_kind;
 use crate::types::core::{NAMESPACE, SERVICE_ACCOUNT};
 use proptest::prelude::{Just, ProptestConfig, Strategy, any, prop, prop_assert, prop_assert_eq, prop_oneof, proptest};
 use serde_json::{Value, json};

@@ -7,7 +7,7 @@ mod order;
 
 use serde_json::{Map, Value};
 
-use super::PatchError;
+use super::error::{PatchError, not_an_object};
 use crate::field::{FieldKind, PatchStrategy, TypeDescriptor};
 use order::{in_order, split};
 
@@ -22,7 +22,7 @@ pub const MERGED_ITEMS_MAX: usize = 5_000;
 /// object, and `PatchError::TooLarge` if a list exceeds the item limit.
 pub fn apply(descriptor: &'static TypeDescriptor, object: &Value, patch: &Value) -> Result<Value, PatchError> {
     let Value::Object(patch) = patch else {
-        return Err(PatchError::Malformed(super::not_an_object(patch)));
+        return Err(PatchError::Malformed(not_an_object(patch)));
     };
     let mut merged = object.as_object().cloned().unwrap_or_default();
     merge_map(&mut merged, patch.clone(), Shape::Type(descriptor))?;

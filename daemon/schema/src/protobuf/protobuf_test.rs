@@ -1,8 +1,8 @@
 use super::{ListEncoder, Unencodable, decode, decode_type, encode, encode_partial, encode_type, speaks, watch_frame};
 use crate::decode::{self, DecodeError, FieldValidation};
 use crate::field::used_types;
-use crate::kind::{Kind, by_kind};
-use crate::kinds::KINDS;
+use crate::kind::Kind;
+use crate::kinds::{KINDS, by_kind};
 use crate::types::autoscaling::SCALE;
 use crate::types::meta::partial::PARTIAL_OBJECT_METADATA_LIST;
 use crate::types::meta::{DELETE_OPTIONS, STATUS};
@@ -40,14 +40,14 @@ fn read(raw: &[u8]) -> Value {
 }
 
 fn json(text: &str) -> Value {
-    decode::decode(config_map(), text.as_bytes(), FieldValidation::Strict).unwrap().value
+    decode::object::decode(config_map(), text.as_bytes(), FieldValidation::Strict).unwrap().value
 }
 
 #[test]
 fn what_client_go_sends_reads_as_the_same_object_in_json() {
     for (group, name, hex, text) in objects() {
         let kind = kind(group, name);
-        let from_json = decode::decode(kind, text.as_bytes(), FieldValidation::Strict).unwrap().value;
+        let from_json = decode::object::decode(kind, text.as_bytes(), FieldValidation::Strict).unwrap().value;
         let from_protobuf = decode(kind, &bytes_of(hex)).unwrap();
         // As text, because the order of fields and keys counts, too.
         assert_eq!(from_protobuf.to_string(), from_json.to_string(), "{name}");
@@ -63,7 +63,7 @@ fn what_client_go_sends_reads_as_the_same_object_in_json() {
 fn what_is_written_reads_as_the_same_object() {
     for (group, name, _, text) in objects() {
         let kind = kind(group, name);
-        let stored = decode::decode(kind, text.as_bytes(), FieldValidation::Strict).unwrap().value.to_string();
+        let stored = decode::object::decode(kind, text.as_bytes(), FieldValidation::Strict).unwrap().value.to_string();
         let written = encode(kind, stored.as_bytes()).unwrap();
         assert_eq!(decode(kind, &written).unwrap().to_string(), stored, "{name}");
         // Fields in another order, unknown ones and space make no difference.
@@ -268,7 +268,7 @@ fn small_bodies_do_not_make_large_objects() {
         let raw = long(1, &piece(13, b"").repeat(owners));
         let from_protobuf = decode(config_map(), &[b"k8s\0".to_vec(), long(2, &raw)].concat());
         let text = format!(r#"{{"metadata":{{"ownerReferences":[{}]}}}}"#, vec!["{}"; owners].join(","));
-        let from_json = decode::decode(config_map(), text.as_bytes(), FieldValidation::Warn);
+        let from_json = decode::object::decode(config_map(), text.as_bytes(), FieldValidation::Warn);
         assert_eq!((from_protobuf.is_ok(), from_json.is_ok()), (taken, taken), "{owners}");
         for error in [from_protobuf.err(), from_json.err()].into_iter().flatten() {
             assert!(error.to_string().contains("exceeded max number of values"), "{error}");
@@ -320,7 +320,8 @@ proptest! {
         // What is taken is in canonical form: as JSON it reads as itself.
         if let Ok(value) = decode(kind(group, name), &bytes) {
             let text = value.to_string();
-            let again = decode::decode(kind(group, name), text.as_bytes(), FieldValidation::Strict).unwrap().value;
+            let again =
+                decode::object::decode(kind(group, name), text.as_bytes(), FieldValidation::Strict).unwrap().value;
             prop_assert_eq!(again.to_string(), text);
         }
     }

@@ -30,7 +30,7 @@ pub(super) enum WireError {
     #[error("exceeded max depth")]
     Deep,
     /// Hanse only: see [`crate::json::VALUES_MAX`].
-    #[error("{}", crate::decode::TOO_MANY_VALUES)]
+    #[error("{}", crate::json::TOO_MANY_VALUES)]
     Large,
     /// Hanse only: upstream would fail later, when it writes the object as JSON.
     #[error("{field}: {why}")]

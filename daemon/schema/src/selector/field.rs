@@ -182,7 +182,7 @@ static METADATA: LazyLock<[SelectableField; 2]> = LazyLock::new(|| {
 #[cfg(test)]
 mod tests {
     use super::{Selector, default_at};
-    use crate::kind::by_kind;
+    use crate::kinds::by_kind;
     use crate::structural::build::build;
     use proptest::prelude::{ProptestConfig, proptest};
     use serde_json::{Value, json};

@@ -69,7 +69,7 @@ impl Selector {
     pub fn from_object(selector: &Value, field: &str) -> Result<Self, Vec<Cause>> {
         let mut causes = Vec::new();
         let match_labels = selector.get("matchLabels").and_then(Value::as_object);
-        metadata::validate_labels(match_labels, &format!("{field}.matchLabels"), &mut causes);
+        metadata::validation::validate_labels(match_labels, &format!("{field}.matchLabels"), &mut causes);
         let mut requirements = Vec::new();
         for (key, value) in match_labels.into_iter().flatten() {
             let values = vec![value.as_str().unwrap_or_default().to_owned()];

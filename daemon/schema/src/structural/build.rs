@@ -3,11 +3,12 @@
 use serde_json::Value;
 
 use super::format::Format;
+use super::json_type::JsonType;
 use super::object_meta::{Malformed, coerce};
 use super::pattern::Pattern;
 use super::props::{Items, Props, SchemaOrBool};
 use super::prune::{Root, Unknown, prune};
-use super::schema::{Additional, JsonType, ListType, Schema};
+use super::schema::{Additional, ListType, Schema};
 use super::validation::{Bound, Validation};
 use crate::decode::canonical_json;
 

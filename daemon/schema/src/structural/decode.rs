@@ -42,7 +42,7 @@ pub(crate) fn read(
     body: &[u8],
     validation: FieldValidation,
 ) -> Result<Decoded, DecodeError> {
-    let text = untyped::text(body);
+    let text = crate::json::lossy(body);
     let mut reader = Reader::new(&text);
     let mut untyped = Untyped { duplicates: Vec::new(), values_left: VALUES_MAX };
     let read = untyped.value(&mut reader, &Path::ROOT).and_then(|value| reader.end().map(|()| value));

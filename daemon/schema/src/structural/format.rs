@@ -5,7 +5,7 @@
 pub(crate) mod net;
 mod number;
 
-use super::schema::JsonType;
+use super::json_type::JsonType;
 use crate::time::{Moment, Precision};
 
 /// A format that values of a node are checked against, with the name that the schema gives.

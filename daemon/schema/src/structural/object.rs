@@ -22,7 +22,7 @@ pub fn create(kind: &Kind, schema: &Schema, object: &Value) -> Vec<Cause> {
         return findings.into_causes();
     }
     let mut causes = Vec::new();
-    metadata::validate(kind, object, &mut causes);
+    metadata::validation::validate(kind, object, &mut causes);
     findings.extend(causes);
     content(schema, kind.scale.as_ref(), object, None, &mut findings);
     findings.into_causes()
@@ -36,7 +36,7 @@ pub fn update(kind: &Kind, schema: &Schema, object: &Value, old: &Value) -> Vec<
         return findings.into_causes();
     }
     let mut causes = Vec::new();
-    metadata::validate_update(object, old, &mut causes);
+    metadata::validation::validate_update(object, old, &mut causes);
     findings.extend(causes);
     content(schema, kind.scale.as_ref(), object, Some(old), &mut findings);
     findings.into_causes()
@@ -72,7 +72,7 @@ pub fn update_status(kind: &Kind, schema: &Schema, object: &Value, old: &Value) 
         return findings.into_causes();
     }
     let mut causes = Vec::new();
-    metadata::validate_update(object, old, &mut causes);
+    metadata::validation::validate_update(object, old, &mut causes);
     findings.extend(causes);
     let correlated = Correlated::new(object, old, schema);
     if let (Some(status), Some(below)) = (object.get("status"), schema.properties.get("status")) {

@@ -177,7 +177,7 @@ fn validate_resource(map: &Map<String, Value>, path: &Path<'_>, findings: &mut F
                 let mut object = Map::new();
                 object.insert("metadata".to_owned(), Value::Object(fields.map));
                 let mut causes = Vec::new();
-                metadata::validate_embedded(&Value::Object(object), &mut causes);
+                metadata::validation::validate_embedded(&Value::Object(object), &mut causes);
                 let outer = path.render();
                 for mut cause in causes {
                     if !path.is_root() {

@@ -5,6 +5,8 @@
 
 use serde_json::Value;
 
+use super::json_type::JsonType;
+
 /// One node of a structural schema. The schemas inside `allOf`, `anyOf`, `oneOf` and `not` are nodes too, which have nothing
 /// of their own but value validations, properties and items.
 #[derive(Debug, Default)]
@@ -35,7 +37,7 @@ pub struct Schema {
     /// `format`, `maximum`, `allOf` and so on.
     pub validation: Option<Box<super::validation::Validation>>,
     /// `x-kubernetes-validations`, compiled.
-    pub rules: Vec<super::rule::Rule>,
+    pub rules: Vec<super::rule::compiled::Rule>,
     /// Whether this node or one below it has rules.
     pub rules_inside: bool,
 }
@@ -81,52 +83,6 @@ impl FromIterator<(Box<str>, Schema)> for Properties {
         let mut fields: Box<[_]> = fields.into_iter().collect();
         fields.sort_unstable_by(|(left, _), (right, _)| left.cmp(right));
         Self(fields)
-    }
-}
-
-/// `type` of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum JsonType {
-    /// `object`
-    Object,
-    /// `array`
-    Array,
-    /// `string`
-    String,
-    /// `integer`
-    Integer,
-    /// `number`
-    Number,
-    /// `boolean`
-    Boolean,
-}
-
-impl JsonType {
-    /// The type with this name.
-    #[must_use]
-    pub fn parse(name: &str) -> Option<Self> {
-        Some(match name {
-            "object" => Self::Object,
-            "array" => Self::Array,
-            "string" => Self::String,
-            "integer" => Self::Integer,
-            "number" => Self::Number,
-            "boolean" => Self::Boolean,
-            _ => return None,
-        })
-    }
-
-    /// The name in schemas and messages.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Object => "object",
-            Self::Array => "array",
-            Self::String => "string",
-            Self::Integer => "integer",
-            Self::Number => "number",
-            Self::Boolean => "boolean",
-        }
     }
 }
 

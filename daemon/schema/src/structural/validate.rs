@@ -8,9 +8,10 @@ mod scalar;
 
 use serde_json::{Map, Value};
 
+use super::json_type::JsonType;
 use super::path::Path;
 use super::ratchet::Correlated;
-use super::schema::{Additional, JsonType, Schema};
+use super::schema::{Additional, Schema};
 use super::validation::Validation;
 use super::words::{Findings, about, plain, too_many};
 use crate::cause::{Cause, CauseReason, quote};

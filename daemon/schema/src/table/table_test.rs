@@ -1,5 +1,5 @@
 use super::cells;
-use crate::kind::by_kind;
+use crate::kinds::by_kind;
 use serde_json::{Value, json};
 
 /// A row of an object, given with its group, version and kind, at 2026-07-23T07:07:48Z.

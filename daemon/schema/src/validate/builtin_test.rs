@@ -2,11 +2,12 @@
 
 use super::{create, update};
 use crate::cause::Cause;
-use crate::decode::{FieldValidation, decode};
+use crate::decode::FieldValidation;
+use crate::decode::object::decode;
 use crate::default::certificate::{Requester, set_requester, stamp_conditions};
 use crate::default::{defaults, for_create, for_update};
-use crate::kind::{Subresource, by_kind};
-use crate::kinds::TOKEN_REQUEST;
+use crate::kind::Subresource;
+use crate::kinds::{TOKEN_REQUEST, by_kind};
 use serde_json::{Value, json};
 
 #[test]

@@ -6,7 +6,8 @@ use super::{at, text};
 use crate::cause::Cause;
 use crate::format::qualified_name;
 use crate::kind::Subresource;
-use crate::metadata::{is_deleting, texts, validate_standard_finalizer};
+use crate::metadata::validation::validate_standard_finalizer;
+use crate::metadata::{is_deleting, texts};
 
 /// The names in `spec.finalizers`.
 pub(crate) fn namespace(object: &Value, causes: &mut Vec<Cause>) {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{items, text};
 use crate::cause::Cause;
 use crate::format::{label_value, qualified_name};
-use crate::metadata::validate_labels;
+use crate::metadata::validation::validate_labels;
 
 /// The operators that a requirement may use.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,10 @@
 use super::{create, update, warnings, workspace};
 use crate::convert::to_stored;
-use crate::decode::{FieldValidation, decode};
+use crate::decode::FieldValidation;
+use crate::decode::object::decode;
 use crate::default::{defaults, for_create, for_update};
-use crate::kind::{Kind, Subresource, by_kind};
+use crate::kind::{Kind, Subresource};
+use crate::kinds::by_kind;
 use serde_json::{Value, json};
 
 fn kind(name: &str) -> &'static Kind {

@@ -11,7 +11,7 @@ use hanse_schema::apply::configuration::lay;
 use hanse_schema::cause::quote;
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
-use hanse_schema::patch::PatchError;
+use hanse_schema::patch::error::PatchError;
 use hanse_schema::patch::json_patch;
 use hanse_store::state::State;
 use serde_json::{Map as JsonMap, Value};

@@ -7,7 +7,8 @@ use hanse_cel::ty::{FieldType, ObjectType, Type};
 use hanse_cel::value::escape::escape;
 use hanse_schema::field::{FieldKind, TypeDescriptor};
 use hanse_schema::kind::{Kind, Shape};
-use hanse_schema::structural::schema::{JsonType, Schema};
+use hanse_schema::structural::json_type::JsonType;
+use hanse_schema::structural::schema::Schema;
 use hanse_schema::types::meta::OBJECT_META;
 
 /// The CEL type of a kind's objects; `None` for a recursive type.

@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use hanse_schema::decode::{DecodeError, Decoded, FieldValidation, decode, in_version, unrecognized};
+use hanse_schema::decode::object::decode;
+use hanse_schema::decode::{DecodeError, Decoded, FieldValidation, in_version, unrecognized};
 use hanse_schema::kind::Kind;
 use serde_json::Value;
 
@@ -95,7 +96,7 @@ const CONVERTING: &str = "error converting YAML to JSON: ";
 #[cfg(test)]
 mod tests {
     use hanse_schema::decode::FieldValidation;
-    use hanse_schema::kind::by_plural;
+    use hanse_schema::kinds::by_plural;
     use serde_json::json;
 
     use super::{applied, applied_duplicates, object};

@@ -1,6 +1,6 @@
 //! Decodes request and response bodies for audit events, and withholds those with secrets.
 
-use hanse_schema::kind::by_plural;
+use hanse_schema::kinds::by_plural;
 use hanse_schema::protobuf;
 use serde_json::Value;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::export::{BINDINGS, GROUP, shown_name, storage_name};
-use hanse_schema::kind::{Kind, by_plural};
-use hanse_schema::kinds::KINDS;
+use hanse_schema::kind::Kind;
+use hanse_schema::kinds::{KINDS, by_plural};
 use hanse_schema::selector::label::Selector;
 use hanse_store::key::Key;
 use hanse_store::state::State;

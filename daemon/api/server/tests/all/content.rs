@@ -1,7 +1,7 @@
 //! Encodings of requests and responses, discovery and OpenAPI.
 
 use futures_util::StreamExt;
-use hanse_schema::kind::by_plural;
+use hanse_schema::kinds::by_plural;
 use hanse_schema::protobuf;
 use http_body_util::BodyStream;
 use serde_json::{Value, json};

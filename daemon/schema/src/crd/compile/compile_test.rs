@@ -2,8 +2,9 @@ use std::path::{Path, PathBuf};
 
 use super::{Conversion, Crd};
 use crate::crd::{default, status, validate};
-use crate::decode::{FieldValidation, decode};
-use crate::kind::by_kind;
+use crate::decode::FieldValidation;
+use crate::decode::object::decode;
+use crate::kinds::by_kind;
 use crate::structural::decode::restore;
 use saphyr_parser::{Event, Parser, ScalarStyle};
 use serde_json::{Map, Value, json};

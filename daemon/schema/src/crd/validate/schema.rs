@@ -8,9 +8,9 @@ use crate::crd::internal;
 use crate::structural::build::{build_unpruned, supported};
 use crate::structural::check::defaults;
 use crate::structural::format::Format;
+use crate::structural::json_type::JsonType;
 use crate::structural::path::Path;
 use crate::structural::props::Props;
-use crate::structural::schema::JsonType;
 use crate::structural::words::Findings;
 use crate::structural::{check, rule};
 

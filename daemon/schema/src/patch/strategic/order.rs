@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 
 use super::DIRECTIVE;
-use crate::patch::PatchError;
+use crate::patch::error::PatchError;
 
 /// Splits a merged list into the items that are in `wanted` and the rest.
 pub(super) fn split(

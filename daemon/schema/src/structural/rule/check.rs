@@ -1,6 +1,6 @@
 //! Checks that the CEL rules of a CRD compile, and that their estimated costs are within the limits.
 
-use super::Rule;
+use super::compiled::Rule;
 use super::declare::NOT_DECLARED;
 use crate::cause::{Cause, CauseReason};
 use crate::crd::internal;

@@ -10,10 +10,11 @@ use hanse_cel::value::escape::escape;
 use hanse_cel::value::shape::{ListFlavour, Shape};
 use serde_json::Value;
 
-use super::{Reason, Rule};
+use super::compiled::{Reason, Rule};
 use crate::structural::field_path::{Brackets, follow};
+use crate::structural::json_type::JsonType;
 use crate::structural::props::{Props, SchemaOrBool};
-use crate::structural::schema::{Additional, JsonType, ListType, Schema};
+use crate::structural::schema::{Additional, ListType, Schema};
 
 /// Compiles the rules of a schema. A rule that does not compile is kept with its error, and rejects every object that
 /// it applies to.

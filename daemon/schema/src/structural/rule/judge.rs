@@ -5,12 +5,14 @@ use hanse_cel::interpret::Variables;
 use hanse_cel::value::Value as Cel;
 use serde_json::Value;
 
+use super::compiled::{Reason, Rule};
 use super::declare::NOT_DECLARED;
-use super::{CALL_COST_MAX, OBJECT_COST_MAX, Reason, Rule};
+use super::{CALL_COST_MAX, OBJECT_COST_MAX};
 use crate::cause::{Cause, CauseReason};
+use crate::structural::json_type::JsonType;
 use crate::structural::path::Path;
 use crate::structural::ratchet::{Correlated, Keyed};
-use crate::structural::schema::{JsonType, Schema};
+use crate::structural::schema::Schema;
 use crate::structural::words::{Findings, about};
 
 /// One pass over an object.

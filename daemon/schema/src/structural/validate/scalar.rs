@@ -5,8 +5,9 @@ use serde_json::{Number, Value};
 use super::{Outcome, Validator};
 use crate::cause::CauseReason;
 use crate::structural::format::Check;
+use crate::structural::json_type::JsonType;
 use crate::structural::path::Path;
-use crate::structural::schema::{JsonType, Schema};
+use crate::structural::schema::Schema;
 use crate::structural::validation::{Bound, Validation};
 use crate::structural::words::{about, float_text};
 
