@@ -142,12 +142,12 @@ impl<'a> Attributes<'a> {
 
     /// The subresource, empty for the object itself.
     pub(crate) fn subresource(&self) -> &'static str {
-        self.context.part.segment().unwrap_or_default()
+        self.context.subresource.segment().unwrap_or_default()
     }
 
     /// The group, version and kind of the request body when the request is addressed to `kind`.
     pub(crate) fn sent_kind<'k>(&self, kind: &'k Kind) -> [&'k str; 3] {
-        match self.context.part {
+        match self.context.subresource {
             Subresource::Scale => return ["autoscaling", "v1", "Scale"],
             Subresource::Token => return ["authentication.k8s.io", "v1", "TokenRequest"],
             _ => {}
@@ -223,7 +223,9 @@ fn equivalents(context: &Context<'_>, state: &State) -> Vec<Arc<Kind>> {
         _ => KINDS.iter().filter(|kind| kind.storage == context.kind.storage).cloned().collect(),
     };
     let is_other = |kind: &Arc<Kind>| (&kind.group, &kind.version) != (&context.kind.group, &context.kind.version);
-    let has_part = |kind: &Arc<Kind>| context.part == Subresource::Object || kind.subresources.contains(&context.part);
+    let has_part = |kind: &Arc<Kind>| {
+        context.subresource == Subresource::Object || kind.subresources.contains(&context.subresource)
+    };
     all.into_iter().filter(|kind| is_other(kind) && has_part(kind)).collect()
 }
 

@@ -73,7 +73,9 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Ap
         "/metadata/labels",
         "/metadata/ownerReferences",
     ];
-    if context.part != Subresource::Object || fixed.iter().any(|field| object.pointer(field) != old.pointer(field)) {
+    if context.subresource != Subresource::Object
+        || fixed.iter().any(|field| object.pointer(field) != old.pointer(field))
+    {
         return Err(forbidden(
             context,
             object,

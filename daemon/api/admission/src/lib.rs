@@ -158,7 +158,7 @@ impl Admission {
         let Some(cluster) = context.cluster else { return Ok((Vec::new(), Vec::new())) };
         permission::check(context, operation).await?;
         workspace_limits::check(context, cluster, operation, &state)?;
-        let causes = policy::check::causes(context.kind, context.part, &operation.object, &operation.old);
+        let causes = policy::check::causes(context.kind, context.subresource, &operation.object, &operation.old);
         if !causes.is_empty() {
             let name = metadata::name(&operation.object);
             return Err(ApiError::invalid(&context.kind.group, &context.kind.kind, name, causes));

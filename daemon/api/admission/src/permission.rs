@@ -78,7 +78,7 @@ pub(crate) async fn check(context: &Context<'_>, operation: &Operation) -> Resul
 
 /// Upstream's admission plugins CertificateApproval and CertificateSigning.
 fn for_signer(rights: &Rights<'_>, context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
-    let verb = match context.part {
+    let verb = match context.subresource {
         Subresource::Approval => "approve",
         Subresource::Status if object["status"] != old["status"] => "sign",
         _ => return Ok(()),

@@ -28,7 +28,7 @@ pub(crate) fn preconditions(context: &Context<'_>, operation: &Operation, state:
     // As upstream, events are never counted.
     let counted = operation.action == Action::Create
         && context.kind.namespaced
-        && context.part.segment().is_none()
+        && context.subresource.segment().is_none()
         && resource != "events";
     let (Some(cluster), Some(namespace)) = (context.cluster, context.path.namespace.as_deref()) else {
         return Vec::new();

@@ -33,7 +33,7 @@ pub(crate) async fn shown(context: &Context<'_>, kind: &Arc<Kind>, object: &Valu
 
 /// The kind's scale paths, if the request is for the `scale` subresource. Admission then sees a Scale, not the object.
 fn scaled<'k>(context: &Context<'_>, kind: &'k Kind) -> Option<&'k Scale> {
-    kind.scale.as_ref().filter(|_| context.part == Subresource::Scale)
+    kind.scale.as_ref().filter(|_| context.subresource == Subresource::Scale)
 }
 
 /// Converts the new and the old object of an operation to `kind`.
@@ -77,7 +77,7 @@ pub(crate) async fn taken(
         scale::set(&mut object, &scale.spec_replicas, made["spec"]["replicas"].clone())?;
         return Ok((shown != made, object));
     }
-    if context.part == Subresource::Token {
+    if context.subresource == Subresource::Token {
         let mut object = redecode(&TOKEN_REQUEST, made, FieldValidation::Ignore)
             .map_err(|error| ApiError::Internal(error.to_string()))?
             .value;

@@ -25,7 +25,8 @@ pub(crate) fn check(
 ) -> Result<(), ApiError> {
     let Operation { object, old, .. } = operation;
     // The LogicalCluster holds the limits.
-    let is_exempt = object.is_null() || context.part == Subresource::Token || context.kind.group == "core.kcp.io";
+    let is_exempt =
+        object.is_null() || context.subresource == Subresource::Token || context.kind.group == "core.kcp.io";
     let Some(stored) = logical_cluster::key(cluster).filter(|_| !is_exempt).and_then(|key| state.get(&key)) else {
         return Ok(());
     };

@@ -45,7 +45,7 @@ pub struct Context<'a> {
     /// The kind that the path addresses.
     pub kind: &'a Arc<Kind>,
     /// The part of the object that the path addresses.
-    pub part: Subresource,
+    pub subresource: Subresource,
     /// Reads and writes the kind's objects in the request's API version.
     pub view: View,
     /// The resource, namespace and name from the URL.

@@ -137,7 +137,7 @@ async fn own_kind(
     warnings: &mut Vec<String>,
 ) -> Result<StatusCommit, ApiError> {
     let (services, storage) = (context.services, context.storage());
-    if context.part == Subresource::Status && context.kind.group == GROUP {
+    if context.subresource == Subresource::Status && context.kind.group == GROUP {
         return Err(forbidden(context, object, "its status is written by the system".to_owned()));
     }
     if cluster.as_str().starts_with("system:") {

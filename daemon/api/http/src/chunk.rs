@@ -81,7 +81,7 @@ impl Chunk {
     }
 
     /// Returns the segment's identity. Two live segments with the same identity have the same bytes.
-    pub fn place(&self) -> ChunkAddress {
+    pub fn address(&self) -> ChunkAddress {
         let address = match &self.source {
             Source::Bytes(bytes) => bytes.as_ptr().addr(),
             Source::Object(object) => Arc::as_ptr(object).addr(),
@@ -128,13 +128,13 @@ mod tests {
             (true, None, r#"{"kind":"K","#),
             (false, Some(r#"{"kind":"L","#), r#",{"kind":"K","#),
         ];
-        let mut places = HashSet::new();
+        let mut addresses = HashSet::new();
         for whole in [Chunk::from(object.bytes()), Chunk::from(Arc::clone(&object))] {
             for (is_first, start, expected) in table {
                 let (item, expected) = (whole.clone().into_item(is_first, start), [expected, rest].concat());
                 assert_eq!((item.bytes(), item.len()), (expected.clone().into(), expected.len()));
                 assert_eq!(written(2, [&item, &item]), ["\0\0", &expected, &expected].concat().as_bytes());
-                assert!(places.insert(item.place()));
+                assert!(addresses.insert(item.address()));
             }
         }
     }

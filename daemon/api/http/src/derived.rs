@@ -24,7 +24,7 @@ impl<F: Hash + Eq + Clone, V: Clone> DerivedCache<F, V> {
 
     /// Returns the cached value, or computes it. `compute` must depend only on `form` and `source`.
     pub fn get<E>(&self, form: F, source: &[Chunk], compute: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
-        let key = (form, source.iter().map(Chunk::place).collect());
+        let key = (form, source.iter().map(Chunk::address).collect());
         if let Some((value, _)) = self.0.get(&key) {
             return Ok(value);
         }
@@ -43,7 +43,7 @@ pub fn runs(chunks: &[Chunk]) -> impl Iterator<Item = &[Chunk]> {
     let mut bytes = 0;
     chunks.chunk_by(move |chunk, next| {
         bytes += chunk.len();
-        let drawn = || BuildHasherDefault::<DefaultHasher>::new().hash_one(chunk.place().0).is_multiple_of(32);
+        let drawn = || BuildHasherDefault::<DefaultHasher>::new().hash_one(chunk.address().0).is_multiple_of(32);
         let ends = bytes + next.len() > RUN_BYTES || chunk.len() >= RUN_BYTES / 2 || drawn();
         if ends {
             bytes = 0;

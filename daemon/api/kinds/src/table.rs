@@ -431,7 +431,7 @@ mod tests {
         let shaper = Shaper::new(config_maps(), Shape::Whole, Include::Metadata);
         let chunks = shaper.list(&head, objects.clone().map(Into::into).to_vec()).unwrap();
         // Not a copy: the same bytes in memory.
-        assert!(shaper.is_identity() && objects[0].as_ptr().addr() == chunks[1].place().0);
+        assert!(shaper.is_identity() && objects[0].as_ptr().addr() == chunks[1].address().0);
     }
 
     #[test]

@@ -472,7 +472,7 @@ impl Api {
             authenticated.annotations.clone_from(&record.annotations);
         }
         let permit = permit?;
-        let class = sender.as_ref().map(|sender| Class::of(&authenticated, sender, permit.place()));
+        let class = sender.as_ref().map(|sender| Class::of(&authenticated, sender, permit.target()));
         let work = std::pin::pin!(self.perform(authenticated, permit, info));
         match class {
             Some(class) => self.fairness.run(&class, work).await,
@@ -498,7 +498,7 @@ impl Api {
                 pages::health(self.checks(*probe), *probe, name.as_deref(), &authenticated.request)
             }
             RequestKind::Metrics => Ok(pages::metrics(self.metrics())),
-            _ => pages::page(&self.services, &authenticated.request, permit.place()),
+            _ => pages::page(&self.services, &authenticated.request, permit.target()),
         }
     }
 

@@ -57,43 +57,14 @@ pub(crate) async fn route(
     mut authenticated: AuthenticatedRequest<'_>,
     permit: Permit,
 ) -> Result<Response, ApiError> {
-    if let RouteTarget::Here(located) = permit.place() {
+    if let RouteTarget::Here(located) = permit.target() {
         inactive::check(&**services.federation.local(), &located.cluster, &authenticated)?;
     }
     let RequestKind::Resource(path) = &authenticated.request.kind else {
-        return match (&authenticated.request.kind, permit.place()) {
-            (RequestKind::MyWorkspaces, _) => {
-                Box::pin(access_pages::my_workspaces(services, &authenticated.user)).await
-            }
-            (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &authenticated.user)).await,
-            (RequestKind::WhoCan, RouteTarget::Here(located)) => {
-                Box::pin(access_pages::who_can(services, &authenticated, &located.cluster)).await
-            }
-            (RequestKind::AgentPlace, RouteTarget::Here(located)) => {
-                agent::place(services, &authenticated.user, located)
-            }
-            (RequestKind::Mounted, RouteTarget::Here(located)) => {
-                Box::pin(mounted::respond(services, authenticated, &located.cluster)).await
-            }
-            (RequestKind::Agent(_, AgentVerb::Register), RouteTarget::Here(ClusterLocation { cluster, .. })) => {
-                let user = Arc::clone(&authenticated.user);
-                let write = |write| Box::pin(write_for_agent(services, admission, cluster, &user, write));
-                Box::pin(registration::register(services, &mut authenticated, cluster, write)).await
-            }
-            (RequestKind::Agent(..), RouteTarget::Here(located)) => {
-                Box::pin(agent::connect(services, &authenticated, &located.cluster)).await
-            }
-            (kind, RouteTarget::Elsewhere(located))
-                if matches!(kind, RequestKind::WhoCan | RequestKind::Agent(..))
-                    || authenticated.request.export.is_some() =>
-            {
-                Box::pin(forwarding::forward(services, authenticated, located)).await
-            }
-            _ => Box::pin(documents::respond(services, &authenticated, &permit)).await,
-        };
+        return route_non_resource(services, admission, authenticated, &permit).await;
     };
     let of_region;
-    let cluster = match permit.place() {
+    let cluster = match permit.target() {
         RouteTarget::Host => return Err(ApiError::NoSuchPath),
         RouteTarget::Elsewhere(located) => {
             return Box::pin(forwarding::forward(services, authenticated, located)).await;
@@ -131,6 +102,41 @@ pub(crate) async fn route(
         return Box::pin(serve_bound(services, admission, &mut authenticated, target)).await;
     }
     serve_here(services, admission, &mut authenticated, &target).await
+}
+
+/// Serves or forwards a request whose path names no resource.
+async fn route_non_resource(
+    services: &Arc<Services>,
+    admission: &Admission,
+    mut authenticated: AuthenticatedRequest<'_>,
+    permit: &Permit,
+) -> Result<Response, ApiError> {
+    match (&authenticated.request.kind, permit.target()) {
+        (RequestKind::MyWorkspaces, _) => Box::pin(access_pages::my_workspaces(services, &authenticated.user)).await,
+        (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &authenticated.user)).await,
+        (RequestKind::WhoCan, RouteTarget::Here(located)) => {
+            Box::pin(access_pages::who_can(services, &authenticated, &located.cluster)).await
+        }
+        (RequestKind::AgentPlace, RouteTarget::Here(located)) => agent::place(services, &authenticated.user, located),
+        (RequestKind::Mounted, RouteTarget::Here(located)) => {
+            Box::pin(mounted::respond(services, authenticated, &located.cluster)).await
+        }
+        (RequestKind::Agent(_, AgentVerb::Register), RouteTarget::Here(ClusterLocation { cluster, .. })) => {
+            let user = Arc::clone(&authenticated.user);
+            let write = |write| Box::pin(write_for_agent(services, admission, cluster, &user, write));
+            Box::pin(registration::register(services, &mut authenticated, cluster, write)).await
+        }
+        (RequestKind::Agent(..), RouteTarget::Here(located)) => {
+            Box::pin(agent::connect(services, &authenticated, &located.cluster)).await
+        }
+        (kind, RouteTarget::Elsewhere(located))
+            if matches!(kind, RequestKind::WhoCan | RequestKind::Agent(..))
+                || authenticated.request.export.is_some() =>
+        {
+            Box::pin(forwarding::forward(services, authenticated, located)).await
+        }
+        _ => Box::pin(documents::respond(services, &authenticated, permit)).await,
+    }
 }
 
 /// Runs a write for an agent, whose ClusterAgent replaces RBAC. A workspace is created in this region, beside its
@@ -231,13 +237,13 @@ async fn serve_bound(
 }
 
 /// The subresource that the path names.
-fn part(kind: &Kind, path: &ResourcePath) -> Result<Subresource, ApiError> {
+fn subresource(kind: &Kind, path: &ResourcePath) -> Result<Subresource, ApiError> {
     if hanse_api_workspace::is_move(kind, path) || hanse_api_workspace::is_question(path) {
         return Ok(Subresource::Object);
     }
-    let part = part_of(kind, path)?;
-    check_shape(kind, part, path)?;
-    Ok(part)
+    let subresource = subresource_of(kind, path)?;
+    check_shape(kind, subresource, path)?;
+    Ok(subresource)
 }
 
 async fn serve_here(
@@ -261,7 +267,7 @@ async fn serve_here(
     let annotations = annotations.as_ref();
     let RequestKind::Resource(path) = &request.kind else { return Err(ApiError::NoSuchPath) };
     let (user, purpose, headers, query) = (&**user, &*purpose, &*headers, &request.query);
-    let (kind, part) = (&found.kind, part(&found.kind, path)?);
+    let (kind, subresource) = (&found.kind, subresource(&found.kind, path)?);
     let provider = kind.bound_as().and_then(provider_of).and_then(|id| ClusterId::new(id).ok());
     let view =
         View::new(found.clone(), Converter::new(&services.egress, &services.random, cluster.or(provider.as_ref())));
@@ -271,7 +277,7 @@ async fn serve_here(
         home,
         cluster,
         kind,
-        part,
+        subresource,
         view,
         path,
         query,
@@ -309,17 +315,17 @@ async fn serve_here(
     Ok(response)
 }
 
-fn part_of(kind: &Kind, path: &ResourcePath) -> Result<Subresource, ApiError> {
+fn subresource_of(kind: &Kind, path: &ResourcePath) -> Result<Subresource, ApiError> {
     let Some(segment) = path.subresource.as_deref() else { return Ok(Subresource::Object) };
-    let part = kind.subresources.iter().find(|part| part.segment() == Some(segment));
-    part.copied().ok_or_else(|| match (kind.custom(), &path.name) {
+    let subresource = kind.subresources.iter().find(|subresource| subresource.segment() == Some(segment));
+    subresource.copied().ok_or_else(|| match (kind.custom(), &path.name) {
         (Some(_), Some(name)) => ApiError::NotFound(Subject::new(&path.group, &path.resource, name)),
         _ => ApiError::NoSuchPath,
     })
 }
 
 /// Checks that the kind supports the verb, and that the path has the segments that the verb needs.
-fn check_shape(kind: &Kind, part: Subresource, path: &ResourcePath) -> Result<(), ApiError> {
+fn check_shape(kind: &Kind, subresource: Subresource, path: &ResourcePath) -> Result<(), ApiError> {
     if path.namespace.is_some() && !kind.namespaced {
         return Err(ApiError::NoSuchPath);
     }
@@ -343,8 +349,8 @@ fn check_shape(kind: &Kind, part: Subresource, path: &ResourcePath) -> Result<()
     }
     let fits = match path.verb {
         // As discovery states, `finalize` supports only update.
-        verb if part == Subresource::Finalize => in_namespace && verb == Verb::Update,
-        verb if part == Subresource::Token => in_namespace && verb == Verb::Create,
+        verb if subresource == Subresource::Finalize => in_namespace && verb == Verb::Update,
+        verb if subresource == Subresource::Token => in_namespace && verb == Verb::Create,
         Verb::Get if path.subresource.is_some() => in_namespace,
         Verb::Update | Verb::Patch => in_namespace,
         Verb::Get | Verb::Delete => in_namespace && path.subresource.is_none(),

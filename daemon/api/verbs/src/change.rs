@@ -139,7 +139,7 @@ async fn attempt(
     metadata::drop_zero_version(&mut desired.object);
     expect_version(call, key.name(), &desired.object, &old)?;
     // In a patch, a different uid is a change to an immutable field: 422, which clients do not retry.
-    if call.path.verb != Verb::Patch || call.part == Subresource::Scale {
+    if call.path.verb != Verb::Patch || call.subresource == Subresource::Scale {
         expect_uid(call, key.name(), &desired.object, metadata::uid(&old))?;
     }
     let mut write = Write::begin((call, options), Some(old), desired).await?;
@@ -209,5 +209,5 @@ fn ends(call: &Call<'_>, object: &Value) -> bool {
         && !write_rules::is_logical_cluster(call.kind)
         && metadata::finalizers(object).next().is_none()
         && !(write_rules::is_namespace(call.kind) && waits(object.pointer("/spec/finalizers")))
-        && matches!(call.part, Subresource::Object | Subresource::Finalize)
+        && matches!(call.subresource, Subresource::Object | Subresource::Finalize)
 }

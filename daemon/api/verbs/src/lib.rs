@@ -60,7 +60,7 @@ use hanse_api_http::status::ApiError;
 /// # Errors
 /// The verb's error, or 405 if the verb is not served.
 pub async fn respond(call: &Call<'_>, body: &mut RequestBody) -> Result<Response, ApiError> {
-    if call.part == Subresource::Scale {
+    if call.subresource == Subresource::Scale {
         return Box::pin(scale::respond(call, body)).await;
     }
     match call.path.verb {
@@ -73,7 +73,7 @@ pub async fn respond(call: &Call<'_>, body: &mut RequestBody) -> Result<Response
     let body = body.read().await?;
     match call.path.verb {
         _ if call.kind.is_review() => Box::pin(review::create(call, body)).await,
-        _ if call.part == Subresource::Token => Box::pin(token::create(call, body)).await,
+        _ if call.subresource == Subresource::Token => Box::pin(token::create(call, body)).await,
         Verb::Create => Box::pin(create::create(call, body)).await,
         Verb::Update => Box::pin(update::update(call, body)).await,
         Verb::Patch => Box::pin(patch::patch(call, body)).await,

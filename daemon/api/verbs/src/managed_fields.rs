@@ -33,14 +33,14 @@ impl<'a> Manager<'a> {
             call,
             name: name::manager(&options.field_manager, &agent),
             now: call.now_text(),
-            ignored: ignored(call.kind, call.part),
+            ignored: ignored(call.kind, call.subresource),
             versions: AllVersions::of(call),
         }
     }
 
     fn writer(&self) -> Writer<'_> {
         // Events have one stored representation, which is all that the code after the decoder sees.
-        let (kind, subresource) = (storage_kind(self.call.kind), self.call.part.segment().unwrap_or_default());
+        let (kind, subresource) = (storage_kind(self.call.kind), self.call.subresource.segment().unwrap_or_default());
         Writer {
             shape: Shape::from(&kind.shape),
             api_version: &self.versions.api_version,

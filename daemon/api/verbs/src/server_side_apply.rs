@@ -27,7 +27,7 @@ pub(crate) async fn apply(call: &Call<'_>, body: Bytes) -> Result<Response, ApiE
     let name = call.name()?;
     let applied = ApplyPatch::read(call, &body, &options)?;
     let compute = |old: &Value| applied.onto(call, Some(old), &options);
-    let new = || match call.part.segment() {
+    let new = || match call.subresource.segment() {
         Some(_) => Err(ApiError::NotFound(call.subject(name))),
         None => applied.anew(call, &options),
     };

@@ -28,7 +28,7 @@ pub(crate) async fn update(call: &Call<'_>, body: Bytes) -> Result<Response, Api
     let mut first = Some((object, warnings));
     let compute = |_: &Value| first.take().map_or_else(again, Ok).map(desired);
     let new = || {
-        if !call.kind.create_on_update || call.part != Subresource::Object {
+        if !call.kind.create_on_update || call.subresource != Subresource::Object {
             return Err(ApiError::NotFound(call.subject(name)));
         }
         // A client that updates an object it has read does not intend to recreate it after a deletion.

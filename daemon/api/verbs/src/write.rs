@@ -160,7 +160,7 @@ impl<'a> Write<'a> {
             hanse_api_export::write::may_create(call, object)?;
         }
         let causes = match old {
-            Some(old) => validate::update(call.kind, call.part, object, old),
+            Some(old) => validate::update(call.kind, call.subresource, object, old),
             None => validate::create(call.kind, object),
         };
         if !causes.is_empty() {
@@ -303,8 +303,8 @@ fn ready_new(call: &Call<'_>, object: &mut Value) {
 }
 
 fn ready_changed(call: &Call<'_>, object: &mut Value, old: &Value) {
-    default::for_update(call.kind, call.part, object, old);
-    if write_rules::is_signing_request(call.kind) && call.part != Subresource::Object {
+    default::for_update(call.kind, call.subresource, object, old);
+    if write_rules::is_signing_request(call.kind) && call.subresource != Subresource::Object {
         default::certificate::stamp_conditions(object, old, &call.now_text());
     }
     if let Some(metadata) = metadata::of_mut(object)

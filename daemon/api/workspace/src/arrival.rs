@@ -92,7 +92,7 @@ pub async fn admit_restored(
         home: services.federation.local(),
         cluster,
         kind,
-        part: Subresource::Object,
+        subresource: Subresource::Object,
         view: View::new(ServedKind::built_in(kind), converter),
         path,
         query: &request.query,

@@ -87,7 +87,7 @@ async fn missing_one(
     body: Bytes,
 ) -> Result<Response, ApiError> {
     match &intent.change {
-        Change::Apply(applied) if call.part == Subresource::Object => {
+        Change::Apply(applied) if call.subresource == Subresource::Object => {
             create::apply(call, sender, applied, &intent.options, body).await
         }
         _ => Err(ApiError::NotFound(missing)),
@@ -95,7 +95,7 @@ async fn missing_one(
 }
 
 fn may_write_part(call: &Call<'_>, name: &str) -> Result<(), ApiError> {
-    if call.part == Subresource::Status && !call.user.is_master() {
+    if call.subresource == Subresource::Status && !call.user.is_master() {
         return Err(ApiError::forbidden(call.subject(name), "the status of a Workspace is written by the system"));
     }
     Ok(())

@@ -108,7 +108,7 @@ impl<'a> ParentAdmission<'a> {
     async fn ask(&mut self, step: Step, name: &str, operation: &Operation) -> Result<Option<Value>, ApiError> {
         let Some(home) = &self.elsewhere else { return Ok(None) };
         let question = json!({
-            "step": step.as_str(), "name": name, "subresource": self.call.part.segment(),
+            "step": step.as_str(), "name": name, "subresource": self.call.subresource.segment(),
             "object": operation.object, "old": operation.old, "options": operation.options, "dryRun": operation.dry_run,
         });
         let rest = format!("/apis/{}/{}/workspaces/-/{SEGMENT}", self.call.kind.group, self.call.kind.version);
@@ -193,7 +193,7 @@ pub(super) async fn respond(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) -
     }
     let mut question: Value =
         serde_json::from_slice(body).map_err(|error| ApiError::BadRequest(format!("it is no question: {error}")))?;
-    let part = if question["subresource"] == "status" { Subresource::Status } else { Subresource::Object };
+    let subresource = if question["subresource"] == "status" { Subresource::Status } else { Subresource::Object };
     let mut operation =
         Operation::update(question["object"].take(), question["old"].take(), question["dryRun"] == true);
     if operation.old.is_null() {
@@ -203,7 +203,7 @@ pub(super) async fn respond(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) -
     }
     let step = if question["step"] == Step::Mutate.as_str() { Step::Mutate } else { Step::Validate };
     let name = question["name"].as_str().unwrap_or_default();
-    let told = match here(call, parent, name, part, step, &mut operation).await {
+    let told = match here(call, parent, name, subresource, step, &mut operation).await {
         Ok(Some(warnings)) => json!({"concerned": true, "object": operation.object, "warnings": warnings}),
         Ok(None) => json!({"concerned": false}),
         Err(failure) => json!({"refusal": failure.to_json()}),
@@ -217,13 +217,13 @@ async fn here(
     call: &Call<'_>,
     parent: &ClusterId,
     name: &str,
-    part: Subresource,
+    subresource: Subresource,
     step: Step,
     operation: &mut Operation,
 ) -> Result<Option<Vec<String>>, ApiError> {
     let name = Some(name).filter(|name| !name.is_empty()).map(str::to_owned);
-    let path = ResourcePath { name, subresource: part.segment().map(str::to_owned), ..call.path.clone() };
-    let context = Context { part, ..call.at(parent, &path) };
+    let path = ResourcePath { name, subresource: subresource.segment().map(str::to_owned), ..call.path.clone() };
+    let context = Context { subresource, ..call.at(parent, &path) };
     if !call.admission.concerns(&context) {
         return Admission::expect_room(&context, operation).map(|()| None);
     }

@@ -13,9 +13,9 @@ use crate::policy::{Policy, VARIABLES_MAX};
 
 /// Returns the validation errors of a new or changed object. `old` is the stored object, or null for a creation. An
 /// unchanged `spec` or `webhooks` is not checked again.
-pub(crate) fn causes(kind: &Kind, part: Subresource, object: &Value, old: &Value) -> Vec<Cause> {
+pub(crate) fn causes(kind: &Kind, subresource: Subresource, object: &Value, old: &Value) -> Vec<Cause> {
     let mut causes = Vec::new();
-    if kind.group != "admissionregistration.k8s.io" || part != Subresource::Object {
+    if kind.group != "admissionregistration.k8s.io" || subresource != Subresource::Object {
         return causes;
     }
     match &*kind.kind {

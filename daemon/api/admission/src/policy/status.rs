@@ -22,7 +22,9 @@ use hanse_api_context::Context;
 pub(crate) fn compute_status(context: &Context<'_>, object: &mut Value) {
     let is_policy =
         context.kind.group == "admissionregistration.k8s.io" && context.kind.kind == "ValidatingAdmissionPolicy";
-    let Some(cluster) = context.cluster.filter(|_| is_policy && context.part == Subresource::Object) else { return };
+    let Some(cluster) = context.cluster.filter(|_| is_policy && context.subresource == Subresource::Object) else {
+        return;
+    };
     let generation = metadata::generation(object);
     if object.pointer("/status/observedGeneration").and_then(Value::as_i64) == Some(generation) {
         return;

@@ -109,7 +109,7 @@ impl Record {
 
     /// Records the authorization decision and the impersonated user, if any.
     pub(crate) fn authorized(&mut self, services: &Services, permit: &Result<Permit, ApiError>, user: &User) {
-        let place = permit.as_ref().map(Permit::place);
+        let place = permit.as_ref().map(Permit::target);
         if let Ok(RouteTarget::Here(located) | RouteTarget::Elsewhere(located)) = place {
             self.locate(&services.federation.local().read_local(), &located.cluster);
         }

@@ -27,7 +27,7 @@ use hanse_api_workspace::orphan;
 /// The authorized destination of a request. Only [`authorize`] creates one, and routing uses it instead of the URL. So
 /// no request reads across logical clusters without one, and a rename after the decision cannot redirect the request.
 pub(crate) struct Permit {
-    place: RouteTarget,
+    target: RouteTarget,
     /// Set for a request in the virtual workspace of an export.
     opened: Option<ProviderTarget>,
 }
@@ -45,12 +45,12 @@ pub(crate) enum RouteTarget {
 }
 
 impl Permit {
-    fn to(place: RouteTarget) -> Self {
-        Self { place, opened: None }
+    fn to(target: RouteTarget) -> Self {
+        Self { target, opened: None }
     }
 
-    pub(crate) fn place(&self) -> &RouteTarget {
-        &self.place
+    pub(crate) fn target(&self) -> &RouteTarget {
+        &self.target
     }
 
     pub(super) fn opened(&self) -> Option<&ProviderTarget> {
@@ -182,7 +182,7 @@ async fn of_provider(
     let provider = Provider::of(services, authenticated, desired).await?;
     let Target::Cluster(text) = &authenticated.request.target else {
         return Ok(Permit {
-            place: RouteTarget::Wildcard,
+            target: RouteTarget::Wildcard,
             opened: Some(provider.open(services, authenticated, None).await?),
         });
     };
@@ -192,7 +192,7 @@ async fn of_provider(
     }
     Ok(Permit {
         opened: Some(provider.open(services, authenticated, Some(&located.cluster)).await?),
-        place: RouteTarget::Here(located),
+        target: RouteTarget::Here(located),
     })
 }
 

@@ -32,7 +32,7 @@ pub(super) async fn respond(
     authenticated: &AuthenticatedRequest<'_>,
     permit: &Permit,
 ) -> Result<Response, ApiError> {
-    let (home, place) = (services.federation.local(), permit.place());
+    let (home, place) = (services.federation.local(), permit.target());
     if let RouteTarget::Elsewhere(located) = place
         && let Some(response) = forwarded(services, authenticated, located).await?
     {
