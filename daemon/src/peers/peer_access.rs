@@ -2,6 +2,8 @@
 //!
 //! The mesh accepts the daemons that [`guests`] and the directory allow. [`PeerAccess`] is evaluated again for each
 //! stream against the current state, so that a peer that has been removed since its link opened is not served.
+//!
+//! Guests let a daemon that was away learn of new members from those members themselves, and vote for them.
 
 use hanse_base::id::DaemonId;
 use hanse_raft::group::Group;

@@ -17,6 +17,8 @@
 //! result.
 //!
 //! Reading order: `attributes`, `matching`, `webhook`, `expression`, `policy`, `quota`.
+//!
+//! Compiled policies and webhook configurations are cached by the key and revision of their objects (`compiled`).
 
 mod activation;
 mod attributes;
@@ -65,12 +67,13 @@ pub struct Admission {
     webhooks: Webhooks,
 }
 
-impl Admission {
-    /// Creates a chain with empty caches.
-    pub fn new() -> Self {
+impl Default for Admission {
+    fn default() -> Self {
         Self { policies: AdmissionPolicies::new(), webhooks: Webhooks::new() }
     }
+}
 
+impl Admission {
     /// Whether a policy binding or webhook configuration may apply to the request. Costs a few count look-ups.
     pub fn concerns(&self, context: &Context<'_>) -> bool {
         !origins(context, &context.home.read_local(), &[MUTATING, VALIDATING].concat()).is_empty()

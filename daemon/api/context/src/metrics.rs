@@ -162,9 +162,8 @@ pub struct Metrics {
     connections: AtomicUsize,
 }
 
-impl Metrics {
-    /// Creates the metrics, all at zero.
-    pub fn new() -> Self {
+impl Default for Metrics {
+    fn default() -> Self {
         Self {
             requests: Counters::new(ORIGINS.len() * VERBS.len() * CLASSES.len() * CODES.len()),
             durations: (0..VERBS.len() * CLASSES.len()).map(|_| Histogram::of_durations()).collect(),
@@ -181,7 +180,9 @@ impl Metrics {
             connections: AtomicUsize::new(0),
         }
     }
+}
 
+impl Metrics {
     /// Counts a request that got a response.
     pub fn answered(&self, origin: Origin, counted: RequestLabels, code: u16, took: Duration) {
         let code = CODES.iter().position(|known| *known == code).unwrap_or(CODES.len() - 1);
@@ -350,7 +351,7 @@ mod tests {
 
     #[test]
     fn every_combination_has_a_series_of_its_own_and_no_more() {
-        let measures = Metrics::new();
+        let measures = Metrics::default();
         for origin in [Origin::Client, Origin::Daemon] {
             for verb in 0..VERBS.len() {
                 for class in 0..CLASSES.len() {

@@ -108,9 +108,8 @@ pub struct CrdCache {
     pub writers: ClusterLocks,
 }
 
-impl CrdCache {
-    /// Creates empty caches.
-    pub fn new() -> Self {
+impl Default for CrdCache {
+    fn default() -> Self {
         Self {
             known: Cache::new(CRDS_CACHED),
             by_content: Mutex::new(HashMap::new()),
@@ -122,7 +121,9 @@ impl CrdCache {
             writers: ClusterLocks::default(),
         }
     }
+}
 
+impl CrdCache {
     /// The kind of a custom resource in a logical cluster.
     pub fn find(
         &self,

@@ -21,12 +21,13 @@ const REGIONS_CACHED: usize = 256;
 /// The parsed keys, with the revision of the copy that they come from.
 pub struct RegionKeys(Cache<GroupId, (Revision, Arc<PublicKeys>)>);
 
-impl RegionKeys {
-    /// Creates an empty cache.
-    pub fn new() -> Self {
+impl Default for RegionKeys {
+    fn default() -> Self {
         Self(Cache::new(REGIONS_CACHED))
     }
+}
 
+impl RegionKeys {
     /// The public keys of the home of `cluster`; `None` if the home is unknown or this region has no copy of its keys.
     pub fn of_cluster(&self, state: &State, cluster: &ClusterId) -> Option<Arc<PublicKeys>> {
         self.of_group(state, state.home_of(cluster)?)

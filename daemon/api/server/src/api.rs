@@ -121,7 +121,7 @@ impl Api {
             if *stops.borrow() { Err("the server is shutting down".to_owned()) } else { Ok(()) }
         });
         let ready = [Check::ping(), shutdown].into_iter().chain(config.checks).collect();
-        let region_keys = Arc::new(RegionKeys::new());
+        let region_keys = Arc::new(RegionKeys::default());
         let (keys, home) = (Arc::clone(&region_keys), Arc::clone(federation.local()));
         let services = Services {
             policies: RbacCache::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
@@ -140,15 +140,15 @@ impl Api {
             federation,
             clock,
             random,
-            crds: CrdCache::new(),
-            metrics: Metrics::new(),
+            crds: CrdCache::default(),
+            metrics: Metrics::default(),
             closing: watch::Sender::new(false),
             requests: AtomicUsize::new(0),
             watches: AtomicUsize::new(0),
         };
         Arc::new(Self {
             services: Arc::new(services),
-            admission: Admission::new(),
+            admission: Admission::default(),
             domain: config.domain,
             stopping,
             line_limit: LineLimit::default(),
