@@ -105,6 +105,13 @@ fn what_would_take_memory_without_end_is_cut_off() {
 }
 
 #[test]
+fn a_list_with_nan_is_sorted() {
+    let numbers = "lists.range(200).map(n, n % 3 == 0 ? double('NaN') : double(n * 37 % 101)).sort()";
+    let expression = format!("[{numbers}].all(l, lists.range(132).all(i, l[i] <= l[i + 1]) && l[133] != l[133])");
+    assert_eq!(evaluate(&expression, &json!({}), BUDGET).unwrap().0.unwrap(), json!(true));
+}
+
+#[test]
 fn the_deepest_expressions_that_compile_are_evaluated() {
     let nested = |open: &str, inner: &str, close: &str, depth: usize| {
         format!("{}{inner}{}", open.repeat(depth), close.repeat(depth))

@@ -188,7 +188,11 @@ fn sorted<'a>(list: &List<'a>, keys: &List<'a>, meter: &mut Meter<'_>) -> Outcom
     let elements = list.to_vec(meter)?;
     meter.work(elements.len().saturating_mul(20))?;
     let mut pairs: Vec<_> = keys.into_iter().zip(elements).collect();
-    pairs.sort_by(|(left, _), (right, _)| compare::order(left, right).unwrap_or(Ordering::Equal));
+    // NaN sorts last: `sort_by` may panic unless the order is total.
+    let is_nan = |key: &Value<'_>| matches!(key, Value::Double(number) if number.is_nan());
+    pairs.sort_by(|(left, _), (right, _)| {
+        compare::order(left, right).unwrap_or_else(|_| is_nan(left).cmp(&is_nan(right)))
+    });
     Ok(Value::list(pairs.into_iter().map(|(_, element)| element).collect()))
 }
 
