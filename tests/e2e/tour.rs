@@ -9,6 +9,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use hanse_tests::binary::{binary, project};
@@ -22,22 +23,45 @@ struct Step {
 }
 
 /// The steps of a page between its two marks: `$ command`, then words that its output must hold in this order.
-/// `...` stands for anything.
+/// `...` stands for anything, and so does a [volatile](is_volatile) word.
 fn steps(page: &str) -> Result<Vec<Step>> {
     let tour = page.split("<!-- tour -->").nth(1).context("the page has a tour")?;
     let mut steps: Vec<Step> = Vec::new();
     let mut inside = false;
+    let mut listed = "";
     for line in tour.lines() {
         if line.starts_with("```") {
             inside = line == "```console";
+            listed = if inside { listed } else { "" };
+        } else if let Some(words) = line.strip_prefix("<!-- varies: ") {
+            listed = words;
         } else if let Some(command) = line.strip_prefix("$ ").filter(|_| inside) {
             steps.push(Step { command: command.to_owned(), expected: Vec::new() });
         } else if inside && !line.trim().is_empty() {
             let step = steps.last_mut().context("output follows a command")?;
-            step.expected.push(line.to_owned());
+            let words: Vec<&str> = line.split_whitespace().filter(|word| !is_volatile(word, listed)).collect();
+            step.expected.push(words.join(" "));
         }
     }
     Ok(steps)
+}
+
+/// Whether a word of a page's output differs between runs: an address, a path in the reader's home, an age such as
+/// `4s`, or a word that `<!-- varies: WORD... -->` lists above its block.
+fn is_volatile(word: &str, listed: &str) -> bool {
+    let number = word.trim_matches(['(', ')']).strip_suffix(['s', 'm', 'h']);
+    number.is_some_and(|number| number.parse::<u32>().is_ok())
+        || ["https://", "127.0.0.1:", "/home/"].iter().any(|start| word.starts_with(start))
+        || listed.split_whitespace().any(|other| other == word)
+}
+
+/// The first expected word that the output lacks, if the words are searched in their order.
+fn first_missing<'a>(expected: &'a [String], mut output: &str) -> Option<&'a str> {
+    for word in expected.iter().flat_map(|line| line.split("...")).flat_map(str::split_whitespace) {
+        let Some((_, rest)) = output.split_once(word) else { return Some(word) };
+        output = rest;
+    }
+    None
 }
 
 /// A checkout whose programs are built, and in which `hansed up` runs.
@@ -75,31 +99,32 @@ fn walk(page: &str, federation: &Federation, places: &[(String, String)], kubect
         for (there, here) in places {
             command = command.replace(there, here);
         }
-        let output = Command::new("timeout")
-            .args(["180", "bash", "-c", &format!("{variables}{command}")])
-            .current_dir(place.path())
-            .env("HOME", home.path())
-            .env_remove("KUBECONFIG")
-            .output()?;
+        // A page marks a command that waits for something with this comment. Only those commands are repeated.
+        let timeout = Duration::from_secs(if command.contains("# repeat until") { 180 } else { 0 });
+        let start = Instant::now();
+        let (output, printed) = loop {
+            // One stream keeps the order that a terminal shows.
+            let output = Command::new("timeout")
+                .args(["180", "bash", "-c", &format!("exec 2>&1\n{variables}{command}")])
+                .current_dir(place.path())
+                .env("HOME", home.path())
+                .env_remove("KUBECONFIG")
+                .output()?;
+            let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+            if first_missing(&step.expected, &printed).is_none() || start.elapsed() >= timeout {
+                break (output, printed);
+            }
+            std::thread::sleep(Duration::from_millis(200));
+        };
         if command.starts_with("export ") {
             variables.push_str(&format!("{command}\n"));
         }
-        let printed = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         done = format!("{done}$ {command}\n{printed}");
-        let mut rest = printed.as_str();
-        for line in &step.expected {
-            for piece in line.split("...").flat_map(str::split_whitespace) {
-                // Addresses are those of the test's federation.
-                if piece.starts_with("https://") {
-                    continue;
-                }
-                let Some(found) = rest.find(piece) else { bail!("no {piece:?} of {line:?} in the output:\n{done}") };
-                rest = &rest[found + piece.len()..];
-            }
+        if let Some(word) = first_missing(&step.expected, &printed) {
+            bail!("no {word:?} of {:?} in the output:\n{done}", step.expected);
         }
-        let is_refusal =
-            |line: &String| ["Error", "error: ", "The Boat", "hanse: "].iter().any(|start| line.starts_with(start));
-        let fails = step.expected.first().is_some_and(is_refusal);
+        let starts = ["Error", "error: ", "The Boat", "hanse: "];
+        let fails = step.expected.iter().any(|line| line == "no" || starts.iter().any(|start| line.starts_with(start)));
         ensure!(output.status.success() || fails, "it fails:\n{done}");
     }
     println!("{done}");
