@@ -1,7 +1,6 @@
 //! Restarts a group with one voter from a given state: a backup, or the data that one replica has left on its disk.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 
 use hanse_base::disk::Disk;

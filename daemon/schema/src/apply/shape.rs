@@ -7,6 +7,7 @@
 use serde_json::{Map, Value};
 
 use crate::field::{Field, FieldKind, JsonType, List, ListType, PatchStrategy, Presence, TypeDescriptor};
+use crate::structural::json_type;
 use crate::structural::schema::{self as structural, Additional, Schema};
 use crate::types::meta::OBJECT_META;
 
@@ -114,11 +115,11 @@ impl<'a> CustomNode<'a> {
         let scalar = |scalar| Atom { scalar: Some(scalar), ..Atom::default() };
         match self.schema.kind {
             None => Atom { map: Some(self.map()), scalar: Some(Scalar::Untyped), list: Some(self.list()) },
-            Some(structural::JsonType::Object) => Atom::map(self.map()),
-            Some(structural::JsonType::Array) => Atom { list: Some(self.list()), ..Atom::default() },
-            Some(structural::JsonType::String) => scalar(self.text()),
-            Some(structural::JsonType::Integer | structural::JsonType::Number) => scalar(Scalar::Numeric),
-            Some(structural::JsonType::Boolean) => scalar(Scalar::Boolean),
+            Some(json_type::JsonType::Object) => Atom::map(self.map()),
+            Some(json_type::JsonType::Array) => Atom { list: Some(self.list()), ..Atom::default() },
+            Some(json_type::JsonType::String) => scalar(self.text()),
+            Some(json_type::JsonType::Integer | json_type::JsonType::Number) => scalar(Scalar::Numeric),
+            Some(json_type::JsonType::Boolean) => scalar(Scalar::Boolean),
         }
     }
 
