@@ -51,7 +51,7 @@ use crate::restore::RestoreCommand;
 use crate::status::Status;
 use crate::tree::Tree;
 
-/// Looks at a Hanse federation (regions, daemons, leaders, the workspace tree), backs it up, and lets people into workspaces.
+/// Manages a Hanse federation: its regions, daemons and backups; its workspaces, grants, APIs and mounted clusters.
 #[derive(Debug, Parser)]
 #[command(name = "hanse", version = hanse_usage::VERSION, max_term_width = 100, after_help = EXAMPLES, arg_required_else_help = true)]
 struct Arguments {
