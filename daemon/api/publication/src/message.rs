@@ -20,14 +20,32 @@ pub(crate) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 #[serde(rename_all = "snake_case")]
 pub enum PublicationRequest {
     /// Requests the authorization objects of one logical cluster, unless it is still at the known revision.
-    Cluster { cluster: ClusterId, known: Option<Revision> },
+    Cluster {
+        /// The id of the logical cluster.
+        cluster: ClusterId,
+        /// The revision of the objects that the sender has cached.
+        known: Option<Revision>,
+    },
     /// Requests a page of all publications, after a resource, a logical cluster and a name.
-    List { after: Option<(String, ClusterId, String)> },
+    List {
+        /// The last item of the previous page; `None` for the first page.
+        after: Option<(String, ClusterId, String)>,
+    },
     /// Requests the changes after a revision. Waits at most `wait_ms` for the first change.
-    Changes { after: Revision, wait_ms: u64 },
+    Changes {
+        /// The cursor of the sender's copy.
+        after: Revision,
+        /// The time that the response may wait for a change.
+        wait_ms: u64,
+    },
     /// Requests the revision of the last change, as a page without items. Waits at most `wait_ms` while it equals
     /// `known`. Older versions respond with 400.
-    Head { known: Revision, wait_ms: u64 },
+    Head {
+        /// The revision of the last response.
+        known: Revision,
+        /// The time that the response may wait for a change.
+        wait_ms: u64,
+    },
 }
 
 /// The response to a [`PublicationRequest`].

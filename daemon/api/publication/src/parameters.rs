@@ -29,7 +29,12 @@ pub const FIELD: &str = "parameters";
 #[serde(rename_all = "snake_case")]
 pub enum Parameters {
     /// Each object is a JSON text, so that a deep one does not make the page too deep to be read.
-    Selected { namespaced: bool, objects: Vec<String> },
+    Selected {
+        /// Whether the kind of the parameters is namespaced.
+        namespaced: bool,
+        /// The objects that `paramRef` selects.
+        objects: Vec<String>,
+    },
     /// The reason why they are not published.
     Withheld(String),
 }
