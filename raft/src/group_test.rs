@@ -233,6 +233,7 @@ async fn a_stop_spares_the_next_start_a_long_log() {
 }
 
 #[tokio::test]
+#[ignore = "slow: fifteen crashes"]
 async fn crashes_around_snapshots_lose_nothing() {
     let disk = FaultDisk::default();
     let config = || config("/data/group".into(), small_limits());

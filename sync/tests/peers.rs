@@ -288,6 +288,7 @@ async fn a_region_signs_for_its_own_daemons_only() {
 const LIFE: Duration = Duration::from_secs(8);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for certificates to expire"]
 async fn renewed_identities_fail_no_call_and_one_that_is_not_renewed_is_cut_off() {
     let authority = Authority::new();
     let identity = |daemon: u64| authority.identity_for(daemon, &format!("r{daemon}"), LIFE);

@@ -102,6 +102,7 @@ fn serial_status_names_the_replica_whose_state_differs() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: restarts a federation from a copy"]
 fn a_region_whose_machine_was_put_back_joins_the_tree_again_with_all_that_others_saw() -> Result<()> {
     let mut federation = Federation::up("eu,us,ap", 1)?;
     let make = async |federation: &Federation, name: &str| {

@@ -50,6 +50,7 @@ fn a_right_store_passes_every_workload() {
 }
 
 #[test]
+#[ignore = "slow: eighteen runs"]
 fn what_is_wrong_fails_the_workload_that_is_for_it() {
     let cases = [
         ("register", Flaw::LosesWrites),

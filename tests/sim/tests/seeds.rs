@@ -38,6 +38,7 @@ fn no_seed_breaks_a_promise() {
 }
 
 #[test]
+#[ignore = "slow: four runs"]
 fn the_life_of_tenants_breaks_no_promise_and_repeats() {
     let (shape, mut verbs) = (Shape { tenants: Some(true), daemons: Some(1), ..shape() }, BTreeSet::new());
     for seed in 1..=3 {

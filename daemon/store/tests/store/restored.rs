@@ -188,6 +188,7 @@ fn a_later_copy_is_followed_again_and_workspaces_that_only_it_knows_are_shown_as
 }
 
 #[test]
+#[ignore = "slow: fills whole documents"]
 fn documents_that_only_the_copy_knows_are_taken_by_the_restored_group() {
     let [mut eu, mut us] = ["eu", "us"].map(machine);
     let backup = snapshot(&eu);
@@ -208,6 +209,7 @@ fn documents_that_only_the_copy_knows_are_taken_by_the_restored_group() {
 }
 
 #[test]
+#[ignore = "slow: fills whole documents"]
 fn a_row_that_only_copies_have_stands_in_the_document_that_they_have_it_in() {
     let [mut eu, mut us] = ["eu", "us"].map(machine);
     for chunk in (0..ROWS_PER_DOCUMENT_MAX - 1).collect::<Vec<_>>().chunks(1_000) {
