@@ -107,6 +107,7 @@ const FLOORS: &[(&str, &[&str])] = &[
         &[
             "listener",
             "api",
+            "config",
             "access_log",
             "pages",
             "fairness",

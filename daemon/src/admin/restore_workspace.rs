@@ -348,7 +348,8 @@ mod tests {
     use hanse_api_http::federation::{
         Federation, ForwardError, ForwardedRequest, ForwardedResponse, NameReservation, RegionView,
     };
-    use hanse_api_server::api::{Api, ApiConfig};
+    use hanse_api_server::api::Api;
+    use hanse_api_server::config::ApiConfig;
     use hanse_backup::head::{Head, Subject};
     use hanse_backup::writer::Writer;
     use hanse_base::clock::{Clock, SystemClock};

@@ -46,6 +46,7 @@ mod apply;
 pub mod backup;
 pub mod deletion;
 pub mod growth;
+mod invariants;
 mod ownership;
 mod projection;
 pub mod restored;

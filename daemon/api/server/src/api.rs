@@ -19,7 +19,8 @@ use tokio::sync::watch;
 use crate::access_log::{self, CompletedRequest, LineLimit, RequestInfo};
 use crate::audit::Audit;
 use crate::audit::record::{Arrival, Record, Source};
-use crate::fairness::{Class, Fairness, Shares};
+use crate::config::ApiConfig;
+use crate::fairness::{Class, Fairness};
 use crate::health::Check;
 use crate::host_name;
 use crate::internal;
@@ -37,13 +38,12 @@ use hanse_api_authz::policies::RbacCache;
 use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_context::metrics::{Metrics, Origin, RequestLabels};
 use hanse_api_context::services::{ConcurrencyPermit, Services};
-use hanse_api_egress::Egress;
 use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::{all_headers, received_headers};
 use hanse_api_http::federation::{ClientCredentials, Federation, ForwardedRequest, ForwardedResponse, Purpose};
 use hanse_api_http::headers::AUDIT_ID;
-use hanse_api_http::limits::{REQUEST_TIMEOUT, REQUESTS_RESERVED, TARGET_BYTES_MAX, WorkspaceLimits};
+use hanse_api_http::limits::{REQUEST_TIMEOUT, REQUESTS_RESERVED, TARGET_BYTES_MAX};
 use hanse_api_http::request::Probe;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;
@@ -59,29 +59,6 @@ use hanse_api_workspace::arrival;
 /// Marks a request whose connection is one of those reserved for health probes and administrators.
 #[derive(Clone, Copy)]
 pub(super) struct ReservedConnection;
-
-/// The configuration of the API server.
-pub struct ApiConfig {
-    /// Scheme, host and port that clients of this region use, without a slash at the end.
-    pub url: String,
-    /// The CA certificates with which clients verify this API, in PEM, for the ConfigMap `kube-root-ca.crt` of each
-    /// namespace; empty if unknown.
-    pub root_ca: String,
-    /// The commit of the program and its time, for `/version`.
-    pub commit: (&'static str, &'static str),
-    /// Each workspace has the host name `<id>.<domain>`.
-    pub domain: Option<String>,
-    /// The operator's limits for workspaces.
-    pub workspaces: WorkspaceLimits,
-    /// The client for outgoing webhook calls.
-    pub egress: Arc<dyn Egress>,
-    /// Authenticates clients.
-    pub authenticator: Authenticator,
-    /// The limits for each workspace and user.
-    pub fairness: Shares,
-    /// The daemon's health checks, in addition to the server's own.
-    pub checks: Vec<Check>,
-}
 
 /// The API server of one daemon.
 pub struct Api {

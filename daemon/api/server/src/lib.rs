@@ -32,6 +32,7 @@
 pub mod access_log;
 mod activity;
 pub mod api;
+pub mod config;
 pub mod fairness;
 pub mod health;
 mod host_name;

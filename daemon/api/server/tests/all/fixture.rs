@@ -19,7 +19,8 @@ use hanse_api_http::federation::{
 };
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_http::request_body::RequestBody;
-use hanse_api_server::api::{Api, ApiConfig};
+use hanse_api_server::api::Api;
+use hanse_api_server::config::ApiConfig;
 use hanse_api_workspace::content::root_objects;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};
