@@ -218,7 +218,8 @@ async fn instances(client: &Client) -> Result<Vec<Case>> {
 }
 
 async fn story(federation: &Federation) -> Result<()> {
-    let client = federation.client("eu-1")?;
+    // Without optimization and on a busy machine, the costliest request takes more than 30 s.
+    let client = federation.client("eu-1")?.with_timeout(std::time::Duration::from_secs(120));
     client.post(CONFIGMAPS, &configmap("victim", "1")).await?.ok()?;
     let mut cases = bodies();
     cases.extend(patches());

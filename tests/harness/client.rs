@@ -33,6 +33,7 @@ pub struct Client {
     access: Access,
     tls: TlsConnector,
     connection: Mutex<Option<http2::SendRequest<Full<Bytes>>>>,
+    timeout: Duration,
 }
 
 /// A whole answer.
@@ -89,7 +90,18 @@ impl Client {
             .with_root_certificates(roots)
             .with_no_client_auth();
         config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Self { access, tls: TlsConnector::from(Arc::new(config)), connection: Mutex::new(None) })
+        Ok(Self {
+            access,
+            tls: TlsConnector::from(Arc::new(config)),
+            connection: Mutex::new(None),
+            timeout: Duration::from_secs(30),
+        })
+    }
+
+    /// This client with another timeout for a whole request than 30 seconds.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// A client that shows a certificate. Certificate and key are PEM.
@@ -159,7 +171,7 @@ impl Client {
         Ok(sender.send_request(request.body(Full::new(body))?).await?)
     }
 
-    /// Sends one request and reads the whole answer; gives up after two minutes.
+    /// Sends one request and reads the whole answer, within the timeout.
     ///
     /// # Errors
     /// No connection, it broke, or no answer in time.
@@ -169,7 +181,9 @@ impl Client {
             let (head, body) = answer.into_parts();
             Ok(Answer { status: head.status, headers: head.headers, body: body.collect().await?.to_bytes() })
         };
-        tokio::time::timeout(Duration::from_secs(120), whole).await.context("no answer within 120 s")?
+        tokio::time::timeout(self.timeout, whole)
+            .await
+            .with_context(|| format!("no answer within {:?}", self.timeout))?
     }
 
     /// GET.
