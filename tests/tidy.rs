@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use hanse_tests::binary::project;
 
-/// Which rooms of ours a room may use. A new arrow is a design change.
+/// The crates of the project that each crate may use. A new arrow is a design change.
 const ARROWS: &[(&str, &[&str])] = &[
     ("hanse-base", &[]),
     ("hanse-metrics", &[]),
@@ -93,8 +93,8 @@ const API_GROUND: &[&str] = &[
     "hanse-trust",
     "hanse-tunnel",
 ];
-/// The floors of a large room, from the top: folders, and files that stand beside them. Each uses only those below it.
-const FLOORS: &[(&str, &[&str])] = &[
+/// The layers of a large crate, from the top: folders, and files that stand beside them. Each uses only those below it.
+const FOLDER_LAYERS: &[(&str, &[&str])] = &[
     (
         "daemon/src",
         &[
@@ -125,7 +125,7 @@ const FLOORS: &[(&str, &[&str])] = &[
     ),
 ];
 /// Modules that belong to no layer: entry points, and those that only tests use.
-const BESIDE_FLOORS: &[&str] = &["lib", "main", "fuzzing", "testing"];
+const BESIDE_LAYERS: &[&str] = &["lib", "main", "fuzzing", "testing"];
 /// Lines of code in a file, tests not counted.
 const FILE_LINES_MAX: usize = 600;
 const BASE_LINES_MAX: usize = 600;
@@ -149,7 +149,7 @@ fn lines_of_code(text: &str) -> usize {
 }
 
 #[test]
-fn arrows_between_rooms_are_those_of_the_plan() -> Result<()> {
+fn arrows_between_crates_are_those_of_the_plan() -> Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .current_dir(project())
@@ -157,7 +157,7 @@ fn arrows_between_rooms_are_those_of_the_plan() -> Result<()> {
         .output()?;
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
     let mut plan: BTreeMap<&str, BTreeSet<&str>> =
-        ARROWS.iter().map(|(room, uses)| (*room, uses.iter().copied().collect())).collect();
+        ARROWS.iter().map(|(name, uses)| (*name, uses.iter().copied().collect())).collect();
     plan.values_mut().filter(|uses| uses.contains(API)).for_each(|uses| uses.extend(API_LAYERS));
     for (index, layer) in API_LAYERS.iter().enumerate() {
         plan.insert(layer, API_LAYERS[index + 1..].iter().chain(API_GROUND).copied().collect());
@@ -183,21 +183,21 @@ fn used(text: &str) -> BTreeSet<String> {
 
 #[test]
 fn folders_use_only_those_below_them() -> Result<()> {
-    for (room, floors) in FLOORS {
-        let (root, mut found) = (project().join(room), Vec::new());
+    for (folder, layers) in FOLDER_LAYERS {
+        let (root, mut found) = (project().join(folder), Vec::new());
         sources(&root, &mut found)?;
-        ensure!(!found.is_empty(), "{room} is not there");
-        let floor = |name: &str| floors.iter().position(|floor| *floor == name);
+        ensure!(!found.is_empty(), "{folder} is not there");
+        let layer = |name: &str| layers.iter().position(|layer| *layer == name);
         for path in found {
             let inside = path.strip_prefix(&root)?.with_extension("");
             let name = inside.iter().next().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-            if BESIDE_FLOORS.contains(&&*name) || path.to_string_lossy().ends_with("_test.rs") {
+            if BESIDE_LAYERS.contains(&&*name) || path.to_string_lossy().ends_with("_test.rs") {
                 continue;
             }
-            let own = floor(&name).with_context(|| format!("{room}/{name} is on no floor"))?;
+            let own = layer(&name).with_context(|| format!("{folder}/{name} is on no layer"))?;
             for other in used(&fs::read_to_string(&path)?) {
                 let below =
-                    floor(&other).with_context(|| format!("{}: crate::{other} is on no floor", path.display()))?;
+                    layer(&other).with_context(|| format!("{}: crate::{other} is on no layer", path.display()))?;
                 ensure!(below >= own, "{} must not use {other}, which is above it", path.display());
             }
         }

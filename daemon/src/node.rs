@@ -273,7 +273,7 @@ fn show(sources: Sources, api: &Arc<Api>, overview: &Overview) {
     let sources = Arc::new(sources);
     sources.api.get_or_init(|| Arc::downgrade(api));
     overview.attach(Arc::clone(&sources));
-    api.surround(Box::new(move |out| sources.write(out)));
+    api.add_metrics(Box::new(move |out| sources.write(out)));
 }
 
 /// Builds the handler for backups of the local group and restores into it.

@@ -73,7 +73,7 @@ pub struct Api {
     /// A heartbeat of the listener's loop.
     pulse: Pulse,
     /// Writes the metrics of the rest of the daemon.
-    surroundings: OnceLock<MetricsWriter>,
+    daemon_metrics: OnceLock<MetricsWriter>,
     /// The liveness checks.
     live: Vec<Check>,
     /// The readiness checks: the daemon's, and that the server is not stopping.
@@ -132,7 +132,7 @@ impl Api {
             audit: OnceLock::new(),
             fairness: Fairness::new(config.fairness),
             pulse: Pulse::default(),
-            surroundings: OnceLock::new(),
+            daemon_metrics: OnceLock::new(),
             live: vec![Check::ping()],
             ready,
         })
@@ -516,8 +516,8 @@ impl Api {
     }
 
     /// Adds the metrics of the rest of the daemon to `/metrics`. Only the first call has an effect.
-    pub fn surround(&self, surroundings: MetricsWriter) {
-        self.surroundings.get_or_init(|| surroundings);
+    pub fn add_metrics(&self, writer: MetricsWriter) {
+        self.daemon_metrics.get_or_init(|| writer);
     }
 
     /// Enables the audit log. Call it before serving; only the first call has an effect.
@@ -543,8 +543,8 @@ impl Api {
         }
         self.fairness.write_metrics(&mut out);
         hanse_api_mount::write_metrics(&mut out, &self.services.tunnels, &self.services.concurrency);
-        if let Some(surroundings) = self.surroundings.get() {
-            surroundings(&mut out);
+        if let Some(writer) = self.daemon_metrics.get() {
+            writer(&mut out);
         }
         out.into_text()
     }
