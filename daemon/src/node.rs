@@ -196,7 +196,13 @@ impl Node {
         };
         peers.spawn_boxed(Arc::new(server).run(incoming, stops.peers.clone()));
         peers.spawn_boxed(watch_leadership(self.group.clone(), config.daemon, leads, stops.peers.clone()));
-        self.start_reconcilers(&mut work, &led, &stops.work);
+        let runner = Runner {
+            hub: Arc::clone(home.hub()),
+            leadership: led.clone(),
+            stop: stops.work.clone(),
+            metrics: Arc::clone(&self.runner_metrics),
+        };
+        self.start_reconcilers(&mut work, &runner);
         let reconciler =
             MembershipReconciler { config: Arc::clone(&config), group: self.group.clone(), home: Arc::clone(&home) };
         work.spawn_boxed(reconciler.run(led.clone(), stops.work.clone()));
@@ -206,8 +212,8 @@ impl Node {
             forwarding: self.forwarding.clone(),
             clock: Arc::clone(&self.clock),
         };
-        work.spawn_boxed(raiser.run(led.clone(), stops.work.clone()));
-        let follower = TreePuller {
+        work.spawn_boxed(raiser.run(runner.clone()));
+        let puller = TreePuller {
             home,
             forwarding: self.forwarding.clone(),
             clock: Arc::clone(&self.clock),
@@ -216,23 +222,12 @@ impl Node {
             region: config.region.clone(),
             founder: config.founder.clone(),
         };
-        work.spawn_boxed(follower.run(led, stops.work.clone()));
+        work.spawn_boxed(puller.run(runner));
         Tasks { work, peers }
     }
 
     /// Starts the leader's work on objects. Each reconciler has a task of its own, so a long step delays no other.
-    fn start_reconcilers(
-        &self,
-        work: &mut JoinSet<()>,
-        leadership: &watch::Receiver<bool>,
-        stop: &watch::Receiver<bool>,
-    ) {
-        let runner = Runner {
-            hub: Arc::clone(self.home.hub()),
-            leadership: leadership.clone(),
-            stop: stop.clone(),
-            metrics: Arc::clone(&self.runner_metrics),
-        };
+    fn start_reconcilers(&self, work: &mut JoinSet<()>, runner: &Runner) {
         let bootstrap = Arc::new(Bootstrap {
             issuer: self.api.authenticator().issuer().cloned(),
             config: Arc::clone(&self.config),
@@ -263,8 +258,8 @@ impl Node {
             clock: Arc::clone(&self.clock),
             limits: self.config.workspaces,
         };
-        work.spawn_boxed(publications.clone().watch(Arc::clone(self.api.lags()), stop.clone()));
-        work.spawn_boxed(publications.follow(runner));
+        work.spawn_boxed(publications.clone().watch(Arc::clone(self.api.lags()), runner.stop.clone()));
+        work.spawn_boxed(publications.follow(runner.clone()));
     }
 }
 

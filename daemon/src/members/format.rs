@@ -9,12 +9,13 @@ use futures_util::future::join_all;
 use hanse_base::clock::Clock;
 use hanse_base::id::DaemonId;
 use hanse_base::mutant::Mutant;
+use hanse_runner::runner::Runner;
 use hanse_store::format;
 use hanse_store::home::{Home, HomeError};
 use hanse_store::txn::{Operation, Txn};
 use hanse_sync::stream_kind::StreamKind;
 use serde_json::Value;
-use tokio::sync::watch;
+
 use tokio::time::sleep;
 
 use crate::config::Config;
@@ -44,21 +45,19 @@ pub(crate) struct FormatRaiser {
 }
 
 impl FormatRaiser {
-    /// Runs while this daemon leads, until the group writes the newest format that this program knows or `stop` is set.
-    pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
+    /// Runs while this daemon leads, until the group writes the newest format that this program knows.
+    pub(crate) async fn run(self, runner: Runner) {
+        runner.while_leading(|| self.term()).await;
+    }
+
+    async fn term(&self) {
         let mut pause = FIRST_PAUSE;
         while self.home.read_local().format() < self.config.reads_format {
-            tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => return,
-                led = leads.wait_for(|leads| *leads) => if led.is_err() { return },
-            }
             if let Err(error) = self.raise().await {
                 tracing::debug!(%error, "the group's format is not raised yet");
             }
-            tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => return,
-                () = sleep(pause) => pause = LOOK_EVERY.min(pause * 2),
-            }
+            sleep(pause).await;
+            pause = LOOK_EVERY.min(pause * 2);
         }
     }
 

@@ -28,6 +28,7 @@ use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_base::mutant::Mutant;
 use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
+use hanse_runner::runner::Runner;
 use hanse_store::home::Home;
 use hanse_store::restored::Learned;
 use hanse_store::state::State;
@@ -40,7 +41,7 @@ use hanse_sync::stream_kind::StreamKind;
 use hanse_tree::batch::{ChangeLog, NewChange};
 use hanse_tree::document::DocumentId;
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
-use tokio::sync::watch;
+
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
@@ -126,30 +127,26 @@ impl Contacts {
     }
 }
 
+/// Clears the contacts at the end of a term: only a leader has any.
+struct TermContacts(Contacts);
+
+impl Drop for TermContacts {
+    fn drop(&mut self) {
+        self.0.clear();
+    }
+}
+
 impl TreePuller {
-    /// Pulls from all other groups, as they join and leave, whenever this daemon leads its own. Runs until `stop` is
-    /// set.
-    pub(crate) async fn run(self, mut leads: watch::Receiver<bool>, mut stop: watch::Receiver<bool>) {
-        let follower = Arc::new(self);
-        loop {
-            tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => return,
-                led = leads.wait_for(|leads| *leads) => if led.is_err() { return },
-            }
-            let mut sessions = JoinSet::new();
-            tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => {}
-                // A dropped sender means that the group has stopped.
-                _ = leads.wait_for(|leads| !*leads) => {}
-                () = Arc::clone(&follower).follow_all(&mut sessions) => {}
-            }
-            sessions.shutdown().await;
-            follower.contacts.clear();
-        }
+    /// Pulls from all other groups, as they join and leave, whenever this daemon leads its own.
+    pub(crate) async fn run(self, runner: Runner) {
+        let puller = Arc::new(self);
+        runner.while_leading(|| Arc::clone(&puller).follow_all()).await;
     }
 
-    /// Keeps one task for each other group in the directory. Never returns.
-    async fn follow_all(self: Arc<Self>, sessions: &mut JoinSet<()>) {
+    /// Keeps one task for each other group in the directory, until the future is dropped.
+    async fn follow_all(self: Arc<Self>) {
+        let _contacts = TermContacts(self.contacts.clone());
+        let mut sessions = JoinSet::new();
         let mut changes = self.forwarding.directories().changes();
         let mut followed: BTreeMap<GroupId, AbortHandle> = BTreeMap::new();
         loop {
