@@ -205,7 +205,7 @@ impl Node {
         self.start_reconcilers(&mut work, &runner);
         let reconciler =
             MembershipReconciler { config: Arc::clone(&config), group: self.group.clone(), home: Arc::clone(&home) };
-        work.spawn_boxed(reconciler.run(led.clone(), stops.work.clone()));
+        work.spawn_boxed(reconciler.run(led, stops.work.clone()));
         let raiser = FormatRaiser {
             config: Arc::clone(&config),
             home: Arc::clone(&home),
