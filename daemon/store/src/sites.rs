@@ -1,0 +1,92 @@
+//! The sites at which a region's daemons stand, and what the region therefore survives.
+//!
+//! A *site* is a place that can be lost as a whole. A *standby* is a daemon at another site than a majority of the
+//! voters. A daemon that names no site stands at the site with its region's name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hanse_base::id::DaemonId;
+use serde::{Deserialize, Serialize};
+
+use crate::key::Key;
+use crate::record;
+use crate::state::State;
+
+/// The sites of one region's daemons, as its group [records](crate::record) them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sites {
+    /// The site of each daemon that has named one.
+    pub daemons: BTreeMap<DaemonId, String>,
+    /// The site whose voters lead while they can.
+    pub preferred: Option<String>,
+}
+
+impl Sites {
+    /// The key of the record.
+    #[must_use]
+    pub fn key() -> Key {
+        record::key("sites", "own")
+    }
+
+    /// The sites of the group's own region.
+    #[must_use]
+    pub fn of(state: &State) -> Self {
+        state.get(&Self::key()).and_then(|object| record::decode(object)).unwrap_or_default()
+    }
+
+    /// The site of a daemon of `region`.
+    #[must_use]
+    pub fn site<'a>(&'a self, daemon: DaemonId, region: &'a str) -> &'a str {
+        self.daemons.get(&daemon).map_or(region, String::as_str)
+    }
+}
+
+/// What happens to a region when its most important site is lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Survival {
+    /// All daemons stand at one site: only a backup brings the region back.
+    Zone,
+    /// One site has at least half of the voters, and another has a daemon that can take over.
+    Standby,
+    /// No site has half of the voters: writing goes on.
+    Region,
+}
+
+impl Survival {
+    /// Derives it from the site of each voter and of each learner.
+    #[must_use]
+    pub fn of(voters: &[&str], learners: &[&str]) -> Self {
+        let has_half = |site: &&str| 2 * voters.iter().filter(|other| *other == site).count() >= voters.len();
+        if !voters.is_empty() && !voters.iter().any(has_half) {
+            Self::Region
+        } else if voters.iter().chain(learners).collect::<BTreeSet<_>>().len() > 1 {
+            Self::Standby
+        } else {
+            Self::Zone
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Survival;
+
+    #[test]
+    fn a_region_survives_only_if_no_site_has_half_of_its_voters() {
+        for (voters, learners, survival) in [
+            (&[][..], &[][..], Survival::Zone),
+            (&["eu"], &[], Survival::Zone),
+            (&["eu", "eu", "eu"], &["eu"], Survival::Zone),
+            (&["eu"], &["us"], Survival::Standby),
+            (&["eu", "us"], &["ap"], Survival::Standby),
+            (&["eu", "eu", "us"], &[], Survival::Standby),
+            (&["eu", "eu", "us", "ap"], &[], Survival::Standby),
+            (&["eu", "us", "ap"], &[], Survival::Region),
+            (&["eu", "eu", "us", "us", "ap"], &[], Survival::Region),
+        ] {
+            assert_eq!(Survival::of(voters, learners), survival, "{voters:?} and {learners:?}");
+        }
+    }
+}
