@@ -10,7 +10,7 @@ use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 
 /// openraft's runtime. Its randomness is seeded from the group's `Random` when the engine starts.
-pub(crate) type Runtime = openraft_rt::SeededTokio;
+pub(crate) type Runtime = crate::pace::PacedRuntime;
 
 /// openraft's parameters: standard Raft (one leader for each term), entries that hold many commands.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -24,6 +24,7 @@ use tokio::task::JoinSet;
 
 use crate::config::GroupConfig;
 use crate::consensus::{Entry, Kind, LogId, Membership, Payload, Runtime, log_id};
+use crate::distance;
 use crate::error::{Failure, ProposeError, ReadError, StartError};
 use crate::frame::Request;
 use crate::log::{Log, lock};
@@ -93,12 +94,13 @@ impl Group {
             append_wait: Duration::from_millis(config.election_ms_max.saturating_mul(3)).max(APPEND_WAIT_MIN),
             snapshot_idle: config.limits.snapshot_idle,
             held: Arc::default(),
+            distances: Arc::default(),
         };
         let storage = Storage { log: log.clone(), message_bytes_max: config.limits.message_bytes_max };
         let engine = engine_config(&config)?;
         // The engine's random choices, such as election timeouts, derive from one seed that this crate supplies.
         let starting = Raft::new(config.daemon, Arc::new(engine), links.clone(), storage, state);
-        let raft = Runtime::scope(seams.random.number(), starting).await;
+        let raft = Runtime::scope(seams.random.number(), links.distances.pace.clone(), starting).await;
         let raft = raft.map_err(|error| StartError::State(error.to_string()))?;
         let replica = Arc::new(Replica {
             forwards: Semaphore::new(config.limits.forwards_in_flight_max),
@@ -225,6 +227,7 @@ impl Group {
                 is_led,
                 term: Term(metrics.current_term),
                 last_log: index(extent.last),
+                last_log_term: extent.last.map(|id| Term(id.leader_id.term)),
                 committed: index(metrics.local_committed),
                 applied: index(published),
                 snapshot: snapshot.as_ref().and_then(|current| index(current.meta.last_log_id)),
@@ -232,7 +235,8 @@ impl Group {
                 voters: membership.voter_ids().collect(),
                 voter_sets: membership.get_joint_config().clone(),
                 learners: membership.non_write_voter_ids().collect(),
-                followers: followers(metrics, extent.last, &replica.config),
+                followers: followers(metrics, extent.last, replica),
+                heartbeat: replica.paced(replica.config.heartbeat_ms),
                 log_bytes: extent.disk_bytes,
                 disk: *replica.disk.borrow(),
                 log_waiting_bytes: replica.log.waiting_bytes() as u64,
@@ -413,6 +417,7 @@ impl Inner {
         tasks.spawn(maintenance::follow(replica.clone()));
         tasks.spawn(maintenance::watch_leader(replica.clone()));
         tasks.spawn(disk_watch::run(replica.clone()));
+        tasks.spawn(distance::run(replica.clone()));
         Self { replica, proposals, reads, tasks: std::sync::Mutex::new(Some(tasks)), machine_dropped }
     }
 }
@@ -530,13 +535,15 @@ fn role(state: ServerState) -> Role {
 fn followers(
     metrics: &RaftMetrics<Kind>,
     last: Option<LogId>,
-    config: &GroupConfig,
+    replica: &Replica,
 ) -> BTreeMap<DaemonId, FollowerStatus> {
-    let (here, live_max) = (config.daemon, Duration::from_millis(2 * config.election_ms_max));
+    let (here, live_max) = (replica.config.daemon, replica.paced(2 * replica.config.election_ms_max));
     let followers = metrics.replication.iter().flatten().filter(|(daemon, _)| **daemon != here);
     let heard = |daemon: &DaemonId| metrics.heartbeat.as_ref()?.get(daemon).copied().flatten();
     let status = |daemon: &DaemonId, matched: Option<LogId>| {
         let heard = heard(daemon).map(|heard| heard.elapsed());
+        // `heard` counts from the request, and the next one waits for its response.
+        let live_max = live_max + 2 * replica.links.distances.round_trip(*daemon).unwrap_or_default();
         FollowerStatus {
             matched: matched.map(|id| LogIndex(id.index)),
             lag: last.next_index().saturating_sub(matched.next_index()),

@@ -24,7 +24,7 @@
 //! - crash recovery: `recover`;
 //! - the state machine and its snapshots: `state`, `snapshots`, `snapshot_file`;
 //! - between daemons: `frame`, `network`, `serve`;
-//! - background tasks: `maintenance`, `disk_watch`;
+//! - background tasks: `maintenance`, `disk_watch`; timing: `distance`, `pace`;
 //! - membership changes: `membership`; metrics: `measure`.
 
 pub mod config;
@@ -40,6 +40,7 @@ pub mod status;
 mod codec;
 mod consensus;
 mod disk_watch;
+mod distance;
 mod encoding;
 mod fetch;
 mod frame;
@@ -47,6 +48,7 @@ mod log;
 mod maintenance;
 mod membership;
 mod network;
+mod pace;
 mod read;
 mod record;
 mod recover;

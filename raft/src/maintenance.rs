@@ -160,7 +160,7 @@ pub(crate) async fn watch_leader(replica: Arc<Replica>) {
         if matches!(response, Err(NetError::Unreachable { .. })) {
             // Jitter, so that the followers do not split the vote. The pre-vote has no effect while the leader's lease
             // holds, here or at a majority.
-            let apart = Duration::from_millis(replica.random.number() % replica.config.heartbeat_ms.max(1));
+            let apart = replica.paced(replica.random.number() % replica.config.heartbeat_ms.max(1));
             tokio::time::sleep(apart).await;
             drop(replica.raft.trigger().elect(true).await);
         }

@@ -48,7 +48,7 @@ impl Group {
     /// [`MembershipError`]: this replica is not the leader, or `to` is not another voter. [`MembershipError::Unknown`]
     /// when no other daemon took over in time.
     pub async fn transfer_leader(&self, to: DaemonId) -> Result<DaemonId, MembershipError> {
-        let wait = Duration::from_millis(2 * self.replica().config.election_ms_max).max(TRANSFER_WAIT_MIN);
+        let wait = self.replica().paced(2 * self.replica().config.election_ms_max).max(TRANSFER_WAIT_MIN);
         self.transfer(to, wait).await
     }
 
@@ -91,7 +91,7 @@ impl Group {
         });
         let Some(best) = best else { return };
         // A stopping replica waits only briefly: the others can elect a leader without it.
-        let wait = Duration::from_millis(replica.config.election_ms_max);
+        let wait = replica.paced(replica.config.election_ms_max);
         if let Err(error) = self.transfer(best, wait).await {
             tracing::info!(%error, "leadership was not handed over");
         }

@@ -17,6 +17,7 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2, Snapshot};
 use tokio::sync::watch;
 
 use crate::consensus::{CommittedLeaderId, Kind, LogId, Membership, Vote};
+use crate::distance::Distances;
 use crate::frame::{Address, Appended, Refusal, Request, Response, UploadHead};
 use crate::log::lock;
 use crate::snapshot_file::FileReader;
@@ -36,6 +37,8 @@ pub(crate) struct Links {
     pub(crate) snapshot_idle: Duration,
     /// The entries that followers have acknowledged as durable while this replica led.
     pub(crate) held: Arc<Acknowledgements>,
+    /// The round trips to the other members.
+    pub(crate) distances: Arc<Distances>,
 }
 
 /// The last entry that each follower has acknowledged, with the term in which this replica led at the time. Within that
@@ -63,10 +66,15 @@ impl Links {
         Address { group: self.group.clone(), target }
     }
 
-    /// Sends a request and waits for its response.
+    /// `wait`, and the time that a request to the daemon spends on the way, with room for one retransmission.
+    fn timeout(&self, to: DaemonId, wait: Duration) -> Duration {
+        wait + 2 * self.distances.round_trip(to).unwrap_or_default()
+    }
+
+    /// Sends a request and waits for its response. The daemon may take `wait` to handle it.
     pub(crate) async fn ask(&self, to: DaemonId, request: &Request, wait: Duration) -> Result<Response, NetError> {
         let frame = request.encode(&self.address(to));
-        let response = self.net.call(to, frame, wait).await?;
+        let response = self.net.call(to, frame, self.timeout(to, wait)).await?;
         let response = Response::decode(response);
         if let Ok(Response::Refused(Refusal::Group, name)) = &response {
             self.spoke_of(GroupId::new(name.as_str()).ok());
@@ -102,7 +110,9 @@ pub(crate) struct Peer {
 impl Peer {
     async fn ask(&self, request: &Request, kind: RPCTypes, wait: Duration) -> Result<Response, RPCError<Kind>> {
         // The transport enforces the timeout; this one only guards against a transport that does not.
-        let response = tokio::time::timeout(wait * 2, self.links.ask(self.target, request, wait)).await;
+        let response =
+            tokio::time::timeout(self.links.timeout(self.target, wait) * 2, self.links.ask(self.target, request, wait))
+                .await;
         match response {
             Ok(Ok(Response::Refused(refusal, text))) => {
                 Err(Unreachable::from_string(format!("daemon {} refuses: {refusal:?}: {text}", self.target)).into())

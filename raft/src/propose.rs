@@ -2,7 +2,6 @@
 //! them to it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use hanse_base::id::{DaemonId, LogIndex};
@@ -155,7 +154,7 @@ async fn replaced(replica: &Replica, leader: DaemonId) {
     let mut known = replica.leadership.subscribe();
     // An error means that the replica is gone.
     drop(known.wait_for(|known| known.term > term && known.leader.is_some_and(|now| now != leader)).await);
-    tokio::time::sleep(Duration::from_millis(replica.config.heartbeat_ms * 2)).await;
+    tokio::time::sleep(replica.paced(replica.config.heartbeat_ms * 2)).await;
 }
 
 async fn forward(replica: &Replica, leader: DaemonId, commands: &Commands) -> Attempt {

@@ -95,6 +95,11 @@ impl Replica {
         ask(&self.raft.metrics().borrow_watched())
     }
 
+    /// The real length of a configured time.
+    pub(crate) fn paced(&self, configured_ms: u64) -> Duration {
+        self.links.distances.pace.stretch(Duration::from_millis(configured_ms))
+    }
+
     pub(crate) fn route(&self) -> Route {
         let here = self.config.daemon;
         let condition = *self.disk.borrow();
@@ -163,7 +168,7 @@ impl Replica {
     /// last leader until there is another, which never happens without a majority. So a remote leader counts only while
     /// it is in contact, and this replica only while a majority responds to it.
     pub(crate) fn is_led(&self) -> bool {
-        let bound = self.config.silence_bound();
+        let bound = self.links.distances.pace.stretch(self.config.silence_bound());
         let heard = *lock(&self.heard);
         self.with_metrics(|metrics| {
             let answered = metrics.last_quorum_acked.map(|answered| answered.elapsed());

@@ -1,5 +1,6 @@
 //! Three replicas in one process.
 
+mod distance;
 mod reads;
 
 use std::collections::{BTreeMap, BTreeSet};

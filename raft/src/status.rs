@@ -93,6 +93,8 @@ pub struct GroupStatus {
     pub term: Term,
     /// The last entry of its log.
     pub last_log: Option<LogIndex>,
+    /// The term of that entry.
+    pub last_log_term: Option<Term>,
     /// The last entry that it knows to be committed.
     pub committed: Option<LogIndex>,
     /// The last applied entry that is visible to readers.
@@ -109,6 +111,8 @@ pub struct GroupStatus {
     pub learners: BTreeSet<DaemonId>,
     /// The other members, on the leader; empty elsewhere.
     pub followers: BTreeMap<DaemonId, FollowerStatus>,
+    /// The heartbeat interval: the configured one, or the round trip to the farthest voter if that is longer.
+    pub heartbeat: Duration,
     /// Bytes of its log files.
     pub log_bytes: u64,
     /// The condition of the log's disk.

@@ -122,7 +122,7 @@ async fn by_round(replica: &Replica) -> Option<LogIndex> {
 /// The timeout of one attempt. A leader that cannot reach a majority reports that when its lease expires, at the
 /// latest.
 fn round_timeout(replica: &Replica) -> Duration {
-    Duration::from_millis(replica.config.election_ms_max * 2)
+    replica.paced(replica.config.election_ms_max * 2)
 }
 
 /// The time to wait for the witness before asking all voters. If they are faster, the next read uses another witness.

@@ -21,6 +21,8 @@ struct State {
     cut: BTreeSet<(DaemonId, DaemonId)>,
     calls: BTreeMap<(DaemonId, DaemonId), u64>,
     uploads: u64,
+    /// The time that every call takes to arrive.
+    delay: Duration,
     /// Whether leadership transfer requests are dropped; `offers_lost` counts them.
     loses_offers: bool,
     offers_lost: u64,
@@ -65,6 +67,10 @@ impl Hub {
     pub(crate) fn deafen(&self, daemon: DaemonId, others: &[DaemonId]) {
         let others = others.iter().filter(|other| **other != daemon);
         self.0.lock().unwrap().cut.extend(others.map(|other| (*other, daemon)));
+    }
+
+    pub(crate) fn delay(&self, delay: Duration) {
+        self.0.lock().unwrap().delay = delay;
     }
 
     pub(crate) fn calls(&self, from: DaemonId, to: DaemonId) -> u64 {
@@ -136,8 +142,14 @@ impl Net for HubNet {
             if self.hub.loses(&request) {
                 return Err(NetError::NoResponse { daemon: to, why: "it is lost".to_owned() });
             }
-            let request = self.hub.understood(request);
-            let response = tokio::time::timeout(wait, group.receive_call(self.here, request)).await;
+            let (request, delay) = (self.hub.understood(request), self.hub.0.lock().unwrap().delay);
+            let call = async {
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
+                }
+                group.receive_call(self.here, request).await
+            };
+            let response = tokio::time::timeout(wait, call).await;
             if !self.hub.is_there(to) {
                 return Err(NetError::NoResponse { daemon: to, why: "it hung up".to_owned() });
             }

@@ -1,0 +1,35 @@
+//! Tests a group whose members are far apart.
+
+use std::time::Duration;
+
+use tokio::time::{pause, resume, sleep};
+
+use super::{ALL, Trio, command};
+use crate::config::Limits;
+
+/// The configured election timeout is shorter than the two round trips of an election.
+#[tokio::test]
+async fn voters_far_apart_elect_a_leader_and_keep_it() {
+    let mut trio = Trio::start(Limits::default()).await;
+    let first = trio.leader().await;
+    let heartbeat = |trio: &Trio, daemon| trio.group(daemon).status().heartbeat;
+    assert_eq!(heartbeat(&trio, first), Duration::from_millis(50));
+    trio.hub.delay(Duration::from_millis(400));
+    pause();
+    sleep(Duration::from_secs(40)).await;
+    resume();
+    for daemon in ALL {
+        assert!(heartbeat(&trio, daemon) >= Duration::from_millis(400), "{:?}", heartbeat(&trio, daemon));
+    }
+    let leader = trio.leader().await;
+    trio.kill(leader).await;
+    let next = trio.leader().await;
+    let term = trio.group(next).status().term;
+    pause();
+    sleep(Duration::from_secs(20)).await;
+    resume();
+    trio.group(next).propose(command(1)).await.unwrap();
+    assert_eq!(trio.group(next).status().term, term);
+    trio.hub.delay(Duration::ZERO);
+    trio.stop().await;
+}
