@@ -25,6 +25,7 @@ use crate::keys::serving::ServingState;
 use crate::node::{self, Node, Stops, Tasks};
 use crate::process::disk_space::Space;
 use crate::replica::home::GroupHome;
+use crate::replica::notice::Trust;
 
 /// The id and region of one daemon of a federation.
 #[derive(Debug, Clone)]
@@ -97,6 +98,8 @@ pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
         serving: ServingState::default(),
         credentials: Arc::default(),
         space: Space::default(),
+        trust: Trust::Simulated,
+        notice: None,
     });
     // There is no graceful shutdown here: a simulated process ends when its runtime does.
     let (stop, stopped) = watch::channel(false);

@@ -42,14 +42,19 @@ use crate::members::format::FormatRaiser;
 use crate::members::reconciler::MembershipReconciler;
 use crate::peers::directory::Directories;
 use crate::peers::federation_impl::FederationImpl;
+use crate::peers::fence::Fence;
 use crate::peers::forwarding::Forwarding;
+use crate::peers::notice_exchange::{Hold, NoticeExchange};
 use crate::peers::peer_server::{OpenStreams, PeerServer};
 use crate::peers::publications::Publications;
 use crate::peers::tree_exchange::{Contacts, Source, TreePuller};
 use crate::process::disk_space::Space;
 use crate::process::tasks::SpawnBoxed;
 use crate::replica::bootstrap::Bootstrap;
+use crate::replica::held_home::HeldHome;
 use crate::replica::leadership::watch_leadership;
+use crate::replica::lineage;
+use crate::replica::notice::{Notice, Trust};
 
 /// The dependencies of a node.
 pub(crate) struct Dependencies {
@@ -77,6 +82,10 @@ pub(crate) struct Dependencies {
     pub(crate) credentials: CredentialsState,
     /// Free disk space.
     pub(crate) space: Space,
+    /// Checks the notices of other daemons.
+    pub(crate) trust: Trust,
+    /// The notice in the data directory.
+    pub(crate) notice: Option<Notice>,
 }
 
 /// The wired components of a daemon. Nothing runs before [`Node::start`].
@@ -91,6 +100,8 @@ pub(crate) struct Node {
     pub(crate) api: Arc<Api>,
     /// Backup downloads and workspace restores.
     pub(crate) files: Arc<Files>,
+    links: Arc<dyn Transport>,
+    hold: Option<Hold>,
     federation: Arc<dyn Federation>,
     contacts: Contacts,
     admitted: OpenStreams,
@@ -119,7 +130,10 @@ impl Node {
     /// Builds all components.
     pub(crate) fn new(dependencies: Dependencies) -> Self {
         let Dependencies { config, clock, random, group, home, links, authenticator, root_ca, .. } = dependencies;
-        let forwarding = Forwarding::new(links, Arc::clone(&config), Directories::new(&config));
+        let fence = fence(&config, &group, home, &clock, dependencies.trust);
+        fence.load(dependencies.notice);
+        let (home, hold) = held(&fence);
+        let forwarding = Forwarding::new(Arc::clone(&links), Arc::clone(&config), fence);
         let (contacts, admitted) = (Contacts::default(), OpenStreams::default());
         let views = Views {
             group: group.clone(),
@@ -153,7 +167,7 @@ impl Node {
             egress,
             authenticator,
             fairness: config.fairness,
-            checks: checks(&group, &home, &overview),
+            checks: checks(&group, &home, &overview, forwarding.fence()),
         };
         let api = Api::new(api_config, Arc::clone(&federation), Arc::clone(&clock), Arc::clone(&random));
         let files = files(&config, &group, &federation, &api, &clock);
@@ -168,6 +182,8 @@ impl Node {
             overview,
             api,
             files,
+            links,
+            hold,
             federation,
             contacts,
             admitted,
@@ -192,9 +208,11 @@ impl Node {
             source: Arc::new(Source::new(Arc::clone(home.hub()))),
             history: Arc::clone(&self.overview.history),
             questions: Arc::<Overview>::clone(&self.overview),
+            fence: Arc::clone(self.forwarding.fence()),
             admitted: self.admitted.clone(),
         };
         peers.spawn_boxed(Arc::new(server).run(incoming, stops.peers.clone()));
+        self.start_fence(&mut work, stops.work.clone());
         peers.spawn_boxed(watch_leadership(self.group.clone(), config.daemon, leads, stops.peers.clone()));
         let runner = Runner {
             hub: Arc::clone(home.hub()),
@@ -224,6 +242,25 @@ impl Node {
         };
         work.spawn_boxed(puller.run(runner));
         Tasks { work, peers }
+    }
+
+    /// Spreads and commits notices, and closes the API when the region has a later lineage.
+    fn start_fence(&self, work: &mut JoinSet<()>, mut stop: watch::Receiver<bool>) {
+        let (fence, api, hold) = (Arc::clone(self.forwarding.fence()), Arc::clone(&self.api), self.hold);
+        let exchange = NoticeExchange::new(Arc::clone(&fence), Arc::clone(&self.links));
+        if fence.group.successor().is_some() {
+            api.retire();
+        }
+        work.spawn_boxed(async move {
+            let retire = async {
+                lineage::succeeded(&fence.config, &fence.group).await;
+                api.retire();
+            };
+            tokio::select! {
+                _ = stop.wait_for(|stop| *stop) => {}
+                _ = async { tokio::join!(exchange.run(hold), fence.reconcile(), retire) } => {}
+            }
+        });
     }
 
     /// Starts the leader's work on objects. Each reconciler has a task of its own, so a long step delays no other.
@@ -263,6 +300,29 @@ impl Node {
     }
 }
 
+fn fence(config: &Arc<Config>, group: &Group, home: Arc<dyn Home>, clock: &Arc<dyn Clock>, trust: Trust) -> Arc<Fence> {
+    Arc::new(Fence {
+        config: Arc::clone(config),
+        group: group.clone(),
+        home,
+        directories: Directories::new(config),
+        clock: Arc::clone(clock),
+        trust,
+        is_serving: watch::Sender::new(true),
+        restart: watch::Sender::new(None),
+    })
+}
+
+/// The home that all other components use, and the reason why it holds their requests at first.
+fn held(fence: &Fence) -> (Arc<dyn Home>, Option<Hold>) {
+    let (home, hold) = (Arc::clone(&fence.home), Hold::of(fence));
+    if hold.is_none() {
+        return (home, None);
+    }
+    fence.is_serving.send_replace(false);
+    (Arc::new(HeldHome { home, is_serving: fence.is_serving.subscribe() }), hold)
+}
+
 /// Connects `/metrics` and `hanse debug` to their sources.
 fn show(sources: Sources, api: &Arc<Api>, overview: &Overview) {
     let sources = Arc::new(sources);
@@ -292,12 +352,14 @@ fn files(
 
 /// The readiness checks: the daemon is a member, its group has a leader and is bootstrapped, its disk responds, and a
 /// majority has not outvoted its state.
-fn checks(group: &Group, home: &Arc<dyn Home>, overview: &Arc<Overview>) -> Vec<Check> {
+fn checks(group: &Group, home: &Arc<dyn Home>, overview: &Arc<Overview>, fence: &Fence) -> Vec<Check> {
     let (overview, agreement) = (Arc::clone(overview), Arc::clone(&overview.agreement));
     let belongs = move || overview.removed().map_or(Ok(()), Err);
-    let replica = group.clone();
-    let led = move || {
-        if replica.is_led() { Ok(()) } else { Err("the group has no leader that can be reached".to_owned()) }
+    let (replica, is_serving) = (group.clone(), fence.is_serving.subscribe());
+    let led = move || match (*is_serving.borrow(), replica.is_led()) {
+        (true, true) => Ok(()),
+        (false, _) => Err("the daemon waits for the others to confirm its region's lineage".to_owned()),
+        (true, false) => Err("the group has no leader that can be reached".to_owned()),
     };
     let home = Arc::clone(home);
     let founded = move || match home.read_local().region() {

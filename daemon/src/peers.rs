@@ -8,14 +8,17 @@
 //! certificate's private key.
 //!
 //! Reading order: [`directory`], [`peer_access`], [`peer_server`]; [`forwarding`], [`federation_impl`];
-//! [`tree_exchange`], [`tree_history`], [`roster_exchange`]; [`name_messages`], [`name_reservation`].
+//! [`tree_exchange`], [`tree_history`], [`roster_exchange`]; [`name_messages`], [`name_reservation`];
+//! [`fence`], [`notice_exchange`].
 
 pub(crate) mod directory;
 pub(crate) mod federation_impl;
+pub(crate) mod fence;
 pub(crate) mod forwarding;
 mod long_stream;
 pub(crate) mod name_messages;
 pub(crate) mod name_reservation;
+pub(crate) mod notice_exchange;
 pub(crate) mod peer_access;
 pub(crate) mod peer_server;
 pub(crate) mod publications;

@@ -10,16 +10,19 @@
 //! has lost its majority. Each such start is a new lineage with a Raft group name of its own, so that replicas of the
 //! lost group are ignored.
 //!
-//! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`; `restore`, `recover`.
+//! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`, `notice`; `restore`, `recover`.
 
 pub(crate) mod bootstrap;
 pub(crate) mod divergence;
 pub(crate) mod encrypted_disk;
 pub(crate) mod first_start;
+pub(crate) mod held_home;
 pub mod home;
 pub(crate) mod leadership;
 pub(crate) mod lineage;
 pub(crate) mod log_position;
+pub(crate) mod notice;
 pub(crate) mod recover;
 pub(crate) mod restore;
+pub(crate) mod succession;
 pub(crate) mod workspace_tree;

@@ -5,6 +5,7 @@
 
 mod audit_log;
 pub(crate) mod check;
+mod restart;
 
 use std::io::{self, Read};
 use std::net::SocketAddr;
@@ -49,6 +50,7 @@ use crate::members::join::JoinServer;
 use crate::members::own_address::OwnAddress;
 use crate::members::reconciler::DirectoryUpdater;
 use crate::node::{Dependencies, Node, Stops, Tasks};
+use crate::peers::fence::Restart;
 use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::notify::{Progress, notify, ready};
@@ -61,6 +63,8 @@ use crate::replica::first_start::{self, FoundingError};
 use crate::replica::home::{GroupHome, StoreMachine};
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position::{self, PositionError};
+use crate::replica::notice::{Notice, Trust};
+use crate::replica::succession::is_following;
 
 /// The reason why a daemon did not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -130,13 +134,17 @@ pub(crate) enum RunError {
 /// # Errors
 /// A [`RunError`] if the start fails, the group fails, or the shutdown times out or is interrupted.
 pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), RunError> {
-    let config = Arc::new(config);
+    let notice = Notice::read(&config.data)?;
+    let config = Arc::new(match &notice {
+        Some(notice) => notice.apply_url(config),
+        None => config,
+    });
     let mut stops = Signals::new(stop_with_stdin)?;
     let _lock = ProcessLock::take(&config.pid_file)?;
     privacy::repair(&config);
     divergence::check(&config.data)?;
     let mut daemon = tokio::select! {
-        started = starting(Daemon::start(config)) => started?,
+        started = starting(Daemon::start(Arc::clone(&config), notice)) => started?,
         // The start may wait indefinitely for other daemons or for disk space. Nothing depends on this daemon yet.
         reason = stops.next() => {
             notify(Progress::Stopping);
@@ -147,9 +155,14 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     let watchdog = Watchdog::start(std::mem::take(&mut daemon.watched))?;
     let mut telling = JoinSet::new();
     telling.spawn_boxed(ready());
-    let mut failure = daemon.group.failure();
+    let (mut failure, mut restart) = (daemon.group.failure(), daemon.restart.clone());
     let ended = tokio::select! {
         reason = stops.next() => Ok(reason),
+        Some(reason) = async { restart.wait_for(Option::is_some).await.ok()?.clone() } => {
+            drop(watchdog);
+            timeout(STOP_MAX, daemon.stop()).await.map_err(|_elapsed| RunError::Late)?;
+            return Err(restart::restart(&config, reason).await.into());
+        }
         failed = failure.wait_for(Option::is_some) => match failed.as_deref() {
             Ok(Some(failure)) => {
                 divergence::note(&daemon.data, failure);
@@ -194,6 +207,7 @@ struct Daemon {
     api: Arc<Api>,
     group: Group,
     mesh: Mesh,
+    restart: watch::Receiver<Option<Restart>>,
     /// Stops the tasks that create new work.
     stop_work: watch::Sender<bool>,
     work: JoinSet<()>,
@@ -227,7 +241,7 @@ struct Sockets {
 }
 
 impl Daemon {
-    async fn start(config: Arc<Config>) -> Result<Self, RunError> {
+    async fn start(config: Arc<Config>, notice: Option<Notice>) -> Result<Self, RunError> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let random: Arc<dyn Random> = Arc::new(SystemRandom);
         let clients = key_files::client_verifier(&config)?;
@@ -242,8 +256,12 @@ impl Daemon {
         renew_at_start(&config)?;
         let (mesh, mut incoming) = Mesh::start(mesh_config(&config)?).await?;
         let admin = &sockets.admin;
-        let cleared = first_start::clear(&config, &mesh, &mut incoming);
-        socket::while_starting(admin, "waits for the other daemons of its region", cleared).await?;
+        let replica = replica_config(&config, notice.as_ref())?;
+        // A follower has never voted in its new lineage. Afterwards the recorded position guards its log.
+        if !notice.as_ref().is_some_and(|notice| is_following(&config, notice, &replica.group)) {
+            let cleared = first_start::clear(&config, &mesh, &mut incoming);
+            socket::while_starting(admin, "waits for the other daemons of its region", cleared).await?;
+        }
         let environment = Environment {
             disk: Arc::new(open_disk(&config, admin).await?),
             net: Arc::new(MeshNet::new(mesh.clone())),
@@ -252,9 +270,11 @@ impl Daemon {
         };
         let space = Space::default();
         let reserve = Reserve { directory: config.data.clone(), bytes: config.disk_reserve_bytes };
-        let (group, home) = start_group(&config, environment, &space, &reserve, admin).await?;
+        let (group, home) = start_group(&config, replica, environment, &space, &reserve, admin).await?;
         first_start::note(&config);
         let node = Node::new(Dependencies {
+            trust: Trust::Roots(key_files::roots(&config)?),
+            notice,
             config,
             clock,
             random,
@@ -312,7 +332,7 @@ impl Daemon {
         work.spawn_boxed(disk_space::watch(space, reserve, group.clone(), stop.clone()));
         work.spawn_boxed(log_position::follow(Arc::clone(config), group.clone(), stop.clone()));
         work.spawn_boxed(lineage::announce(config.region.clone(), group.clone(), mesh.clone(), stop.clone()));
-        work.spawn_boxed(Arc::clone(&overview.agreement).run(node.forwarding.clone(), stop.clone()));
+        work.spawn_boxed(Arc::clone(&overview.agreement).run(node.forwarding.clone(), Arc::clone(api), stop.clone()));
         let mut beats = JoinSet::new();
         let watched = watched(&mut beats, group, api, overview);
         work.spawn_boxed(socket::serve(
@@ -321,7 +341,8 @@ impl Daemon {
             stop,
         ));
         let (data, api, group) = (config.data.clone(), Arc::clone(api), group.clone());
-        Self { data, api, group, mesh, stop_work, work, stop_peers, peers, watched, _beats: beats }
+        let restart = node.forwarding.fence().restart.subscribe();
+        Self { data, api, group, mesh, restart, stop_work, work, stop_peers, peers, watched, _beats: beats }
     }
 
     /// Shuts down gracefully.
@@ -351,9 +372,21 @@ async fn open_disk(config: &Config, admin: &UnixListener) -> Result<EncryptedDis
     Ok(converted.expect("the conversion does not panic")?)
 }
 
+/// The configuration of the replica in the data directory.
+fn replica_config(config: &Config, notice: Option<&Notice>) -> Result<GroupConfig, RunError> {
+    let mut replica = group_config(config, lineage::read(config)?);
+    replica.known_position = log_position::read(config)?;
+    replica.is_readable = |command| Txn::readable(command).is_ok();
+    if let Some(notice) = notice.filter(|notice| is_following(config, notice, &replica.group)) {
+        replica.voters = [notice.statement.member.daemon].into();
+    }
+    Ok(replica)
+}
+
 /// Waits for disk space, replays the log, and returns the region's group and its state.
 async fn start_group(
     config: &Config,
+    replica: GroupConfig,
     seams: Environment,
     space: &Space,
     reserve: &Reserve,
@@ -362,9 +395,7 @@ async fn start_group(
     socket::while_starting(admin, "waits for room on its disk", disk_space::wait_for_room(space, reserve)).await;
     let machine = hanse_store::machine::Machine::new(group_of(&config.region));
     let hub = Arc::clone(machine.hub());
-    let mut replica = group_config(config, lineage::read(config)?);
-    replica.known_position = log_position::read(config)?;
-    replica.is_readable = |command| Txn::readable(command).is_ok();
+
     let group = Group::start(replica, StoreMachine(machine), seams);
     let group = socket::while_starting(admin, "reads its log", group).await?;
     let home = GroupHome::new(group_of(&config.region), group.clone(), hub).within(space.clone());

@@ -216,6 +216,7 @@ impl Group {
         let published = *replica.published.borrow();
         let snapshot = replica.snapshots.current();
         let is_led = replica.is_led();
+        let leader_heard = lock(&replica.heard).map(|heard| heard.elapsed());
         replica.with_metrics(|metrics| {
             let membership = metrics.membership_config.membership();
             let index = |id: Option<LogId>| id.map(|id| LogIndex(id.index));
@@ -225,6 +226,7 @@ impl Group {
                 role: role(metrics.state),
                 leader: metrics.current_leader,
                 is_led,
+                leader_heard,
                 term: Term(metrics.current_term),
                 last_log: index(extent.last),
                 last_log_term: extent.last.map(|id| Term(id.leader_id.term)),
@@ -306,7 +308,8 @@ impl Group {
         let settings = replica.raft.runtime_config();
         settings.elect(false);
         settings.heartbeat(false);
-        replica.successor.get_or_init(|| successor);
+        let successor = replica.successor.get_or_init(|| successor);
+        replica.links.spoke_of(Some(successor.clone()));
     }
 
     /// The group that has replaced this one, if it has retired.

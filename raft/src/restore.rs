@@ -1,6 +1,7 @@
 //! Restarts a group with one voter from a given state: a backup, or the data that one replica has left on its disk.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use hanse_base::disk::Disk;
@@ -48,13 +49,28 @@ pub struct Remains {
 /// index, because this replica may not have learned that an acknowledged entry is committed. Changes nothing on disk,
 /// except that a torn write is cut off the log, as at start-up.
 ///
+/// Calls `at_commit` when the machine has published the entries that are known to be committed, and no others.
+///
 /// # Errors
 /// [`StartError`]: the disk fails, or the directory is damaged, foreign or outdated.
-pub async fn salvage(config: &GroupConfig, disk: Arc<dyn Disk>, machine: impl Machine) -> Result<Remains, StartError> {
+pub async fn salvage(
+    config: &GroupConfig,
+    disk: Arc<dyn Disk>,
+    machine: impl Machine,
+    at_commit: impl FnOnce(),
+) -> Result<Remains, StartError> {
     let OpenedGroup { log, snapshots, mut machine } = open(config, Box::new(machine), &disk, 0).await?;
     let snapshot = snapshots.current().and_then(|current| current.meta.last_log_id);
-    let applied = apply_all(config, &log, snapshot.next_index(), &mut *machine).await;
     let extent = log.extent();
+    let (first, end) = (snapshot.next_index(), extent.last.next_index());
+    let uncommitted = log.committed().next_index().min(end).max(first);
+    let applied = async {
+        apply_all(config, &log, first..uncommitted, &mut *machine).await?;
+        machine.publish();
+        at_commit();
+        apply_all(config, &log, uncommitted..end, &mut *machine).await
+    };
+    let applied = applied.await;
     let last = extent.last.max(snapshot).map(|last| (Term(last.leader_id.term), LogIndex(last.index)));
     let voted = log.vote().map_or(0, |vote| vote.leader_id.term);
     let term = Term(last.map_or(0, |(term, _)| term.0).max(voted));
@@ -65,9 +81,14 @@ pub async fn salvage(config: &GroupConfig, disk: Arc<dyn Disk>, machine: impl Ma
     Ok(Remains { term, last, committed })
 }
 
-/// Applies all entries from the index on.
-async fn apply_all(config: &GroupConfig, log: &Log, from: u64, machine: &mut dyn Machine) -> std::io::Result<()> {
-    let (mut next, end) = (from, log.extent().last.next_index());
+/// Applies the entries with these indexes.
+async fn apply_all(
+    config: &GroupConfig,
+    log: &Log,
+    indexes: Range<u64>,
+    machine: &mut dyn Machine,
+) -> std::io::Result<()> {
+    let (mut next, end) = (indexes.start, indexes.end);
     while next < end {
         let entries = log.read(next..end, config.limits.message_bytes_max).await?;
         if entries.is_empty() {

@@ -62,7 +62,7 @@ fn successor() -> GroupConfig {
 async fn salvaged(disk: &FaultDisk, config: &GroupConfig) -> Result<(Remains, Seen), StartError> {
     let machine = ListMachine::default();
     let seen = machine.seen.clone();
-    Ok((salvage(config, Arc::new(disk.clone()), machine).await?, seen))
+    Ok((salvage(config, Arc::new(disk.clone()), machine, || ()).await?, seen))
 }
 
 #[tokio::test]

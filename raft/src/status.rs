@@ -89,6 +89,8 @@ pub struct GroupStatus {
     pub leader: Option<DaemonId>,
     /// Whether a majority currently follows that leader, as far as this replica knows.
     pub is_led: bool,
+    /// The time since another replica last sent it entries or a heartbeat; `None` if none has since the start.
+    pub leader_heard: Option<Duration>,
     /// The highest term that it has seen.
     pub term: Term,
     /// The last entry of its log.

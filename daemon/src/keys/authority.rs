@@ -15,6 +15,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_sync::identity::{end_of, peer_of_chain};
 use hanse_sync::peer::{PeerId, authority_uri};
@@ -24,6 +26,8 @@ use rcgen::{
 };
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, CertificateSigningRequestDer};
+use sha2::{Digest, Sha256};
+use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
@@ -193,6 +197,20 @@ impl RegionAuthority {
         Ok(format!("{certificate}{}", self.certificate_pem))
     }
 
+    /// Signs a text. The seal is a chain, PEM: a certificate whose name is the text's digest, then the authority's. That
+    /// certificate names no daemon and no host, and nobody keeps its key.
+    ///
+    /// # Errors
+    /// [`PkiError::Make`].
+    pub(crate) fn seal(&self, text: &str) -> Result<String, PkiError> {
+        let made = || {
+            let now = SystemTime::now();
+            Ok(params(&seal_name(text), now, now).signed_by(&KeyPair::generate()?, &self.issuer)?.pem())
+        };
+        let certificate = made().map_err(|source| make("a seal", source))?;
+        Ok(format!("{certificate}{}", self.certificate_pem))
+    }
+
     /// Issues an API serving chain for the daemon of the region that has this key, PEM. It is valid for the addresses
     /// and names, for clients that trust the federation's root.
     ///
@@ -278,6 +296,31 @@ impl RegionAuthority {
     }
 }
 
+/// Whether the region's authority has sealed the text. That authority must be valid now, and signed by one of the roots,
+/// DER.
+pub(crate) fn is_sealed(text: &str, seal: &str, roots: &[Vec<u8>], federation: &str, region: &RegionName) -> bool {
+    let chain = ders(seal);
+    let [sealed, authority] = &chain[..] else { return false };
+    let (Ok((_, sealed)), Ok((_, authority))) = (parse_x509_certificate(sealed), parse_x509_certificate(authority))
+    else {
+        return false;
+    };
+    let has_signed = |root: &Vec<u8>| {
+        parse_x509_certificate(root).is_ok_and(|(_, root)| authority.verify_signature(Some(root.public_key())).is_ok())
+    };
+    let name = sealed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
+    name == Some(seal_name(text).as_str())
+        && is_authority(&authority, &authority_uri(federation, region))
+        && authority.validity().is_valid()
+        && roots.iter().any(has_signed)
+        && sealed.verify_signature(Some(authority.public_key())).is_ok()
+}
+
+/// No daemon's name has capitals and a colon, so no other certificate can pass for a seal.
+fn seal_name(text: &str) -> String {
+    format!("Seal: {}", URL_SAFE_NO_PAD.encode(Sha256::digest(text)))
+}
+
 /// How long the first of these certificates, PEM, is still valid.
 pub(crate) fn time_left(pem: &str) -> Duration {
     let end = end_of(ders(pem).iter().map(AsRef::as_ref));
@@ -311,7 +354,10 @@ fn ders(pem: &str) -> Vec<CertificateDer<'static>> {
 /// Whether the first certificate is a CA whose only subject alternative name is this URI.
 fn names(pem: &str, uri: &str) -> bool {
     let ders = ders(pem);
-    let Some(Ok((_, parsed))) = ders.first().map(|der| parse_x509_certificate(der)) else { return false };
+    ders.first().is_some_and(|der| parse_x509_certificate(der).is_ok_and(|(_, parsed)| is_authority(&parsed, uri)))
+}
+
+fn is_authority(parsed: &X509Certificate<'_>, uri: &str) -> bool {
     let Ok(Some(found)) = parsed.subject_alternative_name() else { return false };
     matches!(&found.value.general_names[..], [GeneralName::URI(found)] if *found == uri) && parsed.is_ca()
 }

@@ -59,11 +59,15 @@ pub(crate) fn peer_identity(config: &Config) -> Result<Identity, KeyError> {
         Err(error) => Err(error.to_string()),
     }
     .map_err(|why| KeyError::Foreign { path: path.clone(), why })?;
-    Ok(Identity {
-        certificates: der(chain),
-        key: key(&config.peers.key)?.secret_der().to_vec(),
-        roots: der(certificates(&config.peers.ca)?),
-    })
+    Ok(Identity { certificates: der(chain), key: key(&config.peers.key)?.secret_der().to_vec(), roots: roots(config)? })
+}
+
+/// The federation's roots, DER.
+///
+/// # Errors
+/// A [`KeyError`] if the file is unreadable or holds no certificate.
+pub(crate) fn roots(config: &Config) -> Result<Vec<Vec<u8>>, KeyError> {
+    Ok(certificates(&config.peers.ca)?.iter().map(|der| der.to_vec()).collect())
 }
 
 /// SHA-256 of the federation's root, by which a join token pins it.

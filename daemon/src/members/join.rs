@@ -200,6 +200,11 @@ impl JoinServer {
     }
 
     async fn respond(&self, asked: JoinRequest) {
+        // A daemon whose links are refused exchanges notices here. That request is JSON, so no version byte begins it.
+        if let Ok(exchange) = serde_json::from_slice(&asked.request) {
+            let response = self.verbs.forwarding.fence().respond(None, exchange).await;
+            return asked.respond(serde_json::json!(response).to_string().into());
+        }
         let from = asked.from;
         let response: JoinResponse = match JoinDetails::decode(&asked.request) {
             Ok((ask, reads_format)) => {

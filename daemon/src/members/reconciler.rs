@@ -119,7 +119,7 @@ impl DirectoryUpdater {
         let mut is_told = false;
         // Peers that are currently dialed at their address in the configuration file.
         let mut by_file = BTreeSet::new();
-        let mut other_group = self.group.other_group();
+        let (mut other_group, mut notices) = (self.group.other_group(), self.directories.notices());
         loop {
             other_group.borrow_and_update();
             // This lineage has been replaced, so any write that it acknowledged from now on would be lost.
@@ -134,7 +134,11 @@ impl DirectoryUpdater {
             let state = self.home.read_local();
             let membership = Arc::clone(state.membership());
             let raft = self.group.status();
-            let directory = Directory::new(&self.config, &membership, &raft.voters);
+            let directory = Directory::new(&self.config, &membership, &raft.voters).with_notices(
+                &self.config,
+                &membership,
+                &notices.borrow_and_update(),
+            );
             let in_raft = raft.voters.union(&raft.learners).copied().collect();
             let moved = directory.elsewhere(&self.config);
             let mut peers = directory.peers(&self.config, &in_raft);
@@ -162,6 +166,7 @@ impl DirectoryUpdater {
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
                 _ = self.home.hub().membership_changed(&membership) => {}
+                _ = notices.changed() => {}
                 changed = other_group.changed() => if changed.is_err() { return },
                 // Raft drops a removed member later than the roster does.
                 () = sleep(SETTLE), if is_settling => {}

@@ -16,6 +16,7 @@ use hanse_sync::peer::Peer;
 use tokio::sync::watch;
 
 use crate::config::{Config, Member};
+use crate::replica::notice::{Notice, Notices};
 
 /// An immutable snapshot of the federation's members.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,6 +60,23 @@ impl Directory {
         Self { members: by_region.into_values().flatten().collect(), roster, removed, regions }
     }
 
+    /// Applies the notices that the state does not reflect yet. A follower without a roster learns its leader from one.
+    pub(crate) fn with_notices(mut self, config: &Config, membership: &Membership, notices: &Notices) -> Self {
+        for (region, notice) in notices.iter().filter(|(region, _)| self.regions.contains(region)) {
+            let is_own = *region == config.region;
+            if is_own && self.roster.is_some() || !is_own && !is_ahead(notice, membership) {
+                continue;
+            }
+            let successor = notice.statement.member.daemon;
+            self.members.retain(|member| member.region != *region || is_own && member.daemon != successor);
+            if self.members.iter().all(|member| member.daemon != successor) {
+                self.members.extend(members_of(region, &notice.roster()));
+            }
+        }
+        self.members.sort_by(|a, b| a.region.cmp(&b.region));
+        self
+    }
+
     /// A daemon's entry.
     pub(crate) fn member(&self, daemon: DaemonId) -> Option<&Member> {
         self.members.iter().find(|member| member.daemon == daemon)
@@ -100,13 +118,18 @@ impl Directory {
 pub(crate) struct Directories {
     now: Arc<ArcSwap<Directory>>,
     changes: Arc<watch::Sender<u64>>,
+    notices: Arc<watch::Sender<Notices>>,
 }
 
 impl Directories {
     /// Starts with the members of the configuration.
     pub(crate) fn new(config: &Config) -> Self {
         let seed = Directory::new(config, &Membership::default(), &BTreeSet::new());
-        Self { now: Arc::new(ArcSwap::from_pointee(seed)), changes: Arc::new(watch::Sender::new(0)) }
+        Self {
+            now: Arc::new(ArcSwap::from_pointee(seed)),
+            changes: Arc::new(watch::Sender::new(0)),
+            notices: Arc::default(),
+        }
     }
 
     /// The current directory.
@@ -124,10 +147,46 @@ impl Directories {
         differs
     }
 
+    /// Keeps a notice, if it is the newest of its region. Returns whether it is.
+    pub(crate) fn add_notice(&self, notice: &Notice) -> bool {
+        self.notices.send_if_modified(|notices| {
+            let region = &notice.statement.region;
+            let is_news = notices.get(region).is_none_or(|known| notice.replaces(&known.statement.lineage));
+            if is_news {
+                notices.insert(region.clone(), notice.clone());
+            }
+            is_news
+        })
+    }
+
+    /// Subscribes to the notices.
+    pub(crate) fn notices(&self) -> watch::Receiver<Notices> {
+        self.notices.subscribe()
+    }
+
+    /// Whether the region has begun anew.
+    pub(crate) fn has_notice(&self, region: &RegionName) -> bool {
+        self.notices.borrow().contains_key(region)
+    }
+
+    /// Whether a daemon of another region belongs to a lineage that a notice has replaced.
+    pub(crate) fn is_fenced(&self, region: &RegionName, daemon: DaemonId, membership: &Membership) -> bool {
+        self.notices.borrow().get(region).is_some_and(|notice| match membership.neighbours().get(region) {
+            Some(roster) if !is_ahead(notice, membership) => roster.member(daemon).is_none(),
+            _ => notice.statement.member.daemon != daemon,
+        })
+    }
+
     /// Subscribes to changes of the directory.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
+}
+
+/// Whether the state has only rosters from before the notice's lineage.
+fn is_ahead(notice: &Notice, membership: &Membership) -> bool {
+    let known = membership.neighbours().get(&notice.statement.region);
+    known.is_none_or(|roster| roster.version < notice.statement.roster_version)
 }
 
 /// Keeps each daemon in one region only, even if several rosters list it: the local region wins, then the first by

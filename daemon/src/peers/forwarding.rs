@@ -23,6 +23,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::config::names::with_names;
 use crate::config::{Config, region_of};
 use crate::peers::directory::Directories;
+use crate::peers::fence::Fence;
 use crate::peers::long_stream::Stalls;
 use crate::peers::name_messages::{self, ReserveRequest};
 
@@ -31,7 +32,7 @@ use crate::peers::name_messages::{self, ReserveRequest};
 pub(crate) struct Forwarding {
     mesh: Arc<dyn Transport>,
     config: Arc<Config>,
-    directories: Directories,
+    fence: Arc<Fence>,
     stalls: Stalls,
     refusals: Refusals,
 }
@@ -63,13 +64,13 @@ enum AttemptError {
 
 impl Forwarding {
     /// Creates a client that sends over `mesh`.
-    pub(crate) fn new(mesh: Arc<dyn Transport>, config: Arc<Config>, directories: Directories) -> Self {
-        Self { mesh, config, directories, stalls: Stalls::default(), refusals: Refusals::default() }
+    pub(crate) fn new(mesh: Arc<dyn Transport>, config: Arc<Config>, fence: Arc<Fence>) -> Self {
+        Self { mesh, config, fence, stalls: Stalls::default(), refusals: Refusals::default() }
     }
 
     /// The federation's members.
     pub(crate) fn directories(&self) -> &Directories {
-        &self.directories
+        &self.fence.directories
     }
 
     /// The links between the daemons.
@@ -77,16 +78,28 @@ impl Forwarding {
         &*self.mesh
     }
 
+    /// The fence between the lineages of a region.
+    pub(crate) fn fence(&self) -> &Arc<Fence> {
+        &self.fence
+    }
+
+    /// The links to all daemons that no notice has fenced. The mesh drops the others a moment later.
+    fn links(&self) -> Vec<LinkStatus> {
+        let mut links = self.mesh.links();
+        links.retain(|link| !self.fence.fences(&link.peer.id()));
+        links
+    }
+
     /// Whether a daemon of the region has a link to this one.
     pub(crate) fn reaches(&self, region: &RegionName) -> bool {
         *region == self.config.region
-            || self.mesh.links().iter().any(|link| link.peer.region == *region && is_connected(&link.state))
+            || self.links().iter().any(|link| link.peer.region == *region && is_connected(&link.state))
     }
 
     /// The region's daemons, nearest first: connected ones by round-trip time, then those that refused recently, then
     /// those being dialed, then the rest. Excludes this daemon.
     pub(crate) fn nearest(&self, region: &RegionName, stream_kind: StreamKind) -> Vec<DaemonId> {
-        let mut links: Vec<LinkStatus> = self.mesh.links();
+        let mut links: Vec<LinkStatus> = self.links();
         links.retain(|link| link.peer.region == *region);
         let refusals = self.refusals.recent();
         links.sort_by_key(|link| rank(state_for(link, stream_kind), refusals.get(&link.peer.daemon).copied()));
@@ -121,7 +134,7 @@ impl Forwarding {
     /// The connected daemons of these regions, nearest first. Implements
     /// [`hanse_api_http::federation::Federation::daemons`].
     pub(crate) fn linked(&self, regions: &[RegionName]) -> Vec<(RegionName, DaemonId)> {
-        let mut links = self.mesh.links();
+        let mut links = self.links();
         links.retain(|link| regions.contains(&link.peer.region) && is_connected(&link.state));
         let refusals = self.refusals.recent();
         links.sort_by_key(|link| rank(&link.bulk, refusals.get(&link.peer.daemon).copied()));
@@ -168,13 +181,13 @@ impl Forwarding {
 
     /// A daemon's name.
     pub(crate) fn name(&self, daemon: DaemonId) -> String {
-        let directory = self.directories.now();
+        let directory = self.directories().now();
         directory.member(daemon).map_or_else(|| "a daemon".to_owned(), |member| member.name.clone())
     }
 
     /// Replaces daemon ids in a message with names, using [`with_names`].
     pub(crate) fn named(&self, text: &str) -> String {
-        let directory = self.directories.now();
+        let directory = self.directories().now();
         with_names(text, |daemon| Some(&directory.member(daemon)?.name))
     }
 

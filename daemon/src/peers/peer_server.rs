@@ -33,6 +33,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::config::{Config, group_of};
+use crate::peers::fence::Fence;
 use crate::peers::long_stream::{BUFFER_BYTES, Stalls};
 use crate::peers::name_messages::{NAME_MESSAGE_BYTES_MAX, ReserveRequest, encode_response};
 use crate::peers::name_reservation::reserve;
@@ -60,6 +61,8 @@ pub(crate) struct PeerServer {
     pub(crate) clock: Arc<dyn Clock>,
     /// For status.
     pub(crate) questions: Arc<dyn StatusHandler>,
+    /// For notices, and to refuse the daemons that they fence.
+    pub(crate) fence: Arc<Fence>,
     /// The concurrency limit of requests that are forwarded here.
     pub(crate) admitted: OpenStreams,
 }
@@ -134,6 +137,10 @@ impl PeerServer {
 
     async fn serve(&self, incoming: Incoming, stop: watch::Receiver<bool>) {
         let Incoming { peer, stream_kind, stream } = incoming;
+        if stream_kind != StreamKind::Status && self.fence.fences(&peer) {
+            // Reset unread, so that the sender knows that nothing was done.
+            return stream.reset();
+        }
         let access = PeerAccess::of(&peer, &self.config, &self.home.read_local(), &self.group);
         if !access.may_open(stream_kind) {
             // Dropping the stream notifies the peer at once.
@@ -146,7 +153,7 @@ impl PeerServer {
             StreamKind::Forward => self.forwarded(&group_of(&peer.region), stream).await,
             StreamKind::Tree => self.tree(&peer, stream, stop).await,
             StreamKind::Names => self.name(stream).await,
-            StreamKind::Status => self.status(access, stream).await,
+            StreamKind::Status => self.status(&peer, access, stream).await,
         };
         if let Err(error) = served {
             tracing::debug!(peer = %peer.daemon, ?stream_kind, %error, "a stream ended early");
@@ -275,9 +282,12 @@ impl PeerServer {
         stream.respond(encode_response(response)).await
     }
 
-    async fn status(&self, access: PeerAccess, mut stream: Stream) -> Result<(), LinkError> {
+    async fn status(&self, peer: &PeerId, access: PeerAccess, mut stream: Stream) -> Result<(), LinkError> {
         let Some(request) = stream.read_frame(STATUS_REQUEST_BYTES_MAX).await? else { return Ok(()) };
-        let response = self.questions.asked(stream.peer(), access, &request).await;
+        let response = match serde_json::from_slice(&request) {
+            Ok(exchange) => serde_json::json!(self.fence.respond(Some(peer), exchange).await),
+            Err(_other) => self.questions.asked(peer.daemon, access, &request).await,
+        };
         stream.respond(Bytes::from(response.to_string())).await
     }
 }
@@ -354,4 +364,5 @@ const RESPONSE_MAX: Duration = Duration::from_secs(1);
 const ARRIVAL_MAX: Duration = Duration::from_secs(30);
 /// Size of the buffer between the link and the file of an incoming snapshot.
 const UPLOAD_BUFFER_BYTES: usize = 256 << 10;
-const STATUS_REQUEST_BYTES_MAX: usize = 1024;
+/// A notice with its seal has about 3 KiB.
+const STATUS_REQUEST_BYTES_MAX: usize = 64 << 10;

@@ -46,6 +46,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use crate::config::{group_of, region_of};
+use crate::peers::fence::unfenced;
 use crate::peers::forwarding::Forwarding;
 use crate::peers::roster_exchange;
 use crate::status::Lag;
@@ -235,10 +236,10 @@ impl TreePuller {
                 Ok(Pulled::Changes(mut changes)) => {
                     ahead = gather(&mut puller, &mut changes);
                     self.contacts.heard(group, changes.changes.len() as u64);
-                    self.merge(group, changes).await?;
+                    self.merge(group, daemon, changes).await?;
                     self.contacts.heard(group, 0);
                 }
-                Ok(Pulled::Notice(notice)) => self.take_news(group, &notice).await?,
+                Ok(Pulled::Notice(notice)) => self.take_news(group, daemon, &notice).await?,
                 Ok(Pulled::CaughtUp { heads }) => self.contacts.heard(group, missing(&heads, puller.cursor())),
                 Err(error) => return Err(error.to_string()),
             }
@@ -246,13 +247,13 @@ impl TreePuller {
     }
 
     /// Commits the membership changes in another region's notice.
-    async fn take_news(&self, group: &GroupId, notice: &Notice) -> Result<(), String> {
+    async fn take_news(&self, group: &GroupId, daemon: DaemonId, notice: &Notice) -> Result<(), String> {
         let view = self.home.read_local();
         let regions = (&self.region, &self.founder);
         for change in roster_exchange::news(view.membership(), regions, group, notice)? {
             let txn = Txn {
                 time_ms: self.clock.wall_ms(),
-                preconditions: Vec::new(),
+                preconditions: vec![unfenced(&view, &region_of(group), daemon)?],
                 operations: vec![Operation::Membership(change)],
             };
             match self.home.submit(txn).await.map_err(|error| error.to_string())? {
@@ -283,8 +284,9 @@ impl TreePuller {
         Ok(())
     }
 
-    async fn merge(&self, group: &GroupId, changes: Changes) -> Result<(), String> {
-        match self.home.submit(merge_of(group, &changes, self.clock.wall_ms())).await {
+    async fn merge(&self, group: &GroupId, daemon: DaemonId, changes: Changes) -> Result<(), String> {
+        let preconditions = vec![unfenced(&self.home.read_local(), &region_of(group), daemon)?];
+        match self.home.submit(Txn { preconditions, ..merge_of(group, &changes, self.clock.wall_ms()) }).await {
             Ok(Outcome::Done { .. }) => {
                 self.contacts.merged(changes.changes.len() as u64);
                 Ok(())

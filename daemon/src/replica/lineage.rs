@@ -148,15 +148,16 @@ fn linked(mesh: &Mesh, region: &RegionName) -> impl Iterator<Item = DaemonId> {
 /// The message for a daemon whose region continues without it.
 pub(crate) fn replaced(config: &Config, successor: &GroupId) -> String {
     format!(
-        "region {} was begun anew without {} (its lineage is {successor} now): stop this daemon, move {} away, and let it join anew \
-         (`hanse token create`, `hansed join`)",
+        "region {} was begun anew without {} (its lineage is {successor} now): stop this daemon, save what only it has with \
+         `hansed lost`, move {} away, and let it join anew (`hanse token create`, `hansed join`)",
         config.region,
         config.own().name,
         config.data.display()
     )
 }
 
-fn is_later(region: &RegionName, one: &GroupId, other: &GroupId) -> bool {
+/// Whether both are lineages of the region, and `one` began after `other`.
+pub(crate) fn is_later(region: &RegionName, one: &GroupId, other: &GroupId) -> bool {
     match (number(region, one), number(region, other)) {
         (Some(one), Some(other)) => one > other,
         _ => false,
@@ -164,7 +165,7 @@ fn is_later(region: &RegionName, one: &GroupId, other: &GroupId) -> bool {
 }
 
 /// The number of a lineage of the region, 0 for the first. `None` if the name is not a lineage of the region.
-fn number(region: &RegionName, group: &GroupId) -> Option<u64> {
+pub(crate) fn number(region: &RegionName, group: &GroupId) -> Option<u64> {
     if *group == group_of(region) {
         return Some(0);
     }

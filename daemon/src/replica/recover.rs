@@ -3,10 +3,11 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use futures_util::future::join_all;
 use hanse_base::clock::Clock;
-use hanse_base::id::{GroupId, LogIndex, Revision, Term};
+use hanse_base::id::{DaemonId, GroupId, LogIndex, Revision, Term};
 use hanse_base::random::Random;
 use hanse_raft::config::GroupConfig;
 use hanse_raft::restore::{Remains, salvage};
@@ -21,7 +22,9 @@ use crate::replica::first_start::holds_log;
 use crate::replica::home::StoreMachine;
 use crate::replica::lineage;
 use crate::replica::log_position;
-use crate::replica::restore::{End, RestoreError, StagedData, begin, disk, what_next};
+use crate::replica::notice::knock;
+use crate::replica::restore::{End, RestoreError, StagedData, disk, none_runs, stage, what_next};
+use crate::replica::succession::Succession;
 
 /// Flags of `hansed recover`.
 #[derive(Debug, clap::Args)]
@@ -62,18 +65,35 @@ pub(crate) async fn recover(
     random: &dyn Random,
 ) -> Result<(), RestoreError> {
     let _lock = ProcessLock::take(&config.pid_file)?;
-    let place = &config.data;
     let output = || disk(Path::new("the standard output"));
-    let SurvivingData { lineage, remains, last: (term, index), state } = left(config).await?;
-    tell(config, &lineage, &remains, term, index, &state).map_err(output())?;
+    let data = left(config).await?;
+    let (term, index) = data.last;
+    tell(config, &data.lineage, &data.remains, term, index, &data.state).map_err(output())?;
     if !args.force {
         return ask(config).map_err(output());
     }
-    let end = End { term: remains.term, index, above: Revision(args.above) };
-    let anew = begin(config, state, end, clock, random).await?;
-    log_position::forget(place).map_err(disk(place))?;
-    let aside = anew.take_place(place).map_err(disk(place))?;
+    none_runs(config, &data.state).await?;
+    let neighbours = data.state.membership().neighbours().values();
+    let others: Vec<_> = neighbours.flat_map(|roster| &roster.members).map(|member| member.peers).collect();
+    let (anew, aside) = data.replace(config, Revision(args.above), Vec::new(), clock, random).await?;
+    // The old side may still run. Until the other regions hear of its end, they send it writes that are lost.
+    if let Some(notice) = &anew.notice {
+        join_all(others.into_iter().map(|address| knock(config, address, Some(notice)))).await;
+    }
     tell_done(config, &anew, &aside).map_err(output())
+}
+
+/// Makes this daemon, which has just stopped, its region's only member. Returns the place of its old data.
+///
+/// # Errors
+/// The disk holds no usable data, or writing fails.
+pub(crate) async fn take_over(
+    config: &Config,
+    followers: Vec<DaemonId>,
+    clock: &dyn Clock,
+    random: &dyn Random,
+) -> Result<PathBuf, RestoreError> {
+    Ok(left(config).await?.replace(config, Revision(0), followers, clock, random).await?.1)
 }
 
 /// The data of a region that survives on one disk.
@@ -83,6 +103,27 @@ struct SurvivingData {
     remains: Remains,
     last: (Term, LogIndex),
     state: State,
+    /// The revision at the last entry that is known to be committed. The old leader may have replaced later entries.
+    committed: Revision,
+}
+
+impl SurvivingData {
+    /// Begins a new lineage from this data, and moves the old files aside.
+    async fn replace(
+        self,
+        config: &Config,
+        above: Revision,
+        followers: Vec<DaemonId>,
+        clock: &dyn Clock,
+        random: &dyn Random,
+    ) -> Result<(StagedData, PathBuf), RestoreError> {
+        let end = End { term: self.remains.term, index: self.last.1, above };
+        let succession = Succession { lineage: Some(self.lineage), kept: self.committed, followers };
+        let anew = stage(config, self.state, end, succession, clock, random).await?;
+        log_position::forget(&config.data).map_err(disk(&config.data))?;
+        let aside = anew.take_place(&config.data).map_err(disk(&config.data))?;
+        Ok((anew, aside))
+    }
 }
 
 /// Reads all that the daemon's disk holds.
@@ -100,12 +141,17 @@ async fn left(config: &Config) -> Result<SurvivingData, RestoreError> {
     let disk = EncryptedDisk::of(config)?;
     // A file that the keys cannot open must not be mistaken for a damaged one.
     disk.outdated(place)?;
-    let remains = salvage(&group, Arc::new(disk), StoreMachine(machine)).await?;
+    let committed = OnceLock::new();
+    let at_commit = || {
+        committed.get_or_init(|| hub.view().revision());
+    };
+    let remains = salvage(&group, Arc::new(disk), StoreMachine(machine), at_commit).await?;
     let state = State::clone(&hub.view());
     // A log without a region's description belongs to a group that was never bootstrapped, or to a joiner that has
     // received nothing.
     let last = remains.last.filter(|_last| state.region().is_some()).ok_or_else(nothing)?;
-    Ok(SurvivingData { lineage, remains, last, state })
+    let committed = *committed.get().unwrap_or(&Revision(0));
+    Ok(SurvivingData { lineage, remains, last, state, committed })
 }
 
 fn tell(

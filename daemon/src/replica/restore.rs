@@ -34,6 +34,8 @@ use crate::replica::first_start::{FoundingError, holds_log};
 use crate::replica::home::StateSnapshot;
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position;
+use crate::replica::notice::{self, Notice};
+use crate::replica::succession::{self, Succession};
 
 /// Flags of `hansed restore`.
 #[derive(Debug, clap::Args)]
@@ -199,9 +201,15 @@ pub(crate) struct StagedData {
     pub(crate) lineage: GroupId,
     /// Its first revision.
     pub(crate) revision: Revision,
+    /// Its notice; `None` without the region's authority.
+    pub(crate) notice: Option<Notice>,
 }
 
 impl StagedData {
+    /// A directory that holds no log yet.
+    pub(super) fn of(staged: PathBuf, lineage: GroupId) -> Self {
+        Self { staged, lineage, revision: Revision(0), notice: None }
+    }
     /// Durably moves the new data into place, owned by the daemon's user. Returns the directory that keeps the old
     /// data.
     ///
@@ -210,8 +218,9 @@ impl StagedData {
         owner::give_new_directory(place)?;
         owner::give_to_owner_of_directory(&self.staged)?;
         let parts = |directory: &Path| {
-            let [lineage, mark] = [lineage::FILE, divergence::FILE].map(|name| directory.join(name));
-            [log_directory(directory), snapshot_directory(directory), lineage, mark]
+            let [lineage, notice, mark] =
+                [lineage::FILE, notice::FILE, divergence::FILE].map(|name| directory.join(name));
+            [log_directory(directory), snapshot_directory(directory), lineage, notice, mark]
         };
         let before = format!("before-{}", self.lineage);
         let aside = place.join(&before);
@@ -237,8 +246,22 @@ impl StagedData {
 /// The existing data is not touched yet.
 pub(crate) async fn begin(
     config: &Config,
+    state: State,
+    end: End,
+    clock: &dyn Clock,
+    random: &dyn Random,
+) -> Result<StagedData, RestoreError> {
+    none_runs(config, &state).await?;
+    let succession = Succession::of_backup(config, &state);
+    stage(config, state, end, succession, clock, random).await
+}
+
+/// Like [`begin`], whatever other daemons of the region still run.
+pub(super) async fn stage(
+    config: &Config,
     mut state: State,
     end: End,
+    succession: Succession,
     clock: &dyn Clock,
     random: &dyn Random,
 ) -> Result<StagedData, RestoreError> {
@@ -246,16 +269,24 @@ pub(crate) async fn begin(
     if highest.0 > REVISION_MAX {
         return Err(RestoreError::Revision(highest));
     }
-    none_runs(config, &state).await?;
     let now_ms = clock.wall_ms();
     // The new lineage must supersede what is left of earlier ones, even if the clock is behind. A backup does not name
     // its lineage, but it records when that lineage started.
-    let (before, begun_ms) = (lineage::read(config)?, state.restored().map_or(0, |restored| restored.at_ms));
+    let known: Vec<Notice> =
+        Notice::read(&config.data)?.into_iter().chain(Notice::stored(&state, &config.region)).collect();
+    let before = known.iter().fold(lineage::read(config)?, |before, notice| {
+        if notice.replaces(&before) { notice.statement.lineage.clone() } else { before }
+    });
+    let begun_ms = state.restored().map_or(0, |restored| restored.at_ms);
     let lineage_ms = now_ms.max(begun_ms.saturating_add(1000));
     let lineage = lineage::begin(&config.region, &before, lineage_ms, random.number());
+    let old = state.clone();
     state.revive(now_ms, end.above, member(config));
+    let version = state.membership().roster().map_or(0, |roster| roster.version);
+    let statement = succession.statement(config, &old, &known, lineage.clone(), member(config), version);
+    let notice = succession::sign(config, statement)?;
     let revision = state.revision();
-    let staged = config.data.join("restoring");
+    let staged = config.data.join(STAGING);
     clear(&staged).map_err(disk(&staged))?;
     let voters = std::iter::once(config.daemon).collect();
     let mut group = GroupConfig::new(lineage.clone(), config.daemon, staged.clone(), voters);
@@ -269,19 +300,21 @@ pub(crate) async fn begin(
         .await
         .inspect_err(|_| drop(clear(&staged)))?;
     lineage::write(&staged, &lineage)?;
-    Ok(StagedData { staged, lineage, revision })
+    notice.as_ref().map(|notice| notice.write(&staged)).transpose()?;
+    Ok(StagedData { staged, lineage, revision, notice })
 }
 
 /// Fails while another daemon that the state's roster lists responds: any write that it acknowledged from now on would
 /// be lost.
-async fn none_runs(config: &Config, state: &State) -> Result<(), RestoreError> {
+pub(super) async fn none_runs(config: &Config, state: &State) -> Result<(), RestoreError> {
     let target = Target {
         federation: config.federation.clone(),
         region: Some(config.region.clone()),
         root_sha256: key_files::root_sha256(config)?,
     };
     let members = state.membership().roster().into_iter().flat_map(|roster| &roster.members);
-    let others: Vec<&Member> = members.filter(|member| member.daemon != config.daemon).collect();
+    let others: Vec<&Member> =
+        members.filter(|member| (member.daemon, member.peers) != (config.daemon, config.own().peers)).collect();
     let responses = join_all(others.iter().map(|member| root(member.peers, &target))).await;
     let running: Vec<&str> = others
         .iter()
@@ -330,7 +363,7 @@ fn inner(error: io::Error) -> BackupError {
 }
 
 /// The daemon as its region's only member.
-fn member(config: &Config) -> Member {
+pub(crate) fn member(config: &Config) -> Member {
     let own = config.own();
     let (name, peers, api) = (own.name.clone(), own.peers, own.api.clone());
     Member { daemon: own.daemon, name, role: MemberRole::Voter, drained: false, peers, api }
@@ -341,7 +374,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Removes the leftovers of an interrupted attempt.
-fn clear(path: &Path) -> io::Result<()> {
+pub(super) fn clear(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
@@ -368,6 +401,8 @@ pub(crate) fn what_next(config: &Config, out: &mut dyn Write) -> io::Result<()> 
     )
 }
 
+/// The directory inside the data directory in which new data is staged.
+pub(super) const STAGING: &str = "restoring";
 /// The minimum distance between a restored group's term and its backup's.
 const TERM_MARGIN: u64 = 1 << 20;
 /// The highest accepted revision; it leaves room for later ones.

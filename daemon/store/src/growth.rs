@@ -2,8 +2,9 @@
 //!
 //! Deletions, the writes that complete them, small updates and tree maintenance do not count as growth, so that tenants
 //! and controllers can free space. Neither do small objects in the copies of other regions' publications: a new one can
-//! be a revocation.
+//! be a revocation. Small records are exempt for the same reason: one can fence a region.
 
+use crate::record;
 use crate::state::State;
 use crate::txn::{Operation, Txn};
 
@@ -21,7 +22,7 @@ impl Txn {
     #[must_use]
     pub fn grows(&self, state: &State) -> bool {
         self.operations.iter().any(|operation| match operation {
-            Operation::Put(key, draft) if key.resource().starts_with(COPY_PREFIX) => {
+            Operation::Put(key, draft) if is_vital(key.resource()) => {
                 draft.bytes.len() > state.get(key).map_or(0, |object| object.size()) + COPY_SLACK_BYTES
             }
             Operation::Put(key, draft) => {
@@ -44,4 +45,8 @@ impl Txn {
             | Operation::FoundRoot(_) => false,
         })
     }
+}
+
+fn is_vital(resource: &str) -> bool {
+    resource.starts_with(COPY_PREFIX) || resource.starts_with(record::PREFIX)
 }

@@ -1,0 +1,213 @@
+//! The fence: acts on [notices](crate::replica::notice), so that a region has one lineage in the whole federation.
+//!
+//! - A daemon that hears of another region's new lineage stops talking to the old daemons at once, before its group has
+//!   committed the notice. It then knows the new daemon, even if no roster did.
+//! - A daemon that hears of a later lineage of its own region stops serving, and stores the notice so that a restart
+//!   does not undo that. A follower asks its process to join the new lineage.
+//! - Every daemon passes its notices on over each link: see [`crate::peers::notice_exchange`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hanse_base::clock::Clock;
+use hanse_base::id::{DaemonId, GroupId, RegionName};
+use hanse_raft::group::Group;
+use hanse_store::home::Home;
+use hanse_store::record;
+use hanse_store::roster::{Member, MemberRole, MembershipChange};
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
+use hanse_sync::peer::PeerId;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::config::Config;
+use crate::peers::directory::Directories;
+use crate::replica::lineage;
+use crate::replica::notice::{Exchange, Exchanged, Notice, SignedNotice, Trust};
+
+/// The timeout of one commit. The sender of a notice waits for it.
+const COMMIT_MAX: Duration = Duration::from_millis(1500);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// A reason to replace the daemon's data, which only a stopped daemon can do.
+#[derive(Debug, Clone)]
+pub(crate) enum Restart {
+    /// An administrator makes this daemon the region. These daemons follow it.
+    TakeOver(Vec<DaemonId>),
+    /// Another daemon has taken over, and this one follows it.
+    Follow(Box<Notice>),
+}
+
+/// The parts of a daemon that the fence acts on.
+pub(crate) struct Fence {
+    pub(crate) config: Arc<Config>,
+    pub(crate) group: Group,
+    /// The group, without the wait of [`crate::replica::held_home`].
+    pub(crate) home: Arc<dyn Home>,
+    pub(crate) directories: Directories,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) trust: Trust,
+    /// False while the starting daemon holds its requests.
+    pub(crate) is_serving: watch::Sender<bool>,
+    /// The process watches this.
+    pub(crate) restart: watch::Sender<Option<Restart>>,
+}
+
+impl Fence {
+    /// The lineage of this daemon's data.
+    pub(crate) fn lineage(&self) -> GroupId {
+        self.group.status().group
+    }
+
+    /// The newest notice of the own region.
+    pub(crate) fn own_notice(&self) -> Option<Notice> {
+        self.directories.notices().borrow().get(&self.config.region).cloned()
+    }
+
+    /// Whether a daemon of another region belongs to a lineage that a notice has replaced.
+    pub(crate) fn fences(&self, peer: &PeerId) -> bool {
+        let has_notice = peer.region != self.config.region && self.directories.has_notice(&peer.region);
+        has_notice && self.directories.is_fenced(&peer.region, peer.daemon, self.home.read_local().membership())
+    }
+
+    /// Takes in the notices of the state, and that of the data directory.
+    pub(crate) fn load(&self, from_file: Option<Notice>) {
+        for notice in Notice::all_stored(&self.home.read_local()).into_iter().chain(from_file) {
+            self.take(notice);
+        }
+    }
+
+    /// Takes in a notice of another daemon, if its seal holds and its region belongs to the federation.
+    pub(crate) async fn hear(&self, signed: SignedNotice) {
+        if self.directories.notices().borrow().values().any(|known| known.signed == signed) {
+            return;
+        }
+        let Some(notice) = Notice::verify(signed, &self.trust, &self.config.federation) else {
+            return tracing::debug!("a notice is not signed by the authority of its region");
+        };
+        let region = notice.statement.region.clone();
+        let state = self.home.read_local();
+        let is_known = state.membership().neighbours().contains_key(&region) || self.config.regions().contains(&region);
+        if !is_known || state.membership().removed_regions().contains(&region) || !self.take(notice.clone()) {
+            return;
+        }
+        if region == self.config.region && matches!(self.trust, Trust::Roots(_)) {
+            let data = self.config.data.clone();
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || notice.write(&data)).await {
+                tracing::error!(%error, "the notice of the region's new lineage cannot be stored");
+            }
+        }
+    }
+
+    /// Acts on a notice. Returns whether it was the newest of its region.
+    fn take(&self, notice: Notice) -> bool {
+        let (region, successor) = (notice.statement.region.clone(), notice.statement.lineage.clone());
+        if !self.directories.add_notice(&notice) {
+            return false;
+        }
+        if region != self.config.region {
+            tracing::info!(%region, lineage = %successor, "a region has a new lineage: its old daemons are fenced");
+        } else if notice.replaces(&self.lineage()) {
+            self.group.retire(successor.clone());
+            if notice.statement.followers.contains(&self.config.daemon) {
+                self.restart.send_replace(Some(Restart::Follow(Box::new(notice))));
+            } else {
+                tracing::error!("{}", lineage::replaced(&self.config, &successor));
+            }
+        }
+        true
+    }
+
+    /// Responds to another daemon's exchange. `by` is that daemon, if a link has authenticated it.
+    pub(crate) async fn respond(&self, by: Option<&PeerId>, request: Exchange) -> Exchanged {
+        let Exchange::Notice { region, notice, follower } = request;
+        let mut retry = None;
+        if let Some(signed) = notice.clone() {
+            self.hear(signed).await;
+        }
+        if notice.is_some() && region != self.config.region {
+            // The fence holds without the commit. With it, the new lineage learns of all that the old one sent here.
+            drop(self.commit(&region).await);
+        }
+        if let Some(member) = follower.filter(|member| by.is_some_and(|by| by.daemon == member.daemon)) {
+            retry = self.admit(member).await.err();
+        }
+        let own = self.directories.notices().borrow().get(&region).map(|own| own.signed.clone());
+        Exchanged { notice: own.filter(|own| Some(own) != notice.as_ref()), retry }
+    }
+
+    /// Adds a follower to the roster as a learner, if this daemon began the lineage.
+    async fn admit(&self, member: Member) -> Result<(), String> {
+        let invites = self.own_notice().is_some_and(|notice| {
+            let statement = notice.statement;
+            statement.lineage == self.lineage() && statement.followers.contains(&member.daemon)
+        });
+        let state = self.home.read_local();
+        let Some(roster) = state.membership().roster().filter(|_| invites) else { return Ok(()) };
+        if roster.member(member.daemon).is_some() || roster.removed.iter().any(|gone| gone.daemon == member.daemon) {
+            return Ok(());
+        }
+        let member = Member { role: MemberRole::Learner, drained: false, ..member };
+        let change = MembershipChange::PutMember { version: roster.version, member };
+        self.submit(Vec::new(), vec![Operation::Membership(change)]).await
+    }
+
+    /// Commits the newest notice of a region, together with its roster, unless the state has it.
+    async fn commit(&self, region: &RegionName) -> Result<(), String> {
+        let Some(notice) = self.directories.notices().borrow().get(region).cloned() else { return Ok(()) };
+        let (state, key) = (self.home.read_local(), Notice::key(region));
+        let is_stored =
+            Notice::stored(&state, region).is_some_and(|stored| !notice.replaces(&stored.statement.lineage));
+        if is_stored || self.group.successor().is_some() {
+            return Ok(());
+        }
+        let roster = MembershipChange::SetNeighbour { region: region.clone(), roster: notice.roster() };
+        let operations = vec![Operation::Membership(roster), record::put(&key, &notice.signed)];
+        self.submit(vec![record::unchanged(&state, &key)], operations).await
+    }
+
+    async fn submit(&self, preconditions: Vec<Precondition>, operations: Vec<Operation>) -> Result<(), String> {
+        let txn = Txn { time_ms: self.clock.wall_ms(), preconditions, operations };
+        match timeout(COMMIT_MAX, self.home.submit(txn)).await {
+            Ok(Ok(Outcome::Done { .. })) => Ok(()),
+            Ok(Ok(Outcome::Refused(refusal))) => Err(refusal.to_string()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(elapsed) => Err(elapsed.to_string()),
+        }
+    }
+
+    /// Keeps the notices in memory and those in the state equal. Never returns.
+    pub(crate) async fn reconcile(&self) {
+        let mut notices = self.directories.notices();
+        loop {
+            let mut stored = self.home.hub().subscribe(Notice::scope(), self.home.read_local().revision());
+            self.load(None);
+            let regions: Vec<RegionName> = notices.borrow_and_update().keys().cloned().collect();
+            let mut has_failed = false;
+            for region in regions {
+                // The own notice waits until the daemon serves: a start that lacks it in the state must announce it.
+                let waits = region == self.config.region && !*self.is_serving.borrow();
+                has_failed |= waits || self.commit(&region).await.is_err();
+            }
+            tokio::select! {
+                _ = stored.next() => {}
+                _ = notices.changed() => {}
+                () = sleep(RETRY_PAUSE), if has_failed => {}
+            }
+        }
+    }
+}
+
+/// The precondition for committing what a daemon of another region has sent: that region has no newer notice.
+///
+/// # Errors
+/// The state has a notice that fences the daemon.
+pub(crate) fn unfenced(state: &State, region: &RegionName, daemon: DaemonId) -> Result<Precondition, String> {
+    let key = Notice::key(region);
+    let is_member = state.membership().neighbours().get(region).is_some_and(|roster| roster.member(daemon).is_some());
+    if state.get(&key).is_some() && !is_member {
+        return Err("its region has a new lineage".to_owned());
+    }
+    Ok(record::unchanged(state, &key))
+}
