@@ -96,6 +96,7 @@ fn serial_status_names_the_replica_whose_state_differs() -> Result<()> {
         ensure!(shown.matches("its state differs").count() == 1 && shown.contains("exit 3"), "{shown}");
         for (daemon, is_ready) in [("eu-1", true), ("eu-2", true), ("eu-3", false)] {
             assert_eq!(federation.client(daemon)?.get("/readyz").await?.status.is_success(), is_ready, "{daemon}");
+            assert_eq!(federation.client(daemon)?.get(CONFIGMAPS).await?.status.is_success(), is_ready, "{daemon}");
         }
         Ok(())
     })

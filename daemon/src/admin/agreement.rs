@@ -3,16 +3,17 @@
 //!
 //! The leader names an index slightly ahead of its log. In a busy region all replicas pass that index. In an idle one
 //! none does, and all respond for the last entry. Digests of different indexes are not compared. A replica that a
-//! majority outvotes fails its readiness check, so that load balancers send it no writes: an update of its wrong object
+//! majority outvotes stops serving and fails its readiness check: an update of its wrong object
 //! would overwrite the right one everywhere.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use futures_util::future::join_all;
+use hanse_api_server::api::Api;
 use hanse_base::id::{DaemonId, LogIndex};
 use hanse_raft::group::Group;
 use hanse_raft::status::{GroupStatus, Role};
@@ -49,22 +50,24 @@ pub(crate) struct Agreement {
     /// Held while a digest is computed.
     turn: Mutex<()>,
     last: ArcSwapOption<Comparison>,
-    is_outvoted: AtomicBool,
+    is_outvoted: watch::Sender<bool>,
 }
 
 impl Agreement {
     pub(crate) fn new(group: Group) -> Self {
-        Self { group, turn: Mutex::default(), last: ArcSwapOption::empty(), is_outvoted: AtomicBool::new(false) }
+        Self { group, turn: Mutex::default(), last: ArcSwapOption::empty(), is_outvoted: watch::Sender::new(false) }
     }
 
-    /// Records the leader's verdict on this replica.
+    /// Records the leader's verdict on this replica. Only a restart takes back that it is outvoted.
     pub(crate) fn judged(&self, is_outvoted: bool) {
-        self.is_outvoted.store(is_outvoted, Ordering::Relaxed);
+        if is_outvoted {
+            self.is_outvoted.send_replace(true);
+        }
     }
 
     /// Readiness check: fails while this replica is outvoted.
     pub(crate) fn agrees(&self) -> Result<(), String> {
-        match self.is_outvoted.load(Ordering::Relaxed) {
+        match *self.is_outvoted.borrow() {
             true => Err("its state differs from that of a majority of the replicas: see `hanse status`".to_owned()),
             false => Ok(()),
         }
@@ -88,16 +91,23 @@ impl Agreement {
     }
 
     /// Runs comparison rounds until `stop` is set.
-    pub(crate) async fn run(self: Arc<Self>, peers: Forwarding, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(self: Arc<Self>, peers: Forwarding, api: Arc<Api>, mut stop: watch::Receiver<bool>) {
         let rounds = async {
             loop {
                 sleep(PAUSE_MIN).await;
                 sleep(self.round(&peers).await.unwrap_or_default() * PAUSE_FACTOR).await;
             }
         };
+        let retire = async {
+            drop(self.is_outvoted.subscribe().wait_for(|is_outvoted| *is_outvoted).await);
+            tracing::error!(
+                "a majority of the replicas holds another state: this daemon stops serving; see `hanse status`"
+            );
+            api.retire();
+        };
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => {}
-            () = rounds => {}
+            _ = async { tokio::join!(rounds, retire) } => {}
         }
     }
 
@@ -151,6 +161,11 @@ impl Agreement {
             }
         };
         join_all(compared.iter().copied().map(DaemonId).map(tell)).await;
+        // A leader's controllers and the outcomes of all writes come from its own state.
+        let agrees = |voter: &&DaemonId| compared.contains(&voter.0) && !differing.contains(&voter.0);
+        if let Some(voter) = status.voters.iter().find(agrees).filter(|_| differing.contains(&status.daemon.0)) {
+            drop(self.group.transfer_leader(*voter).await);
+        }
     }
 }
 
