@@ -8,5 +8,6 @@ pub(crate) mod kubeconfig;
 pub(crate) mod machine;
 pub(crate) mod prepare;
 pub(crate) mod probe;
+mod record;
 pub(crate) mod supervise;
 pub(crate) mod up;

@@ -7,15 +7,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use hanse_base::id::{DaemonId, RegionName};
-use hanse_base::random::{Random, SystemRandom};
-use serde::{Deserialize, Serialize};
+use hanse_base::id::RegionName;
 
-use crate::config::{Config, ConfigError, DAEMON_ID_MAX, PID_FILE};
+use crate::config::{Config, ConfigError, PID_FILE};
 use crate::keys::api_certificate;
 use crate::keys::authority::{RegionAuthority, Root, forget_flat_authority};
 use crate::keys::pki::{
@@ -25,6 +23,7 @@ use crate::keys::pki::{
 use crate::process::lock::{LockError, ProcessLock};
 use crate::setup::balancer;
 use crate::setup::kubeconfig::Kubeconfig;
+use crate::setup::record::{Plan, Record};
 
 /// The options from the command line. An omitted option comes from the directory, or else from the defaults.
 #[derive(Debug, Clone)]
@@ -176,7 +175,7 @@ pub(crate) fn prepare(directory: &Path, options: &Options) -> Result<PreparedDir
     check_disk(&directory)?;
     let record = Record::load_or_make(&directory, options)?;
     let pki = Pki::load_or_make(&directory)?;
-    let mut daemons = Vec::with_capacity(record.ids.len());
+    let mut daemons = Vec::new();
     for mut plan in record.plans() {
         // Daemons that are only prepared run without `hansed up`, and so without its balancer.
         if options.starts && record.daemons > 1 {
@@ -191,30 +190,6 @@ pub(crate) fn prepare(directory: &Path, options: &Options) -> Result<PreparedDir
     forget_flat_authority(&pki.directory)?;
     let kubeconfig = make_kubeconfig(&directory, &record, &daemons, &pki)?;
     Ok(PreparedDirectory { directory, daemons, kubeconfig, token: pki.tokens.kcp_admin, _lock: lock })
-}
-
-/// `up.toml`: the parameters that the directory was created with.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Record {
-    federation: String,
-    regions: Vec<RegionName>,
-    daemons: usize,
-    port_base: u16,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    address: Option<IpAddr>,
-    ids: Vec<u64>,
-}
-
-/// One daemon as the record lays it out.
-struct Plan {
-    name: String,
-    region: RegionName,
-    daemon: DaemonId,
-    api: SocketAddr,
-    peers: SocketAddr,
-    /// The region's address.
-    shared: SocketAddr,
 }
 
 struct Pki {
@@ -260,82 +235,6 @@ impl Record {
             }
             Err(source) => Err(PrepareError::Disk { path, source }),
         }
-    }
-
-    fn new(options: &Options) -> Result<Self, PrepareError> {
-        let regions =
-            options.regions.clone().unwrap_or_else(|| DEFAULT_REGIONS.iter().map(|name| region(name)).collect());
-        let daemons = options.daemons.unwrap_or(1);
-        let port_base = options.port_base.unwrap_or(DEFAULT_PORT_BASE);
-        let count = regions.len() * daemons;
-        let most = usize::from(u16::MAX) - (PORTS_EACH * (count - 1) + 1);
-        if usize::from(port_base) > most {
-            return Err(PrepareError::PortBase { port_base, daemons: count, most });
-        }
-        let mut ids = BTreeSet::new();
-        while ids.len() < count {
-            ids.insert(1 + SystemRandom.number() % DAEMON_ID_MAX);
-        }
-        let federation = SystemRandom.text(b"abcdefghijklmnopqrstuvwxyz0123456789", 8);
-        Ok(Self { federation, regions, daemons, port_base, address: options.address, ids: ids.into_iter().collect() })
-    }
-
-    /// Checks the invariants that [`Record::plans`] relies on.
-    fn check(&self) -> Result<(), &'static str> {
-        let count = self.regions.len().saturating_mul(self.daemons);
-        if count == 0 || count > MEMBERS_OF_UP_MAX {
-            return Err("regions times daemons is out of range");
-        }
-        if self.ids.len() != count {
-            return Err("there is not one id for each daemon");
-        }
-        if usize::from(self.port_base) + PORTS_EACH * (count - 1) + 1 > usize::from(u16::MAX) {
-            return Err("port_base is too large");
-        }
-        Ok(())
-    }
-
-    fn compare(&self, directory: &Path, options: &Options) -> Result<(), PrepareError> {
-        let differs = |flag: &'static str, recorded: String, wished: String| {
-            Err(PrepareError::Differs { directory: directory.to_owned(), flag, recorded, wished })
-        };
-        if let Some(regions) = options.regions.as_ref().filter(|regions| **regions != self.regions) {
-            return differs("--regions", join(&self.regions), join(regions));
-        }
-        if let Some(daemons) = options.daemons.filter(|daemons| *daemons != self.daemons) {
-            return differs("--daemons", self.daemons.to_string(), daemons.to_string());
-        }
-        if let Some(port_base) = options.port_base.filter(|port_base| *port_base != self.port_base) {
-            return differs("--port-base", self.port_base.to_string(), port_base.to_string());
-        }
-        if let Some(address) = options.address.filter(|address| *address != self.address()) {
-            return differs("--address", self.address().to_string(), address.to_string());
-        }
-        Ok(())
-    }
-
-    fn address(&self) -> IpAddr {
-        self.address.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
-    }
-
-    fn plans(&self) -> Vec<Plan> {
-        let places = self.regions.iter().flat_map(|region| (0..self.daemons).map(move |number| (region, number)));
-        let port = |position: usize, offset: usize| {
-            let port = usize::from(self.port_base) + PORTS_EACH * position + offset;
-            SocketAddr::from((self.address(), u16::try_from(port).expect("the record was checked for it")))
-        };
-        places
-            .zip(&self.ids)
-            .enumerate()
-            .map(|(position, ((region, number), id))| Plan {
-                name: format!("{region}-{}", number + 1),
-                region: region.clone(),
-                daemon: DaemonId(*id),
-                api: port(position, 0),
-                peers: port(position, 1),
-                shared: port(position - number, 0),
-            })
-            .collect()
     }
 }
 
@@ -556,14 +455,6 @@ pub(crate) fn check_regions(regions: &[RegionName]) -> Result<(), String> {
     Ok(())
 }
 
-fn region(name: &str) -> RegionName {
-    RegionName::new(name).expect("the default names follow the grammar")
-}
-
-fn join(regions: &[RegionName]) -> String {
-    regions.iter().map(RegionName::as_str).collect::<Vec<_>>().join(",")
-}
-
 const KUBECONFIG: &str = "kubeconfig";
 /// The file of a daemon's configuration.
 pub(crate) const CONFIG_FILE: &str = "hansed.toml";
@@ -581,14 +472,10 @@ allow = ["127.0.0.0/8", "::1"]
 const SIGNING_KEY: &str = r#"service_account_key = "../pki/service-account.key""#;
 /// The line that [`authority_lines`] replaces in configurations from before regions had authorities.
 const FLAT_AUTHORITY: &str = r#"ca = "../pki/peer-ca.crt""#;
-const DEFAULT_REGIONS: [&str; 3] = ["eu", "us", "ap"];
-/// The distance between the ports of consecutive daemons.
-const PORTS_EACH: usize = 10;
 /// Names of the kubeconfig's other contexts, and of directories beside the daemons'.
 const RESERVED: [&str; 4] = ["root", "base", "shard-base", "pki"];
 const REGION_BYTES_MAX: usize = 32;
 const REGIONS_OF_UP_MAX: usize = 16;
-const MEMBERS_OF_UP_MAX: usize = 80;
 /// Less than this and the first snapshots would fill the disk.
 const FREE_MIB_MIN: u64 = 64;
 /// `sun_path` has 108 bytes, the last of which is zero; four are reserved for the socket's temporary name.
