@@ -38,6 +38,8 @@ pub(crate) struct Config {
     pub(crate) federation: String,
     /// The region that this daemon belongs to.
     pub(crate) region: RegionName,
+    /// The place that can be lost as a whole, and at which this daemon stands. By default it has the region's name.
+    pub(crate) site: String,
     /// This daemon's id, generated once together with its data directory.
     pub(crate) daemon: DaemonId,
     /// Whether the daemon has joined an existing group: it starts empty and waits to be added.
@@ -62,6 +64,8 @@ pub(crate) struct Config {
     /// The daemons that the file lists, in file order and including this one: the founders of the local region, and
     /// initial contacts. The current membership is in the group's state.
     pub(crate) members: Vec<Member>,
+    /// Those of `members` that begin without a vote.
+    pub(crate) learners: BTreeSet<DaemonId>,
     /// The addresses at which webhooks may be called.
     pub(crate) egress: AddressRules,
     /// Limits that apply to each workspace.
@@ -246,6 +250,11 @@ impl Config {
         self.members.iter().filter(move |member| member.region == *region)
     }
 
+    /// The daemons of the local region that the file lists with a vote, in the order of the file.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.members_of(&self.region).filter(|member| !self.learners.contains(&member.daemon))
+    }
+
     /// All regions, sorted by name.
     pub(crate) fn regions(&self) -> BTreeSet<RegionName> {
         self.members.iter().map(|member| member.region.clone()).collect()
@@ -356,6 +365,20 @@ api = "https://127.0.0.1:6453"
     }
 
     #[test]
+    fn the_site_is_the_region_unless_the_file_names_one() {
+        assert_eq!(parse(GOOD).unwrap().site, "eu");
+        assert_eq!(parse(&format!("site = \"paris\"\n{GOOD}")).unwrap().site, "paris");
+    }
+
+    #[test]
+    fn a_learner_is_a_member_and_no_voter() {
+        let learner = "[[member]]\ndaemon = 9\nregion = 'eu'\nname = 'eu-2'\npeers = '127.0.0.1:6464'\napi = 'a'\n";
+        let config = parse(&format!("{GOOD}{learner}learner = true\n")).unwrap();
+        assert_eq!(config.members_of(&config.region).count(), 2);
+        assert_eq!(config.voters().map(|member| member.daemon.0).collect::<Vec<_>>(), [7]);
+    }
+
+    #[test]
     fn raft_timing_that_is_left_out_follows_the_heartbeat() {
         let config = parse(&format!("{GOOD}[raft]\nheartbeat_ms = 100\n")).unwrap();
         assert_eq!(config.raft, Timing { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 600 });
@@ -365,6 +388,8 @@ api = "https://127.0.0.1:6453"
     fn an_error_names_the_line_and_what_to_write() {
         let cases = [
             ("region = \"eu\"", "region = \"EU\"", "d/hansed.toml:2: ", "lower case"),
+            ("data = \"data\"", "site = \"Paris\"", "d/hansed.toml:5: ", "lower case"),
+            ("daemon = 8", "daemon = 8\nlearner = true", "d/hansed.toml:25: ", "region us has only learners"),
             ("data = \"data\"", "dta = \"data\"", "d/hansed.toml:5: ", "unknown field"),
             ("data = \"data\"", "data = \"\"", "d/hansed.toml:5: ", "the path is empty"),
             ("daemon = 7\nfounder", "daemon = 9\nfounder", "d/hansed.toml:3: ", "add a [[member]] with daemon = 9"),

@@ -476,7 +476,7 @@ fn mesh_config(config: &Config) -> Result<MeshConfig, RunError> {
 fn group_config(config: &Config, group: GroupId) -> GroupConfig {
     // A daemon that has joined is not a founder: it follows the voters in its configuration until the log names others.
     let is_founder = |member: &&Member| !config.joined || member.daemon != config.daemon;
-    let voters = config.members_of(&config.region).filter(is_founder).map(|member| member.daemon).collect();
+    let voters = config.voters().filter(is_founder).map(|member| member.daemon).collect();
     let mut group = GroupConfig::new(group, config.daemon, config.data.clone(), voters);
     group.heartbeat_ms = config.raft.heartbeat_ms;
     group.election_ms_min = config.raft.election_ms_min;

@@ -29,6 +29,7 @@ const CERTIFICATE_LIFE_MAX: Duration = Duration::from_secs(400 * 24 * 3600);
 pub(super) struct File {
     federation: Spanned<String>,
     region: RegionName,
+    site: Option<Spanned<String>>,
     daemon: Spanned<u64>,
     #[serde(default)]
     joined: bool,
@@ -185,6 +186,8 @@ struct FileMember {
     name: String,
     peers: Spanned<String>,
     api: String,
+    #[serde(default)]
+    learner: bool,
 }
 
 fn default_data() -> NonEmptyPath {
@@ -208,6 +211,7 @@ impl File {
         let daemon = *self.daemon.as_ref();
         let daemon_span = self.daemon.span();
         let api = self.api.check(directory, self.federation.as_ref(), lookup)?;
+        let learners = check_learners(&self.member)?;
         let members = check_members(self.member, lookup)?;
         let egress = self.egress.rules()?;
         let raft = match self.raft {
@@ -236,6 +240,7 @@ impl File {
         Ok(Config {
             path: PathBuf::new(),
             federation: self.federation.into_inner(),
+            site: self.site.map_or_else(|| Ok(self.region.to_string()), check_site)?,
             region: self.region,
             daemon: DaemonId(daemon),
             joined: self.joined,
@@ -248,6 +253,7 @@ impl File {
             api,
             peers: self.peers.check(directory, lookup)?,
             members,
+            learners,
             egress,
             fairness: self.fairness,
             audit: self.audit.map(|given| audit::check(given, directory)).transpose()?,
@@ -257,6 +263,27 @@ impl File {
             disk_reserve_bytes: u64::from(self.disk.reserve_mb) << 20,
         })
     }
+}
+
+fn check_site(site: Spanned<String>) -> Result<String, ConfigProblem> {
+    if is_segment(site.as_ref()) {
+        return Ok(site.into_inner());
+    }
+    Err((Some(site.span()), format!("site {:?}: write lower case letters, digits and '-'", site.as_ref())))
+}
+
+/// Returns the learners. Each needs a voter in its region, or nobody would found the group that it waits for.
+fn check_learners(entries: &[Spanned<FileMember>]) -> Result<BTreeSet<DaemonId>, ConfigProblem> {
+    let mut learners = BTreeSet::new();
+    for entry in entries.iter().filter(|entry| entry.get_ref().learner) {
+        let FileMember { daemon, region, .. } = entry.get_ref();
+        if !entries.iter().map(Spanned::get_ref).any(|other| other.region == *region && !other.learner) {
+            let why = format!("region {region} has only learners: add its voters, or remove learner = true");
+            return Err((Some(entry.span()), why));
+        }
+        learners.insert(DaemonId(*daemon));
+    }
+    Ok(learners)
 }
 
 fn check_life(seconds: Spanned<u64>) -> Result<Duration, ConfigProblem> {

@@ -113,7 +113,13 @@ impl Bootstrap {
 
     /// The initial roster: the members that the configuration lists.
     fn seed(&self) -> MembershipChange {
-        let members_of = |region: &RegionName| founders(self.config.members_of(region));
+        let members_of = |region: &RegionName| {
+            let mut members = founders(self.config.members_of(region));
+            for member in members.iter_mut().filter(|member| self.config.learners.contains(&member.daemon)) {
+                member.role = MemberRole::Learner;
+            }
+            members
+        };
         let others = self.config.regions().into_iter().filter(|region| *region != self.config.region);
         let neighbours = others.map(|region| (region.clone(), members_of(&region))).collect();
         MembershipChange::Seed { members: members_of(&self.config.region), neighbours }

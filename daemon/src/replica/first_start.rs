@@ -159,20 +159,23 @@ fn judge(
     asked_by: &BTreeSet<DaemonId>,
 ) -> Result<usize, FoundingError> {
     let own = |daemon: DaemonId| config.member(daemon).is_some_and(|member| member.region == config.region);
+    // A learner founds nothing: like a joiner it is added to a group that exists.
+    let joins = config.joined || config.learners.contains(&config.daemon);
     for (daemon, Founding { known }) in responses {
         // Other regions always know a group that this daemon joins, so only its own region can tell whether a joiner is
         // new.
-        if *known && !asked_by.contains(daemon) && (!config.joined || own(*daemon)) {
+        if *known && !asked_by.contains(daemon) && (!joins || own(*daemon)) {
             let by = config.member(*daemon).map_or_else(|| daemon.to_string(), |member| member.name.clone());
             let name = config.own().name.clone();
             return Err(FoundingError::Known { data: config.data.clone(), by, name });
         }
     }
-    let founders = config.members.iter().filter(|member| member.region == config.region).count();
-    let heard = responses.iter().filter(|(daemon, _)| own(*daemon)).count();
+    let founders = config.voters().count();
+    let others = config.voters().filter(|member| member.daemon != config.daemon).count();
+    let heard = responses.iter().filter(|(daemon, _)| own(*daemon) && !config.learners.contains(daemon)).count();
     // This many other founders intersect every majority that included this daemon.
-    let needed = if config.joined { 1 } else { founders - founders / 2 };
-    Ok(needed.min(founders - 1).saturating_sub(heard))
+    let needed = if joins { 1 } else { founders - founders / 2 };
+    Ok(needed.min(others).saturating_sub(heard))
 }
 
 async fn respond(opened: Incoming, asked_by: &mut BTreeSet<DaemonId>) {
@@ -258,6 +261,21 @@ mod tests {
         for (founders, responses, expected) in cases {
             assert_eq!(left(&region(founders), responses, &[]), expected, "{founders}: {responses:?}");
         }
+    }
+
+    #[test]
+    fn a_learner_is_no_founder() {
+        let mut config = region(4);
+        config.learners.insert(DaemonId(103));
+        assert_eq!(left(&config, &[(101, false), (103, false)], &[]), Some(1), "it was in no majority");
+        assert_eq!(left(&config, &[(103, true)], &[]), None, "it can know a founder that has lost its disk");
+        let mut config = region(2);
+        config.learners.insert(DaemonId(101));
+        assert_eq!(left(&config, &[], &[]), Some(0), "the only voter does not wait for it");
+        config.daemon = DaemonId(101);
+        assert_eq!(left(&config, &[(8, true)], &[]), Some(1), "other regions may know the group before it starts");
+        assert_eq!(left(&config, &[(7, false), (8, true)], &[]), Some(0));
+        assert_eq!(left(&config, &[(7, true)], &[]), None);
     }
 
     #[test]
