@@ -140,6 +140,20 @@ sed -Ei 's#"([a-z-]*\.key|tokens.csv)"#"/run/credentials/hansed.service/\1"#' ha
 systemctl restart hansed; hansed check; until hanse status; do sleep 1; done; systemctl is-active hansed"##;
 
 #[test]
+fn the_unit_of_an_instance_differs_only_in_its_directories() -> Result<()> {
+    let settings = |unit: &str| -> Result<String> {
+        let text = std::fs::read_to_string(project().join("systemd").join(unit))?;
+        let lines = text.lines().filter(|line| !line.starts_with('#') && !line.starts_with("Description="));
+        Ok(lines.collect::<Vec<_>>().join("\n"))
+    };
+    let expected = ["/etc/hanse", "/var/lib/hanse", "Directory=hanse"]
+        .into_iter()
+        .fold(settings("hansed.service")?, |text, place| text.replace(place, &format!("{place}-%i")));
+    assert_eq!(settings("hansed@.service")?, expected);
+    Ok(())
+}
+
+#[test]
 #[ignore = "needs systemd-analyze"]
 fn the_unit_is_hardened() -> Result<()> {
     needs::programs(&["systemd-analyze"])?;

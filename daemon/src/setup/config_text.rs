@@ -43,6 +43,9 @@ fn render(machine: &Machine, membership: &Membership<'_>) -> String {
         if machine.keys().join(file).exists() { format!("{key} = \"{file}\"\n") } else { String::new() }
     };
     let (ca, signing) = (line("ca", "api-ca.crt"), line("service_account_key", "service-account.key"));
+    // Without the key, programs that do not know it can read the file.
+    let site = machine.site.as_ref().map(|site| format!("\n# Where this daemon stands.\nsite = \"{site}\"\n"));
+    let site = site.unwrap_or_default();
     let mut text = format!(
         r#"# Daemon {name}. After a change, type `hansed check` and restart it. docs/reference/configuration.md has every key.
 
@@ -52,7 +55,7 @@ region = "{region}"
 daemon = {daemon}
 joined = {joined}
 founder = "{founder}"
-
+{site}
 # Every write waits for the disk of `data`.
 data = "{state}data"
 admin_socket = "{state}admin.sock"

@@ -66,16 +66,17 @@ pub(crate) fn init(InitArgs { region, machine }: InitArgs) -> Result<()> {
         config.region,
         config.api.url
     );
+    ensure!(
+        machine.site.iter().all(|site| *site == config.site),
+        "{path} has the site {}, and stays: edit `site` there",
+        config.site
+    );
     machine.hand_over()?;
     let (first, token) = match machine.start()? {
         Some(command) => (format!("Start it:\n  {command}"), "TOKEN".to_owned()),
-        None => ("It runs as hansed.service.".to_owned(), join_token(&config.admin_socket)?),
+        None => (format!("It runs as {}.service.", machine.unit()), join_token(&config.admin_socket)?),
     };
-    let hanse = if machine.keys() == machine.state {
-        format!("hanse --data-dir {}", quoted(&machine.state))
-    } else {
-        "hanse".to_owned()
-    };
+    let hanse = machine.hanse();
     let admin = machine.keys().join(ADMIN);
     Ok(writeln!(
         io::stdout(),

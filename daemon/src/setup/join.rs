@@ -65,6 +65,7 @@ pub(crate) struct AuthorityArgs {
 const EXAMPLES: &str = "Examples:
   hansed join --token TOKEN --address eu-2.example.net
   hansed join --token TOKEN --address us-1.example.net --authority us.pem
+  hansed join --token TOKEN --address us-1.example.net:7443 --site us --instance world
 
 After an interruption, type the same command again.";
 
@@ -152,7 +153,8 @@ pub(crate) async fn join(args: JoinArgs) -> anyhow::Result<()> {
         admission.map_err(|why| anyhow::anyhow!("region {} does not let this daemon in: {why}", invitation.region))?;
     settle(&args, &machine, &invitation.federation, &admission)?;
     writeln!(io::stderr(), "{} has joined region {region} of federation {}", machine.name, invitation.federation)?;
-    writeln!(io::stderr(), "next: {}", machine.start()?.as_deref().unwrap_or("hanse members"))?;
+    let next = machine.start()?.unwrap_or_else(|| format!("{} members", machine.hanse()));
+    writeln!(io::stderr(), "next: {next}")?;
     Ok(())
 }
 

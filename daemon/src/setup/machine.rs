@@ -2,8 +2,8 @@
 
 use std::fs;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::os::unix::fs::DirBuilderExt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -35,9 +35,15 @@ pub(super) struct MachineArgs {
     /// The name that leads to all daemons of the region [default: the address of its first daemon]
     #[arg(long, value_name = "HOST[:PORT]", alias = "api-url", value_parser = parse_url)]
     region_address: Option<String>,
-    /// The daemon's name [default: the first part of --address]
+    /// The daemon's name [default: the first part of --address, followed by --instance]
     #[arg(long)]
     name: Option<String>,
+    /// Where this machine stands: a place that can be lost as a whole, such as a data centre [default: the region's name]
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    site: Option<String>,
+    /// Set up a further daemon on this machine: hansed@NAME.service, with /etc/hanse-NAME and /var/lib/hanse-NAME. Give it another port with --address
+    #[arg(long, value_name = "NAME", value_parser = parse_name, conflicts_with = "data_dir")]
+    instance: Option<String>,
     /// Keep everything in this directory, and start nothing [default: /etc/hanse and /var/lib/hanse]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -57,6 +63,8 @@ pub(super) struct MachineArgs {
 
 pub(super) struct Machine {
     pub(super) name: String,
+    /// The site, if given.
+    pub(super) site: Option<String>,
     /// The daemon's own URL; `url` is its region's, if given.
     pub(super) api: String,
     pub(super) url: Option<String>,
@@ -67,6 +75,8 @@ pub(super) struct Machine {
     pub(super) config: PathBuf,
     /// The directory for the files that the daemon writes.
     pub(super) state: PathBuf,
+    /// The instance of `hansed@.service`, for a further daemon of the machine.
+    instance: Option<String>,
     starts: bool,
 }
 
@@ -91,6 +101,9 @@ impl MachineArgs {
             "{text} is {OWN_NAME} here, which others cannot reach: give the name its real address in /etc/hosts"
         );
         let label = host.split('.').next().filter(|_| is_name(&api)).map(str::to_ascii_lowercase);
+        // The machine's first daemon has the plain label, and a name occurs once in a federation.
+        let suffix = self.instance.as_ref().map(|instance| format!("-{instance}")).unwrap_or_default();
+        let label = label.map(|label| format!("{label}{suffix}"));
         let name = self.name.or(label).unwrap_or_else(|| unnamed(socket.ip()));
         ensure!(is_segment(&name), "name {name:?}: write lower case letters, digits and '-' with --name");
         // Listen on all addresses for a name, whose address can change, and for an address behind NAT, which is not
@@ -104,17 +117,20 @@ impl MachineArgs {
             |given| given.socket,
         );
         let directory = self.data_dir.map(std::path::absolute).transpose()?;
+        let keys = directory.clone().unwrap_or_else(|| format!("/etc/hanse{suffix}").into());
         Ok(Machine {
             name,
+            site: self.site,
+            instance: self.instance,
             api: format!("https://{}", api.text),
             url: self.region_address,
             peers,
             api_listen,
             peers_listen: self.peers_listen.map_or_else(|| (api_listen.ip(), port).into(), |given| given.socket),
-            config: directory.as_ref().map_or_else(|| INSTALLED.into(), |directory| directory.join(CONFIG_FILE)),
+            config: keys.join(CONFIG_FILE),
             // As sd_booted(3).
             starts: directory.is_none() && !self.no_start && Path::new("/run/systemd/system").is_dir(),
-            state: directory.unwrap_or_else(|| STATE_DIRECTORY.into()),
+            state: directory.unwrap_or_else(|| format!("{STATE_DIRECTORY}{suffix}").into()),
         })
     }
 }
@@ -123,6 +139,20 @@ impl Machine {
     /// The directory of the configuration and the keys.
     pub(super) fn keys(&self) -> &Path {
         self.config.parent().unwrap_or(&self.state)
+    }
+
+    /// The name of the daemon's unit, without `.service`.
+    pub(super) fn unit(&self) -> String {
+        self.instance.as_ref().map_or_else(|| "hansed".to_owned(), |instance| format!("hansed@{instance}"))
+    }
+
+    /// The command `hanse`, with the flag that makes it ask this daemon.
+    pub(super) fn hanse(&self) -> String {
+        if self.keys() == self.state || self.instance.is_some() {
+            format!("hanse --data-dir {}", quoted(&self.state))
+        } else {
+            "hanse".to_owned()
+        }
     }
 
     /// The URL of a region that this daemon founds.
@@ -149,6 +179,9 @@ impl Machine {
                 owner::give_to_owner_of_directory(directory)?;
             }
         }
+        if self.instance.is_some() {
+            self.prepare_instance()?;
+        }
         let data = self.state.join("data");
         // An interrupted attempt may have left the lineage file there.
         let is_harmless = |entry: fs::DirEntry| {
@@ -160,6 +193,26 @@ impl Machine {
         };
         ensure!(is_free, "{} is the data of another daemon: move it away first", data.display());
         Ok(())
+    }
+
+    /// Checks that no other daemon has the ports, and gives the directories the owners and modes that the package gives
+    /// to those of the machine's first daemon.
+    fn prepare_instance(&self) -> Result<()> {
+        for (address, error) in [
+            (self.api_listen, TcpListener::bind(self.api_listen).err()),
+            (self.peers_listen, UdpSocket::bind(self.peers_listen).err()),
+        ] {
+            ensure!(
+                error.is_none_or(|error| error.kind() != io::ErrorKind::AddrInUse),
+                "{address} is taken: give this daemon two ports of its own, as with --address HOST:7443"
+            );
+        }
+        let first = fs::metadata(STATE_DIRECTORY).map_err(|error| {
+            anyhow!("{STATE_DIRECTORY}: {error}: install the package, or give --data-dir in place of --instance")
+        })?;
+        owner::give_to_owner_of(Path::new(STATE_DIRECTORY), &self.state)?;
+        chown(self.keys(), None, Some(first.gid()))?;
+        Ok(fs::set_permissions(self.keys(), fs::Permissions::from_mode(0o750))?)
     }
 
     /// Gives the files to the daemon's user, who owns the state directory.
@@ -176,19 +229,20 @@ impl Machine {
 
     /// Starts the service, if it should. Otherwise returns the command that starts the daemon.
     pub(super) fn start(&self) -> Result<Option<String>> {
+        let unit = self.unit();
         if !self.starts {
             let by_hand = format!("hansed run --config {}", quoted(&self.config));
-            let is_installed = self.config == Path::new(INSTALLED);
+            let is_installed = self.config == Path::new(INSTALLED) || self.instance.is_some();
             return Ok(Some(if is_installed {
-                format!("systemctl enable --now hansed    # or: runuser -u hanse -- {by_hand}")
+                format!("systemctl enable --now {unit}    # or: runuser -u hanse -- {by_hand}")
             } else {
                 by_hand
             }));
         }
-        let status = Command::new("systemctl").args(["enable", "--quiet", "--now", "hansed"]).status();
+        let status = Command::new("systemctl").args(["enable", "--quiet", "--now", unit.as_str()]).status();
         ensure!(
             status.is_ok_and(|status| status.success()),
-            "hansed.service does not start: see `journalctl -u hansed`"
+            "{unit}.service does not start: see `journalctl -u {unit}`"
         );
         Ok(None)
     }
@@ -200,6 +254,11 @@ fn with_port(text: &str) -> String {
         Err(_) if text.contains(':') => text.to_owned(),
         Err(_) => format!("{text}:{DEFAULT_PORT_BASE}"),
     }
+}
+
+/// The name of a site or an instance.
+pub(super) fn parse_name(text: &str) -> Result<String, String> {
+    is_segment(text).then(|| text.to_owned()).ok_or_else(|| "write lower case letters, digits and '-'".to_owned())
 }
 
 /// A host, with or without a port.
@@ -216,4 +275,37 @@ fn parse_url(text: &str) -> Result<String, String> {
     is_valid
         .then(|| format!("https://{authority}"))
         .ok_or_else(|| "write a host such as eu.example.net, or https://HOST:PORT".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use clap::Parser;
+
+    use super::{INSTALLED, Machine, MachineArgs};
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        machine: MachineArgs,
+    }
+
+    fn machine(flags: &[&str]) -> Machine {
+        let line = ["hansed", "--no-start", "--address", "localhost:7443"].iter().chain(flags);
+        Line::try_parse_from(line).unwrap().machine.machine(|_| String::new()).unwrap()
+    }
+
+    #[test]
+    fn an_instance_shares_no_name_and_no_directory_with_the_first_daemon() {
+        let (first, second) = (machine(&[]), machine(&["--instance", "world"]));
+        assert_eq!([first.name.as_str(), second.name.as_str()], ["localhost", "localhost-world"]);
+        assert_eq!([first.config.as_path(), first.state.as_path()], [INSTALLED, "/var/lib/hanse"].map(Path::new));
+        assert_eq!(
+            [second.keys(), second.state.as_path()],
+            ["/etc/hanse-world", "/var/lib/hanse-world"].map(Path::new)
+        );
+        assert_eq!([first.hanse(), second.hanse()], ["hanse", "hanse --data-dir /var/lib/hanse-world"]);
+        assert!(second.start().unwrap().unwrap().starts_with("systemctl enable --now hansed@world "));
+    }
 }
