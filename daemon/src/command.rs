@@ -187,6 +187,7 @@ mod tests {
             &["hansed", "run"],
             &["hansed", "up", "--daemons", "2"],
             &["hansed", "up", "--regions", "EU"],
+            &["hansed", "up", "--standby", "eu"],
         ] {
             assert_eq!(Arguments::try_parse_from(wrong).unwrap_err().exit_code(), 2, "{wrong:?}");
         }

@@ -9,5 +9,6 @@ pub(crate) mod machine;
 pub(crate) mod prepare;
 pub(crate) mod probe;
 mod record;
+mod sites;
 pub(crate) mod supervise;
 pub(crate) mod up;

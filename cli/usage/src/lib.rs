@@ -52,7 +52,7 @@ pub fn lines_with_each_argument(mut root: Command) -> Vec<Vec<Vec<String>>> {
         let below = command.get_subcommands().filter(|below| below.get_name() != "help");
         commands.extend(below.map(|below| ([&words[..], &[below.get_name().to_owned()]].concat(), below)));
         for argument in command.get_arguments().filter(|_| !command.is_subcommand_required_set()) {
-            let samples = ["a", "1", "7000", "1s"];
+            let samples = ["a", "1", "7000", "1s", "a=b"];
             all.push(samples.map(|sample| line_with(&root, &words, command, argument, sample)).into());
         }
     }

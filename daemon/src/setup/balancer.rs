@@ -1,10 +1,12 @@
 //! The load balancer of a region that `hansed up` runs with several daemons. It proxies TCP, so client certificates
 //! work.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 
 use hanse_api_http::limits::{ACCEPT_PAUSE, ConnectionLimits};
+use hanse_base::id::RegionName;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
@@ -17,8 +19,12 @@ pub(super) const PORT_OFFSET: u16 = 2;
 /// Starts a balancer for each region whose URL names that port. They run until the set is dropped.
 pub(super) async fn start(daemons: &[Config], probe: &Probe) -> io::Result<JoinSet<()>> {
     let mut balancers = JoinSet::new();
-    for region in daemons.chunk_by(|one, next| one.region == next.region) {
-        let first = &region[0];
+    let mut regions: BTreeMap<&RegionName, Vec<&Config>> = BTreeMap::new();
+    for config in daemons {
+        regions.entry(&config.region).or_default().push(config);
+    }
+    for region in regions.into_values() {
+        let first = region[0];
         let address = SocketAddr::new(first.api.listen.ip(), first.api.listen.port().wrapping_add(PORT_OFFSET));
         if first.api.url == format!("https://{address}") {
             let listener = TcpListener::bind(address).await;

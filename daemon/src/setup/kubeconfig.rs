@@ -9,7 +9,8 @@ use crate::keys::pki::{ADMIN_USER, Identity, SHARD_ADMIN_USER, inline};
 
 /// The inputs of a kubeconfig.
 pub(crate) struct Kubeconfig<'a> {
-    /// Regions in the order of the command line, each with its external URL. The first has kcp's contexts.
+    /// Regions in the order of the command line, each with its external URL, and then single daemons that get a context
+    /// too. The first has kcp's contexts.
     pub(crate) regions: &'a [(String, String)],
     /// Authority of the API's server certificates, PEM.
     pub(crate) authority_pem: &'a str,

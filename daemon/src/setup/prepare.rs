@@ -23,7 +23,7 @@ use crate::keys::pki::{
 use crate::process::lock::{LockError, ProcessLock};
 use crate::setup::balancer;
 use crate::setup::kubeconfig::Kubeconfig;
-use crate::setup::record::{Plan, Record};
+use crate::setup::record::{Plan, Record, Standby};
 
 /// The options from the command line. An omitted option comes from the directory, or else from the defaults.
 #[derive(Debug, Clone)]
@@ -36,6 +36,10 @@ pub(crate) struct Options {
     pub(crate) port_base: Option<u16>,
     /// The address that the daemons listen on.
     pub(crate) address: Option<IpAddr>,
+    /// A further region, with one voter at the site of each of `regions`.
+    pub(crate) stretched: Option<RegionName>,
+    /// Learners at other sites; empty if omitted.
+    pub(crate) standbys: Vec<Standby>,
     /// Whether the daemons are started here and now, so that their ports have to be free.
     pub(crate) starts: bool,
 }
@@ -85,6 +89,17 @@ pub(crate) enum PrepareError {
         /// The requested value.
         wished: String,
     },
+    /// The command line asks for daemons that the directory does not have.
+    #[error("directory {directory} was made without {flag}: leave {flag} out, give another --data-dir, or delete the directory to begin afresh", directory = directory.display())]
+    Without {
+        /// The directory.
+        directory: PathBuf,
+        /// The flag.
+        flag: &'static str,
+    },
+    /// `--stretched` or `--standby` does not fit the regions.
+    #[error("{0}")]
+    Sites(String),
     /// A port is taken.
     #[error("port {address} ({protocol}) of daemon {name} cannot be used: {source}: {advice}")]
     Port {
@@ -176,9 +191,11 @@ pub(crate) fn prepare(directory: &Path, options: &Options) -> Result<PreparedDir
     let record = Record::load_or_make(&directory, options)?;
     let pki = Pki::load_or_make(&directory)?;
     let mut daemons = Vec::new();
+    let regions: Vec<RegionName> = record.plans().into_iter().map(|plan| plan.region).collect();
     for mut plan in record.plans() {
+        let has_several = regions.iter().filter(|region| **region == plan.region).count() > 1;
         // Daemons that are only prepared run without `hansed up`, and so without its balancer.
-        if options.starts && record.daemons > 1 {
+        if options.starts && has_several {
             plan.shared.set_port(plan.shared.port() + balancer::PORT_OFFSET);
         }
         let calls_here = options.starts && record.address().is_loopback();
@@ -210,7 +227,7 @@ impl Record {
             Ok(text) => {
                 let damaged = |why: String| PrepareError::Record { path: path.clone(), why };
                 let record: Self = toml::from_str(&text).map_err(|error| damaged(error.message().to_owned()))?;
-                record.check().map_err(|why| damaged(why.to_owned()))?;
+                record.check().map_err(damaged)?;
                 record.compare(directory, options)?;
                 for plan in record.plans().into_iter().filter(|_| options.starts) {
                     let pid_path = directory.join(&plan.name).join(PID_FILE);
@@ -342,12 +359,16 @@ fn make_kubeconfig(directory: &Path, record: &Record, daemons: &[Config], pki: &
     let (certificate, key) = (pki.directory.join("shard-admin.crt"), pki.directory.join("shard-admin.key"));
     let subject = Subject::Client { user: SHARD_ADMIN_USER, group: SHARD_ADMIN_GROUP };
     let shard_admin = pki.clients.load_or_issue(&certificate, &key, &subject)?;
-    let regions: Vec<(String, String)> = record
-        .regions
-        .iter()
-        .filter_map(|region| daemons.iter().find(|config| config.region == *region))
-        .map(|config| (config.region.to_string(), config.api.url.clone()))
-        .collect();
+    let mut regions: Vec<(String, String)> = Vec::new();
+    for config in daemons {
+        if !regions.iter().any(|(region, _)| region == config.region.as_str()) {
+            regions.push((config.region.to_string(), config.api.url.clone()));
+        }
+    }
+    // A daemon at another site can be asked directly, whatever has become of its region's address.
+    for (plan, config) in record.plans().into_iter().zip(daemons).filter(|(plan, _)| plan.site.is_some()) {
+        regions.push((plan.name, config.own().api.clone()));
+    }
     let kubeconfig = Kubeconfig {
         regions: &regions,
         authority_pem: &pki.api_ca,
@@ -363,7 +384,8 @@ fn make_kubeconfig(directory: &Path, record: &Record, daemons: &[Config], pki: &
 
 /// Renders a daemon's configuration file, with comments.
 fn render(record: &Record, plan: &Plan, calls_here: bool) -> String {
-    let Plan { name, region, daemon, api, peers, shared } = plan;
+    let Plan { name, region, daemon, api, peers, shared, site, .. } = plan;
+    let site = site.as_ref().map(|site| format!("site = \"{site}\"\n")).unwrap_or_default();
     let federation = &record.federation;
     let founder = record.regions.first().map_or("", RegionName::as_str);
     let authority = authority_lines(region);
@@ -372,7 +394,7 @@ fn render(record: &Record, plan: &Plan, calls_here: bool) -> String {
         r#"# Daemon {name}. Made by `hansed up`; start it by hand with: hansed run --config hansed.toml
 federation = "{federation}"
 region = "{region}"
-daemon = {daemon}
+{site}daemon = {daemon}
 founder = "{founder}"
 data = "data"
 admin_socket = "admin.sock"
@@ -397,10 +419,13 @@ key = "peer.key"
 "#
     );
     for member in record.plans() {
-        let Plan { name, region, daemon, api, peers, .. } = member;
+        let Plan { name, region, daemon, api, peers, is_learner, .. } = member;
         text.push_str(&format!(
             "[[member]]\ndaemon = {daemon}\nregion = \"{region}\"\nname = \"{name}\"\npeers = \"{peers}\"\napi = \"https://{api}\"\n"
         ));
+        if is_learner {
+            text.push_str("learner = true\n");
+        }
     }
     text
 }
@@ -492,7 +517,7 @@ mod tests {
 
     use hanse_base::id::RegionName;
 
-    use super::{Options, check_regions, prepare};
+    use super::{Options, Standby, check_regions, prepare};
 
     fn regions(names: &[&str]) -> Vec<RegionName> {
         names.iter().map(|name| RegionName::new(name).unwrap()).collect()
@@ -515,7 +540,15 @@ mod tests {
     }
 
     fn again() -> Options {
-        Options { regions: None, daemons: None, port_base: None, address: None, starts: true }
+        Options {
+            regions: None,
+            daemons: None,
+            port_base: None,
+            address: None,
+            stretched: None,
+            standbys: Vec::new(),
+            starts: true,
+        }
     }
 
     fn refusal(directory: &Path, options: &Options) -> String {
@@ -538,6 +571,27 @@ mod tests {
         let second = prepare(&directory, &again).unwrap();
         assert_eq!(second.daemons[1].own().name, "us-1");
         assert_eq!(before, (text("eu-1/hansed.toml"), text("us-1/peer.key"), text("kubeconfig"), text("up.toml")));
+    }
+
+    #[test]
+    fn added_daemons_have_sites_and_contexts_and_all_files_name_the_learner() {
+        let directory = tempfile::tempdir().unwrap();
+        let standbys = vec![Standby { region: RegionName::new("eu").unwrap(), site: "ap".to_owned() }];
+        let added = Options { stretched: RegionName::new("world").ok(), standbys, starts: false, ..options(None) };
+        drop(prepare(directory.path(), &added).unwrap());
+        let prepared = prepare(directory.path(), &Options { starts: false, ..again() }).unwrap();
+        let sites: Vec<&str> = prepared.daemons.iter().map(|config| config.site.as_str()).collect();
+        assert_eq!(sites, ["eu", "us", "eu", "us", "ap"]);
+        for config in &prepared.daemons {
+            assert!(config.learners.iter().eq([&prepared.daemons[4].daemon]), "{}", config.own().name);
+        }
+        let text = |path: &str| fs::read_to_string(directory.path().join(path)).unwrap();
+        assert!(!text("us-1/hansed.toml").contains("\nsite = "));
+        for (context, port) in [("eu", 6443), ("world", 6463), ("world-1", 6463), ("world-2", 6473), ("eu-2", 6483)] {
+            let entry =
+                format!("- name: \"{context}\"\n  cluster:\n    server: \"https://127.0.0.1:{port}/clusters/root\"");
+            assert!(text("kubeconfig").contains(&entry), "{context}");
+        }
     }
 
     #[test]

@@ -15,13 +15,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use crate::process::privacy;
-use crate::setup::balancer;
-use crate::setup::machine::parse_host;
+use crate::setup::machine::{parse_host, parse_name};
 use crate::setup::prepare::{
     CONFIG_FILE, DEFAULT_PORT_BASE, Options, PrepareError, PreparedDirectory, check_regions, prepare,
 };
 use crate::setup::probe::Probe;
+use crate::setup::record::Standby;
 use crate::setup::supervise::Daemons;
+use crate::setup::{balancer, sites};
 
 /// Flags of `hansed up`.
 #[derive(Debug, Args)]
@@ -33,6 +34,12 @@ pub(crate) struct UpArgs {
     /// Daemons of each region: 1, 3 or 5; a region of three survives the loss of one [default: 1]
     #[arg(long, value_name = "N", value_parser = parse_daemons)]
     daemons: Option<usize>,
+    /// Add a region with one voter at the site of each other region; with three sites it survives the loss of one
+    #[arg(long, value_name = "NAME", value_parser = parse_region)]
+    stretched: Option<RegionName>,
+    /// Give a region a standby at another site: a daemon without a vote, which can take the region over; may be repeated
+    #[arg(long = "standby", value_name = "REGION=SITE", value_parser = parse_standby)]
+    standbys: Vec<Standby>,
     /// Where keys, configuration, logs and data are kept; run again on the same directory, everything is still there
     #[arg(long, value_name = "DIR", default_value = "hanse-data", env = "HANSE_DATA_DIR")]
     data_dir: PathBuf,
@@ -51,6 +58,8 @@ const EXAMPLES: &str = "Examples:
   hansed up                      three regions (eu, us, ap) of one daemon each
   hansed up --regions local      one region, one daemon
   hansed up --daemons 3          three regions of three daemons each
+  hansed up --stretched world    also a region world, with a voter at each of the sites eu, us and ap
+  hansed up --standby eu=us      also a standby of eu at the site us
   hansed up --data-dir b --port-base 7443      a second federation
 
 When it says `ready`:
@@ -99,8 +108,8 @@ pub(crate) enum UpError {
 /// # Errors
 /// The federation cannot be started. All daemons that were started have been stopped.
 pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
-    let UpArgs { regions, daemons, port_base, address, .. } = args;
-    let options = Options { regions, daemons, port_base, address, starts: !args.prepare_only };
+    let UpArgs { regions, daemons, port_base, address, stretched, standbys, .. } = args;
+    let options = Options { regions, daemons, port_base, address, stretched, standbys, starts: !args.prepare_only };
     if let Some(Err(why)) = options.regions.as_deref().map(check_regions) {
         clap::Error::raw(clap::error::ErrorKind::ValueValidation, format!("--regions: {why}\n")).exit();
     }
@@ -108,6 +117,7 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
     privacy::repair_shared(&prepared.directory);
     let (count, plural) = (prepared.daemons.len(), if prepared.daemons.len() == 1 { "" } else { "s" });
     say(format_args!("{count} daemon{plural} in {}", prepared.directory.display()));
+    sites::warning(&prepared.daemons).iter().for_each(say);
     if args.prepare_only {
         let config = prepared.daemons.first().map_or_else(|| Path::new(""), |config| config.path.as_path());
         say(format_args!(
@@ -153,11 +163,19 @@ fn joined(prepared: &PreparedDirectory) -> Option<String> {
     })
 }
 
-/// Waits until every daemon is ready and can serve a request for `root`.
+/// Waits until every daemon is ready and can serve a request for `root`, except those that their region has left behind.
 async fn wait_ready(daemons: &mut Daemons, prepared: &PreparedDirectory, probe: &Probe) -> Result<(), UpError> {
     let start = Instant::now();
     let mut waiting = JoinSet::new();
+    let mut behind = BTreeSet::new();
     for position in 0..daemons.count() {
+        let config = daemons.config(position);
+        if let Some(successor) = sites::successor(config, &prepared.daemons) {
+            let (name, region, successor) = (&config.own().name, &config.region, &successor.own().name);
+            say(format_args!("  {name:<12} not waited for: region {region} has begun anew at {successor}"));
+            behind.insert(position);
+            continue;
+        }
         let (probe, address, token) = (probe.clone(), daemons.config(position).api.listen, prepared.token.clone());
         waiting.spawn(async move {
             responses(&probe, address, "/readyz", None, start).await.map_err(|why| (position, why))?;
@@ -165,6 +183,7 @@ async fn wait_ready(daemons: &mut Daemons, prepared: &PreparedDirectory, probe: 
             Ok::<usize, (usize, String)>(position)
         });
     }
+    let has_sites = sites::are_in_use(&prepared.daemons);
     let log = |daemons: &Daemons, position: usize| {
         daemons.config(position).path.with_file_name(crate::setup::prepare::LOG_FILE)
     };
@@ -172,6 +191,10 @@ async fn wait_ready(daemons: &mut Daemons, prepared: &PreparedDirectory, probe: 
         tokio::select! {
             biased;
             ended = daemons.ended() => {
+                if behind.contains(&ended.position) {
+                    complain(&daemons.obituary(&ended));
+                    continue;
+                }
                 let name = daemons.config(ended.position).own().name.clone();
                 let why = daemons.last_line(ended.position).unwrap_or(ended.how);
                 return Err(UpError::Ended { name, why, log: log(daemons, ended.position) });
@@ -180,7 +203,8 @@ async fn wait_ready(daemons: &mut Daemons, prepared: &PreparedDirectory, probe: 
                 Some(Ok(Ok(position))) => {
                     let config = daemons.config(position);
                     let (name, seconds) = (&config.own().name, start.elapsed().as_secs_f64());
-                    say(format_args!("  {name:<12} ready after {seconds:.2} s   https://{}", config.api.listen));
+                    let site = if has_sites { format!("   site {}", config.site) } else { String::new() };
+                    say(format_args!("  {name:<12} ready after {seconds:.2} s   https://{}{site}", config.api.listen));
                 }
                 Some(Ok(Err((position, why)))) => {
                     let name = daemons.config(position).own().name.clone();
@@ -266,7 +290,8 @@ impl Stops {
 
 fn next_steps(prepared: &PreparedDirectory) -> String {
     let mut regions: Vec<&str> = prepared.daemons.iter().map(|config| config.region.as_str()).collect();
-    regions.dedup();
+    let mut seen = BTreeSet::new();
+    regions.retain(|region| seen.insert(*region));
     let other = match regions.get(1) {
         Some(region) => format!(
             "  kubectl --context {region} get workspaces     # the same tree through another region: {}\n",
@@ -274,8 +299,13 @@ fn next_steps(prepared: &PreparedDirectory) -> String {
         ),
         None => String::new(),
     };
+    let kills = if sites::are_in_use(&prepared.daemons) {
+        format!("\nTo lose a whole site, type one of these:\n{}", sites::kill_commands(&prepared.daemons))
+    } else {
+        String::new()
+    };
     format!(
-        "  export KUBECONFIG={}{}\n  kubectl get workspaces\n{other}  hanse --data-dir {} status\n\nCtrl-C ends all daemons; the data stays.",
+        "  export KUBECONFIG={}{}\n  kubectl get workspaces\n{other}  hanse --data-dir {} status\n{kills}\nCtrl-C ends all daemons; the data stays.",
         quoted(&prepared.kubeconfig),
         path_assignment().unwrap_or_default(),
         quoted(&prepared.directory)
@@ -298,6 +328,11 @@ fn path_assignment() -> Option<String> {
 /// The rule that it breaks.
 pub(crate) fn parse_region(text: &str) -> Result<RegionName, String> {
     RegionName::new(text).map_err(|error| error.rule.to_owned())
+}
+
+fn parse_standby(text: &str) -> Result<Standby, String> {
+    let (region, site) = text.split_once('=').ok_or("write REGION=SITE, such as eu=us")?;
+    Ok(Standby { region: parse_region(region)?, site: parse_name(site)? })
 }
 
 fn parse_address(text: &str) -> Result<IpAddr, String> {
