@@ -34,6 +34,7 @@ mod renewal;
 mod replica;
 mod shell;
 mod tour;
+mod up;
 mod usage;
 mod user_commands;
 mod watch;

@@ -61,7 +61,20 @@ impl Federation {
     /// # Errors
     /// As for [`Federation::up`].
     pub fn up_logging(regions: &str, daemons: usize, logging: Option<&'static str>) -> Result<Self> {
-        let ports = Ports::lease(regions.split(',').count() * daemons)?;
+        Self::make(regions, daemons, logging, &[])
+    }
+
+    /// As [`Federation::up`] with one daemon a region, and further flags such as `["--standby", "eu=us"]`.
+    ///
+    /// # Errors
+    /// As for [`Federation::up`].
+    pub fn up_with(regions: &str, flags: &[&str]) -> Result<Self> {
+        Self::make(regions, 1, None, flags)
+    }
+
+    fn make(regions: &str, daemons: usize, logging: Option<&'static str>, flags: &[&str]) -> Result<Self> {
+        let times = |flag: &str| flags.iter().filter(|word| word.starts_with(flag)).count();
+        let ports = Ports::lease(regions.split(',').count() * (daemons + times("--stretched")) + times("--standby"))?;
         let base = ports.base();
         let mut federation = Self {
             directory: tempfile::tempdir()?,
@@ -72,14 +85,10 @@ impl Federation {
             ports,
             next_steps: String::new(),
         };
-        federation.run_up(&[
-            "--regions",
-            regions,
-            "--daemons",
-            &daemons.to_string(),
-            "--port-base",
-            &base.to_string(),
-        ])?;
+        let (daemons, base) = (daemons.to_string(), base.to_string());
+        let mut arguments = vec!["--regions", regions, "--daemons", daemons.as_str(), "--port-base", base.as_str()];
+        arguments.extend_from_slice(flags);
+        federation.run_up(&arguments)?;
         Ok(federation)
     }
 
@@ -125,13 +134,12 @@ impl Federation {
     /// # Errors
     /// It is not ready in time.
     pub fn up_again(&mut self) -> Result<()> {
-        let recorded = self.members()?;
-        let regions: Vec<&str> = recorded.iter().map(|daemon| daemon.region.as_str()).collect();
-        let mut names = regions.clone();
-        names.dedup();
-        let per_region = (regions.len() / names.len()).to_string();
-        let base = recorded[0].api.rsplit_once(':').context("an address has a port")?.1.to_owned();
-        self.run_up(&["--regions", &names.join(","), "--daemons", &per_region, "--port-base", &base])
+        let record: toml::Table = fs::read_to_string(self.path().join("up.toml"))?.parse()?;
+        let value = |key: &str| record.get(key).with_context(|| format!("up.toml has no {key}"));
+        let regions: Vec<&str> =
+            value("regions")?.as_array().into_iter().flatten().filter_map(toml::Value::as_str).collect();
+        let (daemons, base) = (value("daemons")?.to_string(), value("port_base")?.to_string());
+        self.run_up(&["--regions", &regions.join(","), "--daemons", &daemons, "--port-base", &base])
     }
 
     /// Begins anew with daemons that run one by one, each behind a forwarder that [`Federation::cut`] can cut: the forwarder's
@@ -184,6 +192,20 @@ impl Federation {
             {
                 link.cut(from.peers, cut);
             }
+        }
+        Ok(())
+    }
+
+    /// Cuts or heals the link between two daemons, by name.
+    ///
+    /// # Errors
+    /// A daemon is not known, or [`Federation::split`] has not been called.
+    pub fn cut_daemons(&self, one: &str, other: &str, cut: bool) -> Result<()> {
+        let members = self.members()?;
+        for (from, to) in [(one, other), (other, one)] {
+            let member = members.iter().find(|member| member.name == from);
+            let link = self.links.get(to).with_context(|| format!("no daemon {to} behind a forwarder"))?;
+            link.cut(member.with_context(|| format!("no daemon {from}"))?.peers, cut);
         }
         Ok(())
     }
