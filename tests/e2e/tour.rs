@@ -17,6 +17,8 @@ use hanse_tests::federation::Federation;
 use hanse_tests::needs;
 use tempfile::TempDir;
 
+use crate::{eventually, names, runtime};
+
 struct Step {
     command: String,
     expected: Vec<String>,
@@ -176,7 +178,7 @@ fn the_first_commands_of_the_readme_leave_both_programs_ready() -> Result<()> {
     let first =
         page.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).context("README has commands")?;
     let (build, start) = first.trim().split_once(" && ").context("one line builds and starts")?;
-    ensure!(build == "cargo build --release" && start == "target/release/hansed up", "{first}");
+    ensure!(build == "cargo build --release" && start == "target/release/hansed up --stretched world", "{first}");
     let built = executables(build)?;
     ensure!(["hanse", "hansed"].iter().all(|name| built.contains(*name)), "{build} builds {built:?}");
     // The printed commands work in a fresh shell. Other tests type those of kubectl.
@@ -210,7 +212,19 @@ command -v hansed hanse; test -f \"$KUBECONFIG\"",
 #[test]
 #[ignore = "needs kubectl"]
 fn the_tour_of_the_readme_works_line_by_line() -> Result<()> {
-    walk_three_regions("README.md", &[])
+    needs::programs(&["kubectl"])?;
+    for kubectl in kubectls("README.md")? {
+        let mut federation = Federation::up_with("eu,us,ap", &["--stretched", "world"])?;
+        // A reader needs longer to open a terminal than a new region to tell the others what it survives.
+        let shards = "/clusters/root/apis/core.kcp.io/v1alpha1/shards?labelSelector=survives%3Dregion";
+        let eu = federation.client("eu-1")?;
+        runtime()?.block_on(eventually("world survives a site", &eu, shards, |list| names(list) == ["world"]))?;
+        let _place =
+            walk("README.md", &federation, &[], kubectl.as_deref()).with_context(|| format!("with {kubectl:?}"))?;
+        ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+        federation.stop()?;
+    }
+    Ok(())
 }
 
 #[test]
