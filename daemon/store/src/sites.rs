@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_base::id::DaemonId;
 use serde::{Deserialize, Serialize};
 
-use crate::key::Key;
+use crate::key::{Key, Scope};
 use crate::record;
+use crate::roster::Roster;
 use crate::state::State;
 
 /// The sites of one region's daemons, as its group [records](crate::record) them.
@@ -20,6 +21,10 @@ pub struct Sites {
     pub daemons: BTreeMap<DaemonId, String>,
     /// The site whose voters lead while they can.
     pub preferred: Option<String>,
+    /// Whether the founder or an administrator has decided `preferred`, possibly as none.
+    pub is_preference_set: bool,
+    /// The members that vote in Raft and are meant to, as the leader last saw them.
+    pub voters: BTreeSet<DaemonId>,
 }
 
 impl Sites {
@@ -27,6 +32,12 @@ impl Sites {
     #[must_use]
     pub fn key() -> Key {
         record::key("sites", "own")
+    }
+
+    /// The scope in which the record changes.
+    #[must_use]
+    pub fn scope() -> Scope {
+        record::scope("sites")
     }
 
     /// The sites of the group's own region.
@@ -39,6 +50,37 @@ impl Sites {
     #[must_use]
     pub fn site<'a>(&'a self, daemon: DaemonId, region: &'a str) -> &'a str {
         self.daemons.get(&daemon).map_or(region, String::as_str)
+    }
+
+    /// The sites at which daemons have said that they stand.
+    #[must_use]
+    pub fn names(&self) -> BTreeSet<&str> {
+        self.daemons.values().map(String::as_str).collect()
+    }
+
+    /// The members of `region` that are meant to vote and stand at its preferred site.
+    #[must_use]
+    pub fn preferred_voters(&self, roster: &Roster, region: &str) -> BTreeSet<DaemonId> {
+        let voters = roster.voters().map(|member| member.daemon);
+        voters.filter(|daemon| self.preferred.as_deref() == Some(self.site(*daemon, region))).collect()
+    }
+
+    /// What the region survives for certain.
+    ///
+    /// Once the record exists, every daemon enters its site as soon as it has caught up. So a learner without an entry
+    /// may hold nothing, and does not count. A voter without one may stand anywhere, and counts for the site with the
+    /// most voters.
+    #[must_use]
+    pub fn survival(&self) -> Survival {
+        let sites = |votes: bool| -> Vec<&str> {
+            let daemons = self.daemons.iter().filter(|(daemon, _)| self.voters.contains(*daemon) == votes);
+            daemons.map(|(_, site)| site.as_str()).collect()
+        };
+        let mut voters = sites(true);
+        let largest = voters.iter().copied().max_by_key(|site| voters.iter().filter(|other| *other == site).count());
+        let Some(largest) = largest else { return Survival::Zone };
+        voters.resize(self.voters.len(), largest);
+        Survival::of(&voters, &sites(false))
     }
 }
 
@@ -71,7 +113,9 @@ impl Survival {
 
 #[cfg(test)]
 mod tests {
-    use super::Survival;
+    use hanse_base::id::DaemonId;
+
+    use super::{Sites, Survival};
 
     #[test]
     fn a_region_survives_only_if_no_site_has_half_of_its_voters() {
@@ -87,6 +131,25 @@ mod tests {
             (&["eu", "eu", "us", "us", "ap"], &[], Survival::Region),
         ] {
             assert_eq!(Survival::of(voters, learners), survival, "{voters:?} and {learners:?}");
+        }
+    }
+
+    #[test]
+    fn a_daemon_that_has_not_named_its_site_adds_no_safety() {
+        for (named, voters, survival) in [
+            (&[][..], &[][..], Survival::Zone),
+            (&["eu", "us", "ap"], &[1, 2, 3], Survival::Region),
+            (&["eu", "us", "ap"], &[1, 2], Survival::Standby),
+            (&["eu", "us"], &[1, 2, 3], Survival::Standby),
+            (&["eu"], &[1, 2, 3], Survival::Zone),
+            (&["us"], &[2], Survival::Zone),
+        ] {
+            let sites = Sites {
+                daemons: (1..).map(DaemonId).zip(named.iter().map(|site: &&str| (*site).to_owned())).collect(),
+                voters: voters.iter().copied().map(DaemonId).collect(),
+                ..Sites::default()
+            };
+            assert_eq!(sites.survival(), survival, "{named:?}, of which {voters:?} vote");
         }
     }
 }
