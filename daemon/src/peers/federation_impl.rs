@@ -1,15 +1,16 @@
 //! The API's view of the federation: the local group, the list of regions, and forwarding to them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hanse_api_http::federation::{
     Federation, ForwardError, ForwardedRequest, ForwardedResponse, NameReservation, RegionView,
 };
+use hanse_api_workspace::survival::region_labels;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
 use hanse_store::home::Home;
+use hanse_store::state::State;
 
 use crate::config::{group_of, region_of};
 use crate::peers::forwarding::Forwarding;
@@ -39,13 +40,9 @@ impl FederationImpl {
         })
     }
 
-    fn view(&self, region: &RegionName) -> RegionView {
+    fn view(&self, state: &State, region: &RegionName) -> RegionView {
         let group = group_of(region);
-        let labels = BTreeMap::from([
-            ("name".to_owned(), group.to_string()),
-            ("region".to_owned(), region.to_string()),
-            ("survives".to_owned(), "zone".to_owned()),
-        ]);
+        let labels = region_labels(state, &group);
         let local = *region == self.region;
         let reachable = local || self.forwarding.reaches(region);
         RegionView { region: region.clone(), group, labels, reachable, local }
@@ -58,7 +55,8 @@ impl Federation for FederationImpl {
     }
 
     fn regions(&self) -> Vec<RegionView> {
-        self.forwarding.directories().now().regions().iter().map(|region| self.view(region)).collect()
+        let state = self.home.read_local();
+        self.forwarding.directories().now().regions().iter().map(|region| self.view(&state, region)).collect()
     }
 
     fn forward(

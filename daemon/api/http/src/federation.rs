@@ -189,7 +189,7 @@ pub struct RegionView {
     pub region: RegionName,
     /// Its group.
     pub group: GroupId,
-    /// The labels that `spec.location.selector` is matched against: `region`, `survives`, `name`.
+    /// The labels that `spec.location.selector` is matched against: `name`, `region`, `survives`, `standby`.
     pub labels: BTreeMap<String, String>,
     /// Whether a daemon of it can be reached now.
     pub reachable: bool,

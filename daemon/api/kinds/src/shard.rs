@@ -17,6 +17,8 @@ pub const SHARDS: &str = "shards.core.kcp.io";
 pub const CORDON: &str = "experimental.core.kcp.io/unschedulable";
 /// Annotation of a Shard that is a copy.
 pub const REPRESENTATION: &str = "core.kcp.io/shard-representation";
+/// Annotation of a Shard: the sites of the region's daemons, separated by commas.
+pub const SITES: &str = "hanse.dev/sites";
 
 /// A region's capacity for a new workspace, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

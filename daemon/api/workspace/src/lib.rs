@@ -27,10 +27,11 @@
 //! `Federation`.
 //!
 //! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `orphan`,
-//! `merge`; then `restore`, and `system_objects` with `shard_write`.
+//! `merge`; then `restore`, and `system_objects` with `survival` and `shard_write`.
 
 pub mod content;
 pub mod restore;
+pub mod survival;
 pub mod system_objects;
 
 pub mod arrival;

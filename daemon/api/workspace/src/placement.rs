@@ -1,8 +1,10 @@
 //! Chooses the region of a new workspace: the local region if eligible, otherwise the first eligible, reachable one by
-//! name. A region below its soft limit takes precedence over one above it.
+//! name. A region below its soft limit takes precedence over one above it. Without a selector, only regions that
+//! survive the same as the local one are eligible.
 
 use hanse_schema::cause::Cause;
 use hanse_schema::selector::label::Selector;
+use hanse_store::sites::Survival;
 use hanse_store::state::{ROOT, State};
 use serde_json::Value;
 
@@ -11,6 +13,7 @@ use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::shard::{self, Capacity};
 
 use crate::spec::WorkspaceSpec;
+use crate::survival::{self, STANDBY, SURVIVES};
 
 /// Chooses a region for a Workspace by matching `spec.location.selector` against the regions' labels.
 ///
@@ -40,7 +43,11 @@ pub(crate) fn place<'a>(
                 .any(|term| term.key == "name" && term.values.iter().any(|name| name == ROOT));
         selector.matches_with(|key| if is_root && key == "name" { Some(ROOT) } else { label(key) })
     };
-    let matching: Vec<&RegionView> = regions.iter().filter(matches).collect();
+    let mut matching: Vec<&RegionView> = regions.iter().filter(matches).collect();
+    // Nobody has asked for less safety, or for slower writes and data at other sites.
+    if let Some(local) = regions.iter().find(|view| view.local && selector.is_empty()) {
+        matching.retain(|view| survival_of(view) == survival_of(local));
+    }
     let room = |view: &RegionView| shard::capacity(state, view.group.as_str());
     if let Some(view) = matching.iter().find(|view| view.local && room(view) == Capacity::Free) {
         return Ok(view);
@@ -57,7 +64,7 @@ pub(crate) fn place<'a>(
     }
     if matching.is_empty() {
         let known: Vec<&str> = regions.iter().map(|view| view.region.as_str()).collect();
-        let detail = format!("no region matches; there are: {}", known.join(", "));
+        let detail = format!("no region matches; there are: {}{}", known.join(", "), advice(&selector, regions));
         return Err(invalid(vec![Cause::invalid_value(FIELD, spec.selector, detail)]));
     }
     let names: Vec<&str> = matching.iter().map(|view| view.region.as_str()).collect();
@@ -65,6 +72,32 @@ pub(crate) fn place<'a>(
         "out of reach is every region that matches: {}; please try again",
         names.join(", ")
     )))
+}
+
+fn survival_of(view: &RegionView) -> Survival {
+    survival::from_labels(|key| view.labels.get(key).map(String::as_str))
+}
+
+/// The end of the error for a selector that no region matches: which regions survive what it asks for, or how to make
+/// one. Empty if it does not ask for that.
+fn advice(selector: &Selector, regions: &[RegionView]) -> String {
+    let asks = |key: &str, value: &str| {
+        selector.requirements().iter().any(|term| term.key == key && term.values.iter().any(|asked| asked == value))
+    };
+    let (wanted, label, remedy) = if asks(SURVIVES, "region") {
+        (Survival::Region, "survives=region", "voters at three sites: `hansed up --stretched world`")
+    } else if asks(STANDBY, "true") {
+        (Survival::Standby, "standby=true", "a daemon at a second site: `hansed up --standby REGION=SITE`")
+    } else {
+        return String::new();
+    };
+    let able = regions.iter().filter(|view| survival_of(view) == wanted);
+    let able: Vec<&str> = able.map(|view| view.region.as_str()).collect();
+    if able.is_empty() {
+        format!("; none has {label}, which takes {remedy} on a laptop, `hansed join --site SITE` on machines")
+    } else {
+        format!("; with {label}: {}", able.join(", "))
+    }
 }
 
 /// Checks that a region accepts a new workspace.

@@ -19,6 +19,7 @@ use hanse_schema::time::{Moment, Precision};
 use hanse_store::home::{Home, HomeError};
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
+use hanse_store::sites::Sites;
 use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use hanse_store::workspace::WORKSPACES;
@@ -35,6 +36,8 @@ use hanse_api_kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::scope;
 use hanse_api_publication::region_keys::KEYS_ANNOTATION;
+
+use crate::survival;
 
 /// The pause between steps, so that a burst of creations causes few writes of the workspace count.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -164,7 +167,8 @@ impl Reconciler for SystemObjects {
                 return Ok(Wake::after(PAUSE));
             }
             let resources = [LOGICAL_CLUSTERS, WORKSPACES, WORKSPACE_TYPES, SHARDS, &copy::stored_as(SHARDS)];
-            let changes = Changes::In(resources.map(|resource| scope(resource, None)).into(), seen);
+            let scopes = resources.into_iter().map(|resource| scope(resource, None)).chain([Sites::scope()]);
+            let changes = Changes::In(scopes.collect(), seen);
             Ok(Wake { pause: PAUSE, timeout: None, changes: Some(changes), signal: self.keys.clone().map(rotation) })
         })
     }
@@ -182,7 +186,7 @@ fn rotation(mut keys: watch::Receiver<String>) -> BoxFuture<'static, ()> {
 /// This region's Shard, a copy of each other region's, and an alias `root` of the founding region's.
 fn shards(state: &State, now: &str) -> Vec<Value> {
     let Some(region) = state.region() else { return Vec::new() };
-    let labels = |name: &str, region: &str| json!({"name": name, "region": region, "survives": "zone"});
+    let labels = |name: &str, region: &str| json!({"name": name, "region": region});
     let name = state.group().as_str();
     let mut own =
         shard::get(state, name).unwrap_or_else(|| json!({"metadata": {"name": name, "labels": labels(name, name)}}));
@@ -190,6 +194,7 @@ fn shards(state: &State, now: &str) -> Vec<Value> {
         own["spec"][field] = region.url.as_str().into();
     }
     shard::set_status(&mut own, shard::used(state), now);
+    survival::describe_own(&mut own, state);
     let copy_of = |original: &Value, name: &str, region: &str| {
         let mut copy = shard::get(state, name)
             .unwrap_or_else(|| json!({"metadata": {"name": name, "labels": labels(name, region)}}));
@@ -197,6 +202,7 @@ fn shards(state: &State, now: &str) -> Vec<Value> {
         if let Some(cordon) = metadata::annotation(original, CORDON) {
             set_annotation(&mut copy, CORDON, cordon);
         }
+        survival::describe_copy(&mut copy, original);
         (copy["spec"], copy["status"]) = (original["spec"].clone(), original["status"].clone());
         copy
     };

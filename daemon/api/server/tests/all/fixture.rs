@@ -22,6 +22,7 @@ use hanse_api_http::request_body::RequestBody;
 use hanse_api_server::api::Api;
 use hanse_api_server::config::ApiConfig;
 use hanse_api_workspace::content::root_objects;
+use hanse_api_workspace::survival::region_labels;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};
 use hanse_base::net::BoxFuture;
@@ -185,10 +186,7 @@ impl Federation for Link {
             .map(|group| RegionView {
                 region: RegionName::new(group.as_str()).unwrap(),
                 group: group.clone(),
-                labels: BTreeMap::from([
-                    ("region".to_owned(), group.to_string()),
-                    ("survives".to_owned(), "zone".to_owned()),
-                ]),
+                labels: region_labels(&self.local.read_local(), group),
                 reachable: self.reachable(group).is_ok(),
                 local: group.as_str() == self.name,
             })

@@ -1,8 +1,11 @@
-//! Regions as Shards: what they show, cordons and limits.
+//! Regions as Shards: what they show, cordons and limits, and what they survive.
 
+use hanse_base::id::DaemonId;
+use hanse_store::record;
+use hanse_store::sites::Sites;
 use serde_json::{Value, json};
 
-use crate::fixture::Region;
+use crate::fixture::{Region, apply};
 use crate::tenants::{ACME, WORKSPACES, settle, tenants};
 
 const SHARDS: &str = "/apis/core.kcp.io/v1alpha1/shards";
@@ -89,4 +92,68 @@ async fn a_write_through_a_copy_that_is_behind_is_not_lost() {
     let (response, ()) = tokio::join!(eu.merge(&path, &uncordon), settle(&all));
     response.expect(200);
     assert_eq!(us.get(&path).await.expect(200)["metadata"]["annotations"][CORDON], Value::Null);
+}
+
+/// Records a region's daemons by their sites. The first `voters` of them vote.
+fn stand(region: &Region, sites: &[&str], voters: u64) {
+    let sites = Sites {
+        daemons: (1..).map(DaemonId).zip(sites.iter().map(|site| (*site).to_owned())).collect(),
+        voters: (1..=voters).map(DaemonId).collect(),
+        ..Sites::default()
+    };
+    apply(&region.home, vec![record::put(&Sites::key(), &sites)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_shard_of_a_region_says_what_it_survives_and_nobody_forges_that() {
+    let all = tenants().await;
+    settle(&all).await;
+    for (sites, voters, expected) in [
+        (&["eu", "us", "ap"][..], 3, json!(["region", null, "ap,eu,us"])),
+        (&["eu", "us", "ap"], 2, json!(["zone", "true", "ap,eu,us"])),
+        (&["us"], 1, json!(["zone", null, "us"])),
+        (&["eu", "eu", "eu"], 3, json!(["zone", null, null])),
+    ] {
+        stand(&all[0], sites, voters);
+        settle(&all).await;
+        for (region, name) in [(&all[0], "eu"), (&all[0], "root"), (&all[1], "eu"), (&all[1], "root")] {
+            let path = format!("{ADMIN}/{name}");
+            let shard = region.get(&path).await.expect(200);
+            let (labels, annotations) = (&shard["metadata"]["labels"], &shard["metadata"]["annotations"]);
+            assert_eq!(json!([labels["survives"], labels["standby"], annotations["hanse.dev/sites"]]), expected);
+            for forged in [json!({"labels": {"survives": "x"}}), json!({"annotations": {"hanse.dev/sites": "x"}})] {
+                region.merge(&path, &json!({"metadata": forged})).await.expect(403);
+            }
+        }
+        let before = all[0].home_revision();
+        settle(&all).await;
+        assert_eq!(all[0].home_revision(), before, "what is as it should be is not written");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_selector_takes_a_workspace_to_a_region_that_survives_something_else() {
+    let all = tenants().await;
+    let (eu, us) = (&all[0], &all[1]);
+    settle(&all).await;
+    let refusal = placed(eu, json!({"survives": "region"})).await;
+    assert!(refusal.contains("`hansed up --stretched world`") && refusal.contains("hansed join --site"), "{refusal}");
+    assert!(placed(eu, json!({"standby": "true"})).await.contains("hansed up --standby"));
+
+    stand(us, &["eu", "us", "ap"], 3);
+    settle(&all).await;
+    assert_eq!(placed(eu, json!({})).await, "eu");
+    assert_eq!(placed(eu, json!({"survives": "region"})).await, "us");
+    assert_eq!(placed(us, json!({"survives": "zone"})).await, "eu");
+    assert!(placed(eu, json!({"survives": "region", "region": "eu"})).await.contains("with survives=region: us"));
+
+    eu.merge(&format!("{ADMIN}/eu"), &json!({"metadata": {"annotations": {CORDON: "true"}}})).await.expect(200);
+    assert!(placed(eu, json!({})).await.contains("eu is cordoned"));
+    stand(us, &["us", "eu"], 1);
+    settle(&all).await;
+    assert!(placed(eu, json!({})).await.contains("eu is cordoned"));
+    assert_eq!(placed(eu, json!({"standby": "true"})).await, "us");
+    stand(us, &["us"], 1);
+    settle(&all).await;
+    assert_eq!(placed(eu, json!({})).await, "us");
 }
