@@ -11,14 +11,18 @@
 //! Raft's status. The state holds join tokens only as hashes. Regions exchange their rosters in tree sessions
 //! (`peers/roster_exchange.rs`).
 //!
-//! Reading order: [`order`], [`step`], [`reconciler`], [`verbs`], [`own_address`], [`mod@format`]; joining:
-//! [`join_token`], [`join`], and `setup/join.rs` for the joining side.
+//! Reading order: [`order`], [`step`], [`reconciler`], [`verbs`], [`own_address`], [`mod@format`]; sites:
+//! [`site_keeper`], [`probation`], [`site_verbs`]; joining: [`join_token`], [`join`], and `setup/join.rs` for the
+//! joining side.
 
 pub(crate) mod format;
 pub(crate) mod join;
 pub(crate) mod join_token;
 pub(crate) mod order;
 pub(crate) mod own_address;
+pub(crate) mod probation;
 pub(crate) mod reconciler;
+pub(crate) mod site_keeper;
+pub(crate) mod site_verbs;
 pub(crate) mod step;
 pub(crate) mod verbs;

@@ -40,6 +40,7 @@ use crate::keys::serving::ServingState;
 use crate::keys::signer;
 use crate::members::format::FormatRaiser;
 use crate::members::reconciler::MembershipReconciler;
+use crate::members::site_keeper::SiteKeeper;
 use crate::peers::directory::Directories;
 use crate::peers::federation_impl::FederationImpl;
 use crate::peers::fence::Fence;
@@ -221,6 +222,13 @@ impl Node {
             metrics: Arc::clone(&self.runner_metrics),
         };
         self.start_reconcilers(&mut work, &runner);
+        let keeper = SiteKeeper {
+            config: Arc::clone(&config),
+            group: self.group.clone(),
+            home: Arc::clone(&home),
+            clock: Arc::clone(&self.clock),
+        };
+        work.spawn_boxed(keeper.run(stops.work.clone()));
         let reconciler =
             MembershipReconciler { config: Arc::clone(&config), group: self.group.clone(), home: Arc::clone(&home) };
         work.spawn_boxed(reconciler.run(led, stops.work.clone()));

@@ -360,6 +360,7 @@ impl Overview {
             Request::Drain { name, undo: false } => verbs.options(&name, MemberAction::Drain, &statuses).await,
             Request::Drain { name, undo: true } => verbs.options(&name, MemberAction::Undrain, &statuses).await,
             Request::Transfer { name } => verbs.transfer(name.as_deref(), &statuses).await,
+            Request::Prefer { site } => verbs.prefer(site, &statuses).await,
             _ => Err("that is asked elsewhere".to_owned()),
         }
     }

@@ -79,6 +79,12 @@ pub(crate) enum Request {
         #[serde(default)]
         name: Option<String>,
     },
+    /// Sets the site whose voters lead the local region.
+    Prefer {
+        /// The site; without one, any voter leads.
+        #[serde(default)]
+        site: Option<String>,
+    },
     /// Creates a join token.
     Grant {
         /// The role of the daemon that joins with it.

@@ -10,6 +10,8 @@ use hanse_base::id::DaemonId;
 use hanse_raft::error::MembershipError;
 use hanse_raft::group::Group;
 use hanse_store::home::Home;
+use hanse_store::roster::Roster;
+use hanse_store::sites::Sites;
 use hanse_sync::mesh::{LinkState, Mesh};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -52,7 +54,7 @@ impl MembershipReconciler {
         while *leads.borrow_and_update() {
             let membership = Arc::clone(self.home.read_local().membership());
             let step = match membership.roster() {
-                Some(roster) => LeaderView::of(&self.group.status(), roster).step(),
+                Some(roster) => self.next_step(roster),
                 None => Step::Done,
             };
             match &step {
@@ -76,6 +78,11 @@ impl MembershipReconciler {
             }
             sleep(PAUSE).await;
         }
+    }
+
+    fn next_step(&self, roster: &Roster) -> Step {
+        let preferred = Sites::of(&self.home.read_local()).preferred_voters(roster, self.config.region.as_str());
+        LeaderView::of(&self.group.status(), roster).preferring(&preferred).step()
     }
 
     async fn take(&self, step: &Step) {

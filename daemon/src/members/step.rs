@@ -25,6 +25,8 @@ pub(crate) struct LeaderView<'a> {
     pub(crate) learners: &'a BTreeSet<DaemonId>,
     /// The replication status of the other members.
     pub(crate) followers: &'a BTreeMap<DaemonId, FollowerStatus>,
+    /// The desired voters at the region's preferred site.
+    pub(crate) preferred: &'a BTreeSet<DaemonId>,
 }
 
 /// One safe step.
@@ -45,10 +47,21 @@ pub(crate) enum Step {
 }
 
 impl<'a> LeaderView<'a> {
-    /// Builds the view from Raft's status and the roster.
+    /// Builds the view from Raft's status and the roster, without a preferred site.
     pub(crate) fn of(status: &'a GroupStatus, roster: &'a Roster) -> Self {
+        static NOBODY: BTreeSet<DaemonId> = BTreeSet::new();
         let GroupStatus { daemon, voter_sets, learners, followers, .. } = status;
-        Self { me: *daemon, roster, voter_sets, learners, followers }
+        Self { me: *daemon, roster, voter_sets, learners, followers, preferred: &NOBODY }
+    }
+
+    /// The same view with the desired voters at the preferred site.
+    pub(crate) fn preferring(self, preferred: &'a BTreeSet<DaemonId>) -> Self {
+        Self { preferred, ..self }
+    }
+
+    /// Whether the preferred site has desired voters, and `daemon` is none of them.
+    pub(crate) fn prefers_others_to(&self, daemon: DaemonId) -> bool {
+        !self.preferred.is_empty() && !self.preferred.contains(&daemon)
     }
 
     /// Decides the next step.
@@ -111,10 +124,12 @@ impl<'a> LeaderView<'a> {
         })
     }
 
-    /// The best successor of this leader: a live voter that stays a voter and lags least.
+    /// The best successor of this leader: a live voter that stays a voter. One at the preferred site comes first, then
+    /// the one that lags least.
     pub(crate) fn successor(&self, voters: &BTreeSet<DaemonId>, desired: &BTreeSet<DaemonId>) -> Option<DaemonId> {
         let able = |daemon: &&DaemonId| **daemon != self.me && self.keeps_up(**daemon).is_ok();
-        voters.intersection(desired).filter(able).min_by_key(|daemon| (self.lag(**daemon), **daemon)).copied()
+        let rank = |daemon: &DaemonId| (self.prefers_others_to(*daemon), self.lag(*daemon), *daemon);
+        voters.intersection(desired).filter(able).copied().min_by_key(rank)
     }
 
     /// Checks that `daemon` could take over leadership at once.
@@ -244,6 +259,7 @@ mod tests {
             voter_sets: &sets,
             learners: &learners,
             followers: &followers,
+            preferred: &BTreeSet::new(),
         };
         view.step()
     }
@@ -300,6 +316,7 @@ mod tests {
             voter_sets: &sets,
             learners: &learners,
             followers: &followers,
+            preferred: &BTreeSet::new(),
         };
         assert_eq!(view.can_lead(DaemonId(2)), Ok(()));
         let refused = [
@@ -311,6 +328,22 @@ mod tests {
         ];
         for (daemon, why) in refused {
             assert_eq!(view.can_lead(DaemonId(daemon)), Err(why.to_owned()));
+        }
+    }
+
+    #[test]
+    fn a_leader_that_goes_hands_over_to_the_preferred_site_if_that_can_lead() {
+        let (roster, sets, nobody, preferred) = (roster("1d 2v 3v"), [set("1 2 3")], set(""), set("3"));
+        for (seen, successor) in [("2 3", 3), ("2 3-", 2), ("2 3+", 2)] {
+            let view = LeaderView {
+                me: DaemonId(1),
+                roster: &roster,
+                voter_sets: &sets,
+                learners: &nobody,
+                followers: &followers(seen),
+                preferred: &preferred,
+            };
+            assert_eq!(view.step(), Step::HandOver(DaemonId(successor)), "{seen}");
         }
     }
 
@@ -349,6 +382,7 @@ mod tests {
                         voter_sets: &sets,
                         learners: &learners,
                         followers: &followers,
+                        preferred: &BTreeSet::new(),
                     };
                     match view.step() {
                         Step::Add(daemon) => assert!(learners.insert(daemon)),

@@ -14,6 +14,7 @@ use hanse_raft::group::Group;
 use hanse_raft::status::Role as RaftRole;
 use hanse_store::home::Home;
 use hanse_store::roster::{Member, MemberRole, Membership, MembershipChange, Removed, Roster};
+use hanse_store::sites::Sites;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
 use hanse_sync::stream_kind::StreamKind;
@@ -21,6 +22,7 @@ use serde_json::{Value, json};
 
 use crate::config::{Config, group_of};
 use crate::members::order::{Force, Role};
+use crate::members::site_verbs::lowered;
 use crate::members::step::LeaderView;
 use crate::peers::forwarding::Forwarding;
 use crate::replica::workspace_tree::heads;
@@ -83,7 +85,11 @@ impl Verbs {
             }
             let member = self.find(&region, name)?;
             let version = region.roster.version;
-            let change = match desired(&member, options) {
+            let next = desired(&member, options);
+            let votes = next.as_ref().and_then(Option::as_ref).map(Member::is_voter);
+            // The record's voters may be a moment behind the previous command.
+            let sites = Sites { voters: region.voting(), ..Sites::of(&self.home.read_local()) };
+            let change = match next {
                 None => return Ok(json!({"name": member.name, "daemon": member.daemon, "changed": false})),
                 Some(Some(member)) => {
                     self.may_put(&region, &member)?;
@@ -97,7 +103,11 @@ impl Verbs {
             match self.change(change).await? {
                 Outcome::Done { .. } => {
                     tracing::info!(name = %member.name, ?options, "an administrator changes a member");
-                    return Ok(json!({"name": member.name, "daemon": member.daemon, "changed": true}));
+                    let mut response = json!({"name": member.name, "daemon": member.daemon, "changed": true});
+                    if let Some(warning) = lowered(&sites, self.config.region.as_str(), member.daemon, votes) {
+                        response["warning"] = warning.into();
+                    }
+                    return Ok(response);
                 }
                 // The roster changed after it was read: retry.
                 Outcome::Refused(Refusal::Changed { .. }) => {}
@@ -147,7 +157,9 @@ impl Verbs {
         if status.role != RaftRole::Leader {
             return Err(MembershipError::NotLeader { leader: status.leader }.to_string());
         }
-        let view = LeaderView::of(&status, roster);
+        let sites = Sites::of(&self.home.read_local());
+        let preferred = sites.preferred_voters(roster, self.config.region.as_str());
+        let view = LeaderView::of(&status, roster).preferring(&preferred);
         let desired: BTreeSet<DaemonId> = roster.voters().map(|member| member.daemon).collect();
         let named = to.map(DaemonId);
         let to = match named {
@@ -161,7 +173,14 @@ impl Verbs {
         if named.is_some_and(|named| named != leads) {
             return Err(format!("{} leads now, and not {}: type the command again", name(leads), name(to)));
         }
-        Ok(json!({"leader": name(leads), "changed": true}))
+        let mut response = json!({"leader": name(leads), "changed": true});
+        if let Some(site) = sites.preferred.as_ref().filter(|_| view.prefers_others_to(leads)) {
+            response["warning"] = json!(format!(
+                "the leadership returns to the preferred site {site} as soon as a voter there has kept up for some \
+                 seconds: `hanse region prefer SITE` or `hanse region prefer --none` changes that"
+            ));
+        }
+        Ok(response)
     }
 
     /// Lists every daemon of the federation with its desired and its actual role.
@@ -291,7 +310,7 @@ impl Verbs {
 
     /// The leader of the local region. Callers check it before anything that needs a leader, which would otherwise
     /// block in vain and beyond the client's timeout.
-    fn leader<'a>(&self, statuses: &'a FederationStatus) -> Result<&'a DaemonStatus, String> {
+    pub(super) fn leader<'a>(&self, statuses: &'a FederationStatus) -> Result<&'a DaemonStatus, String> {
         leader_of(statuses, &self.config.region).ok_or_else(|| {
             format!(
                 "region {} has no leader that can be reached: look at `hanse status`, and start the daemons that do not answer; if most \
@@ -337,6 +356,12 @@ impl Region {
     fn removed(&self, name: &str) -> Option<&Removed> {
         let is_free = self.roster.named(name).is_none();
         self.roster.removed.iter().rfind(|removed| is_free && removed.name == name)
+    }
+
+    /// The members that vote in Raft and are meant to.
+    fn voting(&self) -> BTreeSet<DaemonId> {
+        let desired = self.roster.voters().map(|member| member.daemon);
+        desired.filter(|daemon| self.leader.voters.contains(&daemon.0)).collect()
     }
 
     fn is_live(&self, daemon: DaemonId) -> bool {
@@ -489,12 +514,12 @@ fn leader_in(region: &crate::status::RegionStatus) -> Option<&DaemonStatus> {
     region.daemons.iter().find(|daemon| daemon.reachable && Some(daemon.daemon) == newest.leader)
 }
 
-fn no_roster() -> String {
+pub(super) fn no_roster() -> String {
     "the region has not been founded yet: look at `hanse status`".to_owned()
 }
 
 /// Attempts of a change that conflicts with concurrent changes of the roster.
-const ATTEMPTS_MAX: usize = 8;
+pub(super) const ATTEMPTS_MAX: usize = 8;
 /// Timeout for a leadership transfer.
 const TRANSFER_MAX: Duration = Duration::from_secs(3);
 
