@@ -55,6 +55,8 @@ Replace a machine that is lost:
         patience: Patience,
     },
     /// Let another voter lead the region
+    ///
+    /// From another site, the leadership returns to the preferred one: see `hanse region prefer`.
     #[command(after_help = "Examples:\n  hanse members transfer-leader\n  hanse members transfer-leader eu-3")]
     TransferLeader {
         /// The voter that shall lead; the one that is best up to date when it is left out
@@ -226,6 +228,7 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, form: Form) -> Result<St
                 None => client.of_region(region.as_deref())?,
             };
             let answer = client.ask(&json!({"request": "transfer", "name": name}))?;
+            warn(&answer);
             let leader = answer["leader"].as_str().unwrap_or("?").to_owned();
             return Ok(if as_json { format!("{answer:#}\n") } else { format!("{leader} leads\n") });
         }
@@ -317,6 +320,7 @@ fn look_on(client: &Client, order: &Order<'_>, as_json: bool) -> Result<String, 
     let Order { request, name, goal, patience } = order;
     let client = home_of(client, name)?;
     let decided = client.ask(request)?;
+    warn(&decided);
     if patience.no_wait {
         let text = format!("{name}: the change is decided, and under way: look at `hanse members`\n");
         return Ok(if as_json { format!("{decided:#}\n") } else { text });
@@ -347,6 +351,14 @@ fn look_on(client: &Client, order: &Order<'_>, as_json: bool) -> Result<String, 
             )));
         }
         sleep(LOOK_EVERY);
+    }
+}
+
+/// Shows the warning of a response, if it has one.
+fn warn(answer: &Value) {
+    if let Some(warning) = answer["warning"].as_str() {
+        // A failed write to stderr cannot be reported.
+        drop(writeln!(io::stderr(), "Warning: {}", printable(warning)));
     }
 }
 

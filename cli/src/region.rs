@@ -12,6 +12,24 @@ use crate::table::render;
 pub(crate) enum Verb {
     /// Show the regions (as without a verb)
     List,
+    /// Choose the site whose voters lead a region
+    ///
+    /// A leader at another site hands over to a voter there that has kept up for five seconds. At first, a region prefers
+    /// the site of the daemon that founded it.
+    #[command(after_help = "Examples:
+  hanse region prefer us --region world
+  hanse region prefer --none --region world")]
+    Prefer {
+        /// The site
+        #[arg(required_unless_present = "none")]
+        site: Option<String>,
+        /// Prefer no site: whoever is elected stays the leader
+        #[arg(long, conflicts_with = "site")]
+        none: bool,
+        /// The region, where daemons of several answer in the data directory
+        #[arg(long)]
+        region: Option<String>,
+    },
     /// Remove a region from the federation for ever, with its name
     ///
     /// Only the founding region can remove one for all. It refuses while workspaces are at home in the region.
@@ -94,6 +112,15 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result
                 text.push_str(&format!("\nremoved: {}\n", regions.removed.join(", ")));
             }
             Ok(text)
+        }
+        Some(Verb::Prefer { site, region, .. }) => {
+            let answer = client.of_region(region.as_deref())?.ask(&json!({"request": "prefer", "site": site}))?;
+            let region = answer["region"].as_str().unwrap_or("?");
+            Ok(match site {
+                _ if as_json => format!("{answer:#}\n"),
+                Some(site) => format!("region {region} prefers the site {site}: a voter there leads while it can\n"),
+                None => format!("region {region} prefers no site\n"),
+            })
         }
         Some(Verb::Remove { name, force, only_here, region }) => {
             // `--only-here` goes to a daemon of the affected region, not to one of the founding region.

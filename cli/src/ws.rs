@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -24,7 +24,8 @@ const PREVIOUS: &str = "workspace.kcp.io/previous";
   hanse ws -               the one before
   hanse ws '~'             your home workspace
   hanse ws :admin          the regions, for administrators
-  hanse ws create shop --region us --enter")]
+  hanse ws create shop --region us --enter
+  hanse ws create bank --survives region")]
 pub(crate) struct Ws {
     /// The workspace to enter; without one, the current one is shown
     path: Option<String>,
@@ -56,6 +57,9 @@ enum Verb {
         /// Where it lives [default: the region of the context]
         #[arg(long)]
         region: Option<String>,
+        /// Choose a region by what the loss of a site does to it
+        #[arg(long, value_name = "WHAT")]
+        survives: Option<Survives>,
         /// Enter it
         #[arg(long)]
         enter: bool,
@@ -63,6 +67,28 @@ enum Verb {
     /// The paths that a word can become, for shells
     #[command(hide = true)]
     Complete { word: Option<String> },
+}
+
+/// What a new workspace is to survive.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Survives {
+    /// The region depends on one site
+    Zone,
+    /// A daemon at another site can take over
+    Standby,
+    /// Writing goes on, and nothing is lost
+    Region,
+}
+
+impl Survives {
+    /// The label of the Shards that offer it.
+    fn label(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Zone => ("survives", "zone"),
+            Self::Standby => ("standby", "true"),
+            Self::Region => ("survives", "region"),
+        }
+    }
 }
 
 /// The response of `/access/workspaces`.
@@ -87,7 +113,7 @@ impl Ws {
             Some(Verb::Use { path }) => enter(kube, path, as_json),
             Some(Verb::Tree { path }) => tree(kube, path.as_deref(), as_json),
             Some(Verb::Complete { word }) => complete(kube, word.as_deref().unwrap_or_default()),
-            Some(Verb::Create { name, of_type, region, enter: enters }) => {
+            Some(Verb::Create { name, of_type, region, survives, enter: enters }) => {
                 let (parent, mut workspace) = (resolve(kube, ".")?, json!({"metadata": {"name": name}}));
                 if let Some(of_type) = of_type {
                     let (path, name) = of_type.trim_start_matches(':').rsplit_once(':').unwrap_or(("", of_type));
@@ -95,6 +121,9 @@ impl Ws {
                 }
                 if let Some(region) = region {
                     workspace["spec"]["location"]["selector"]["matchLabels"]["region"] = json!(region);
+                }
+                if let Some((key, value)) = survives.map(Survives::label) {
+                    workspace["spec"]["location"]["selector"]["matchLabels"][key] = json!(value);
                 }
                 let made = kube.post(&format!("/clusters/{parent}{WORKSPACES}"), &workspace)?;
                 let entered = if *enters { enter(kube, &format!(":{parent}:{name}"), false)? } else { String::new() };

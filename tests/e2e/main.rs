@@ -33,6 +33,7 @@ mod region;
 mod renewal;
 mod replica;
 mod shell;
+mod sites;
 mod tour;
 mod up;
 mod usage;
