@@ -73,6 +73,10 @@ const ANSWERS: &[(&str, &str)] = &[
         "token list",
         r#"{"now_ms":1000,"tokens":[{"id":"t","state":"open","role":"voter","new_region":"ap","expires_ms":901000,"daemon":7,"daemon_name":"ap-1"}]}"#,
     ),
+    (
+        "explain root:a",
+        r#"{"path":"root:a","id":"a","type":"root:universal","home":{"region":"us","state":"ok","leader":"us-1","survives":"standby","sites":["eu","us"],"daemons":[{"name":"us-1","site":"us","role":"voter","reachable":true}],"standbys":[{"name":"us-2","site":"eu","up":true,"lag":0,"heard_ms":7}]},"dependencies":[{"kind":"parent","name":"root","region":"eu","state":"ok","survives":"zone","when_lost":"w","after_copy_age":"a"}],"providers_incomplete":null,"copy_age_ms_max":86400000,"advice":[{"goal":"g","commands":["c"]}]}"#,
+    ),
     ("debug", r#"{"raft":{"term":2},"links":[]}"#),
     ("version", r#"{"version":"0.1.0","name":"eu-1"}"#),
 ];

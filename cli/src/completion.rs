@@ -30,7 +30,7 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
         ["members", "promote" | "demote" | "remove" | "transfer-leader"] | ["drain"] | ["drain", "--undo"] => {
             (ask("members")?, "name")
         }
-        ["tree"] | ["backup", "workspace"] => {
+        ["tree" | "explain"] | ["backup", "workspace"] => {
             let Some((parent, _)) = word.rsplit_once(':') else { return Ok("root\n".to_owned()) };
             (Tree::fetch(&client, parent)?.json()["nodes"].take(), "path")
         }

@@ -7,8 +7,8 @@
 //! The commands for users ([`ws`], [`grant`], [`who_can`], [`api`]) speak the Kubernetes API instead, through [`kube`],
 //! over the agent's transport.
 //!
-//! Reading order: [`client`], [`status`], [`tree`], [`members`], [`token`], [`region`], [`backup`], [`restore`],
-//! [`table`].
+//! Reading order: [`client`], [`status`], [`tree`], [`explain`], [`members`], [`token`], [`region`], [`backup`],
+//! [`restore`], [`table`].
 
 mod agent;
 #[cfg(test)]
@@ -17,6 +17,7 @@ mod api;
 mod backup;
 mod client;
 mod completion;
+mod explain;
 mod grant;
 mod kube;
 mod kubeconfig;
@@ -25,6 +26,7 @@ mod output;
 mod region;
 mod restore;
 mod status;
+mod survival;
 mod table;
 mod token;
 mod tree;
@@ -110,6 +112,15 @@ enum Command {
     Tree {
         /// Path or id of the workspace to begin with
         #[arg(default_value = "root")]
+        path: String,
+    },
+    /// Show where a workspace lives, what it survives, and what it needs from other regions
+    ///
+    /// It also shows how far each standby is behind, and the commands that let the workspace survive more. Any daemon
+    /// explains any workspace. While the workspace's region is down, its providers are unknown.
+    #[command(after_help = "Examples:\n  hanse explain root\n  hanse explain root:org:shop -o json")]
+    Explain {
+        /// Path or id of the workspace
         path: String,
     },
     /// Show the daemons of the federation, and change those of a region: promote, demote, remove, transfer-leader
@@ -252,6 +263,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
             let tree = Tree::fetch(&client, path)?;
             show(&if as_json { pretty(&tree.json()) } else { tree.table(form) })?;
         }
+        Command::Explain { path } => show(&explain::run(&client, path, as_json)?)?,
         Command::Members { verb } => show(&members::run(&client, verb.as_ref(), form)?)?,
         Command::Token { verb } => show(&token::run(&client, verb, as_json)?)?,
         Command::Region { verb } => show(&region::run(&client, verb.as_ref(), as_json)?)?,

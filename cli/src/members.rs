@@ -1,5 +1,6 @@
 //! `hanse members` and `hanse drain`: list the federation's daemons, request membership changes, and wait for them.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -11,6 +12,7 @@ use serde_json::{Value, json};
 use crate::client::{self, Client, ClientError};
 use crate::output::Form;
 use crate::printable;
+use crate::survival::{is_named, meaning};
 use crate::table::{age, fitted};
 
 /// What `hanse members` can do.
@@ -105,6 +107,9 @@ struct Members {
     members: Vec<Member>,
     #[serde(default)]
     leaving: Vec<Leaving>,
+    /// What each region survives.
+    #[serde(default)]
+    survives: BTreeMap<String, Option<String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -116,6 +121,7 @@ struct Leaving {
 struct Member {
     name: String,
     region: String,
+    site: Option<String>,
     role: Option<String>,
     #[serde(default)]
     drained: bool,
@@ -155,8 +161,21 @@ impl Members {
                 dash(),
             ]
         }));
-        let mut text =
-            fitted(form, &["NAME", "REGION", "ROLE", "STATE", "LAG", "ADDRESS", "CERTIFICATE"], &["ADDRESS"], &rows);
+        let mut headers = vec!["NAME", "REGION", "ROLE", "STATE", "LAG", "ADDRESS", "CERTIFICATE"];
+        let has_sites = self.members.iter().any(|member| is_named(member.site.as_deref(), &member.region));
+        if has_sites {
+            headers.insert(2, "SITE");
+            for (position, row) in rows.iter_mut().enumerate() {
+                row.insert(2, self.members.get(position).and_then(|member| member.site.clone()).unwrap_or_else(dash));
+            }
+        }
+        let mut text = fitted(form, &headers, &["ADDRESS"], &rows);
+        if has_sites {
+            text.push('\n');
+            for (region, survives) in &self.survives {
+                text.push_str(&format!("region {region} {}\n", meaning(survives.as_deref())));
+            }
+        }
         if let Some(why) = &self.waits {
             text.push_str(&format!("\nregion {} waits: {why}\n", self.region));
         }
@@ -423,6 +442,20 @@ mod tests {
         assert_eq!(lines[4], ["us-1", "us", "voter", "unreachable", "-", "127.0.0.1:2", "-"]);
         assert_eq!(lines[5][..4], ["eu-9", "eu", "removed", "leaving"]);
         assert!(table.contains("region eu waits: eu-3 is 900 entries behind"), "{table}");
+    }
+
+    #[test]
+    fn sites_are_shown_once_one_is_named() {
+        let mut members = members();
+        members.survives.insert("eu".to_owned(), Some("standby".to_owned()));
+        members.members[0].site = Some("eu".to_owned());
+        let plain = members.table(super::Form::Wide);
+        assert!(!plain.contains("SITE") && !plain.contains("survives"), "{plain}");
+        members.members[1].site = Some("us".to_owned());
+        let table = members.table(super::Form::Wide);
+        let sites: Vec<&str> = table.lines().take(6).filter_map(|line| line.split_whitespace().nth(2)).collect();
+        assert_eq!(sites, ["SITE", "eu", "us", "-", "-", "-"]);
+        assert!(table.contains("region eu survives the loss of its main site"), "{table}");
     }
 
     #[test]

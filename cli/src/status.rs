@@ -2,7 +2,8 @@
 
 use serde::Deserialize;
 
-use crate::output::Form;
+use crate::output::{Form, lines};
+use crate::survival::{Standby, is_named, meaning};
 use crate::table::{age, fitted};
 
 /// The response to `{"request":"status"}`. Fields that a newer daemon adds are ignored; fields that an unreachable
@@ -17,6 +18,16 @@ pub(crate) struct Status {
     regions: Vec<Region>,
     #[serde(default)]
     findings: Vec<Finding>,
+    #[serde(default)]
+    notes: Vec<Note>,
+}
+
+/// A risk of a federation that works as it was set up.
+#[derive(Debug, Deserialize)]
+struct Note {
+    about: String,
+    what: String,
+    remedy: String,
 }
 
 /// A problem that the daemon has diagnosed, with its remedy.
@@ -38,12 +49,18 @@ struct Region {
     error: Option<String>,
     #[serde(default)]
     daemons: Vec<Daemon>,
+    survives: Option<String>,
+    #[serde(default)]
+    sites: Vec<String>,
+    #[serde(default)]
+    standbys: Vec<Standby>,
 }
 
 #[derive(Debug, Deserialize)]
 struct Daemon {
     name: String,
     daemon: u64,
+    site: Option<String>,
     reachable: bool,
     error: Option<String>,
     role: Option<String>,
@@ -108,21 +125,34 @@ impl Status {
     /// Formats the status as human-readable tables.
     pub(crate) fn table(&self, form: Form) -> String {
         let regions: Vec<Vec<String>> = self.regions.iter().map(Region::row).collect();
-        let daemons: Vec<Vec<String>> =
-            self.regions.iter().flat_map(|region| region.daemons.iter().map(Daemon::row)).collect();
+        let all = || self.regions.iter().flat_map(|region| &region.daemons);
+        let (mut headers, mut daemons) = (DAEMON_HEADERS.to_vec(), all().map(Daemon::row).collect::<Vec<_>>());
+        let has_sites = self.regions.iter().any(Region::names_sites);
+        if has_sites {
+            headers.insert(1, "SITE");
+            for (row, daemon) in daemons.iter_mut().zip(all()) {
+                row.insert(1, daemon.site.clone().unwrap_or_else(dash));
+            }
+        }
         let mut text = format!("Federation {}, as {} sees it\n\n", self.federation, self.asked);
         if let Some(warning) = &self.warning {
             text.push_str(&format!("{warning}\n\n"));
         }
         text.push_str(&fitted(form, &REGION_HEADERS, &["GROUP"], &regions));
         text.push('\n');
-        text.push_str(&fitted(form, &DAEMON_HEADERS, &DETAILS, &daemons));
+        text.push_str(&fitted(form, &headers, &DETAILS, &daemons));
+        if has_sites {
+            text.push('\n');
+            text.extend(self.regions.iter().map(Region::survival));
+        }
         // An older daemon reports no findings, only errors for what it could not reach.
         let errors: Vec<String> = self.regions.iter().flat_map(Region::errors).collect();
         let findings: Vec<String> = self.findings.iter().map(Finding::show).collect();
-        let lines = if findings.is_empty() { errors } else { findings };
-        if !lines.is_empty() {
-            text.push_str(&format!("\n{}\n", lines.join("\n")));
+        let mut remarks = if findings.is_empty() { errors } else { findings };
+        remarks
+            .extend(self.notes.iter().map(|note| format!("note: {}: {}\n  -> {}", note.about, note.what, note.remedy)));
+        if !remarks.is_empty() {
+            text.push_str(&format!("\n{}\n", remarks.join("\n")));
         }
         text
     }
@@ -185,6 +215,17 @@ impl Region {
             if self.founder { "yes" } else { "" }.to_owned(),
             newest.map_or_else(dash, |daemon| format!("format {}", daemon.writes_format)),
         ]
+    }
+
+    fn names_sites(&self) -> bool {
+        self.sites.iter().any(|site| is_named(Some(site.as_str()), &self.region))
+    }
+
+    /// What it survives, and a line for each standby.
+    fn survival(&self) -> String {
+        let mut all = vec![format!("region {} {}", self.region, meaning(self.survives.as_deref()))];
+        all.extend(self.standbys.iter().map(|standby| format!("  {}", standby.show())));
+        lines(&all)
     }
 
     fn errors(&self) -> Vec<String> {
@@ -294,6 +335,25 @@ mod tests {
         assert!(leaderless.is_degraded() && leaderless.table(super::Form::Wide).contains("no leader"));
         let partial = status(region(json!([daemon("eu-1", 1, Some(1)), missing])));
         assert!(partial.is_degraded() && partial.table(super::Form::Wide).contains("degraded"));
+    }
+
+    #[test]
+    fn sites_are_shown_once_one_is_named_and_a_note_is_no_fault() {
+        let status = |site: &str| -> Status {
+            let mut daemon = daemon("eu-1", 1, Some(1));
+            daemon["site"] = json!(site);
+            let region = json!({
+                "region": "eu", "group": "eu", "reachable": true, "daemons": [daemon], "survives": "standby", "sites": [site],
+                "standbys": [{"name": "eu-2", "site": "us", "up": true, "lag": 3, "heard_ms": 20}],
+            });
+            let note = json!({"about": "region eu", "what": "w", "remedy": "r"});
+            serde_json::from_value(json!({"regions": [region], "notes": [note]})).unwrap()
+        };
+        let (plain, named) = (status("eu").table(super::Form::Table), status("west").table(super::Form::Table));
+        assert!(!plain.contains("SITE") && !plain.contains("survives"), "{plain}");
+        assert!(plain.ends_with("\nnote: region eu: w\n  -> r\n") && !status("eu").is_degraded(), "{plain}");
+        assert!(named.contains("DAEMON   SITE   ROLE") && named.contains("eu-1     west   leader"), "{named}");
+        assert!(named.contains("region eu survives") && named.contains("eu-2 at site us: 3 entries behind"), "{named}");
     }
 
     const EXPECTED: &str = "\

@@ -1,15 +1,19 @@
 //! The administrative interface of a daemon: the admin socket and `/metrics`.
 //!
-//! Reading order: [`socket`], [`overview`], [`diagnosis`], [`metrics`], [`debug`]; for file transfers [`frames`],
-//! [`files`], [`backup`], [`restore_workspace`]. `agreement` compares the states of a region's replicas.
+//! Reading order: [`socket`], [`overview`], [`survival`], [`diagnosis`], [`explain`], [`metrics`], [`site_metrics`],
+//! [`debug`]; for file transfers [`frames`], [`files`], [`backup`], [`restore_workspace`]. `agreement` compares the
+//! states of a region's replicas.
 
 pub(crate) mod agreement;
 pub(crate) mod backup;
 pub(crate) mod debug;
 pub(crate) mod diagnosis;
+pub(crate) mod explain;
 pub(crate) mod files;
 pub(crate) mod frames;
 pub(crate) mod metrics;
 pub(crate) mod overview;
 pub(crate) mod restore_workspace;
+pub(crate) mod site_metrics;
 pub(crate) mod socket;
+pub(crate) mod survival;

@@ -223,10 +223,9 @@ pub fn daemon_status(bytes: &[u8]) -> bool {
     let region = |name: &str, daemons: Vec<DaemonStatus>| RegionStatus {
         region: name.to_owned(),
         group: name.to_owned(),
-        founder: false,
         reachable: true,
-        error: None,
         daemons,
+        ..RegionStatus::default()
     };
     let regions = [region("eu", [status.clone()].into_iter().chain(others).collect()), region("us", vec![status])];
     for now_ms in [0, 1_800_000_000_000, u64::MAX] {

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use hanse_base::id::GroupId;
+use hanse_base::id::{ClusterId, GroupId};
+use hanse_store::sites::Survival;
 use serde::{Deserialize, Serialize};
 
 /// The federation as one daemon sees it.
@@ -23,6 +24,20 @@ pub(crate) struct FederationStatus {
     /// The problems found, the most severe first: see [`crate::admin::diagnosis`].
     #[serde(default)]
     pub(crate) findings: Vec<Finding>,
+    /// The risks of a federation that works as it was set up.
+    #[serde(default)]
+    pub(crate) notes: Vec<Note>,
+}
+
+/// A risk that an operator may have chosen. It is no finding: a healthy federation has none of those.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Note {
+    /// The affected component, as in a [`Finding`].
+    pub(crate) about: String,
+    /// The description.
+    pub(crate) what: String,
+    /// The action that removes the risk.
+    pub(crate) remedy: String,
 }
 
 /// A problem, described for people.
@@ -49,7 +64,7 @@ pub(crate) enum Severity {
 }
 
 /// One region.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RegionStatus {
     /// Its name.
     pub(crate) region: String,
@@ -64,9 +79,32 @@ pub(crate) struct RegionStatus {
     pub(crate) error: Option<String>,
     /// Its daemons, sorted by name.
     pub(crate) daemons: Vec<DaemonStatus>,
+    /// What it survives; `None` if neither its daemons nor its Shard say so.
+    pub(crate) survives: Option<Survival>,
+    /// The sites of its daemons.
+    #[serde(default)]
+    pub(crate) sites: Vec<String>,
+    /// Its standbys, if it needs one to survive the loss of a site, and has responded.
+    #[serde(default)]
+    pub(crate) standbys: Vec<Standby>,
 }
 
-/// The status of one daemon. If it has not responded, only its name, its id and the error are set.
+/// A daemon outside the site that has the most voters of its region.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Standby {
+    /// Its name.
+    pub(crate) name: String,
+    /// Its site.
+    pub(crate) site: String,
+    /// Whether its leader hears it; without a leader's report, whether it has responded.
+    pub(crate) up: bool,
+    /// Entries that it lacks; `None` without a leader's report.
+    pub(crate) lag: Option<u64>,
+    /// Time since the leader last heard from it.
+    pub(crate) heard_ms: Option<u64>,
+}
+
+/// The status of one daemon. If it has not responded, only its name, its id, its site and the error are set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct DaemonStatus {
@@ -74,6 +112,11 @@ pub(crate) struct DaemonStatus {
     pub(crate) name: String,
     /// Its id.
     pub(crate) daemon: u64,
+    /// Its site. The collecting daemon fills it in, where it can, for a daemon that reports none.
+    pub(crate) site: Option<String>,
+    /// The sites of its region's daemons, as its replica has recorded them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) recorded_sites: BTreeMap<u64, String>,
     /// Version of its program.
     pub(crate) version: Option<String>,
     /// The newest format that it reads: see `hanse_store::format`.
@@ -332,6 +375,11 @@ pub(crate) enum Question {
     History {
         /// The sender's group.
         group: GroupId,
+    },
+    /// Requests the exports that a workspace binds.
+    Providers {
+        /// A logical cluster whose home is the receiver's group.
+        cluster: ClusterId,
     },
     /// Requests the digest of the receiver's state.
     Digest {

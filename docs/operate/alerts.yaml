@@ -7,6 +7,26 @@ groups:
     for: 10s
     labels: {severity: critical}
     annotations: {summary: 'Region {{ $labels.group }} cannot write. `hanse status` says which daemons are missing.'}
+  - alert: HanseRegionDown
+    expr: max by (region) (hanse_region_reachable) == 0
+    for: 30s
+    labels: {severity: critical}
+    annotations: {summary: 'No other region reaches {{ $labels.region }}. Type `hanse status`, and follow docs/operate/disaster.md.'}
+  - alert: HanseStandbyDown
+    expr: hanse_standby_up == 0
+    for: 1m
+    labels: {severity: warning}
+    annotations: {summary: 'The standby {{ $labels.name }} gets no writes of {{ $labels.region }}. Start it, or mend the network to site {{ $labels.site }}.'}
+  - alert: HanseStandbyBehind
+    expr: hanse_standby_lag_entries > 1000
+    for: 1m
+    labels: {severity: warning}
+    annotations: {summary: 'A takeover at {{ $labels.name }} would lose {{ $value }} entries. Look at its disk and its link.'}
+  - alert: HanseRootAtOneSite
+    expr: max(hanse_root_sites) < 2
+    for: 1h
+    labels: {severity: warning}
+    annotations: {summary: 'After the loss of one site, only a backup brings `root` back. `hanse explain root` says how to add a standby.'}
   - alert: HanseReplicasDiffer
     expr: hanse_replicas_differing > 0
     labels: {severity: critical}

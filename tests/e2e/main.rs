@@ -11,6 +11,7 @@ mod crash;
 mod crds;
 mod door;
 mod encryption;
+mod explain;
 mod exports;
 mod fairness;
 mod formats;

@@ -19,6 +19,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
         for daemon in &region.daemons {
             found.daemon(daemon, region);
         }
+        found.standbys(region);
         found.tree(region, regions);
         found.copies(region, regions);
         found.formats(region);
@@ -90,7 +91,7 @@ impl Findings {
                     "no quorum: {up} of {} voters can take part, {needed} are needed; writes and linearizable reads wait",
                     voters.len()
                 ),
-                QUORUM_GONE,
+                &format!("{QUORUM_GONE}; {}", takeover(region)),
             );
         }
         let leaders: Vec<&&DaemonStatus> = answering.iter().filter(leads).collect();
@@ -99,7 +100,7 @@ impl Findings {
             [] => self.error(
                 about,
                 "no leader: its daemons answer, and none of them leads".to_owned(),
-                "wait a second for the election; if it stays so, look at the links between its daemons below",
+                &format!("{NO_LEADER}; {}", takeover(region)),
             ),
             [leader] if leader.term < newest_term => self.error(
                 about,
@@ -112,7 +113,7 @@ impl Findings {
             [leader] if leader.leader.is_none() => self.error(
                 about,
                 format!("{} leads, and no majority answers it: writes and linearizable reads wait", leader.name),
-                "look at the links between its daemons below; nothing acknowledged is lost",
+                &format!("look at the links between its daemons below; {}", takeover(region)),
             ),
             [_] => {
                 self.agreement(&about, &answering);
@@ -124,6 +125,27 @@ impl Findings {
                     about,
                     format!("{} say that they lead: only the one with the newest term can write", names.join(" and ")),
                     "ask again; if it stays so, the links between them are down",
+                );
+            }
+        }
+    }
+
+    /// A takeover loses what the standby lacks.
+    fn standbys(&mut self, region: &RegionStatus) {
+        for standby in &region.standbys {
+            let about = format!("region {}", region.region);
+            let its = format!("its standby {} at site {}", standby.name, standby.site);
+            if !standby.up {
+                self.warning(
+                    about,
+                    format!("{its} is down or cut off: a takeover there would lose the writes since then"),
+                    "start it, or mend the network between the sites; it catches up by itself",
+                );
+            } else if let Some(lag) = standby.lag.filter(|lag| *lag > STANDBY_LAG_ENTRIES) {
+                self.warning(
+                    about,
+                    format!("{its} is {lag} entries behind: a takeover there would lose them"),
+                    "it catches up by itself; if the number grows, look at its disk and at the link between the sites",
                 );
             }
         }
@@ -493,6 +515,14 @@ impl Findings {
     }
 }
 
+/// The last resort for a region that cannot write, and of which a daemon is left.
+fn takeover(region: &RegionStatus) -> String {
+    format!(
+        "if most of its voters are lost for good, type `hanse region takeover {}` at a daemon of it that is left",
+        region.region
+    )
+}
+
 /// Formats a duration in the most readable unit.
 fn span(ms: u64) -> String {
     match ms / 1000 {
@@ -505,10 +535,13 @@ fn span(ms: u64) -> String {
 
 /// The remedy when no daemon of a region responds.
 const REGION_GONE: &str = "start its daemons, or mend the network between the regions; other regions go on meanwhile; if all of its \
-                           daemons are lost for good, restore it from a backup (`hansed restore`)";
+                           daemons are lost for good, follow docs/operate/disaster.md";
 /// The remedy when too few voters of a region respond.
-const QUORUM_GONE: &str = "start the daemons that do not answer: nothing acknowledged is lost then; if so many are lost for good, disks \
-                           and all, that no quorum is left, begin the region anew from a disk that is left (`hansed recover`)";
+const QUORUM_GONE: &str = "start the daemons that do not answer: nothing acknowledged is lost then";
+/// The remedy when enough voters respond, and none leads.
+const NO_LEADER: &str = "wait a second for the election; if it stays so, look at the links between its daemons below";
+/// A standby that lags by more entries is reported.
+const STANDBY_LAG_ENTRIES: u64 = 1_000;
 /// A follower that lags by more entries is reported.
 const LAG_ENTRIES: u64 = 10_000;
 /// A leader that lags behind another region's tree by more changes is reported.
@@ -524,7 +557,8 @@ const EXPIRY_SHARE: u64 = 5;
 mod tests {
     use super::findings;
     use crate::status::{
-        CertificateStatus, DaemonStatus, Finding, Follower, Lag, LinkStatus, RegionStatus, Severity, TreeStatus,
+        CertificateStatus, DaemonStatus, Finding, Follower, Lag, LinkStatus, RegionStatus, Severity, Standby,
+        TreeStatus,
     };
 
     const NOW: u64 = 1_800_000_000_000;
@@ -572,10 +606,9 @@ mod tests {
         let region = |name: &str, daemons: Vec<DaemonStatus>| RegionStatus {
             region: name.to_owned(),
             group: name.to_owned(),
-            founder: false,
             reachable: true,
-            error: None,
             daemons,
+            ..RegionStatus::default()
         };
         let eu = [1, 2, 3];
         vec![
@@ -768,6 +801,35 @@ mod tests {
             },
             &[(error, "daemon eu-2", "does not answer"), (error, "daemon eu-3", "does not answer")],
         );
+    }
+
+    #[test]
+    fn a_standby_that_is_down_or_far_behind_is_named() {
+        let standby = |up, lag| {
+            vec![Standby { name: "eu-3".to_owned(), site: "us".to_owned(), up, lag: Some(lag), heard_ms: None }]
+        };
+        check(|regions| regions[0].standbys = standby(true, 1_000), &[]);
+        check(
+            |regions| regions[0].standbys = standby(true, 1_001),
+            &[(Severity::Warning, "region eu", "eu-3 at site us is 1001 entries behind")],
+        );
+        check(
+            |regions| regions[0].standbys = standby(false, 0),
+            &[(Severity::Warning, "region eu", "eu-3 at site us is down")],
+        );
+    }
+
+    #[test]
+    fn a_takeover_is_the_remedy_only_while_a_daemon_is_left() {
+        let remedy = |lost: usize| {
+            let found = found(|regions| {
+                regions[0].daemons[..lost].iter_mut().for_each(dead);
+                regions[0].reachable = lost < 3;
+            });
+            found.into_iter().find(|one| one.about == "region eu").unwrap().remedy
+        };
+        assert!(remedy(2).contains("`hanse region takeover eu`"), "{}", remedy(2));
+        assert!(remedy(3).contains("docs/operate/disaster.md") && !remedy(3).contains("takeover"), "{}", remedy(3));
     }
 
     #[test]

@@ -21,6 +21,7 @@ use hanse_sync::mesh::LinkState;
 
 use crate::admin::agreement::Agreement;
 use crate::admin::overview::Views;
+use crate::admin::site_metrics;
 use crate::keys::credentials::CredentialsState;
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
@@ -76,6 +77,7 @@ impl Sources {
         self.write_state(out);
         self.write_disk(out);
         self.write_links(out);
+        site_metrics::write(out, &self.home.read_local(), &self.group.status(), &self.forwarding);
         self.write_certificates(out);
         out.sample(&CREDENTIALS_BROKEN, &[], self.credentials.load().len() as u64);
         for lag in self.contacts.lag() {
@@ -332,6 +334,7 @@ fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
         ("Webhooks", hanse_api_egress::metrics::METRICS.to_vec()),
         ("The audit log", hanse_api_server::audit::queue::METRICS.to_vec()),
         ("The group", hanse_raft::measure::METRICS.to_vec()),
+        ("Regions, sites and standbys", site_metrics::METRICS.to_vec()),
         ("Background work", hanse_runner::metrics::METRICS.to_vec()),
         ("State, links, tree, controllers, process", METRICS.to_vec()),
     ]

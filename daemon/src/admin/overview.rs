@@ -24,8 +24,10 @@ use tokio::time::timeout;
 
 use crate::admin::agreement::Agreement;
 use crate::admin::debug::debug;
+use crate::admin::explain::{explain, providers};
 use crate::admin::metrics::Sources;
 use crate::admin::socket::{Administration, Request};
+use crate::admin::survival::recorded;
 use crate::config::Config;
 use crate::keys::credentials::CredentialsState;
 use crate::keys::key_files;
@@ -172,6 +174,8 @@ impl Overview {
         DaemonStatus {
             name: self.config.own().name.clone(),
             daemon: self.config.daemon.0,
+            site: Some(self.config.site.clone()),
+            recorded_sites: recorded(&view),
             version: Some(VERSION.to_owned()),
             reads_format: Some(format::NEWEST),
             writes_format: Some(view.format()),
@@ -298,6 +302,9 @@ impl Overview {
                 Ok(json!(Founding { known: self.knows_group(&group) }))
             }
             (Ok(Question::History { group }), _) => Ok(json!(Marks { marks: self.home.read_local().marks(&group) })),
+            (Ok(Question::Providers { cluster }), _) => {
+                providers(&self.config, &self.home.read_local(), &cluster).map(|providers| json!(providers))
+            }
             (Ok(Question::Digest { index }), PeerAccess::Member) => Ok(json!(self.agreement.digest(index).await)),
             (Ok(Question::Verdict { is_outvoted }), PeerAccess::Member) => {
                 self.agreement.judged(is_outvoted);
@@ -414,6 +421,14 @@ impl Overview {
             Request::Tree { path, after } => {
                 serde_json::to_value(walk(&self.home.read_local(), &path, after.as_deref(), PAGE_NODES_MAX)?)
             }
+            Request::Explain { path } => {
+                let statuses = self.federation_status().await;
+                if let Some(why) = &statuses.warning {
+                    return Ok(self.gone(why));
+                }
+                let view = self.home.read_local();
+                serde_json::to_value(explain(&self.config, &view, &self.forwarding, &statuses, &path).await?)
+            }
             Request::Debug {} => {
                 let sources = self.sources.get().ok_or("the daemon is still starting: try again")?;
                 let status = self.own_status().await;
@@ -456,7 +471,8 @@ fn is_shut_out(region: &RegionName, links: &[hanse_sync::mesh::LinkStatus]) -> b
     links.iter().any(refuses) && !links.iter().any(|link| matches!(link.state, LinkState::Connected { .. }))
 }
 
-fn follower((daemon, status): (&DaemonId, &FollowerStatus)) -> Follower {
+/// A follower's status in the form that daemons report.
+pub(crate) fn follower((daemon, status): (&DaemonId, &FollowerStatus)) -> Follower {
     Follower { daemon: daemon.0, lag: status.lag, heard_ms: status.heard.map(milliseconds), is_live: status.is_live }
 }
 

@@ -44,6 +44,11 @@ pub(crate) enum Request {
         #[serde(default)]
         after: Option<String>,
     },
+    /// Where a workspace lives, what it survives, and what it depends on.
+    Explain {
+        /// Its path or id.
+        path: String,
+    },
     /// The internal state of the daemon's components.
     Debug {},
     /// The daemon's version.

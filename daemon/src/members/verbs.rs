@@ -211,6 +211,7 @@ impl Verbs {
             .filter(|removed| in_raft(removed.daemon))
             .map(|removed| json!({"name": removed.name, "daemon": removed.daemon}))
             .collect();
+        let survives: BTreeMap<_, _> = statuses.regions.iter().map(|one| (&one.region, one.survives)).collect();
         json!({
             "federation": self.config.federation,
             "now_ms": self.clock.wall_ms(),
@@ -221,6 +222,7 @@ impl Verbs {
             "waits": leader.and_then(|leader| leader.waits.as_ref()),
             "members": members,
             "leaving": leaving,
+            "survives": survives,
         })
     }
 
@@ -488,6 +490,7 @@ fn row(
     json!({
         "name": member.name,
         "region": member.region,
+        "site": status.and_then(|status| status.site.as_ref()),
         "daemon": id,
         "role": role,
         "drained": desired.is_some_and(|desired| desired.drained),
@@ -508,7 +511,8 @@ pub(crate) fn leader_of<'a>(statuses: &'a FederationStatus, region: &RegionName)
     leader_in(statuses.regions.iter().find(|found| found.region == region.as_str())?)
 }
 
-fn leader_in(region: &crate::status::RegionStatus) -> Option<&DaemonStatus> {
+/// As [`leader_of`], for one region's status.
+pub(crate) fn leader_in(region: &crate::status::RegionStatus) -> Option<&DaemonStatus> {
     let known = region.daemons.iter().filter(|daemon| daemon.reachable && daemon.leader.is_some());
     let newest = known.max_by_key(|daemon| daemon.term)?;
     region.daemons.iter().find(|daemon| daemon.reachable && Some(daemon.daemon) == newest.leader)

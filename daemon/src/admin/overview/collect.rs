@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use crate::admin::diagnosis::{findings, outsider};
 use crate::admin::overview::Overview;
+use crate::admin::survival::{describe, notes};
 use crate::config::{Member, group_of};
 use crate::members::verbs::leader_of;
 use crate::status::{DaemonStatus, FederationStatus, RegionStatus};
@@ -25,9 +26,7 @@ impl Overview {
                 group: group_of(region).to_string(),
                 founder: *region == self.config.founder,
                 region: region.to_string(),
-                reachable: false,
-                error: None,
-                daemons: Vec::new(),
+                ..RegionStatus::default()
             })
             .collect();
         for (member, daemon) in directory.members.iter().zip(daemons) {
@@ -39,15 +38,19 @@ impl Overview {
         for region in regions.iter_mut().filter(|region| !region.reachable) {
             region.error = Some("none of its daemons answers".to_owned());
         }
+        let view = self.home.read_local();
+        for region in &mut regions {
+            describe(region, &view);
+        }
         let now_ms = self.clock.wall_ms();
         let (federation, asked) = (self.config.federation.clone(), self.config.own().name.clone());
         let warning = self.removed();
         // A daemon that its peers refuse cannot see them, so its findings about their regions would be wrong.
-        let findings = match &warning {
-            Some(_) => vec![outsider(&asked)],
-            None => findings(&regions, now_ms),
+        let (findings, notes) = match &warning {
+            Some(_) => (vec![outsider(&asked)], Vec::new()),
+            None => (findings(&regions, now_ms), notes(&regions)),
         };
-        FederationStatus { federation, now_ms, asked, warning, regions, findings }
+        FederationStatus { federation, now_ms, asked, warning, regions, findings, notes }
     }
 
     /// The federation's status once the local region has a leader, or after a timeout: an administrator should not have
