@@ -104,8 +104,9 @@ async fn for_exports(context: &Context<'_>, object: &Value, old: &Value) -> Resu
             ApiError::forbidden(context.subject(metadata::name(object)), why)
         };
         let cluster = if path.is_empty() { context.cluster.cloned() } else { context.home.read_local().resolve(path) };
-        let may = |rights: &Rights<'_>| if rights.grant(&Action::bind(export)) { Ok(()) } else { Err(refused()) };
-        context.services.policies.decide(&cluster.ok_or_else(refused)?, context.user, may).await?;
+        let (cluster, bind) = (cluster.ok_or_else(refused)?, Action::bind(export));
+        let may = |rights: &Rights<'_>| if rights.grant(&bind) { Ok(()) } else { Err(refused()) };
+        context.services.policies.decide_on(&cluster, context.user, &bind, may).await?;
     }
     Ok(())
 }

@@ -3,21 +3,22 @@
 //! ```text
 //! user ──► identities in one logical cluster ──► required groups ──► `access` on `/` ──► rules of the bound roles
 //! ```
-//! A decision is a pure function of a user, an action and the policy of one logical cluster. Only `policies` and
-//! `workspace_issuers` keep state or do I/O. Default roles are defined in code. This crate must not know routing, verbs
-//! or admission: they call it.
+//! A decision is a pure function of a user, an action and the policy of one logical cluster. Only `policies`,
+//! `expired` and `workspace_issuers` keep state or do I/O. Default roles are defined in code. This crate must not know
+//! routing, verbs or admission: they call it.
 //!
 //! `policies` caches each parsed policy until one of its objects changes. The local replica may allow a request. A
 //! denial is decided again on a linearizable read, so a grant takes effect as soon as it is acknowledged.
 //!
 //! The policy of a logical cluster in another region consists of its publications. The daemon fetches them from that
 //! home, and uses the local copy while the home is unreachable. Requests for an export use the copy also while the home
-//! is reachable, unless the copy is known to be behind or incomplete.
+//! is reachable, unless the copy is known to be behind or incomplete. The grants in a copy end at an age limit;
+//! [`expired`] has what goes on after that.
 //!
 //! Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
 //!
 //! Reading order: `rule`, `role`, [`defaults`], `identity`, `policy`, `decision`, `escalation`, `impersonation`,
-//! `policies`, `workspace_issuers`.
+//! `policies`, [`expired`], `workspace_issuers`.
 
 pub mod rule;
 
@@ -32,5 +33,6 @@ pub mod decision;
 pub mod escalation;
 pub mod impersonation;
 
+pub mod expired;
 pub mod policies;
 pub mod workspace_issuers;

@@ -42,7 +42,7 @@ pub enum Freshness {
 
 /// The policies of all logical clusters. One for each daemon.
 pub struct RbacCache {
-    federation: Arc<dyn Federation>,
+    pub(crate) federation: Arc<dyn Federation>,
     clock: Arc<dyn Clock>,
     copy_age_max: Duration,
     /// Tracks how far the local copies of other groups' publications are behind.

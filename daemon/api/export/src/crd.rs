@@ -44,7 +44,7 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 /// region or in a reachable one.
 pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, name: &str) -> Result<(), ApiError> {
     let home = services.federation.local();
-    let newest = services.policies.of(cluster, user, Freshness::Newest).await?;
+    let newest = services.policies.last_known(cluster, user, Freshness::Newest).await?.definitions();
     let Some(newest) = newest.object(EXPORTS, name) else { return Ok(()) };
     let copy = |state: &State| Some(state.get(&Origin::of(state, cluster).key(EXPORTS, name)?)?.revision());
     let before = copy(&home.read_local());

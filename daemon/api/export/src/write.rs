@@ -212,7 +212,7 @@ async fn may_bind(
     let provider = provider(&*context.home.read_linearizable().await?, cluster, reference).ok_or_else(refused)?;
     let bind = Action::bind(name);
     let may = |rights: &Rights<'_>| if rights.grant(&bind) { rights.expect_active(&bind) } else { Err(refused()) };
-    context.services.policies.decide(&provider, context.user, may).await?;
+    context.services.policies.decide_on(&provider, context.user, &bind, may).await?;
     crd::catch_up(context.services, context.user, &provider, name).await?;
     // As in kcp, a slice waits only for an export of its own workspace that it names without a path.
     if context.storage() == SLICES && !reference.path.is_empty() {

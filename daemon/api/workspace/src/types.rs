@@ -1,5 +1,8 @@
 //! Resolves a new workspace's WorkspaceType: computes its inheritance from the type and the parent, and checks that the
 //! creator may use that type there.
+//!
+//! While the home of a type is unreachable, a copy of any age defines the type. Only the grants in it expire
+//! (`hanse_api_authz::expired`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +15,8 @@ use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
 use hanse_api_authz::decision::Rights;
+use hanse_api_authz::expired::LastKnown;
 use hanse_api_authz::policies::Freshness;
-use hanse_api_authz::policy::Policy;
 use hanse_api_authz::rule::{Action, TENANCY};
 use hanse_api_export::defaults::DefaultExport;
 use hanse_api_export::offer::provider;
@@ -74,7 +77,8 @@ impl Inheritance {
 /// read locally, and its home is consulted only after a rejection.
 ///
 /// # Errors
-/// 403, which does not distinguish a missing type from a forbidden one; 503 if a policy is unavailable.
+/// 403, which does not distinguish a missing type from a forbidden one; 503 if a grant has expired with its
+/// copy, or if an unreachable region may have the missing type.
 pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value) -> Result<Inheritance, ApiError> {
     let name = metadata::name(object);
     let of_type = WorkspaceSpec::of(object).of_type;
@@ -102,7 +106,7 @@ struct Resolver<'a> {
     name: &'a str,
     state: Arc<State>,
     of_root: Freshness,
-    policies: BTreeMap<ClusterId, Arc<Policy>>,
+    policies: BTreeMap<ClusterId, LastKnown>,
 }
 
 impl<'a> Resolver<'a> {
@@ -112,10 +116,10 @@ impl<'a> Resolver<'a> {
 
     async fn checked(mut self, parent: &ClusterId, desired: Option<&PathReference>) -> Result<Inheritance, ApiError> {
         let (cluster, name) = type_of(&self.state, parent).unwrap_or_else(|| (root(), "universal".to_owned()));
-        let of_parent = self.at(&cluster, &name).await?;
-        let of_parent = of_parent.ok_or_else(|| {
-            self.forbidden(format!("parent type cannot be resolved: {cluster}:{name} does not exist"))
-        })?;
+        let Some(of_parent) = self.at(&cluster, &name).await? else {
+            self.known(&cluster).await?.current()?;
+            return Err(self.forbidden(format!("parent type cannot be resolved: {cluster}:{name} does not exist")));
+        };
         let desired = desired.unwrap_or(&of_parent.spec.default_child);
         let own = self.find(parent, desired).await?;
         self.may_use(&own).await?;
@@ -127,23 +131,23 @@ impl<'a> Resolver<'a> {
         }
         self.within_limits(&own, all.iter().map(|one| &one.spec.parents), "parent", &of_parent, &parents)?;
         self.within_limits(&of_parent, parents.iter().map(|one| &one.spec.children), "child", &own, &all)?;
-        let required_groups =
-            metadata::annotation(self.policy(parent).await?.description(), REQUIRED_GROUPS).map(str::to_owned);
+        let policy = self.known(parent).await?.current()?;
+        let required_groups = metadata::annotation(policy.description(), REQUIRED_GROUPS).map(str::to_owned);
         Ok(Inheritance { own, all, required_groups, exports })
     }
 
-    async fn policy(&mut self, cluster: &ClusterId) -> Result<Arc<Policy>, ApiError> {
-        if let Some(policy) = self.policies.get(cluster) {
-            return Ok(Arc::clone(policy));
+    async fn known(&mut self, cluster: &ClusterId) -> Result<LastKnown, ApiError> {
+        if let Some(known) = self.policies.get(cluster) {
+            return Ok(known.clone());
         }
         let freshness = if cluster.as_str() == ROOT { self.of_root } else { Freshness::Newest };
-        let policy = Box::pin(self.call.services.policies.of(cluster, self.call.user, freshness)).await?;
-        self.policies.insert(cluster.clone(), Arc::clone(&policy));
-        Ok(policy)
+        let known = Box::pin(self.call.services.policies.last_known(cluster, self.call.user, freshness)).await?;
+        self.policies.insert(cluster.clone(), known.clone());
+        Ok(known)
     }
 
     async fn at(&mut self, cluster: &ClusterId, name: &str) -> Result<Option<Type>, ApiError> {
-        let policy = self.policy(cluster).await?;
+        let policy = self.known(cluster).await?.definitions();
         let spec = policy.workspace_type(name).map(|object| Arc::new(TypeSpec::of(&as_pinned(&self.state, object))));
         let path = || self.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
         Ok(spec.map(|spec| Type { cluster: cluster.clone(), path: path(), name: name.to_owned(), spec }))
@@ -153,12 +157,20 @@ impl<'a> Resolver<'a> {
     async fn find(&mut self, from: &ClusterId, reference: &PathReference) -> Result<Type, ApiError> {
         let (path, name) = (&*reference.path, &*reference.name);
         let mut next = if path.is_empty() { Some(from.clone()) } else { self.state.resolve(path) };
+        let mut expired = None;
         while let Some(cluster) = next {
             if let Some(found) = self.at(&cluster, name).await? {
                 return Ok(found);
             }
+            if let Err(why) = self.known(&cluster).await?.current() {
+                expired = Some(why);
+            }
             let above = self.state.tree().get(&cluster).and_then(|node| node.parent.clone());
             next = (path.is_empty() && cluster.as_str() != ROOT).then(|| above.unwrap_or_else(root));
+        }
+        // The type may be newer than the copy. A 403 would also tell it apart from one whose grants have expired.
+        if let Some(why) = expired {
+            return Err(why);
         }
         let path = if path.is_empty() { ROOT } else { path };
         Err(match self.unusable(&format!("{path}:{name}")) {
@@ -200,7 +212,11 @@ impl<'a> Resolver<'a> {
     }
 
     async fn may(&mut self, cluster: &ClusterId, action: &Action<'_>) -> Result<bool, ApiError> {
-        Ok(self.call.user.is_administrator() || Rights::of(self.call.user, &*self.policy(cluster).await?).grant(action))
+        if self.call.user.is_administrator() {
+            return Ok(true);
+        }
+        let policy = self.known(cluster).await?.deciding(action)?;
+        Ok(Rights::of(self.call.user, &policy).grant(action))
     }
 
     async fn may_use(&mut self, one: &Type) -> Result<(), ApiError> {

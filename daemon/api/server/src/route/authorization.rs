@@ -270,7 +270,7 @@ async fn outside_clusters(
         let (action, user) = (Action::of(&authenticated.request), &authenticated.user);
         let granted =
             |rights: &Rights<'_>| if rights.grant(&action) { Ok(()) } else { Err(action.refused(&user.name, DENIED)) };
-        services.policies.decide(&root(), user, granted).await?;
+        services.policies.decide_at_host(user, granted).await?;
     }
     Ok(RouteTarget::Host)
 }

@@ -13,6 +13,7 @@ mod content;
 mod crds;
 mod delete;
 mod egress;
+mod founder;
 mod gates;
 mod homes;
 mod junk;
