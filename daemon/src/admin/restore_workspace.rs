@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use hanse_api_http::federation::{Federation, NameReservation};
 use hanse_api_server::api::Api;
+use hanse_api_workspace::is_strict;
 use hanse_api_workspace::restore::{Plan, Rank, Target, derived_id};
 use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::{Reader, verify};
@@ -121,7 +122,8 @@ impl Restorer {
         self.make(Txn { preconditions, ..self.txn(operations) }, first).await
     }
 
-    /// Reserves the name at the parent's home.
+    /// Reserves the name at the parent's home, and returns whether it is reserved. Like a creation, the restore proceeds
+    /// without a reservation while that home is unreachable, unless the parent requires strict naming.
     async fn reserve(&self, view: &State, new: &NewWorkspace) -> Result<bool, String> {
         let Some(home) = view.home_of(&new.parent).filter(|home| *home != self.federation.local().group()) else {
             return Ok(true);
@@ -133,7 +135,14 @@ impl Restorer {
             Ok(NameReservation::ParentDeleting) => {
                 Err("the parent is being deleted: restore to another path".to_owned())
             }
-            Err(error) => Err(format!("the parent's home cannot reserve the name: {error}: try again")),
+            Err(error) if is_strict(view, &new.parent) => Err(format!(
+                "the parent asks for strict naming and its home cannot reserve the name: {error}: try again when it is back, or \
+                 restore to another path"
+            )),
+            Err(error) => {
+                tracing::info!(parent = %new.parent, name = %new.name, %error, "a workspace is restored without a reserved name");
+                Ok(false)
+            }
         }
     }
 
@@ -379,6 +388,18 @@ mod tests {
         assert_eq!((told["already"].as_bool(), told["cluster"].as_str()), (Some(false), Some(id.as_str())));
         assert_eq!(home.read_local().count(&maps(&id)), 1_500);
         home.read_local().check();
+    }
+
+    #[tokio::test]
+    async fn a_restore_below_a_parent_that_is_out_of_reach_goes_ahead_without_a_reserved_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = backup(directory.path(), 3);
+        let home = group("us");
+        restorer(Arc::<MemoryHome>::clone(&home)).restore(file, "root:new").await.unwrap();
+        let state = home.read_local();
+        let id = state.resolve("root:new").unwrap();
+        assert_eq!(state.count(&maps(&id)), 3);
+        assert!(!state.tree().get(&id).unwrap().row.placements[0].reserved, "a reserved name wins a conflict");
     }
 
     type Submitted = BoxFuture<'static, Result<Outcome, HomeError>>;

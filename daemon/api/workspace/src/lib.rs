@@ -62,7 +62,7 @@ use hanse_api_verbs::call::Call;
 
 pub use create::new_id;
 pub use merge::parent_known;
-pub use parent_admission::is_question;
+pub use parent_admission::{is_question, is_strict};
 
 /// The client's credentials and original request, for forwarding.
 pub struct Sender<'a> {

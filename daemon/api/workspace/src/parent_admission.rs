@@ -162,7 +162,7 @@ impl<'a> ParentAdmission<'a> {
 }
 
 /// Whether the parent forbids writes of its children while its home is unreachable.
-pub(crate) fn is_strict(view: &State, parent: &ClusterId) -> bool {
+pub fn is_strict(view: &State, parent: &ClusterId) -> bool {
     let object = view.workspace_key(parent).and_then(|key| view.get(key));
     let object = object.and_then(|object| serde_json::from_slice::<Value>(&object.bytes()).ok());
     object.is_some_and(|object| metadata::annotation(&object, NAMING_ANNOTATION) == Some("strict"))
