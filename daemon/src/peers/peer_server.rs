@@ -252,7 +252,7 @@ impl PeerServer {
 
     /// Opens the source that another group may pull from. It gets this group's documents only after its copy of them
     /// has been checked, which after a restore from a backup includes learning from that copy. It gets the local copy
-    /// of its own documents, which it needs after its own restore.
+    /// of any other group's documents: of its own after a restore, and of a group that it has never reached.
     async fn open_source(&self, peer: &PeerId, desired: GroupId) -> Option<Arc<dyn ChangeSource>> {
         let (home, theirs) = (&self.home, group_of(&peer.region));
         if desired == *home.group() {
@@ -264,9 +264,6 @@ impl PeerServer {
                 .inspect_err(|why| tracing::debug!(group = %theirs, %why, "a copy of the tree may not follow yet"))
                 .ok()?;
             return Some(Arc::clone(&self.source));
-        }
-        if desired != theirs {
-            return None;
         }
         // A linearizable read contains everything that this group has merged, whichever replica serves it.
         let view = home.read_linearizable().await.ok()?;

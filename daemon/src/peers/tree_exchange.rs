@@ -182,7 +182,7 @@ impl TreePuller {
     /// Runs sessions with one group, one after another. Never returns.
     async fn follow(self: Arc<Self>, group: GroupId) {
         let region = region_of(&group);
-        let mut failures = 0_u32;
+        let (mut failures, mut relayed) = (0_u32, BTreeSet::new());
         loop {
             for daemon in self.forwarding.nearest(&region, StreamKind::Tree) {
                 let began = Instant::now();
@@ -194,6 +194,7 @@ impl TreePuller {
                 }
             }
             failures = failures.saturating_add(1);
+            self.relay(&group, failures, &mut relayed).await;
             self.pause(&group, failures).await;
         }
     }
@@ -236,7 +237,7 @@ impl TreePuller {
                 Ok(Pulled::Changes(mut changes)) => {
                     ahead = gather(&mut puller, &mut changes);
                     self.contacts.heard(group, changes.changes.len() as u64);
-                    self.merge(group, daemon, changes).await?;
+                    self.merge(group, &region_of(group), daemon, changes).await?;
                     self.contacts.heard(group, 0);
                 }
                 Ok(Pulled::Notice(notice)) => self.take_news(group, daemon, &notice).await?,
@@ -284,8 +285,15 @@ impl TreePuller {
         Ok(())
     }
 
-    async fn merge(&self, group: &GroupId, daemon: DaemonId, changes: Changes) -> Result<(), String> {
-        let preconditions = vec![unfenced(&self.home.read_local(), &region_of(group), daemon)?];
+    /// Commits changes of a group's documents that a daemon of the region `from` has sent.
+    pub(super) async fn merge(
+        &self,
+        group: &GroupId,
+        from: &RegionName,
+        daemon: DaemonId,
+        changes: Changes,
+    ) -> Result<(), String> {
+        let preconditions = vec![unfenced(&self.home.read_local(), from, daemon)?];
         match self.home.submit(Txn { preconditions, ..merge_of(group, &changes, self.clock.wall_ms()) }).await {
             Ok(Outcome::Done { .. }) => {
                 self.contacts.merged(changes.changes.len() as u64);
@@ -343,7 +351,7 @@ fn merge_of(group: &GroupId, changes: &Changes, time_ms: u64) -> Txn {
 
 /// Appends changes of the same document that have already arrived, so that many small changes cost one transaction.
 /// Returns a received item that does not fit the batch.
-fn gather(puller: &mut Puller, changes: &mut Changes) -> Option<Result<Pulled, SessionError>> {
+pub(super) fn gather(puller: &mut Puller, changes: &mut Changes) -> Option<Result<Pulled, SessionError>> {
     loop {
         let bytes: usize = changes.changes.iter().map(Bytes::len).sum();
         if bytes >= MERGE_BYTES_MAX || changes.changes.len() >= MERGE_CHANGES_MAX {
@@ -407,7 +415,8 @@ impl ChangeSource for Source {
     }
 }
 
-/// Serves a snapshot of the local copy of another group's documents to that group, after it was restored from a backup.
+/// Serves a snapshot of the local copy of another group's documents: to that group after it was restored from a backup,
+/// and to a region that has never reached it.
 pub(crate) struct CopySource {
     log: ChangeLog,
     heads: Cursor,
@@ -462,7 +471,7 @@ fn batch(changes: Vec<NewChange>) -> Option<Batch> {
 }
 
 /// Converts the tree's cursor to the session's: the documents count from 1, the session from 0.
-fn cursor_of(held: &hanse_tree::batch::Cursor) -> Cursor {
+pub(super) fn cursor_of(held: &hanse_tree::batch::Cursor) -> Cursor {
     Cursor::new(held.positions().map(|(document, generation, next)| Position {
         document,
         generation,
