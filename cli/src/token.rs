@@ -70,7 +70,8 @@ impl Region {
     fn client(&self, client: &Client) -> Result<(Client, Option<String>), ClientError> {
         match client.of_region(self.name.as_deref()) {
             Err(several @ ClientError::Regions { .. }) => match founder(client)? {
-                Some(founder) => Ok((client.in_region(&founder)?, Some(founder))),
+                // Any other region admits daemons too, so a founder that is gone only leaves the choice to the user.
+                Some(founder) => Ok((client.in_region(&founder).or(Err(several))?, Some(founder))),
                 None => Err(several),
             },
             chosen => Ok((chosen?, None)),
