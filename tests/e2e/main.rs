@@ -15,6 +15,7 @@ mod explain;
 mod exports;
 mod fairness;
 mod formats;
+mod founder;
 mod host_names;
 mod hostile;
 mod identity;
