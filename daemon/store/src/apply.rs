@@ -59,6 +59,14 @@ fn checked(state: &mut State, txn: Txn) -> Result<(), Refusal> {
     if let [Operation::Salvage(learned)] = txn.operations.as_slice() {
         return state.salvage(learned, (txn.time_ms, txn.time_ms)).map(drop);
     }
+    if let [Operation::Adopt(adoption)] = txn.operations.as_slice() {
+        return state.adopt(adoption, txn.time_ms);
+    }
+    if let [Operation::AcceptAdoption(ids)] = txn.operations.as_slice() {
+        let changed = state.accept_adoption(ids);
+        state.project(changed);
+        return Ok(());
+    }
     // A creation checks everything before it changes anything.
     if matches!(txn.operations.as_slice(), [Operation::CreateWorkspace(_)]) {
         return stepwise(state, txn);
@@ -119,6 +127,9 @@ impl Steps<'_> {
             Operation::CreateStaged(workspaces) => self.create_staged(workspaces),
             Operation::Learn(_) | Operation::Salvage(_) => {
                 Err(malformed("what is learned stands alone in its transaction"))
+            }
+            Operation::Adopt(_) | Operation::AcceptAdoption(_) => {
+                Err(malformed("an adoption stands alone in its transaction"))
             }
             Operation::Describe(region) => self.describe(region),
             Operation::FoundRoot(objects) => self.found_root(objects),
@@ -335,6 +346,10 @@ impl State {
         if *group == self.group {
             return Err(malformed("the document is this group's own"));
         }
+        // A merge can still be under way at a region's removal. Its rows would be stranded after the adoption.
+        if self.format >= format::WITH_ADOPTION && self.is_removed(group) {
+            return Ok(());
+        }
         let held = self.others.get(group).cloned();
         if held.is_none() && self.others.len() >= GROUPS_MAX {
             return Err(malformed("there are too many groups"));
@@ -357,7 +372,8 @@ impl State {
             for id in &removed {
                 self.ignored.remove(&(group.clone(), id.clone()));
             }
-            rows.retain(|row| self.accept_row(group, &row.id));
+            let ignored = rows.extract_if(.., |row| !self.accept_row(group, &row.id));
+            let ignored: Vec<ClusterId> = ignored.map(|row| row.id).collect();
             for row in &rows {
                 if let Some(placement) = row.placements.last() {
                     self.reservations.fulfil(&placement.parent, &placement.name, &row.id);
@@ -365,7 +381,8 @@ impl State {
             }
             let gone = removed.iter().map(|id| self.tree.remove(group, id)).collect::<Vec<_>>();
             let come = self.tree.put_all(rows.into_iter().map(|row| (group.clone(), row)));
-            for changed in gone.into_iter().chain([come]) {
+            let adopted = self.accept_adoption(&ignored);
+            for changed in gone.into_iter().chain([come, adopted]) {
                 all.nodes.extend(changed.nodes);
                 all.paths.extend(changed.paths);
             }

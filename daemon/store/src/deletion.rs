@@ -56,7 +56,7 @@ impl State {
         self.tree.children(id).next().is_some() || self.reservations.any_below(id)
     }
 
-    /// Whether a restore has brought back a workspace's row without its objects.
+    /// Whether a workspace has lost its objects, by a restore or with its region.
     #[must_use]
     pub fn is_content_lost(&self, id: &ClusterId) -> bool {
         self.tree.get(id).is_some_and(|node| is_content_lost(&node.row.content))

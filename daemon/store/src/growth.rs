@@ -40,6 +40,8 @@ impl Txn {
             | Operation::RaiseFormat { .. }
             | Operation::Learn(_)
             | Operation::Salvage(_)
+            | Operation::Adopt(_)
+            | Operation::AcceptAdoption(_)
             | Operation::Unstage { .. }
             | Operation::Describe(_)
             | Operation::FoundRoot(_) => false,

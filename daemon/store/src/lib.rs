@@ -42,6 +42,7 @@ pub mod roster;
 pub mod state;
 pub mod token;
 
+pub mod adoption;
 mod apply;
 pub mod backup;
 pub mod deletion;

@@ -4,6 +4,8 @@
 //! workspace's requests with their credentials, or could hide the workspace with a tombstone. So such a row stays in
 //! the copy of its document and never enters the tree. The documents do not record the order of arrival, so a snapshot
 //! lists the ignored rows.
+//!
+//! An id changes its owner only when that owner's region is removed: see [`crate::adoption`].
 
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_base::mutant::Mutant;
@@ -13,9 +15,12 @@ use crate::format;
 use crate::state::{ROOT, State};
 
 impl State {
-    /// The rows that claim another group's id, by their group and that id.
+    /// The rows that claim another group's id, by their group and that id. Leaves out both sides of an adoption.
     pub fn ignored_rows(&self) -> impl Iterator<Item = &(GroupId, ClusterId)> {
-        self.ignored.iter()
+        let is_founder = move |group: &GroupId| self.region().is_some_and(|region| region.founder == *group);
+        self.ignored
+            .iter()
+            .filter(move |(group, id)| !(self.is_removed(group) || (is_founder(group) && self.awaits_acceptance(id))))
     }
 
     /// Decides whether an incoming row enters the tree. Records it as ignored otherwise.

@@ -273,6 +273,6 @@ fn lost_row(row: &Row, placement: Placement, restored_ms: u64) -> Row {
     if marked.encode().is_ok() { marked } else { with(lost(b"{}", restored_ms)) }
 }
 
-fn cluster_of(row: &Row) -> Cluster {
+pub(crate) fn cluster_of(row: &Row) -> Cluster {
     Cluster { epoch: row.epoch.max(Epoch(1)), deleting: is_deleting(&row.content) }
 }

@@ -78,7 +78,7 @@ pub struct State {
     /// Set if the group was restored from a backup.
     pub(crate) restored: Option<Restored>,
     pub(crate) tree: Tree,
-    /// Rows of other groups' documents that claim an id which already has an owner.
+    /// Rows of other groups' documents that claim an id which has another owner.
     pub(crate) ignored: OrdSet<(GroupId, ClusterId)>,
     /// Key of the Workspace object of each logical cluster that has one.
     pub(crate) shown: OrdMap<ClusterId, Key>,

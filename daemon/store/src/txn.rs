@@ -13,6 +13,7 @@ use postcard::ser_flavors::Size;
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::adoption::Adoption;
 use crate::format::{self, TooNew};
 use crate::key::Key;
 use crate::object::Draft;
@@ -71,6 +72,7 @@ impl Txn {
             // A program that cannot read the target format must not be able to read this command either.
             Operation::RaiseFormat { to, .. } => (*to).max(WITH_RAISING),
             Operation::Salvage(_) => format::WITH_SALVAGE,
+            Operation::Adopt(_) | Operation::AcceptAdoption(_) => format::WITH_ADOPTION,
             _ => format::FIRST,
         };
         self.operations.iter().map(of).max().unwrap_or(format::FIRST)
@@ -227,6 +229,12 @@ pub enum Operation {
     },
     /// As [`Operation::Learn`], in a group that has lost changes without a restore. Since [`format::WITH_SALVAGE`].
     Salvage(Learned),
+    /// Makes the founding region the home of a removed region's workspaces, without their content. Must be the only
+    /// operation of its transaction. Since [`format::WITH_ADOPTION`].
+    Adopt(Adoption),
+    /// Lets the founder's rows count for those of these ids that a removed region still owns here. Must be the only
+    /// operation of its transaction. Since [`format::WITH_ADOPTION`].
+    AcceptAdoption(#[serde(deserialize_with = "bounded")] Vec<ClusterId>),
 }
 
 /// A workspace to create.
@@ -406,14 +414,14 @@ const WITH_RAISING: u8 = 2;
 /// The offset from a format to its version byte.
 const BEFORE_FIRST: u8 = 1;
 
-fn encoded<T: Serialize>(format: u8, value: &T) -> Bytes {
+pub(crate) fn encoded<T: Serialize>(format: u8, value: &T) -> Bytes {
     let mut start = Vec::with_capacity(1 + postcard::serialize_with_flavor(value, Size::default()).unwrap_or(0));
     start.push(BEFORE_FIRST.saturating_add(format));
     Bytes::from(postcard::to_extend(value, start).expect("writing to memory cannot fail"))
 }
 
 /// Decodes a value, and returns its format with it.
-fn decoded<T: DeserializeOwned>(bytes: &[u8]) -> Result<(u8, T), DecodeError> {
+pub(crate) fn decoded<T: DeserializeOwned>(bytes: &[u8]) -> Result<(u8, T), DecodeError> {
     if bytes.len() > TXN_BYTES_MAX {
         return Err(DecodeError::TooLarge(bytes.len()));
     }

@@ -109,7 +109,25 @@ pub(crate) fn is_content_lost(content: &[u8]) -> bool {
 
 /// Marks a row's content as lost. For rows that only other groups knew after their group was restored from a backup.
 pub(crate) fn lost(content: &[u8], restored_ms: u64) -> Bytes {
+    let message = "the region was restored from a backup that is older than this workspace: its objects are lost; move the workspaces below it away, delete it, and make or restore it under this name again";
+    marked_lost(parse(content), "RestoredFromBackup", message, restored_ms)
+}
+
+/// Like [`lost`], for the rows of a removed region.
+pub(crate) fn lost_with_region(content: &[u8], region: &str, adopted_ms: u64) -> Bytes {
     let mut object = parse(content);
+    // The controllers that these lists wait for would remove themselves from a LogicalCluster that is gone.
+    if let Some(Value::Object(status)) = object.get_mut("status") {
+        status.shift_remove("initializers");
+        status.shift_remove("terminators");
+    }
+    let message = format!(
+        "its region {region} was removed from the federation: its objects are lost; move the workspaces below it away, delete it, and make or restore it under this name again"
+    );
+    marked_lost(object, "RegionRemoved", &message, adopted_ms)
+}
+
+fn marked_lost(mut object: Map<String, Value>, reason: &str, message: &str, lost_ms: u64) -> Bytes {
     let mut status = taken(&mut object, "status");
     let conditions = match status.get_mut("conditions").map(Value::take) {
         Some(Value::Array(conditions)) => conditions,
@@ -117,14 +135,14 @@ pub(crate) fn lost(content: &[u8], restored_ms: u64) -> Bytes {
     };
     let mut conditions: Vec<Value> =
         conditions.into_iter().filter(|condition| condition["type"] != CONTENT_LOST).collect();
-    let when = time::OffsetDateTime::from_unix_timestamp(i64::try_from(restored_ms / 1000).unwrap_or_default());
+    let when = time::OffsetDateTime::from_unix_timestamp(i64::try_from(lost_ms / 1000).unwrap_or_default());
     let when = when.ok().and_then(|when| when.format(&time::format_description::well_known::Rfc3339).ok());
     conditions.push(json!({
         "type": CONTENT_LOST,
         "status": "True",
         "severity": "Error",
-        "reason": "RestoredFromBackup",
-        "message": "the region was restored from a backup that is older than this workspace: its objects are lost; move the workspaces below it away, delete it, and make or restore it under this name again",
+        "reason": reason,
+        "message": message,
         "lastTransitionTime": when.unwrap_or_else(|| "1970-01-01T00:00:00Z".into()),
     }));
     status.insert("phase".into(), "Unavailable".into());

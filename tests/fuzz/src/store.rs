@@ -8,6 +8,7 @@ use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::Reader;
 use hanse_backup::writer::Writer;
 use hanse_base::id::{DaemonId, RegionName, Revision};
+use hanse_store::adoption::Adoption;
 use hanse_store::backup::{ClusterReader, Saved};
 use hanse_store::history::HistoryLimits;
 use hanse_store::key::Key;
@@ -101,6 +102,9 @@ fn txns() -> Vec<Txn> {
         vec![Operation::RaiseFormat { to: 2, roster: 2 }],
         vec![Operation::RaiseFormat { to: 3, roster: 2 }],
         vec![Operation::Salvage(Learned { group: group("us"), rows: Vec::new(), seen: vec![(0, 0, 9)], whole: true })],
+        vec![Operation::RaiseFormat { to: 5, roster: 2 }],
+        vec![Operation::Adopt(Adoption { group: group("us"), rows: vec![Bytes::from_static(b"junk")] })],
+        vec![Operation::AcceptAdoption(vec![id("w1")])],
     ];
     let guard = Precondition::CountBelow {
         cluster: id("root"),

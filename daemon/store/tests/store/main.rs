@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails by it, in its helpers too")]
 
 mod act;
+mod adoption;
 mod deletion;
 mod determinism;
 mod format;
