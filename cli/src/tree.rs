@@ -38,6 +38,9 @@ struct Node {
     /// Whether the workspace is an orphan: it has no parent in the tree.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     orphan: bool,
+    /// Whether it is unavailable because the daemon does not reach its home. `phase` is the last that the home wrote.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    away: bool,
 }
 
 impl Tree {
@@ -114,7 +117,7 @@ impl Tree {
                 vec![
                     format!("{branch}{name}"),
                     node.home.clone(),
-                    node.phase.clone(),
+                    if node.away { "Unavailable".to_owned() } else { node.phase.clone() },
                     node.id.clone(),
                     conflict.to_owned(),
                 ]
@@ -170,6 +173,7 @@ mod tests {
             phase: "Ready".to_owned(),
             depth: parts.len() - 1,
             orphan: false,
+            away: false,
         }
     }
 
@@ -201,6 +205,16 @@ mod tests {
         assert_eq!(marks, [(0, false), (1, true), (2, false), (1, true)]);
         assert!(tree.table(super::Form::Wide).contains("├─ gone:a (orphan) "));
         assert_eq!(tree.json()["nodes"][0].get("orphan"), None);
+    }
+
+    #[test]
+    fn a_workspace_whose_home_is_away_is_unavailable_and_keeps_its_phase_in_json() {
+        let tree = Tree { nodes: vec![node("root", "eu", false), Node { away: true, ..node("root:a", "us", false) }] };
+        let table = tree.table(super::Form::Wide);
+        let marks: Vec<bool> = table.lines().map(|line| line.contains("Unavailable")).collect();
+        assert_eq!(marks, [false, false, true]);
+        let nodes = &tree.json()["nodes"];
+        assert!(nodes[0].get("away").is_none() && nodes[1]["away"] == true && nodes[1]["phase"] == "Ready", "{nodes}");
     }
 
     const EXPECTED: &str = "\

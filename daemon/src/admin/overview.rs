@@ -419,7 +419,8 @@ impl Overview {
         let written = match request {
             Request::Status {} => serde_json::to_value(self.federation_status().await),
             Request::Tree { path, after } => {
-                serde_json::to_value(walk(&self.home.read_local(), &path, after.as_deref(), PAGE_NODES_MAX)?)
+                let page = walk(&self.home.read_local(), &path, after.as_deref(), PAGE_NODES_MAX)?;
+                serde_json::to_value(page.with_absences(|region| self.forwarding.reaches(region)))
             }
             Request::Explain { path } => {
                 let statuses = self.federation_status().await;

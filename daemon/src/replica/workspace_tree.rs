@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use hanse_base::id::{ClusterId, GroupId};
+use hanse_base::id::{ClusterId, GroupId, RegionName};
 use hanse_store::state::{ROOT, State};
-use hanse_tree::tree::Node as TreeNode;
 use serde::Serialize;
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::status::Head;
@@ -23,6 +23,18 @@ pub(crate) struct Page {
     /// another walk.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) orphans: Vec<String>,
+}
+
+impl Page {
+    /// Marks the workspaces whose home this daemon does not reach. Asks once for each region.
+    pub(crate) fn with_absences(mut self, reaches: impl Fn(&RegionName) -> bool) -> Self {
+        let mut away = BTreeMap::new();
+        for node in self.nodes.iter_mut().filter(|node| !node.is_mount) {
+            let is_away = || RegionName::new(&node.home).is_ok_and(|region| !reaches(&region));
+            node.away = *away.entry(node.home.clone()).or_insert_with(is_away);
+        }
+        self
+    }
 }
 
 /// One workspace.
@@ -42,6 +54,12 @@ pub(crate) struct Node {
     pub(crate) phase: String,
     /// Levels below the first segment of the requested path.
     pub(crate) depth: usize,
+    /// Whether it is unavailable because this daemon does not reach its home.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) away: bool,
+    /// Every region serves a mounted cluster, also while its home is away.
+    #[serde(skip)]
+    is_mount: bool,
 }
 
 /// Walks the workspace at the path and its descendants, resuming after `after`.
@@ -142,20 +160,19 @@ fn fill<'a>(state: &'a State, mut levels: Vec<Level<'a>>, mut nodes: Vec<Node>, 
 
 fn node(state: &State, id: &ClusterId, path: String, name: &str, depth: usize) -> Node {
     let known = state.tree().get(id);
+    let content: Value = known.and_then(|node| serde_json::from_slice(&node.row.content).ok()).unwrap_or_default();
+    let phase = if known.is_some() { content["status"]["phase"].as_str().unwrap_or_default() } else { "Ready" };
     Node {
         id: id.clone(),
         home: state.home_of(id).map(GroupId::to_string).unwrap_or_default(),
         name: name.to_owned(),
         conflict: known.is_some_and(|node| node.conflict),
-        phase: known.map_or_else(|| "Ready".to_owned(), phase),
+        phase: phase.to_owned(),
         depth,
+        away: false,
+        is_mount: !content["spec"]["mount"].is_null(),
         path,
     }
-}
-
-fn phase(node: &TreeNode) -> String {
-    let content: serde_json::Value = serde_json::from_slice(&node.row.content).unwrap_or_default();
-    content["status"]["phase"].as_str().unwrap_or_default().to_owned()
 }
 
 /// How many rows of each group claim the id of another group's workspace.

@@ -20,6 +20,7 @@
 pub mod cluster_lock;
 pub mod stored_object;
 
+mod absence;
 pub mod binding;
 pub mod conversion;
 pub mod conversion_memo;

@@ -18,9 +18,11 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use crate::absence::Absence;
 use crate::stored_object::parsed;
 use hanse_api_http::chunk::Chunk;
 use hanse_api_http::derived::{DerivedCache, runs};
+use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::BODY_CHUNK_BYTES;
 use hanse_api_http::negotiate::{Format, MetaVersion, Shape};
 use hanse_api_http::status::ApiError;
@@ -89,6 +91,7 @@ pub struct Shaper {
     now_ms: u64,
     columns_shown: bool,
     is_protobuf: bool,
+    absence: Option<Box<Absence>>,
 }
 
 /// Version, shape, and whether it is protobuf.
@@ -101,7 +104,7 @@ impl Shaper {
     /// A shaper for objects of a kind as they are stored. `include` matters for tables only.
     #[must_use]
     pub fn new(kind: Arc<Kind>, shape: Shape, include: Include) -> Self {
-        Self { kind, shape, include, now_ms: 0, columns_shown: false, is_protobuf: false }
+        Self { kind, shape, include, now_ms: 0, columns_shown: false, is_protobuf: false, absence: None }
     }
 
     /// Sets the current time, for the ages in a table.
@@ -116,6 +119,13 @@ impl Shaper {
     pub fn written_as(mut self, format: Format) -> Self {
         self.is_protobuf = format == Format::Protobuf;
         self
+    }
+
+    /// Notes which regions can be reached now. Tables of Workspaces and Shards mark the rows of all others.
+    pub fn note_regions(&mut self, federation: &dyn Federation) {
+        if matches!(self.shape, Shape::Table(_)) {
+            self.absence = Absence::of(&self.kind, federation).map(Box::new);
+        }
     }
 
     /// Whether stored bytes, and the lines of events, are passed on as they are.
@@ -264,13 +274,16 @@ impl Shaper {
         let mark = &object["metadata"]["annotations"][INITIAL_EVENTS_END];
         let include = if *mark == "true" && self.include == Include::None { Include::Metadata } else { self.include };
         let now_ms = i64::try_from(self.now_ms).unwrap_or(i64::MAX);
-        let cells = Value::Array(cells(&self.kind, &object, now_ms));
+        let mut cells = cells(&self.kind, &object, now_ms);
+        if let Some(absence) = &self.absence {
+            absence.mark(&object, &mut cells);
+        }
         let forwarded = match include {
             Include::None => Bytes::from_static(b"null"),
             Include::Metadata => partial(version, stored)?,
             Include::Object => self.whole(stored)?,
         };
-        let cells = cells.to_string();
+        let cells = Value::Array(cells).to_string();
         Ok(Bytes::from([br#"{"cells":"#, cells.as_bytes(), br#","object":"#, &forwarded, b"}"].concat()))
     }
 }

@@ -46,7 +46,8 @@ impl ResponseFormat {
     fn accepted(call: &Context<'_>, accepted: AcceptedFormat) -> Result<Self, ApiError> {
         let include = Include::parse(call.query.get("includeObject"))?;
         let shaper = Shaper::new(Arc::clone(call.kind), accepted.shape, include);
-        let shaper = shaper.at(call.now_ms()).written_as(accepted.format);
+        let mut shaper = shaper.at(call.now_ms()).written_as(accepted.format);
+        shaper.note_regions(&*call.services.federation);
         let pretty = accepted.pretty || negotiate::pretty(call.query.get("pretty"), user_agent(call.headers));
         Ok(Self { accepted, shaper, pretty })
     }

@@ -236,6 +236,7 @@ impl Lines {
     }
 
     fn made(&mut self, event_type: &str, stored: &Bytes) -> Result<Bytes, ApiError> {
+        self.shaper.note_regions(&*self.services.federation);
         let object = self.shaper.event(stored, self.services.clock.wall_ms())?;
         Ok(self.line_of(event_type, &object))
     }
