@@ -141,11 +141,17 @@ fn removed(name: &str, answer: &Value) -> String {
     match answer["only"].as_str() {
         Some(only) => format!(
             "region {only} has forgotten {name}, for ever, and cannot reach the {} workspaces that are at home there any more\n\
-             all other regions keep {name}, until the same is typed at a daemon of each\n",
+             all other regions keep {name}, until the same is typed at a daemon of each\n\
+             its workspaces can be deleted only once the founding region removes {name}, too\n",
             number("unreachable")
         ),
         None => {
-            format!("region {name} has left the federation; {} workspaces were lost with it\n", number("lost"))
+            let lost = number("lost");
+            let next = "they keep their paths, with the condition ContentLost: `hanse tree` shows them as Unavailable\n\
+                        delete each with `kubectl delete workspace NAME` in its parent; then create it again, or type\n\
+                        `hanse restore workspace --from FILE --to PATH`\n";
+            let next = if lost == 0 { "" } else { next };
+            format!("region {name} has left the federation; {lost} workspaces were lost with it\n{next}")
         }
     }
 }
@@ -178,7 +184,9 @@ mod tests {
     #[test]
     fn a_region_that_one_other_has_forgotten_is_not_said_to_have_left() {
         let all = removed("ap", &json!({"region": "ap", "changed": true, "lost": 12}));
-        assert_eq!(all, "region ap has left the federation; 12 workspaces were lost with it\n");
+        assert!(all.starts_with("region ap has left the federation; 12 workspaces were lost with it\n"), "{all}");
+        assert!(all.contains("kubectl delete workspace"), "{all}");
+        assert_eq!(removed("ap", &json!({"region": "ap", "changed": true, "lost": 0})).lines().count(), 1);
         let one = removed("ap", &json!({"region": "ap", "changed": true, "only": "us", "unreachable": 12}));
         assert!(one.contains("region us has forgotten ap") && one.contains("all other regions keep ap"), "{one}");
         assert!(!one.contains("has left"), "{one}");

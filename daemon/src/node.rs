@@ -12,6 +12,7 @@ use hanse_api_http::federation::Federation;
 use hanse_api_server::api::Api;
 use hanse_api_server::config::ApiConfig;
 use hanse_api_server::health::Check;
+use hanse_api_workspace::adoption::Adopter;
 use hanse_base::clock::Clock;
 use hanse_base::random::Random;
 use hanse_controllers::controller_metrics::ControllerMetrics;
@@ -297,6 +298,8 @@ impl Node {
         work.spawn_boxed(runner.clone().run(move || api.export_reconciler()));
         let api = Arc::clone(&self.api);
         work.spawn_boxed(runner.clone().run(move || api.mount_reconciler()));
+        let (federation, clock) = (Arc::clone(&self.federation), Arc::clone(&self.clock));
+        work.spawn_boxed(runner.clone().run(move || Adopter::new(Arc::clone(&federation), Arc::clone(&clock))));
         let publications = Publications {
             federation: Arc::clone(&self.federation),
             directories: self.forwarding.directories().clone(),

@@ -5,6 +5,7 @@
 mod accidents;
 mod address;
 mod audit;
+mod away;
 mod backup;
 mod clients;
 mod crash;

@@ -30,11 +30,13 @@ pub enum ReconcilerName {
     Publications,
     /// The region's first state, its Shards and the built-in types.
     SystemObjects,
+    /// The workspaces of removed regions.
+    Adoption,
 }
 
 impl ReconcilerName {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Controllers, Self::Exports, Self::Mounts, Self::Publications, Self::SystemObjects];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Controllers, Self::Exports, Self::Mounts, Self::Publications, Self::SystemObjects, Self::Adoption];
 
     pub(crate) fn as_str(self) -> &'static str {
         match self {
@@ -43,6 +45,7 @@ impl ReconcilerName {
             Self::Mounts => "mounts",
             Self::Publications => "publications",
             Self::SystemObjects => "system-objects",
+            Self::Adoption => "adoption",
         }
     }
 }

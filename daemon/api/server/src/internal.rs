@@ -7,7 +7,7 @@ use hanse_api_export::breakage;
 use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
 use hanse_api_mount::presence;
 use hanse_api_publication::{message, source};
-use hanse_api_workspace::merge;
+use hanse_api_workspace::{adoption, merge};
 
 /// Serves an internal request from a daemon of `from`. Returns `None` for a forwarded client request.
 pub(super) async fn respond(
@@ -19,6 +19,7 @@ pub(super) async fn respond(
     Some(match forwarded.target.as_str() {
         message::TARGET => Box::pin(source::respond(home, &services.crds, body, services.closing.subscribe())).await,
         merge::TARGET => Box::pin(merge::respond(home)).await,
+        adoption::TARGET => Box::pin(adoption::respond(home, &*services.clock, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,
         _ => return None,

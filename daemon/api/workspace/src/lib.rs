@@ -21,7 +21,7 @@
 //! restored Workspace is a CREATE.
 //!
 //! [`system_objects`] has the reconciler for Shards and built-in types. `hanse_runner` runs it while this daemon leads,
-//! and retries a failed step.
+//! and retries a failed step. [`adoption`] has the one for the workspaces of removed regions.
 //!
 //! This crate must not know routing, Raft or QUIC: it reaches its group through `Home` and other regions through
 //! `Federation`.
@@ -29,6 +29,7 @@
 //! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `orphan`,
 //! `merge`; then `restore`, and `system_objects` with `survival` and `shard_write`.
 
+pub mod adoption;
 pub mod content;
 pub mod restore;
 pub mod survival;

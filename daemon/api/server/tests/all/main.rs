@@ -9,6 +9,7 @@ mod hook;
 mod access;
 mod access_table;
 mod audit;
+mod away;
 mod content;
 mod crds;
 mod delete;
