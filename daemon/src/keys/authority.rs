@@ -31,7 +31,9 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
-use crate::keys::pki::{PUBLIC, PkiError, SECRET, SERVER_LIFE, exists, load_issuer, make, read_file, write_file};
+use crate::keys::pki::{
+    PUBLIC, PkiError, SECRET, SERVER_LIFE, exists, load_issuer, make, make_self_signed, read_file, write_file,
+};
 
 /// The root of a federation, with its key.
 pub(crate) struct Root {
@@ -48,20 +50,14 @@ pub(crate) struct RegionAuthority {
 }
 
 impl Root {
-    /// Reads `<directory>/root.crt` and `root.key`, or creates both if the certificate is missing.
+    /// Reads `<directory>/root.crt` and `root.key`, or creates both if both are missing.
     ///
     /// # Errors
-    /// A [`PkiError`] if a file cannot be read or written or is damaged, or if signing fails.
+    /// A [`PkiError`] if a file cannot be read or written or is damaged, if only the key is left, or if signing fails.
     pub(crate) fn load_or_make(directory: &Path) -> Result<Self, PkiError> {
         let (certificate, key) = (directory.join(ROOT_CERTIFICATE), directory.join(ROOT_KEY));
-        // The certificate is written last, so a key without one is left over from an interrupted first start.
-        if !exists(&certificate)? {
-            let pair = KeyPair::generate().map_err(|source| make(ROOT_NAME, source))?;
-            let made = authority_params(ROOT_NAME, AUTHORITIES_BELOW_ROOT, ROOT_LIFE).self_signed(&pair);
-            let made = made.map_err(|source| make(ROOT_NAME, source))?;
-            write_file(&key, pair.serialize_pem().as_bytes(), SECRET)?;
-            write_file(&certificate, made.pem().as_bytes(), PUBLIC)?;
-        }
+        let params = authority_params(ROOT_NAME, AUTHORITIES_BELOW_ROOT, ROOT_LIFE);
+        make_self_signed(&certificate, &key, ROOT_NAME, &params)?;
         let (certificate_pem, issuer) = load_issuer(&certificate, &key)?;
         Ok(Self { certificate_pem, issuer })
     }
@@ -460,9 +456,25 @@ mod tests {
         let shown = |root: &Root| ders(&root.certificate_pem)[0].to_vec();
         assert!(authority.is_below(&shown(&root)));
         fs::remove_file(at.join("root.crt")).unwrap();
+        fs::remove_file(at.join("root.key")).unwrap();
         let other = Root::load_or_make(at).unwrap();
         assert!(!authority.is_below(&shown(&other)) && !authority.is_below(b"junk"));
         assert_ne!(made(&other), first, "another root needs another authority");
+    }
+
+    #[test]
+    fn the_key_of_a_root_outlives_its_certificate() {
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name: &str| directory.path().join(name);
+        let first = Root::load_or_make(directory.path()).unwrap();
+        let key = fs::read(at("root.key")).unwrap();
+        fs::rename(at("root.crt"), at("lost")).unwrap();
+        let error = Root::load_or_make(directory.path()).err().unwrap().to_string();
+        assert!(error.contains("root.crt is missing") && error.contains("put a copy back"), "{error}");
+        assert_eq!(fs::read(at("root.key")).unwrap(), key);
+        // The files of a creation that was interrupted before its last step.
+        fs::rename(at("lost"), at("root.pending")).unwrap();
+        assert_eq!(Root::load_or_make(directory.path()).unwrap().certificate_pem, first.certificate_pem);
     }
 
     #[test]

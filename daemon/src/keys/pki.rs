@@ -44,6 +44,18 @@ pub(crate) enum PkiError {
         /// The defect.
         why: String,
     },
+    /// An authority's certificate is lost, and its key is not.
+    #[error(
+        "{certificate} is missing, and its key is not: put a copy back (every daemon has one; `hansed up` also keeps root.crt as \
+         api-ca.crt); or, for a new authority that no daemon and no client trusts, move {key} away",
+        certificate = certificate.display(), key = key.display()
+    )]
+    CertificateLost {
+        /// The missing file.
+        certificate: PathBuf,
+        /// The key, which stays as it is.
+        key: PathBuf,
+    },
     /// A file that the operator has edited has a mistake.
     #[error("{path} cannot be used: {source}", path = path.display())]
     Unusable {
@@ -101,26 +113,20 @@ pub(crate) enum Subject<'a> {
 }
 
 impl Authority {
-    /// Reads `<directory>/<name>.crt` and `.key`, or creates both if the certificate is missing.
+    /// Reads `<directory>/<name>.crt` and `.key`, or creates both if both are missing.
     ///
     /// # Errors
-    /// A [`PkiError`] if a file cannot be read or written or is damaged, or if signing fails.
+    /// A [`PkiError`] if a file cannot be read or written or is damaged, if only the key is left, or if signing fails.
     pub(crate) fn load_or_make(directory: &Path, name: &str, common_name: &str) -> Result<Self, PkiError> {
         let certificate_path = directory.join(format!("{name}.crt"));
         let key_path = directory.join(format!("{name}.key"));
-        // The certificate is written last, so a key without one is left over from an interrupted first start.
-        if !exists(&certificate_path)? {
-            let key = KeyPair::generate().map_err(|source| make(common_name, source))?;
-            let mut params = params(common_name, AUTHORITY_DAYS);
-            // Backdated by a year, because nothing replaces an authority that was issued while the clock was ahead.
-            params.not_before -= Duration::days(365);
-            params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-            params.key_usages =
-                vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-            let certificate = params.self_signed(&key).map_err(|source| make(common_name, source))?;
-            write_file(&key_path, key.serialize_pem().as_bytes(), SECRET)?;
-            write_file(&certificate_path, certificate.pem().as_bytes(), PUBLIC)?;
-        }
+        let mut params = params(common_name, AUTHORITY_DAYS);
+        // Backdated by a year, because nothing replaces an authority that was issued while the clock was ahead.
+        params.not_before -= Duration::days(365);
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages =
+            vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
+        make_self_signed(&certificate_path, &key_path, common_name, &params)?;
         Self::load(&certificate_path, &key_path)
     }
 
@@ -239,6 +245,35 @@ impl Subject<'_> {
         }
         Ok(params)
     }
+}
+
+/// Creates a self-signed authority, unless its certificate exists. Never replaces a key.
+///
+/// The certificate waits under another name until the key is written. That tells an interrupted creation, which is
+/// completed, from a lost certificate.
+///
+/// # Errors
+/// A [`PkiError`] if only the key is left, a file cannot be written, or signing fails.
+pub(crate) fn make_self_signed(
+    certificate: &Path,
+    key: &Path,
+    name: &str,
+    params: &CertificateParams,
+) -> Result<(), PkiError> {
+    if exists(certificate)? {
+        return Ok(());
+    }
+    let pending = certificate.with_extension("pending");
+    if !exists(key)? {
+        let pair = KeyPair::generate().map_err(|source| make(name, source))?;
+        let made = params.self_signed(&pair).map_err(|source| make(name, source))?;
+        write_file(&pending, made.pem().as_bytes(), PUBLIC)?;
+        write_file(key, pair.serialize_pem().as_bytes(), SECRET)?;
+    }
+    if !exists(&pending)? {
+        return Err(PkiError::CertificateLost { certificate: certificate.to_owned(), key: key.to_owned() });
+    }
+    fs::rename(&pending, certificate).map_err(|source| PkiError::Disk { path: certificate.to_owned(), source })
 }
 
 /// Reads an authority. Returns its certificate, PEM, and the issuer that signs with its key.
