@@ -69,6 +69,26 @@ fn learn(restored: &mut Machine, other: &mut Machine) {
 }
 
 #[test]
+fn a_founder_that_begins_empty_gets_its_workspaces_back_without_their_content() {
+    let (mut eu, mut us) = (machine("eu"), machine("us"));
+    done(&mut eu, txn(vec![create("org1", "root", "org")]));
+    deliver(&eu, &mut us);
+    done(&mut us, txn(vec![create("shop1", "root", "shop")]));
+    done(&mut us, txn(vec![create("team1", "org1", "team")]));
+    let mut empty = Machine::new(group("eu"));
+    done(&mut empty, txn(vec![crate::rig::describe("eu", "eu")]));
+    let mut eu = revived("eu", &snapshot(&empty), NOW_MS);
+    done(&mut eu, txn(vec![Operation::FoundRoot(Vec::new())]));
+    learn(&mut eu, &mut us);
+    for region in [&crate::rig::reloaded(&eu), &us] {
+        assert_eq!(names(region, "root"), ["org", "shop"]);
+        assert_eq!(workspace(region, "root", "org").unwrap()["status"]["conditions"][0]["type"], "ContentLost");
+        assert_eq!(region.state().resolve("root:org:team"), Some(id("team1")));
+    }
+    assert_eq!(eu.state().tree_digest(), us.state().tree_digest());
+}
+
+#[test]
 fn a_restored_group_stands_above_everything_that_it_can_have_given_out() {
     let mut eu = machine("eu");
     done(&mut eu, txn(vec![put(&configmap("root", "a"), "before")]));
