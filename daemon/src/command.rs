@@ -13,15 +13,15 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::Config;
 use crate::process::{log, privacy, threads};
+use crate::replica::recover;
 use crate::replica::recover::RecoverArgs;
-use crate::replica::restore::RestoreArgs;
-use crate::replica::{recover, restore};
 use crate::run;
 use crate::setup::init::{InitArgs, init};
 use crate::setup::join::{AuthorityArgs, JoinArgs};
 use crate::setup::machine::INSTALLED;
+use crate::setup::restore::RestoreArgs;
 use crate::setup::up::UpArgs;
-use crate::setup::{join, up};
+use crate::setup::{join, restore, up};
 
 /// Hanse's daemon: a Kubernetes-style control plane of regions that need no centre.
 #[derive(Debug, Parser)]
@@ -49,7 +49,7 @@ enum Command {
     Join(JoinArgs),
     /// Make the authority of a new region, with the federation's root
     Authority(AuthorityArgs),
-    /// Begin a region again from a backup, when all of its daemons are lost
+    /// Begin a region again, from a backup or empty, when all of its daemons are lost
     Restore(RestoreArgs),
     /// Begin a region again from one daemon's disk, when the majority of its voters is lost for good
     Recover(RecoverArgs),
@@ -139,10 +139,8 @@ fn start(command: Command) -> anyhow::Result<()> {
         Command::Manual(manual) => write!(io::stdout(), "{}", manual.run(Arguments::command())?)?,
         Command::Authority(args) => join::authority(&args)?,
         Command::Restore(args) => {
-            let config = Config::load(&args.config)?;
-            log::start(config.log_format)?;
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-            runtime.block_on(restore::restore(&args, &config, &SystemClock::default(), &SystemRandom))?;
+            runtime.block_on(restore::restore(&args))?;
         }
         Command::Recover(args) => {
             let config = Config::load(&args.config)?;
@@ -185,6 +183,10 @@ mod tests {
         for wrong in [
             &["hansed"][..],
             &["hansed", "run"],
+            &["hansed", "restore", "--config", "a"],
+            &["hansed", "restore", "--from", "a"],
+            &["hansed", "restore", "--from", "a", "--empty", "--config", "a"],
+            &["hansed", "restore", "--from", "a", "--config", "a", "--name", "a"],
             &["hansed", "up", "--daemons", "2"],
             &["hansed", "up", "--regions", "EU"],
             &["hansed", "up", "--standby", "eu"],

@@ -1,4 +1,5 @@
-//! Provisioning of daemons: `hansed up`, `hansed init`, `hansed join`, and the processes that `hansed up` supervises.
+//! Provisioning of daemons: `hansed up`, `hansed init`, `hansed join`, `hansed restore`, and the processes that
+//! `hansed up` supervises.
 
 mod balancer;
 mod config_text;
@@ -10,5 +11,7 @@ pub(crate) mod prepare;
 pub(crate) mod probe;
 mod record;
 mod sites;
+pub(crate) mod restore;
+mod restore_keys;
 pub(crate) mod supervise;
 pub(crate) mod up;

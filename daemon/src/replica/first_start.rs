@@ -212,7 +212,7 @@ pub(super) fn holds_log(data: &Path) -> Result<bool, FoundingError> {
 }
 
 /// The marker file beside the configuration.
-const MARK: &str = "hansed.started";
+pub(crate) const MARK: &str = "hansed.started";
 /// Timeout for another daemon's response.
 const ASK_MAX: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(100);

@@ -1,5 +1,5 @@
-//! `hansed restore`: recreates a region whose daemons are all lost from a backup. It runs before the first start of the
-//! region's first daemon.
+//! Writes the data of a region whose daemons are all lost, before the first start of the region's first daemon. The
+//! command `hansed restore` is in `setup/restore.rs`.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
@@ -36,32 +36,6 @@ use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position;
 use crate::replica::notice::{self, Notice};
 use crate::replica::succession::{self, Succession};
-
-/// Flags of `hansed restore`.
-#[derive(Debug, clap::Args)]
-#[command(after_help = EXAMPLES)]
-pub(crate) struct RestoreArgs {
-    /// A file that `hanse backup region` has written
-    #[arg(long, value_name = "FILE")]
-    pub(crate) from: PathBuf,
-    /// Configuration of the daemon that begins the region again; its data directory must be empty
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: PathBuf,
-    /// The highest resourceVersion of the region that any client may have seen, if the clock of this machine is not to be
-    /// trusted
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
-    pub(crate) above: u64,
-}
-
-const EXAMPLES: &str = "Examples:
-  hansed restore --from eu.backup --config /etc/hanse/hansed.toml
-  hansed run --config /etc/hanse/hansed.toml
-
-For a region that has lost all of its daemons. Where the disk of one is whole, `hansed recover` may bring back more. Stop what \
-may be left of them first, and never start their old data directories again. The restored daemon is the region's only member; \
-the others join it anew. What the backup holds is as it was then; what came later is lost, but for the names of workspaces, \
-which other regions know: these come back as workspaces with the condition ContentLost. Clients that watch are told to list \
-again. docs/operate/backup.md tells the rest.";
 
 /// The reason why a region was not restored or recovered. Nothing was changed, except that a directory may be left
 /// behind, which the next attempt removes.
@@ -159,28 +133,35 @@ pub(crate) enum RestoreError {
     },
 }
 
-/// Restores the region into the daemon's data directory, and prints the next command.
+/// Locks the daemon's data directory for [`restore`].
 ///
 /// # Errors
-/// A [`RestoreError`] if this or another daemon of the region still runs, the directory holds a log, the backup is
-/// unusable or not this region's, or writing fails.
+/// A [`RestoreError`] if the daemon runs, or the directory holds a log.
+pub(crate) fn claim(config: &Config) -> Result<ProcessLock, RestoreError> {
+    let lock = ProcessLock::take(&config.pid_file)?;
+    if holds_log(&config.data)? {
+        return Err(RestoreError::NotEmpty { path: config.data.clone() });
+    }
+    Ok(lock)
+}
+
+/// Writes a region that continues from `state` into the data directory, which the caller has locked with [`claim`].
+/// Returns its first revision.
+///
+/// # Errors
+/// A [`RestoreError`] if another daemon of the region still runs, or writing fails.
 pub(crate) async fn restore(
-    args: &RestoreArgs,
     config: &Config,
+    state: State,
+    end: End,
     clock: &dyn Clock,
     random: &dyn Random,
-) -> Result<(), RestoreError> {
-    let _lock = ProcessLock::take(&config.pid_file)?;
+) -> Result<Revision, RestoreError> {
     let place = &config.data;
-    if holds_log(place)? {
-        return Err(RestoreError::NotEmpty { path: place.clone() });
-    }
-    let (head, state) = read(&args.from, config, &group_of(&config.region))?;
-    let end = End { term: Term(head.term), index: LogIndex(head.index.max(1)), above: Revision(args.above) };
     let anew = begin(config, state, end, clock, random).await?;
     log_position::forget(place).map_err(disk(place))?;
     anew.take_place(place).map_err(disk(place))?;
-    tell(config, &head, anew.revision).map_err(disk(Path::new("the standard output")))
+    Ok(anew.revision)
 }
 
 /// The last known position of the lost group.
@@ -331,8 +312,8 @@ pub(crate) fn disk(path: &Path) -> impl FnOnce(io::Error) -> RestoreError {
     move |source| RestoreError::Disk { path, source }
 }
 
-/// Reads and verifies the whole file. Blocks.
-fn read(path: &Path, config: &Config, group: &GroupId) -> Result<(Head, State), RestoreError> {
+/// Reads and verifies the whole backup of a region. Given a configuration, it must be of that daemon's region. Blocks.
+pub(crate) fn read(path: &Path, config: Option<&Config>) -> Result<(Head, State), RestoreError> {
     let file = File::open(path).map_err(|source| RestoreError::Open { path: path.to_owned(), source })?;
     let backup = |source| RestoreError::Backup { path: path.to_owned(), source };
     let (mut reader, head) = Reader::new(BufReader::new(file)).map_err(backup)?;
@@ -342,11 +323,13 @@ fn read(path: &Path, config: &Config, group: &GroupId) -> Result<(Head, State), 
     let name =
         |federation: &str, region: &str, group: &str| format!("group {group} of region {region} in {federation}");
     let found = name(&head.federation, &head.region, &head.group);
-    let expected = name(&config.federation, config.region.as_str(), group.as_str());
-    if found != expected {
+    let expected =
+        config.map(|config| name(&config.federation, config.region.as_str(), group_of(&config.region).as_str()));
+    if let Some(expected) = expected.filter(|expected| *expected != found) {
         return Err(RestoreError::Foreign { found, expected });
     }
-    let state = snapshot::restore(&mut reader, group, HistoryLimits::default());
+    let group = GroupId::new(&head.group).or(Err(SnapshotError::Damaged("the group is not an id")));
+    let state = group.and_then(|group| snapshot::restore(&mut reader, &group, HistoryLimits::default()));
     // Report damage to the file as such, not as the decoding error that it causes in the state.
     let rest = io::copy(&mut reader, &mut io::sink());
     rest.map_err(|error| backup(inner(error)))?;
@@ -379,17 +362,6 @@ pub(super) fn clear(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
-}
-
-fn tell(config: &Config, head: &Head, begun: Revision) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    writeln!(
-        out,
-        "restored region {} at revision {}: {} workspaces, {} objects",
-        head.region, head.revision, head.workspaces, head.objects
-    )?;
-    writeln!(out, "it goes on at revision {begun}; what came after the backup is lost")?;
-    what_next(config, &mut out)
 }
 
 /// Prints the next steps after a restore or a recovery.

@@ -136,7 +136,7 @@ fn found(machine: &Machine, region: &RegionName, url: &str) -> Result<Config> {
     )
 }
 
-fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
+pub(super) fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
     if !exists(path)? {
         write_file(path, text.as_bytes(), mode)?;
     }

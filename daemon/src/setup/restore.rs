@@ -1,0 +1,364 @@
+//! `hansed restore`: begins a region again whose daemons are all lost. Its state is a backup's, or empty. Its daemon has
+//! an existing configuration, or is set up on a new machine with the federation's root key.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::Args;
+use futures_util::future::join_all;
+use hanse_backup::head::Head;
+use hanse_base::clock::SystemClock;
+use hanse_base::id::{DaemonId, LogIndex, RegionName, Revision, Term, is_segment};
+use hanse_base::random::{Random, SystemRandom};
+use hanse_store::machine::Machine as StateMachine;
+use hanse_store::roster::{MembershipChange, VOTERS_MAX};
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Region, Txn};
+use hanse_sync::join::{self, JoinError, Target};
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+use sha2::{Digest, Sha256};
+
+use crate::config::{CERTIFICATE_LIFE, Config, DAEMON_ID_MAX, Member, group_of, region_of};
+use crate::keys::authority::{RegionAuthority, Root};
+use crate::keys::pki::{SECRET, exists, write_file};
+use crate::members::format;
+use crate::members::join::Contact;
+use crate::process::log;
+use crate::replica::bootstrap::founders;
+use crate::replica::first_start::MARK;
+use crate::replica::restore::{self as data, End};
+use crate::setup::config_text::{self, Membership};
+use crate::setup::machine::{Machine, MachineArgs};
+use crate::setup::restore_keys::{self, RestoreKeys};
+use crate::setup::up::parse_region;
+
+/// Flags of `hansed restore`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, mut_arg("address", |address| address.required_unless_present("config")))]
+pub(crate) struct RestoreArgs {
+    /// A file that `hanse backup region` has written
+    #[arg(long, value_name = "FILE", required_unless_present = "empty")]
+    from: Option<PathBuf>,
+    /// Begin without a backup: all objects of the region are lost
+    #[arg(long, conflicts_with = "from")]
+    empty: bool,
+    /// Configuration of a lost daemon, beside its keys; its data directory must be empty [default: set up a new daemon]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["MachineArgs", "root_dir", "region"])]
+    config: Option<PathBuf>,
+    /// For a new daemon: the directory with the federation's root.crt and root.key
+    #[arg(long, value_name = "DIR", default_value = "/etc/hanse/admin")]
+    root_dir: PathBuf,
+    /// For a new daemon without a backup: the region
+    #[arg(long, value_parser = parse_region)]
+    region: Option<RegionName>,
+    /// A copy of the hansed.toml of a running daemon in another region: it tells where the federation is
+    #[arg(long, value_name = "FILE")]
+    like: Option<PathBuf>,
+    /// The highest resourceVersion of the region that any client may have seen, if the clock of this machine is not to be
+    /// trusted
+    #[arg(long, value_name = "REVISION", default_value_t = 0)]
+    above: u64,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+const EXAMPLES: &str = "Examples:
+  hansed restore --from eu.backup --root-dir admin --address eu-4.example.net
+  hansed restore --from eu.backup --config /etc/hanse/hansed.toml
+  hansed restore --empty --region eu --like us-1.toml --root-dir admin --address eu-4.example.net
+
+For a region that has lost all of its daemons. Where the disk of one is whole, `hansed recover` may bring back more. Stop what \
+may be left of them first, and never start their old data directories again. The restored daemon is the region's only member; \
+the others join it anew. What the backup holds is as it was then; what came later is lost, but for the names of workspaces, \
+which other regions know: these come back as workspaces with the condition ContentLost. Clients that watch are told to list \
+again. After an interruption, type the same command again. docs/operate/backup.md tells the rest.";
+
+/// Restores a region, and prints what has changed and the next commands.
+///
+/// # Errors
+/// The flags, the backup or the keys do not fit together, a daemon of the region still runs, a file cannot be written,
+/// or the service does not start. The message says what to do.
+pub(crate) async fn restore(args: &RestoreArgs) -> Result<()> {
+    let like = args.like.as_deref().map(Config::load).transpose()?;
+    match &args.config {
+        Some(path) => Box::pin(with_configuration(args, path, like.as_ref())).await,
+        None => Box::pin(on_new_machine(args, like.as_ref())).await,
+    }
+}
+
+async fn with_configuration(args: &RestoreArgs, path: &Path, like: Option<&Config>) -> Result<()> {
+    let config = Config::load(path)?;
+    log::start(config.log_format)?;
+    ensure!(like.is_none() || args.empty, "the backup and the configuration tell everything: leave --like out");
+    check_like(like, &config.federation)?;
+    let _lock = data::claim(&config)?;
+    let backup = args.from.as_deref().map(|from| data::read(from, Some(&config))).transpose()?;
+    let report = Box::pin(write_data(args, &config, backup, like)).await?;
+    writeln!(io::stdout(), "{report}")?;
+    Ok(data::what_next(&config, &mut io::stdout())?)
+}
+
+async fn on_new_machine(args: &RestoreArgs, like: Option<&Config>) -> Result<()> {
+    let backup = args.from.as_deref().map(|from| data::read(from, None)).transpose()?;
+    let lost = LostRegion::of(args.region.as_ref(), backup.as_ref(), like)?;
+    let machine = args.machine.clone().machine(|_| format!("{}-1", lost.region))?;
+    let url = machine.founding_url()?;
+    let begun = earlier_attempt(&machine, &lost)?;
+    let root = load_root(&args.root_dir)?;
+    let doubt = check_root(&root, &args.root_dir, &lost).await?;
+    if begun.is_none() {
+        machine.prepare()?;
+    }
+    let (federation, region) = (lost.federation.as_str(), &lost.region);
+    let keys = RestoreKeys { root: &root, root_dir: &args.root_dir, keys: machine.keys(), federation, region, url };
+    let (authority, changes) = keys.provide(lost.region == lost.founder)?;
+    let config = match begun {
+        Some(config) => config,
+        None => configure(&machine, &lost, &authority, like)?,
+    };
+    log::start(config.log_format)?;
+    let lock = data::claim(&config)?;
+    let report = Box::pin(write_data(args, &config, backup, like)).await?;
+    drop(lock);
+    machine.hand_over()?;
+    let moved = lost.url.iter().filter(|before| *before != url);
+    let moved = moved.map(|before| format!("the region is at {url}, and no longer at {before}: change kubeconfigs"));
+    let (name, path) = (&machine.name, machine.config.display());
+    writeln!(io::stdout(), "{report}\n{name} is configured in {path}. For clients:")?;
+    for line in moved.chain(changes).chain(doubt) {
+        writeln!(io::stdout(), "  - {line}")?;
+    }
+    let next = machine.start()?.unwrap_or_else(|| "hanse status".to_owned());
+    Ok(writeln!(
+        io::stdout(),
+        "next: {next}\nthen let other daemons join it (hanse token create, hansed join), and move {} offline again",
+        args.root_dir.join("root.key").display()
+    )?)
+}
+
+/// Fills the locked data directory. Returns the lines that report it.
+async fn write_data(
+    args: &RestoreArgs,
+    config: &Config,
+    backup: Option<(Head, State)>,
+    like: Option<&Config>,
+) -> Result<String> {
+    let (head, state) = match backup {
+        Some((head, state)) => (Some(head), state),
+        None => (None, empty_state(config, like)?),
+    };
+    let (term, index) = head.as_ref().map_or((0, 0), |head| (head.term, head.index));
+    let end = End { term: Term(term), index: LogIndex(index.max(1)), above: Revision(args.above) };
+    let clock = SystemClock::default();
+    let begun = Box::pin(data::restore(config, state, end, &clock, &SystemRandom)).await?;
+    let region = &config.region;
+    Ok(match head {
+        Some(Head { revision, workspaces, objects, .. }) => format!(
+            "restored region {region} at revision {revision}: {workspaces} workspaces, {objects} objects\n\
+             it goes on at revision {begun}; what came after the backup is lost"
+        ),
+        None => format!(
+            "region {region} begins empty at revision {begun}\n\
+             its workspaces come back from the other regions without their objects, with the condition ContentLost{}",
+            if *region == config.founder { "\nroot is founded again: apply its grants, types and exports" } else { "" }
+        ),
+    })
+}
+
+/// The state of a region that knows only its name and whom to ask. Its roster lists the former daemons, so that the
+/// restore refuses while one of them runs. The bootstrap founds `root`, and the tree comes from the other regions.
+fn empty_state(config: &Config, like: Option<&Config>) -> Result<State> {
+    let listed = like.into_iter().chain([config]).flat_map(|file| &file.members);
+    let known = distinct(listed.filter(|member| member.daemon != config.daemon).cloned());
+    let of = |region: &RegionName| founders(known.iter().filter(|member| member.region == *region).take(VOTERS_MAX));
+    let mut regions = config.regions();
+    regions.extend(like.into_iter().flat_map(Config::regions));
+    regions.remove(&config.region);
+    ensure!(
+        !regions.is_empty(),
+        "no daemon of another region is known: copy the hansed.toml of one that runs, and give it with --like"
+    );
+    let neighbours = regions.iter().map(|region| (region.clone(), of(region))).collect();
+    let former = of(&config.region);
+    let members = if former.is_empty() { founders(std::iter::once(config.own())) } else { former };
+    let region =
+        Region { name: config.region.clone(), url: config.api.url.clone(), founder: group_of(&config.founder) };
+    let operations = vec![
+        Operation::Describe(region),
+        Operation::Membership(MembershipChange::Seed { members, neighbours }),
+        // The first rows of other regions already fall under the newest rules.
+        Operation::RaiseFormat { to: format::allowed(config), roster: 1 },
+    ];
+    let machine = StateMachine::new(group_of(&config.region));
+    Ok(machine.state().rehearsed(Txn { time_ms: 0, preconditions: Vec::new(), operations })?)
+}
+
+/// The facts about a region and its federation that a new daemon's configuration needs.
+struct LostRegion {
+    federation: String,
+    region: RegionName,
+    founder: RegionName,
+    /// The region's former URL, if a backup tells it.
+    url: Option<String>,
+    /// Daemons of the other regions.
+    others: Vec<Member>,
+}
+
+impl LostRegion {
+    fn of(region: Option<&RegionName>, backup: Option<&(Head, State)>, like: Option<&Config>) -> Result<Self> {
+        let Some((head, state)) = backup else {
+            let (like, region) = like.zip(region).context(
+                "without a backup, give --region, and with --like a copy of the hansed.toml of a daemon in another region",
+            )?;
+            let others = like.members.iter().filter(|member| member.region != *region).cloned().collect();
+            let (federation, founder) = (like.federation.clone(), like.founder.clone());
+            return Ok(Self { federation, region: region.clone(), founder, url: None, others });
+        };
+        let own = state.region().filter(|_| is_segment(&head.federation));
+        let own = own.context("the backup names no region or no federation: take another one")?;
+        ensure!(region.is_none_or(|given| *given == own.name), "the backup is of {}: leave --region out", own.name);
+        check_like(like, &head.federation)?;
+        let others = state.membership().neighbours().iter().flat_map(|(region, roster)| {
+            roster.members.iter().map(move |member| Member {
+                daemon: member.daemon,
+                region: region.clone(),
+                name: member.name.clone(),
+                peers: member.peers,
+                api: member.api.clone(),
+            })
+        });
+        Ok(Self {
+            federation: head.federation.clone(),
+            region: own.name.clone(),
+            founder: region_of(&own.founder),
+            url: Some(own.url.clone()),
+            others: distinct(others),
+        })
+    }
+}
+
+/// The first member with each id, name and address: a configuration and a roster allow each only once.
+fn distinct(members: impl Iterator<Item = Member>) -> Vec<Member> {
+    let mut kept: Vec<Member> = Vec::new();
+    for one in members {
+        if !kept.iter().any(|other| other.daemon == one.daemon || other.name == one.name || other.peers == one.peers) {
+            kept.push(one);
+        }
+    }
+    kept
+}
+
+fn check_like(like: Option<&Config>, federation: &str) -> Result<()> {
+    let Some(like) = like.filter(|like| like.federation != federation) else { return Ok(()) };
+    bail!("{} is of federation {}: give --like a hansed.toml of {federation}", like.path.display(), like.federation)
+}
+
+/// The configuration that an earlier run of the same command has written.
+fn earlier_attempt(machine: &Machine, lost: &LostRegion) -> Result<Option<Config>> {
+    if !exists(&machine.config)? {
+        return Ok(None);
+    }
+    let config = Config::load(&machine.config)?;
+    let own = config.own();
+    let is_same = exists(&restore_keys::directory(machine.keys()))?
+        && (&config.federation, &config.region) == (&lost.federation, &lost.region)
+        && (&own.name, &own.api, own.peers) == (&machine.name, &machine.api, machine.peers.socket)
+        && config.api.url == machine.founding_url()?;
+    ensure!(
+        is_same,
+        "{} is the configuration of {} at {}, and stays: give it with --config, move it away, or give another --data-dir",
+        machine.config.display(),
+        own.name,
+        own.api
+    );
+    Ok(Some(config))
+}
+
+fn load_root(directory: &Path) -> Result<Root> {
+    let key = directory.join("root.key");
+    ensure!(
+        exists(&key)?,
+        "{} is not there: give the directory with the federation's root as --root-dir, or a lost daemon's hansed.toml as --config",
+        key.display()
+    );
+    Ok(Root::load_or_make(directory)?)
+}
+
+/// Fails if the other regions would not trust a daemon under this root. Returns a warning if none of them responds.
+async fn check_root(root: &Root, directory: &Path, lost: &LostRegion) -> Result<Option<String>> {
+    let root_sha256 = Sha256::digest(CertificateDer::from_pem_slice(root.certificate_pem().as_bytes())?).into();
+    let target = Target { federation: lost.federation.clone(), region: None, root_sha256 };
+    let responses = join_all(lost.others.iter().map(|member| join::root(member.peers, &target))).await;
+    if responses.is_empty() || responses.iter().any(Result::is_ok) {
+        return Ok(None);
+    }
+    let mut errors = responses.into_iter().filter_map(Result::err);
+    if let Some(error) = errors.find(|error| matches!(error, JoinError::NotTrusted { .. })) {
+        bail!(
+            "{} holds another root than that of federation {} ({error}): give the right --root-dir",
+            directory.display(),
+            lost.federation
+        );
+    }
+    Ok(Some("no other region has responded from here: look at `hanse status` after the start".to_owned()))
+}
+
+/// Gives the daemon a new id, its certificates and its configuration.
+fn configure(
+    machine: &Machine,
+    lost: &LostRegion,
+    authority: &RegionAuthority,
+    like: Option<&Config>,
+) -> Result<Config> {
+    let (keys, daemon) = (machine.keys(), 1 + SystemRandom.number() % DAEMON_ID_MAX);
+    authority.provide(&machine.state.join("peer.crt"), &keys.join("peer.key"), DaemonId(daemon), CERTIFICATE_LIFE)?;
+    // Without the marker, a start after an interrupted restore would found the region a second time.
+    write_file(&keys.join(MARK), b"This daemon starts only from the data that `hansed restore` writes.\n", SECRET)?;
+    let contact = |member: &Member| Contact {
+        daemon: member.daemon.0,
+        region: member.region.clone(),
+        name: member.name.clone(),
+        peers: member.peers,
+        api: member.api.clone(),
+    };
+    let others: Vec<Contact> = lost.others.iter().map(contact).collect();
+    let usual_issuer = format!("https://hanse.{}", lost.federation);
+    let membership = Membership {
+        federation: &lost.federation,
+        region: &lost.region,
+        founder: &lost.founder,
+        daemon,
+        joined: false,
+        url: machine.founding_url()?,
+        issuer: like.map_or(usual_issuer.as_str(), |like| like.api.service_account_issuer.as_str()),
+        others: &others,
+    };
+    config_text::write(machine, &membership)
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_base::id::{DaemonId, RegionName};
+
+    use super::empty_state;
+    use crate::testing::config;
+
+    #[test]
+    fn an_empty_region_knows_its_neighbours_and_its_former_daemons() {
+        // As after `hansed init`, the configuration lists nobody else.
+        let mut alone = config();
+        alone.members.truncate(1);
+        (alone.daemon, alone.members[0].daemon) = (DaemonId(9), DaemonId(9));
+        let error = empty_state(&alone, None).unwrap_err().to_string();
+        assert!(error.contains("--like"), "{error}");
+        let state = empty_state(&alone, Some(&config())).unwrap();
+        state.check();
+        assert_eq!(state.format(), hanse_store::format::NEWEST);
+        assert_eq!(state.region().unwrap().founder.as_str(), "eu");
+        let membership = state.membership();
+        assert_eq!(membership.roster().unwrap().members[0].daemon, DaemonId(7));
+        assert_eq!(membership.neighbours()[&RegionName::new("us").unwrap()].members[0].daemon, DaemonId(8));
+    }
+}
