@@ -24,6 +24,9 @@ pub use object::{applied, applied_duplicates, as_json, object};
 use problem::Problem;
 use tree::Tree;
 
+/// A longer key is written after a `?`: parsers look only 1,024 characters ahead for the colon.
+const IMPLICIT_KEY_BYTES_MAX: usize = 1000;
+
 /// A YAML document as JSON.
 #[derive(Debug, Clone, PartialEq)]
 pub struct YamlDocument {
@@ -105,7 +108,13 @@ fn block(text: &mut String, value: &Value, depth: usize) {
                 if position > 0 {
                     indent(text, depth);
                 }
+                let start = text.len();
                 scalar(text, key);
+                if text.len() - start > IMPLICIT_KEY_BYTES_MAX {
+                    text.insert_str(start, "? ");
+                    text.push('\n');
+                    indent(text, depth);
+                }
                 text.push(':');
                 nested(text, value, depth);
             }
@@ -219,6 +228,13 @@ ok: true
 "#;
         assert_eq!(from_json(value.to_string().as_bytes()).unwrap(), expected);
         assert!(from_json(b"{").is_err());
+    }
+
+    #[test]
+    fn a_long_key_is_read_back() {
+        let long = "k".repeat(2000);
+        let value = json!({&long: [{&long: {&long: 1, "a": 2}}], "b": 3});
+        assert_eq!(super::to_json(&from_json(value.to_string().as_bytes()).unwrap()).unwrap().value, value);
     }
 
     #[test]
