@@ -13,6 +13,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::Config;
 use crate::process::{log, privacy, threads};
+use crate::replica::lost::{LostArgs, lost};
 use crate::replica::recover;
 use crate::replica::recover::RecoverArgs;
 use crate::run;
@@ -53,6 +54,8 @@ enum Command {
     Restore(RestoreArgs),
     /// Begin a region again from one daemon's disk, when the majority of its voters is lost for good
     Recover(RecoverArgs),
+    /// Write what only an old daemon's disk holds, after its region has gone on without it
+    Lost(LostArgs),
     /// Show the version
     Version,
     #[command(hide = true)]
@@ -147,6 +150,11 @@ fn start(command: Command) -> anyhow::Result<()> {
             log::start(config.log_format)?;
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
             runtime.block_on(recover::recover(&args, &config, &SystemClock::default(), &SystemRandom))?;
+        }
+        Command::Lost(args) => {
+            let config = Config::load(&args.config)?;
+            let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+            runtime.block_on(lost(&args, &config, &mut io::stdout()))?;
         }
         Command::Version => writeln!(io::stdout(), "hansed {}", hanse_usage::VERSION)?,
         Command::Completions { shell } => {

@@ -8,7 +8,7 @@
 //! `restore` turns a region's backup into the data directory of a group with one voter, in a term and at a revision
 //! above any that the lost group can have reached. `recover` does the same from the disk of one daemon of a region that
 //! has lost its majority. Each such start is a new lineage with a Raft group name of its own, so that replicas of the
-//! lost group are ignored.
+//! lost group are ignored. `lost` writes out what only the disk of such a replica holds.
 //!
 //! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`, `notice`; `restore`, `recover`.
 
@@ -21,6 +21,7 @@ pub mod home;
 pub(crate) mod leadership;
 pub(crate) mod lineage;
 pub(crate) mod log_position;
+pub(crate) mod lost;
 pub(crate) mod notice;
 pub(crate) mod recover;
 pub(crate) mod restore;

@@ -25,6 +25,7 @@ mod install;
 mod kubectl;
 mod lineage;
 mod load;
+mod lost;
 mod malformed;
 mod members;
 mod mounts;
