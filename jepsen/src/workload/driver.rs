@@ -48,7 +48,9 @@ impl<'a> Driver<'a> {
         if self.stays == 0 {
             self.hop();
         }
-        self.stays -= 1;
+        if self.stays != u64::MAX {
+            self.stays -= 1;
+        }
         self.run.goes_on()
     }
 
