@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`pair`] (pairs records into operations); [`linear`] (the search), [`object`] (the model of one
 //! object), [`linearizable`] (applies both to a history, with `shrink` for evidence); [`order`] (a logical cluster as a
-//! whole); [`backwards`]; [`set`]; [`watch`]; [`tree`].
+//! whole); [`backwards`]; [`set`]; [`watch`]; [`tree`]; [`takeover`].
 
 pub mod pair;
 
@@ -15,6 +15,7 @@ pub mod backwards;
 pub mod gap;
 pub mod order;
 pub mod set;
+pub mod takeover;
 pub mod tree;
 pub mod watch;
 

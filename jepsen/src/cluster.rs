@@ -5,7 +5,7 @@ pub mod files;
 pub mod member;
 pub mod status;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -32,6 +32,8 @@ pub struct Plan {
     pub regions: Vec<String>,
     /// The number of daemons per region.
     pub daemons: usize,
+    /// The daemons that stand at another site than their region's.
+    pub shape: Shape,
     /// The network between the daemons.
     pub net: NetKind,
     /// The kind of disk that holds their data.
@@ -44,6 +46,31 @@ pub struct Plan {
     pub directory: PathBuf,
     /// The executables.
     pub programs: Programs,
+}
+
+/// Where the daemons stand. Each region of the plan has a site with its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    /// Every daemon stands at the site of its region.
+    Plain,
+    /// The further region [`STRETCHED`] has one voter at each site.
+    Stretched,
+    /// The first region has a standby at the second site.
+    Standby,
+}
+
+/// The name of the region that has a voter at each site.
+pub const STRETCHED: &str = "world";
+
+impl Shape {
+    /// The one-way delay between two sites, which are given by their positions in the plan.
+    fn delay(self, one: usize, other: usize) -> Duration {
+        if self == Self::Plain {
+            return REGION_DELAY * u32::try_from(one.abs_diff(other)).unwrap_or(1);
+        }
+        let offset_ms = |site: usize| SITE_OFFSETS_MS.get(site).copied().unwrap_or(0);
+        Duration::from_millis(offset_ms(one).abs_diff(offset_ms(other)))
+    }
 }
 
 /// The executables under test.
@@ -142,20 +169,16 @@ impl Cluster {
         self.former.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(member));
     }
 
-    /// Sets realistic inter-region delays on the links between one daemon and all other hosts.
+    /// Sets realistic delays between sites on the links between one daemon and all other hosts.
     fn lay_out_distances(&self, place: &DaemonLocation) {
         let Some(switch) = &self.switch else { return };
-        let daemons = self.members().into_iter().map(|member| (member.place.name.clone(), member.place.region.clone()));
+        let position = |site: &str| self.plan.regions.iter().position(|region| region == site).unwrap_or(0);
+        let daemons = self.members().into_iter().map(|member| (member.place.name.clone(), member.place.site.clone()));
         let clients = self.plan.regions.iter().map(|region| (client_port(region), region.clone()));
-        for (other, region) in daemons.chain(clients).filter(|(other, _)| *other != place.name) {
-            let delay = REGION_DELAY * self.distance(&place.region, &region);
+        for (other, site) in daemons.chain(clients).filter(|(other, _)| *other != place.name) {
+            let delay = self.plan.shape.delay(position(&place.site), position(&site));
             switch.matrix.distance(&place.name, &other, Rule { delay, ..Rule::default() });
         }
-    }
-
-    fn distance(&self, one: &str, other: &str) -> u32 {
-        let place = |name: &str| self.plan.regions.iter().position(|region| region == name).unwrap_or(0);
-        u32::try_from(place(one).abs_diff(place(other))).unwrap_or(1)
     }
 
     /// All daemons, in the order of the files.
@@ -168,6 +191,12 @@ impl Cluster {
     #[must_use]
     pub fn members_of(&self, region: &str) -> Vec<Arc<Member>> {
         self.members().into_iter().filter(|member| member.place.region == region).collect()
+    }
+
+    /// The daemons at a site.
+    #[must_use]
+    pub fn members_at(&self, site: &str) -> Vec<Arc<Member>> {
+        self.members().into_iter().filter(|member| member.place.site == site).collect()
     }
 
     /// Finds a daemon by name.
@@ -186,7 +215,7 @@ impl Cluster {
         self.clients.get(region).map(Arc::clone).with_context(|| format!("no region {region}"))
     }
 
-    /// Returns a client that calls each daemon from the daemon's own region.
+    /// Returns a client that calls each daemon from the daemon's own site.
     ///
     /// # Errors
     /// The files of the cluster are incomplete.
@@ -198,12 +227,12 @@ impl Cluster {
         Ok(client)
     }
 
-    /// Registers a daemon with a client, which then calls it from the daemon's own region.
+    /// Registers a daemon with a client, which then calls it from the daemon's own site.
     ///
     /// # Errors
     /// There is no such region.
     pub fn introduce(&self, client: &HttpClient, member: &Member) -> Result<()> {
-        let ground = self.client_ground(&member.place.region)?;
+        let ground = self.client_ground(&member.place.site)?;
         let target = Target { name: member.place.name.clone(), region: member.place.region.clone() };
         client.add(target, member.place.api(), ground);
         Ok(())
@@ -254,7 +283,8 @@ impl Cluster {
     /// Returns the Raft term of each region's group. Terms grow with every election.
     pub async fn terms(&self) -> BTreeMap<String, u64> {
         let mut terms = BTreeMap::new();
-        for region in &self.plan.regions {
+        let regions: BTreeSet<String> = self.members().iter().map(|member| member.place.region.clone()).collect();
+        for region in &regions {
             for member in self.members_of(region).into_iter().filter(|member| member.answers()) {
                 let Some(status) = status::ask(&member.admin_socket()).await else { continue };
                 let term = status.daemons_of(region).filter_map(|daemon| daemon.term).max().unwrap_or(0);
@@ -344,3 +374,20 @@ fn ground(switch: Option<&Switch>, name: &str, address: Ipv4Addr) -> Result<Arc<
 
 /// The one-way delay between neighbouring regions. The third region is twice as far from the first.
 const REGION_DELAY: Duration = Duration::from_millis(15);
+/// The one-way delay from the first site to each, in all shapes but the plain one. The sites lie on a line.
+const SITE_OFFSETS_MS: [u64; 3] = [0, 20, 60];
+
+#[cfg(test)]
+mod tests {
+    use super::Shape;
+
+    #[test]
+    fn sites_are_40_80_and_120_ms_apart() {
+        let round_trips = |shape: Shape| {
+            [(1, 1), (0, 1), (1, 2), (0, 2)]
+                .map(|(one, other)| (shape.delay(one, other) + shape.delay(other, one)).as_millis())
+        };
+        assert_eq!(round_trips(Shape::Stretched), [0, 40, 80, 120]);
+        assert_eq!(round_trips(Shape::Plain), [0, 30, 30, 60]);
+    }
+}

@@ -1,5 +1,7 @@
 //! The command line of `jepsen`.
 
+mod drill;
+
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -10,7 +12,8 @@ use clap::{Args, Parser, Subcommand};
 use nix::sched::{CloneFlags, unshare};
 use rustix::mount::{MountPropagationFlags, mount_change};
 
-use crate::cluster::{Plan, Programs};
+use crate::cluster::{Plan, Programs, Shape};
+use crate::command::drill::{SitesArgs, TakeoverArgs};
 use crate::doctor::{Diagnosis, DiskKind, NetKind};
 use crate::gap::{self, Fault};
 use crate::nemesis::{self, Entry, Need};
@@ -39,6 +42,10 @@ enum Verb {
     Gap(GapArgs),
     /// Take the power of a whole region under load, again and again
     Power(PowerArgs),
+    /// Lose a whole site of a stretched region under load, again and again
+    Sites(SitesArgs),
+    /// Lose a region's voter under load, and let its standby take over
+    Takeover(TakeoverArgs),
     /// Check a stored history again, and write its report anew
     Check(CheckArgs),
     /// List workloads and nemeses
@@ -195,7 +202,7 @@ fn start(verb: Verb) -> Result<Status> {
             return Ok(Status::Ok);
         }
         Verb::Check(args) => return check_again(&args),
-        Verb::Run(_) | Verb::Suite(_) | Verb::Gap(_) | Verb::Power(_) => {}
+        Verb::Run(_) | Verb::Suite(_) | Verb::Gap(_) | Verb::Power(_) | Verb::Sites(_) | Verb::Takeover(_) => {}
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().worker_threads(2).build()?;
     runtime.block_on(async {
@@ -205,6 +212,8 @@ fn start(verb: Verb) -> Result<Status> {
                 Verb::Suite(args) => run_suite(args).await,
                 Verb::Gap(args) => measure_gaps(args).await,
                 Verb::Power(args) => take_power(args).await,
+                Verb::Sites(args) => Box::pin(args.run()).await,
+                Verb::Takeover(args) => Box::pin(args.run()).await,
                 Verb::Check(_) | Verb::List | Verb::Doctor => Ok(Status::Ok),
             }
         };
@@ -251,6 +260,7 @@ impl Chosen {
         Plan {
             regions: run::region_names(1),
             daemons: usize::from(daemons),
+            shape: Shape::Plain,
             net: self.net,
             disk: self.disk,
             clocks: false,
@@ -289,6 +299,7 @@ async fn run_one(args: RunArgs) -> Result<Status> {
     let wish = Wish {
         workload: args.workload,
         nemeses,
+        drill: None,
         regions: usize::from(args.regions),
         daemons: usize::from(args.daemons),
         time_limit: Duration::from_secs(args.time_limit),
@@ -341,6 +352,9 @@ fn describe(outcome: &Outcome) {
             "nemesis {name}: {} installed ({} of a leader), {} skipped, {} indeterminate",
             tally.installed, tally.leaders, tally.skipped, tally.indeterminate
         ));
+    }
+    if !outcome.rounds.is_empty() {
+        say(table::rounds(&outcome.rounds).trim_end());
     }
     say_checks(&outcome.verdict);
     say(&format!("{}: {}", table::verdict(outcome.status), outcome.out.display()));

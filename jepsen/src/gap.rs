@@ -60,7 +60,7 @@ pub async fn measure(plan: Plan, fault: Fault, tries: usize, mut told: impl FnMu
             .filter(|member| member.place.name != leader.place.name)
             .map(|member| member.place.name.clone())
             .collect();
-        let load = Load::start(&client, &survivors, &format!("try-{number}"), REQUEST_TIMEOUT);
+        let load = Load::start(&client, &survivors, "root", &format!("try-{number}"), REQUEST_TIMEOUT);
         tokio::time::sleep(BEFORE).await;
         let begin = Instant::now();
         lose(&cluster, &leader, fault, number).await?;
@@ -68,7 +68,7 @@ pub async fn measure(plan: Plan, fault: Fault, tries: usize, mut told: impl FnMu
         let end = Instant::now();
         let writes = load.end().await?;
         heal(&cluster, &leader)?;
-        let gap_ms = longest(&writes, begin, end);
+        let gap_ms = longest(writes.iter(), begin, end);
         gaps.acknowledged += writes.iter().filter(|write| write.acknowledged.is_some()).count();
         gaps.unacknowledged += writes.iter().filter(|write| write.acknowledged.is_none()).count();
         gaps.write_ms.push(gap_ms);
@@ -147,8 +147,8 @@ fn heal(cluster: &Cluster, leader: &Member) -> Result<()> {
 
 /// Returns the longest time without an acknowledged write that ends after the fault. If no write succeeded after the
 /// fault, it lasts until the end of the load.
-fn longest(writes: &[Write], fault: Instant, end: Instant) -> u64 {
-    let mut moments: Vec<Instant> = writes.iter().filter_map(|write| write.acknowledged).collect();
+pub(crate) fn longest<'a>(writes: impl Iterator<Item = &'a Write>, fault: Instant, end: Instant) -> u64 {
+    let mut moments: Vec<Instant> = writes.filter_map(|write| write.acknowledged).collect();
     moments.push(end);
     moments.sort_unstable();
     let silences = moments.windows(2).filter(|pair| pair[1] > fault).map(|pair| pair[1] - pair[0]);

@@ -36,6 +36,7 @@ pub mod programs;
 
 pub mod nemesis;
 
+pub mod drill;
 pub mod gap;
 pub mod load;
 pub mod power;

@@ -10,6 +10,7 @@ pub mod disk;
 pub mod membership;
 pub mod network;
 pub mod process;
+pub mod site;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -108,6 +109,20 @@ pub const ALL: &[Entry] = &[
         needs: Need::Nothing,
         ends_daemons: false,
         make: || Box::new(process::KillRegion::default()),
+    },
+    Entry {
+        name: "kill-site",
+        about: "kill -9 of all daemons at a site at once",
+        needs: Need::Nothing,
+        ends_daemons: false,
+        make: || Box::new(site::KillSite::default()),
+    },
+    Entry {
+        name: "cut-site",
+        about: "a site reaches no other, and keeps its own clients",
+        needs: Need::Switch,
+        ends_daemons: false,
+        make: || Box::new(site::CutSite::default()),
     },
     Entry {
         name: "restart",
@@ -246,62 +261,86 @@ pub struct Tally {
 /// The counters of all nemeses.
 pub type Tallies = Arc<Mutex<BTreeMap<&'static str, Tally>>>;
 
-/// Runs one nemesis until the run ends, and heals its faults.
-pub async fn rage(
-    entry: &'static Entry,
-    mut arena: Arena,
+/// A nemesis whose faults are counted and recorded in the history.
+pub struct Injector {
+    name: &'static str,
+    nemesis: Box<dyn Nemesis>,
+    arena: Arena,
     recorder: Arc<Recorder>,
-    mut stop: watch::Receiver<bool>,
     tallies: Tallies,
-) {
-    let mut nemesis = (entry.make)();
-    // Create the entry, so that an idle nemesis appears in the report.
-    note(&tallies, entry.name, |_| ());
-    loop {
-        let calm = Duration::from_millis(arena.random.range(CALM_MS.0, CALM_MS.1));
-        if !pause(&mut stop, calm).await {
-            return;
-        }
-        let start = format!("start-{}", entry.name);
-        recorder.nemesis(Kind::Invoke, &start, json!(null));
-        let mut kept = false;
-        match nemesis.install(&mut arena).await {
+}
+
+impl Injector {
+    /// Makes the nemesis of an entry.
+    #[must_use]
+    pub fn new(entry: &Entry, arena: Arena, recorder: Arc<Recorder>, tallies: Tallies) -> Self {
+        // Create the entry, so that an idle nemesis appears in the report.
+        note(&tallies, entry.name, |_| ());
+        Self { name: entry.name, nemesis: (entry.make)(), arena, recorder, tallies }
+    }
+
+    /// Installs a fault.
+    ///
+    /// # Errors
+    /// It is unknown whether the fault is there.
+    pub async fn install(&mut self) -> Result<Landing> {
+        let start = format!("start-{}", self.name);
+        self.recorder.nemesis(Kind::Invoke, &start, json!(null));
+        let landing = self.nemesis.install(&mut self.arena).await;
+        let (kind, value) = match &landing {
             Ok(Landing::Installed { fault, targets, leader }) => {
-                kept = true;
-                note(&tallies, entry.name, |tally| {
+                note(&self.tallies, self.name, |tally| {
                     tally.installed += 1;
-                    tally.leaders += u64::from(leader);
+                    tally.leaders += u64::from(*leader);
                 });
-                recorder.nemesis(
-                    Kind::Info,
-                    &start,
-                    json!({"outcome": "installed", "fault": fault, "targets": targets, "leader": leader}),
-                );
+                (Kind::Info, json!({"outcome": "installed", "fault": fault, "targets": targets, "leader": leader}))
             }
             Ok(Landing::Skipped { why }) => {
-                note(&tallies, entry.name, |tally| tally.skipped += 1);
-                recorder.nemesis(Kind::Fail, &start, json!({"outcome": "skipped", "why": why}));
+                note(&self.tallies, self.name, |tally| tally.skipped += 1);
+                (Kind::Fail, json!({"outcome": "skipped", "why": why}))
             }
             Err(error) => {
-                kept = true;
-                note(&tallies, entry.name, |tally| tally.indeterminate += 1);
-                recorder.nemesis(Kind::Info, &start, json!({"outcome": "indeterminate", "why": format!("{error:#}")}));
+                note(&self.tallies, self.name, |tally| tally.indeterminate += 1);
+                (Kind::Info, json!({"outcome": "indeterminate", "why": format!("{error:#}")}))
             }
-        }
-        if !kept {
-            continue;
-        }
-        let hold = Duration::from_millis(arena.random.range(HOLD_MS.0, HOLD_MS.1));
-        // Hold the fault even if the run ends meanwhile: if it healed at once, it would count as a lost leader without
-        // causing an election.
-        tokio::time::sleep(hold).await;
-        let end = format!("stop-{}", entry.name);
-        recorder.nemesis(Kind::Invoke, &end, json!(null));
-        let healed = match nemesis.heal(&mut arena).await {
+        };
+        self.recorder.nemesis(kind, &start, value);
+        landing
+    }
+
+    /// Removes the fault.
+    ///
+    /// # Errors
+    /// It is unknown whether the fault is gone.
+    pub async fn heal(&mut self) -> Result<()> {
+        let end = format!("stop-{}", self.name);
+        self.recorder.nemesis(Kind::Invoke, &end, json!(null));
+        let healed = self.nemesis.heal(&mut self.arena).await;
+        let value = match &healed {
             Ok(()) => json!({"outcome": "healed"}),
             Err(error) => json!({"outcome": "indeterminate", "why": format!("{error:#}")}),
         };
-        recorder.nemesis(Kind::Info, &end, healed);
+        self.recorder.nemesis(Kind::Info, &end, value);
+        healed
+    }
+}
+
+/// Runs one nemesis until the run ends, and heals its faults.
+pub async fn rage(mut injector: Injector, mut stop: watch::Receiver<bool>) {
+    loop {
+        let calm = Duration::from_millis(injector.arena.random.range(CALM_MS.0, CALM_MS.1));
+        if !pause(&mut stop, calm).await {
+            return;
+        }
+        if matches!(injector.install().await, Ok(Landing::Skipped { .. })) {
+            continue;
+        }
+        let hold = Duration::from_millis(injector.arena.random.range(HOLD_MS.0, HOLD_MS.1));
+        // Hold the fault even if the run ends meanwhile: if it healed at once, it would count as a lost leader without
+        // causing an election.
+        tokio::time::sleep(hold).await;
+        // A failure is in the history, and the end of the run heals everything.
+        injector.heal().await.ok();
     }
 }
 

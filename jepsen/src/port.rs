@@ -51,6 +51,8 @@ pub struct Run {
     pub seed: u64,
     /// The most operations per second of all loops together. A loop that is ahead waits.
     pub rate: f64,
+    /// The region of all the workload's workspaces. Without one, each region has some.
+    pub home: Option<String>,
     /// True from the moment when loops should end.
     pub stop: watch::Receiver<bool>,
 }

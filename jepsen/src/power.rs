@@ -45,7 +45,7 @@ pub async fn rounds(plan: Plan, count: usize, mut told: impl FnMut(usize, &Round
     let (mut acknowledged, mut possible) = (BTreeSet::new(), BTreeSet::new());
     let mut rounds = Vec::new();
     for number in 0..count {
-        let load = Load::start(&client, &names, &format!("round-{number}"), REQUEST_TIMEOUT);
+        let load = Load::start(&client, &names, "root", &format!("round-{number}"), REQUEST_TIMEOUT);
         tokio::time::sleep(Duration::from_millis(random.range(LOAD_MS.0, LOAD_MS.1))).await;
         let loss = [Loss::All, Loss::Tear, Loss::Reorder][number % 3];
         for member in &members {
@@ -78,7 +78,7 @@ pub async fn rounds(plan: Plan, count: usize, mut told: impl FnMut(usize, &Round
             ready_ms,
         };
         for name in &names {
-            let found = listed(&client, name).await?;
+            let found = listed(&client, name, "root").await?;
             round.lost.extend(acknowledged.difference(&found).cloned());
             let ours = found.iter().filter(|object| object.starts_with("round-"));
             round.phantoms.extend(ours.filter(|object| !possible.contains(*object)).cloned());

@@ -14,10 +14,12 @@ use tokio::task::JoinSet;
 
 use crate::check::gap::{Gap, availability};
 use crate::client::HttpClient;
-use crate::cluster::{Cluster, Plan, Programs};
+use crate::cluster::{Cluster, Plan, Programs, Shape};
 use crate::doctor::{DiskKind, NetKind};
+use crate::drill::Drill;
+use crate::drill::sites::{self, Round};
 use crate::history::{Kind, Op, Process, Recorder};
-use crate::nemesis::{self, Arena, Entry, Need, Tallies, Tally};
+use crate::nemesis::{self, Arena, Entry, Injector, Need, Tallies, Tally};
 use crate::port::{Client, Run, Workload};
 use crate::random::Random;
 use crate::report::Report;
@@ -30,6 +32,8 @@ pub struct Wish {
     pub workload: String,
     /// The nemeses that inject faults.
     pub nemeses: Vec<&'static Entry>,
+    /// The fixed sequence in which they do so. Without one, they work side by side until the time limit.
+    pub drill: Option<Drill>,
     /// How many regions.
     pub regions: usize,
     /// How many daemons in each.
@@ -56,6 +60,10 @@ impl Wish {
     pub fn reproduce(&self) -> String {
         let nemeses: Vec<&str> = self.nemeses.iter().map(|entry| entry.name).collect();
         let nemesis = if nemeses.is_empty() { "none".to_owned() } else { nemeses.join(",") };
+        if let Some(drill) = self.drill {
+            let (verb, rate, seed) = (drill.command(&self.workload), self.rate, self.seed);
+            return format!("cargo run --release -p jepsen -- {verb} --nemesis {nemesis} --rate {rate} --seed {seed}");
+        }
         format!(
             "cargo run --release -p jepsen -- run --workload {} --nemesis {nemesis} --regions {} --daemons {} --time-limit {} --rate {} --seed {}",
             self.workload,
@@ -87,6 +95,9 @@ pub struct Outcome {
     pub write_gap_ms: u64,
     /// The same for reads.
     pub read_gap_ms: u64,
+    /// The lost sites of `jepsen sites`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rounds: Vec<Round>,
     /// The results of all checks.
     pub verdict: Verdict,
     /// The worst status among the checks.
@@ -114,9 +125,13 @@ pub async fn run(wish: &Wish) -> Result<Outcome> {
         recorder: Arc::clone(&stage.recorder),
         seed: wish.seed,
         rate: wish.rate,
+        home: wish.drill.map(|drill| drill.home().to_owned()),
         stop: stopped,
     });
     workload.setup(&shared).await.context("the workload cannot be set up")?;
+    if let Some(drill) = wish.drill {
+        Box::pin(drill.prepare(&stage, &shared)).await.context("the drill cannot be prepared")?;
+    }
     let before = stage.cluster.terms().await;
     let workload: Arc<dyn Workload> = Arc::from(workload);
     let mut loops = JoinSet::new();
@@ -149,10 +164,10 @@ pub async fn run(wish: &Wish) -> Result<Outcome> {
 type Ends = Arc<Mutex<Vec<(ExitStatus, String)>>>;
 
 /// The resources of a run in progress.
-struct Stage {
-    client: Arc<HttpClient>,
-    recorder: Arc<Recorder>,
-    cluster: Arc<Cluster>,
+pub(crate) struct Stage {
+    pub(crate) client: Arc<HttpClient>,
+    pub(crate) recorder: Arc<Recorder>,
+    pub(crate) cluster: Arc<Cluster>,
     tallies: Tallies,
     ends: Ends,
 }
@@ -163,6 +178,7 @@ impl Stage {
         let plan = Plan {
             regions: region_names(wish.regions),
             daemons: wish.daemons,
+            shape: wish.drill.map_or(Shape::Plain, Drill::shape),
             net: wish.net,
             disk: wish.disk,
             clocks: wish.nemeses.iter().any(|entry| entry.needs == Need::Clocks),
@@ -177,24 +193,40 @@ impl Stage {
         Ok(Self { client, recorder, cluster, tallies: Tallies::default(), ends: Arc::default() })
     }
 
-    /// Runs the nemeses for the time limit, heals everything and waits for recovery.
-    async fn break_things(&self, wish: &Wish) -> Result<Vec<Check>> {
+    /// Makes a nemesis that works on this cluster.
+    pub(crate) fn injector(&self, entry: &Entry) -> Injector {
+        let random = Random::of(self.cluster.plan.seed, &format!("nemesis {}", entry.name));
+        let arena = Arena { cluster: Arc::clone(&self.cluster), client: Arc::clone(&self.client), random };
+        Injector::new(entry, arena, Arc::clone(&self.recorder), Arc::clone(&self.tallies))
+    }
+
+    /// Runs the nemeses side by side for the time limit.
+    async fn rage(&self, wish: &Wish) -> Result<()> {
         let (stop, stopped) = watch::channel(false);
         let mut nemeses = JoinSet::new();
         for entry in &wish.nemeses {
-            let random = Random::of(wish.seed, &format!("nemesis {}", entry.name));
-            let arena = Arena { cluster: Arc::clone(&self.cluster), client: Arc::clone(&self.client), random };
-            let (recorder, tallies) = (Arc::clone(&self.recorder), Arc::clone(&self.tallies));
-            nemeses.spawn(nemesis::rage(entry, arena, recorder, stopped.clone(), tallies));
+            nemeses.spawn(nemesis::rage(self.injector(entry), stopped.clone()));
         }
-        let mut supervision = JoinSet::new();
-        supervision.spawn(supervise(Arc::clone(&self.cluster), Arc::clone(&self.recorder), Arc::clone(&self.ends)));
         tokio::time::sleep(wish.time_limit).await;
         overtime(wish, &self.tallies).await;
         stop.send_replace(true);
         while let Some(ended) = nemeses.join_next().await {
             ended.context("a nemesis failed")?;
         }
+        Ok(())
+    }
+
+    /// Injects the faults, heals everything and waits for recovery.
+    async fn break_things(&self, wish: &Wish) -> Result<Vec<Check>> {
+        let mut supervision = JoinSet::new();
+        supervision.spawn(supervise(Arc::clone(&self.cluster), Arc::clone(&self.recorder), Arc::clone(&self.ends)));
+        let mut checks = match wish.drill {
+            Some(drill) => Box::pin(drill.perform(self, &wish.nemeses)).await,
+            None => {
+                self.rage(wish).await?;
+                Vec::new()
+            }
+        };
         self.recorder.nemesis(Kind::Invoke, "heal", json!(null));
         let cluster = Arc::clone(&self.cluster);
         tokio::task::spawn_blocking(move || nemesis::heal_all(&cluster)).await??;
@@ -207,7 +239,8 @@ impl Stage {
             ),
             Err(error) => Check::new("recovery", Status::Failed, format!("{error:#}")),
         };
-        Ok(vec![recovery])
+        checks.push(recovery);
+        Ok(checks)
     }
 
     /// Waits until all daemons hold the same tree.
@@ -329,6 +362,7 @@ fn conclude(
         elections,
         write_gap_ms: gap_ms(availability.write),
         read_gap_ms: gap_ms(availability.read),
+        rounds: sites::rounds(&history),
         status: verdict.status(),
         verdict,
         reproduce: wish.reproduce(),
@@ -433,6 +467,7 @@ mod tests {
         Wish {
             workload: "register".to_owned(),
             nemeses: by_name(nemesis).into_iter().collect(),
+            drill: None,
             regions: 1,
             daemons: 3,
             time_limit: Duration::from_secs(20),

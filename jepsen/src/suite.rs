@@ -7,6 +7,7 @@ use anyhow::Result;
 
 use crate::cluster::Programs;
 use crate::doctor::{DiskKind, NetKind};
+use crate::drill::{Drill, SITES};
 use crate::nemesis::{self, Entry};
 use crate::run::{Outcome, Wish, folder};
 
@@ -17,10 +18,15 @@ pub struct Cell {
     nemeses: &'static [&'static str],
     regions: usize,
     daemons: usize,
+    drill: Option<Drill>,
 }
 
 const fn cell(workload: &'static str, nemeses: &'static [&'static str], regions: usize, daemons: usize) -> Cell {
-    Cell { workload, nemeses, regions, daemons }
+    Cell { workload, nemeses, regions, daemons, drill: None }
+}
+
+const fn drill(workload: &'static str, nemeses: &'static [&'static str], drill: Drill) -> Cell {
+    Cell { workload, nemeses, regions: SITES, daemons: 1, drill: Some(drill) }
 }
 
 /// The matrix, in the order of execution. The most important cells come first, in case the budget is short.
@@ -35,6 +41,9 @@ pub const MATRIX: &[Cell] = &[
     cell("register", &["churn"], 1, 3),
     cell("names", &["partition", "kill"], 3, 1),
     cell("tree", &["partition", "kill"], 3, 1),
+    drill("register", &["kill-site", "cut-site"], Drill::Sites { rounds: 4 }),
+    drill("takeover", &["kill-site"], Drill::Takeover { workspaces: 20 }),
+    drill("takeover", &["cut-site"], Drill::Takeover { workspaces: 20 }),
     cell("register", &["loss", "slow"], 3, 1),
     cell("register", &["stall"], 1, 3),
     cell("register", &["membership", "kill"], 1, 3),
@@ -100,7 +109,10 @@ pub async fn run(terms: &Terms<'_>, mut told: impl FnMut(&Cell, &CellResult)) ->
     let begin = Instant::now();
     let mut results = Vec::new();
     // Evaluate this once, because a missing tool may be installed during the run.
-    let obstacle = |cell: &Cell| cell.entries().iter().find_map(|entry| entry.lacks(terms.net, terms.disk));
+    let obstacle = |cell: &Cell| {
+        let of_drill = cell.drill.and_then(|_| Drill::lacks(terms.net));
+        of_drill.or_else(|| cell.entries().iter().find_map(|entry| entry.lacks(terms.net, terms.disk)))
+    };
     let obstacles: Vec<Option<String>> = MATRIX.iter().map(obstacle).collect();
     let mut left = obstacles.iter().filter(|obstacle| obstacle.is_none()).count();
     for ((number, cell), obstacle) in (0_u64..).zip(MATRIX).zip(obstacles) {
@@ -116,6 +128,7 @@ pub async fn run(terms: &Terms<'_>, mut told: impl FnMut(&Cell, &CellResult)) ->
             let wish = Wish {
                 workload: cell.workload.to_owned(),
                 nemeses: cell.entries(),
+                drill: cell.drill,
                 regions: cell.regions,
                 daemons: cell.daemons,
                 time_limit: share.saturating_sub(OVERHEAD).clamp(LIMIT_MIN, LIMIT_MAX),

@@ -1,5 +1,6 @@
 //! Tables for a terminal.
 
+use crate::drill::sites::Round;
 use crate::run::Outcome;
 use crate::suite::{Cell, CellResult};
 use crate::verdict::Status;
@@ -34,6 +35,22 @@ pub fn verdict(status: Status) -> &'static str {
         Status::Unproven => "unproven",
         Status::Failed => "FAILED",
     }
+}
+
+/// The table of lost sites.
+#[must_use]
+pub fn rounds(rounds: &[Round]) -> String {
+    let row = |(number, round): (usize, &Round)| {
+        vec![
+            (number + 1).to_string(),
+            round.fault.clone(),
+            String::from(if round.leader { "yes" } else { "no" }),
+            format!("{} ms", round.site_gap_ms),
+            format!("{} ms", round.daemon_gap_ms),
+        ]
+    };
+    let rows: Vec<Vec<String>> = rounds.iter().enumerate().map(row).collect();
+    render(&["ROUND", "FAULT", "LEADER", "GAP OF A SITE", "GAP OF A DAEMON"], &rows)
 }
 
 /// The table of a suite.

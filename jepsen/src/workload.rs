@@ -4,6 +4,7 @@ use crate::port::Workload;
 
 pub mod register;
 pub mod set;
+pub mod takeover;
 pub mod tree;
 pub mod watch;
 
@@ -19,7 +20,7 @@ mod fake;
 #[cfg(test)]
 mod workload_test;
 
-/// Returns all workloads.
+/// Returns the workloads that work with any nemesis.
 #[must_use]
 pub fn all() -> Vec<Box<dyn Workload>> {
     vec![
@@ -31,8 +32,11 @@ pub fn all() -> Vec<Box<dyn Workload>> {
     ]
 }
 
-/// Finds a workload by name.
+/// Finds a workload by name: one of [`all`], or that of a takeover.
 #[must_use]
 pub fn by_name(name: &str) -> Option<Box<dyn Workload>> {
+    if name == takeover::NAME {
+        return Some(Box::<takeover::Takeover>::default());
+    }
     all().into_iter().find(|workload| workload.name() == name)
 }

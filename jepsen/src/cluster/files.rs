@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cluster::Plan;
+use crate::cluster::{Plan, STRETCHED, Shape};
 use crate::doctor::NetKind;
 use crate::ground::{Ground, ip};
 
@@ -26,6 +26,8 @@ pub struct DaemonLocation {
     pub name: String,
     /// The region.
     pub region: String,
+    /// The site, which has the name of a region of the plan.
+    pub site: String,
     /// Its host.
     pub address: Ipv4Addr,
     /// Port of the API.
@@ -52,6 +54,12 @@ impl DaemonLocation {
     pub fn data(&self) -> PathBuf {
         self.directory.join("data")
     }
+
+    /// Its configuration file.
+    #[must_use]
+    pub fn config(&self) -> PathBuf {
+        self.directory.join("hansed.toml")
+    }
 }
 
 impl Layout {
@@ -61,32 +69,44 @@ impl Layout {
     /// `hansed up --prepare-only` fails, or its files are not understood.
     pub fn make(plan: &Plan) -> Result<Self> {
         let ports = ports(plan)?;
-        let mut places = Vec::new();
-        for (number, region) in plan.regions.iter().enumerate() {
-            for daemon in 0..plan.daemons {
-                let address = match plan.net {
-                    NetKind::Switch => Self::daemon_address(number, daemon),
-                    NetKind::Loopback => Ipv4Addr::LOCALHOST,
-                };
-                let name = format!("{region}-{}", daemon + 1);
-                let port = ports + u16::try_from(places.len() * 10)?;
-                let directory = plan.directory.join(&name);
-                places.push(DaemonLocation { name, region: region.clone(), address, port, directory });
-            }
-        }
-        let layout = Self { places };
+        let mut layout = Self::planned(plan);
         match plan.net {
             NetKind::Loopback => prepare(plan, ports)?,
             NetKind::Switch => layout.make_apart(plan, ports)?,
         }
-        for place in &layout.places {
-            ensure!(
-                place.directory.join("hansed.toml").exists(),
-                "`hansed up --prepare-only` made no {}",
-                place.directory.display()
-            );
+        for place in &mut layout.places {
+            place.port = api_port(place)?;
         }
         Ok(layout)
+    }
+
+    /// The daemons of a plan. Their ports are 0 until `hansed up` has chosen them.
+    fn planned(plan: &Plan) -> Self {
+        let place = |(number, region): (usize, &str), daemon: usize, site: &str| {
+            let address = match plan.net {
+                NetKind::Switch => Self::daemon_address(number, daemon),
+                NetKind::Loopback => Ipv4Addr::LOCALHOST,
+            };
+            let name = format!("{region}-{}", daemon + 1);
+            let directory = plan.directory.join(&name);
+            DaemonLocation { name, region: region.to_owned(), site: site.to_owned(), address, port: 0, directory }
+        };
+        let mut places = Vec::new();
+        for (number, region) in plan.regions.iter().enumerate() {
+            places.extend((0..plan.daemons).map(|daemon| place((number, region.as_str()), daemon, region.as_str())));
+        }
+        match (plan.shape, plan.regions.as_slice()) {
+            (Shape::Stretched, sites) => {
+                for (daemon, site) in sites.iter().enumerate() {
+                    places.push(place((sites.len(), STRETCHED), daemon, site.as_str()));
+                }
+            }
+            (Shape::Standby, [region, site, ..]) => {
+                places.push(place((0, region.as_str()), plan.daemons, site.as_str()));
+            }
+            (Shape::Plain | Shape::Standby, _) => {}
+        }
+        Self { places }
     }
 
     /// The address and directory for a daemon that joins a region later. `number` is the count of daemon numbers
@@ -103,20 +123,24 @@ impl Layout {
             NetKind::Loopback => (Ipv4Addr::LOCALHOST, free_ports(LATER_PORTS + u16::try_from(number * 10)?, 10)?),
         };
         let name = format!("{region}-{}", number + 1);
-        Ok(DaemonLocation { directory: plan.directory.join(&name), name, region: region.to_owned(), address, port })
+        let (region, site) = (region.to_owned(), region.to_owned());
+        Ok(DaemonLocation { directory: plan.directory.join(&name), name, region, site, address, port })
     }
 
     /// Writes the files inside a namespace that has all addresses, so that they can be bound meanwhile.
     fn make_apart(&self, plan: &Plan, ports: u16) -> Result<()> {
         let ground = Ground::isolated("prepare")?;
-        let (plan, places) = (plan.clone(), self.places.clone());
+        let (plan, mut places) = (plan.clone(), self.places.clone());
         ground.run(move || {
             for place in &places {
                 ip(&["addr", "add", &format!("{}/32", place.address), "dev", "lo"])?;
             }
             prepare(&plan, ports)?;
+            for place in &mut places {
+                place.port = api_port(place)?;
+            }
             for place in &places {
-                let path = place.directory.join("hansed.toml");
+                let path = place.config();
                 let mut text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
                 for other in &places {
                     for port in [other.port, other.port + 1] {
@@ -150,9 +174,15 @@ impl Layout {
 }
 
 fn prepare(plan: &Plan, ports: u16) -> Result<()> {
+    let shape = match (plan.shape, plan.regions.as_slice()) {
+        (Shape::Stretched, _) => Some(format!("--stretched={STRETCHED}")),
+        (Shape::Standby, [region, site, ..]) => Some(format!("--standby={region}={site}")),
+        (Shape::Plain | Shape::Standby, _) => None,
+    };
     let output = Command::new(plan.programs.first())
         .args(["up", "--prepare-only", "--regions", &plan.regions.join(",")])
         .args(["--daemons", &plan.daemons.to_string(), "--port-base", &ports.to_string()])
+        .args(shape)
         .arg("--data-dir")
         .arg(&plan.directory)
         .stdin(Stdio::null())
@@ -162,12 +192,23 @@ fn prepare(plan: &Plan, ports: u16) -> Result<()> {
     Ok(())
 }
 
+/// Reads the port of a daemon's API from its configuration.
+fn api_port(place: &DaemonLocation) -> Result<u16> {
+    let path = place.config();
+    let text =
+        fs::read_to_string(&path).with_context(|| format!("`hansed up --prepare-only` made no {}", path.display()))?;
+    let config: toml::Table = toml::from_str(&text)?;
+    let listen = config.get("api").and_then(|api| api.get("listen")).and_then(toml::Value::as_str);
+    let listen: SocketAddr = listen.with_context(|| format!("{} has no api.listen", path.display()))?.parse()?;
+    Ok(listen.port())
+}
+
 /// Picks the base port. In namespaces all ports are free; on the host, free ones must be found.
 fn ports(plan: &Plan) -> Result<u16> {
     if plan.net == NetKind::Switch {
         return Ok(FIRST_PORT);
     }
-    free_ports(FOUNDERS_PORTS, u16::try_from(plan.regions.len() * plan.daemons * 10)?)
+    free_ports(FOUNDERS_PORTS, u16::try_from(Layout::planned(plan).places.len() * 10)?)
 }
 
 /// Finds a range of `span` ports on this host in which every tenth port and its successor are free. Returns the first

@@ -163,16 +163,31 @@ impl Member {
         let mut command = tokio::process::Command::new(&self.program);
         command.args(["join", "--token", token, "--name", &place.name]).arg("--data-dir").arg(&place.directory);
         command.args(["--api-listen", &place.api().to_string(), "--peers-listen", &place.peers().to_string()]);
+        self.complete("join", command, JOIN_MAX).await
+    }
+
+    /// Runs `hansed lost` on the stopped daemon, which writes its files to `directory`.
+    ///
+    /// # Errors
+    /// The command fails or times out. The error gives the reason.
+    pub async fn lost(&self, directory: &Path) -> Result<()> {
+        let mut command = tokio::process::Command::new(&self.program);
+        command.arg("lost").arg("--config").arg(self.place.config()).arg("--to").arg(directory);
+        self.complete("lost", command, LOST_MAX).await
+    }
+
+    /// Runs a verb of `hansed` to its end, in the daemon's network namespace.
+    async fn complete(&self, verb: &str, mut command: tokio::process::Command, patience: Duration) -> Result<()> {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
         let runtime = tokio::runtime::Handle::current();
         let child = self.ground.run(move || {
             let _entered = runtime.enter();
             command.spawn()
         });
-        let output =
-            tokio::time::timeout(JOIN_MAX, child?.wait_with_output()).await.context("hansed join does not end")??;
+        let output = tokio::time::timeout(patience, child?.wait_with_output()).await;
+        let output = output.with_context(|| format!("hansed {verb} does not end"))??;
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        ensure!(output.status.success(), "hansed join: {}", said.lines().last().unwrap_or_default());
+        ensure!(output.status.success(), "hansed {verb}: {}", said.lines().last().unwrap_or_default());
         Ok(())
     }
 
@@ -331,6 +346,7 @@ fn remove(path: &Path) -> Result<()> {
 
 const LOG_LINES: usize = 30;
 const JOIN_MAX: Duration = Duration::from_secs(20);
+const LOST_MAX: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
 mod tests {
@@ -348,6 +364,7 @@ mod tests {
         let place = DaemonLocation {
             name: "eu-1".to_owned(),
             region: "eu".to_owned(),
+            site: "eu".to_owned(),
             address: Ipv4Addr::LOCALHOST,
             port: 0,
             directory: directory.to_owned(),

@@ -70,6 +70,16 @@ async fn any(cluster: &Cluster, region: &str, arguments: &[&str]) -> Result<()> 
 
 /// Runs the admin client against a daemon and returns its output. The error is the last line of its stderr.
 pub(crate) async fn hanse(cluster: &Cluster, asked: &Member, arguments: &[&str]) -> Result<String> {
+    hanse_within(cluster, asked, arguments, COMMAND_MAX).await
+}
+
+/// Like [`hanse`], with another timeout.
+pub(crate) async fn hanse_within(
+    cluster: &Cluster,
+    asked: &Member,
+    arguments: &[&str],
+    patience: Duration,
+) -> Result<String> {
     let child = Command::new(&cluster.plan.programs.hanse)
         .arg("--socket")
         .arg(asked.admin_socket())
@@ -79,7 +89,7 @@ pub(crate) async fn hanse(cluster: &Cluster, asked: &Member, arguments: &[&str])
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .output();
-    let output = tokio::time::timeout(COMMAND_MAX, child).await.context("hanse does not end")??;
+    let output = tokio::time::timeout(patience, child).await.context("hanse does not end")??;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         bail!("{}", said.lines().last().unwrap_or_default());

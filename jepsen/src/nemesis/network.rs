@@ -102,12 +102,12 @@ impl Nemesis for Lossy {
     }
 }
 
-fn lay(arena: &Arena, links: Vec<(Link, Rule)>) -> Result<OverlayId> {
+pub(super) fn lay(arena: &Arena, links: Vec<(Link, Rule)>) -> Result<OverlayId> {
     let switch = arena.cluster.switch.as_ref().context("links are cut in the switch only: give --net switch")?;
     Ok(switch.matrix.lay(links))
 }
 
-fn lift(arena: &Arena, overlay: Option<OverlayId>) -> Result<()> {
+pub(super) fn lift(arena: &Arena, overlay: Option<OverlayId>) -> Result<()> {
     let switch = arena.cluster.switch.as_ref().context("links are cut in the switch only: give --net switch")?;
     if let Some(overlay) = overlay {
         switch.matrix.lift(overlay);

@@ -24,8 +24,11 @@ pub(crate) fn workspace(name: &str, region: Option<&str>) -> Value {
     workspace
 }
 
-/// The regions of all daemons, each once, sorted.
+/// The regions that get workspaces, each once, sorted: the run's home, or else those of all daemons.
 pub(crate) fn regions(run: &Run) -> Vec<String> {
+    if let Some(home) = &run.home {
+        return vec![home.clone()];
+    }
     let mut regions: Vec<String> = run.client.targets().into_iter().map(|target| target.region).collect();
     regions.sort_unstable();
     regions.dedup();

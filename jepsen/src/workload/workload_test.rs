@@ -23,6 +23,7 @@ fn run(name: &str, seed: u64, flaw: Option<Flaw>) -> Verdict {
             recorder: Arc::new(Recorder::new(workload.concurrency())),
             seed,
             rate: 100.0,
+            home: None,
             stop: stopped,
         });
         workload.setup(&run).await.unwrap();
