@@ -219,15 +219,25 @@ impl Client {
     /// # Errors
     /// No responding daemon belongs to the region.
     pub(crate) fn in_region(&self, region: &str) -> Result<Self, ClientError> {
-        for path in self.sockets()? {
-            let answer = exchange(&path, &version()).ok().and_then(|(line, _)| judged(&line).ok());
-            let is_of = |answer: &Value| answer.get("region").and_then(Value::as_str) == Some(region);
-            if answer.is_some_and(|answer| is_of(&answer) && gone(&answer).is_none()) {
-                return Ok(Self { socket: Some(path), ..self.clone() });
-            }
-        }
+        self.all_in_region(region)?.next().ok_or_else(|| self.no_region(region))
+    }
+
+    /// A client for each responding daemon of a region.
+    ///
+    /// # Errors
+    /// The only socket may not be used.
+    pub(crate) fn all_in_region(&self, region: &str) -> Result<impl Iterator<Item = Self>, ClientError> {
+        let is_of_region = move |path: &PathBuf| {
+            let answer = exchange(path, &version()).ok().and_then(|(line, _)| judged(&line).ok());
+            answer.is_some_and(|answer| answer["region"] == region && gone(&answer).is_none())
+        };
+        Ok(self.sockets()?.into_iter().filter(is_of_region).map(|path| Self { socket: Some(path), ..self.clone() }))
+    }
+
+    /// The error for a region of which no daemon responds.
+    pub(crate) fn no_region(&self, region: &str) -> ClientError {
         let path = self.socket.clone().unwrap_or_else(|| self.data_dir.clone());
-        Err(ClientError::NoRegion { region: region.to_owned(), path })
+        ClientError::NoRegion { region: region.to_owned(), path }
     }
 
     /// Returns a client for the region that a command targets: the named one, that of the given socket, or the only one
@@ -378,7 +388,8 @@ fn line_of(stream: &mut BufReader<UnixStream>) -> io::Result<String> {
 
 const SOCKET: &str = "admin.sock";
 /// The read-only requests, which may be retried on one daemon after another.
-const QUESTIONS: [&str; 8] = ["status", "tree", "explain", "debug", "version", "members", "tokens", "regions"];
+const QUESTIONS: [&str; 9] =
+    ["status", "lineage", "tree", "explain", "debug", "version", "members", "tokens", "regions"];
 /// Timeout of a request. The daemon's own timeout for its peers is no longer than this.
 const PATIENCE: Duration = Duration::from_secs(8);
 /// Timeout for one chunk of a file, or for the result of a transfer.

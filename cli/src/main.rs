@@ -28,6 +28,7 @@ mod restore;
 mod status;
 mod survival;
 mod table;
+mod takeover;
 mod token;
 mod tree;
 mod who_can;

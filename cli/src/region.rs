@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::client::{self, Client, ClientError};
 use crate::table::render;
+use crate::takeover;
 
 /// What `hanse region` can do.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
@@ -29,6 +30,22 @@ pub(crate) enum Verb {
         /// The region, where daemons of several answer in the data directory
         #[arg(long)]
         region: Option<String>,
+    },
+    /// Make a standby its region, when the site of the voters is lost
+    ///
+    /// Type it on the standby's machine. It prints what may be lost, and asks. It refuses while any daemon still reaches
+    /// one of the lost voters. Ids, tokens, exports and `root` stay. All regions stop talking to the old daemons.
+    #[command(after_help = "Examples:
+  hanse region takeover eu
+  hanse region takeover eu --yes     without the question
+
+docs/operate/disaster.md tells the rest.")]
+    Takeover {
+        /// The region; by default that of the daemon
+        name: Option<String>,
+        /// Do not ask
+        #[arg(long, short)]
+        yes: bool,
     },
     /// Remove a region from the federation for ever, with its name
     ///
@@ -122,6 +139,7 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result
                 None => format!("region {region} prefers no site\n"),
             })
         }
+        Some(Verb::Takeover { name, yes }) => takeover::run(client, name.as_deref(), *yes, as_json),
         Some(Verb::Remove { name, force, only_here, region }) => {
             // `--only-here` goes to a daemon of the affected region, not to one of the founding region.
             let (client, force) = if *only_here {

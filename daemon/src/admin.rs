@@ -1,7 +1,7 @@
 //! The administrative interface of a daemon: the admin socket and `/metrics`.
 //!
 //! Reading order: [`socket`], [`overview`], [`survival`], [`diagnosis`], [`explain`], [`metrics`], [`site_metrics`],
-//! [`debug`]; for file transfers [`frames`], [`files`], [`backup`], [`restore_workspace`]. `agreement` compares the
+//! [`debug`], [`takeover`]; for file transfers [`frames`], [`files`], [`backup`], [`restore_workspace`]. `agreement` compares the
 //! states of a region's replicas.
 
 pub(crate) mod agreement;
@@ -17,3 +17,4 @@ pub(crate) mod restore_workspace;
 pub(crate) mod site_metrics;
 pub(crate) mod socket;
 pub(crate) mod survival;
+pub(crate) mod takeover;

@@ -141,6 +141,9 @@ pub(crate) struct DaemonStatus {
     pub(crate) term: Option<u64>,
     /// Index of the last entry in its log.
     pub(crate) last_log: Option<u64>,
+    /// Term of that entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_log_term: Option<u64>,
     /// Index of the last entry that it knows to be committed.
     pub(crate) committed: Option<u64>,
     /// Index of the last entry that it has applied.

@@ -39,6 +39,7 @@ mod renewal;
 mod replica;
 mod shell;
 mod sites;
+mod takeover;
 mod tour;
 mod up;
 mod usage;

@@ -288,3 +288,15 @@ fn the_page_of_members_works_line_by_line() -> Result<()> {
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     federation.stop()
 }
+
+#[test]
+#[ignore = "needs kubectl"]
+fn the_page_for_a_disaster_works_line_by_line() -> Result<()> {
+    needs::programs(&["kubectl"])?;
+    let mut federation = Federation::up_with("eu,us,ap", &["--stretched", "world", "--standby", "eu=us"])?;
+    let place = |port: u16| Ok((format!("127.0.0.1:{port}"), federation.spare_address()?.to_string()));
+    let places = [6543, 6544].into_iter().map(place).collect::<Result<Vec<_>>>()?;
+    let _place = walk("docs/operate/disaster.md", &federation, &places, None)?;
+    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    federation.stop()
+}

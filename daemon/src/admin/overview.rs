@@ -2,6 +2,7 @@
 //! other daemons.
 
 mod collect;
+mod take_over;
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
@@ -187,6 +188,7 @@ impl Overview {
             leader: raft.leader.filter(|_| self.group.is_led()).map(|leader| leader.0),
             term: Some(raft.term.0),
             last_log: raft.last_log.map(|index| index.0),
+            last_log_term: raft.last_log_term.map(|term| term.0),
             committed: raft.committed.map(|index| index.0),
             applied: raft.applied.map(|index| index.0),
             snapshot: raft.snapshot.map(|index| index.0),
@@ -430,6 +432,8 @@ impl Overview {
                 let view = self.home.read_local();
                 serde_json::to_value(explain(&self.config, &view, &self.forwarding, &statuses, &path).await?)
             }
+            Request::Takeover { region, confirm } => return self.take_over(&region, confirm).await,
+            Request::Lineage {} => Ok(self.lineage()),
             Request::Debug {} => {
                 let sources = self.sources.get().ok_or("the daemon is still starting: try again")?;
                 let status = self.own_status().await;

@@ -118,6 +118,16 @@ pub(crate) enum Request {
         #[serde(default)]
         force: Force,
     },
+    /// Plans to make this daemon its region's only member, from the data that it has.
+    Takeover {
+        /// Its region.
+        region: String,
+        /// Carries the plan out. The daemon restarts for that, and may not respond.
+        #[serde(default)]
+        confirm: bool,
+    },
+    /// The lineage of this daemon's data.
+    Lineage {},
     /// A backup, as a file.
     Backup {
         /// Path or id of a workspace; without it, the region.

@@ -1,0 +1,132 @@
+//! `hanse region takeover`: makes a standby its region.
+
+use std::io::{self, BufRead, Write};
+use std::time::{Duration, Instant};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::client::{self, Client, ClientError};
+
+/// The daemon reads its whole log and writes a snapshot before it serves again.
+const RESTART_MAX: Duration = Duration::from_secs(600);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+#[derive(Debug, Deserialize)]
+struct Plan {
+    name: String,
+    region: String,
+    revision: u64,
+    leader_heard_ms: Option<u64>,
+    loses_nothing: bool,
+    lost_voters: Vec<String>,
+    followers: Vec<String>,
+    unreachable: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Lineage {
+    lineage: String,
+    leads: bool,
+    restarting: bool,
+    url: String,
+}
+
+impl Plan {
+    fn describe(&self) -> String {
+        let Self { name, region, revision, .. } = self;
+        let lost = self.lost_voters.join(", ");
+        let mut lines = vec![format!("{name} can take region {region} over: nobody reaches {lost}")];
+        let heard = self.leader_heard_ms.map(|ms| format!(", and last heard a leader {}s ago", ms / 1000));
+        lines.push(format!("it has all writes up to revision {revision}{}", heard.unwrap_or_default()));
+        lines.push(if self.loses_nothing {
+            "no acknowledged write is lost: half of the voters are left, and it has their longest log".to_owned()
+        } else {
+            "later writes are lost to the region; `hansed lost` reads them from an old disk".to_owned()
+        });
+        if !self.followers.is_empty() {
+            lines.push(format!("these follow it as learners: {}", self.followers.join(", ")));
+        }
+        if !self.unreachable.is_empty() {
+            let regions = self.unreachable.join(", ");
+            lines.push(format!("these regions are out of reach, and may still use the old daemons: {regions}"));
+        }
+        lines.join("\n") + "\n"
+    }
+}
+
+/// Runs the command. Without `region`, only one region may have daemons in the data directory.
+///
+/// # Errors
+/// A [`ClientError`]: no daemon of the region responds, all refuse, the user declines, or the takeover fails.
+pub(crate) fn run(client: &Client, region: Option<&str>, yes: bool, as_json: bool) -> Result<String, ClientError> {
+    let region = match region {
+        Some(region) => region.to_owned(),
+        None => client::read(&client.of_region(None)?.ask(&json!({"request": "version"}))?["region"])?,
+    };
+    let (standby, answer) = choose(client, &region)?;
+    let plan: Plan = client::read(&answer)?;
+    // With `-o json` the standard output holds one value.
+    let said =
+        if as_json { write!(io::stderr(), "{}", plan.describe()) } else { write!(io::stdout(), "{}", plan.describe()) };
+    said.map_err(ClientError::Output)?;
+    if !yes && !agrees(&plan).map_err(ClientError::Output)? {
+        return Err(ClientError::Refused("nothing was changed: answer yes, or give --yes".to_owned()));
+    }
+    let before: Lineage = client::read(&standby.ask(&json!({"request": "lineage"}))?)?;
+    match standby.ask(&json!({"request": "takeover", "region": region, "confirm": true})) {
+        // The daemon may close its socket before it has responded.
+        Ok(_) | Err(ClientError::Unknown { .. }) => {}
+        Err(error) => return Err(error),
+    }
+    let Lineage { lineage, url, .. } = restarted(&standby, &plan, &before)?;
+    if as_json {
+        return Ok(format!("{:#}\n", json!({"plan": answer, "lineage": lineage, "url": url})));
+    }
+    Ok(format!(
+        "{} is region {region} now, at {url}\nit is the only voter: docs/operate/disaster.md tells how to add others, \
+         and how to go back\n",
+        plan.name
+    ))
+}
+
+/// The first daemon of the region that accepts, with its plan.
+fn choose(client: &Client, region: &str) -> Result<(Client, Value), ClientError> {
+    let mut refusal = None;
+    for daemon in client.all_in_region(region)? {
+        match daemon.ask(&json!({"request": "takeover", "region": region})) {
+            Ok(plan) => return Ok((daemon, plan)),
+            // The voters come first, and say only that they themselves need no takeover.
+            Err(error) => refusal = Some(error),
+        }
+    }
+    Err(refusal.unwrap_or_else(|| client.no_region(region)))
+}
+
+fn agrees(plan: &Plan) -> io::Result<bool> {
+    write!(io::stderr(), "make {} region {}? This cannot be undone. [yes/no] ", plan.name, plan.region)?;
+    let mut line = String::new();
+    io::stdin().lock().read_line(&mut line)?;
+    Ok(matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
+}
+
+/// Waits until the daemon leads a new lineage.
+fn restarted(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Lineage, ClientError> {
+    let begun = Instant::now();
+    let failed = |why: &str| {
+        ClientError::Refused(format!(
+            "{} {why}: look at its log and at `hanse status`, then type this again",
+            plan.name
+        ))
+    };
+    while begun.elapsed() < RESTART_MAX {
+        // The daemon does not respond while it restarts.
+        let now = standby.ask(&json!({"request": "lineage"})).and_then(|now| client::read::<Lineage>(&now));
+        match now {
+            Ok(now) if now.lineage == before.lineage && !now.restarting => return Err(failed("has not taken over")),
+            Ok(now) if now.lineage != before.lineage && now.leads => return Ok(now),
+            Ok(_) | Err(_) => std::thread::sleep(LOOK_EVERY),
+        }
+    }
+    Err(failed("does not serve yet"))
+}

@@ -1,0 +1,49 @@
+//! The admin request `takeover`.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::admin::overview::{Overview, milliseconds};
+use crate::admin::takeover::plan;
+use crate::peers::fence::Restart;
+
+/// A refusal stands after this long. The links to a daemon that has just died stay up for 1.5 s.
+const SETTLE_MAX: Duration = Duration::from_secs(3);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+impl Overview {
+    /// Returns the plan. With `confirm`, also has the process stop, replace its data and start again.
+    pub(super) async fn take_over(&self, region: &str, confirm: bool) -> Result<Value, String> {
+        if let Some(why) = self.removed() {
+            return Ok(self.gone(&why));
+        }
+        if self.config.peers.authority.is_none() {
+            return Err("this daemon lacks its region's authority, which signs a takeover: set authority_certificate \
+                        and authority_key in [peers], and restart it"
+                .to_owned());
+        }
+        let begun = Instant::now();
+        let plan = loop {
+            let statuses = self.federation_status().await;
+            match plan(&statuses, region, self.group.status().leader_heard.map(milliseconds)) {
+                Err(_) if begun.elapsed() < SETTLE_MAX => sleep(LOOK_EVERY).await,
+                planned => break planned?,
+            }
+        };
+        let fence = self.forwarding.fence();
+        if confirm {
+            fence.restart.send_replace(Some(Restart::TakeOver(plan.follower_ids.clone())));
+        }
+        Ok(json!(plan))
+    }
+
+    /// The lineage of this daemon's data, and whether it leads and serves that lineage.
+    pub(super) fn lineage(&self) -> Value {
+        let (fence, raft) = (self.forwarding.fence(), self.group.status());
+        let leads = *fence.is_serving.borrow() && raft.is_led && raft.leader == Some(raft.daemon);
+        let is_restarting = fence.restart.borrow().is_some();
+        json!({"lineage": raft.group, "leads": leads, "restarting": is_restarting, "url": self.config.api.url})
+    }
+}

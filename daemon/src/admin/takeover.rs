@@ -1,0 +1,159 @@
+//! Decides whether this daemon may take its region over, from the status of all daemons that respond.
+
+use std::collections::BTreeSet;
+
+use hanse_base::id::DaemonId;
+use serde::Serialize;
+
+use crate::status::{DaemonStatus, FederationStatus};
+
+/// What a takeover by this daemon would do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Plan {
+    /// This daemon.
+    pub(crate) name: String,
+    pub(crate) region: String,
+    /// It has all writes up to this revision.
+    pub(crate) revision: u64,
+    /// The time since it last heard another daemon lead; `None` if it has not since its start.
+    pub(crate) leader_heard_ms: Option<u64>,
+    /// Whether the daemons that respond include a voter of every majority, so that it has all acknowledged writes.
+    pub(crate) loses_nothing: bool,
+    /// The voters that do not respond.
+    pub(crate) lost_voters: Vec<String>,
+    /// The daemons that follow it into the new lineage.
+    pub(crate) followers: Vec<String>,
+    #[serde(skip)]
+    pub(crate) follower_ids: Vec<DaemonId>,
+    /// The other regions of which no daemon responds.
+    pub(crate) unreachable: Vec<String>,
+}
+
+/// Plans a takeover by the daemon that has collected the statuses.
+///
+/// # Errors
+/// The old region may still write, or another daemon has a longer log. The message says what to do.
+pub(crate) fn plan(statuses: &FederationStatus, region: &str, leader_heard_ms: Option<u64>) -> Result<Plan, String> {
+    let daemons = statuses.regions.iter().find(|it| it.region == region).map_or(&[][..], |it| &it.daemons);
+    let Some(own) = daemons.iter().find(|daemon| daemon.name == statuses.asked) else {
+        return Err(format!(
+            "{} is no daemon of region {region}: type this at a daemon of it that is left",
+            statuses.asked
+        ));
+    };
+    if own.voters.is_empty() {
+        return Err(format!("{} has never caught up with region {region}, and holds nothing of it", own.name));
+    }
+    let (voters, learners): (Vec<_>, Vec<_>) = daemons.iter().partition(|daemon| own.voters.contains(&daemon.daemon));
+    let (live, lost): (Vec<&DaemonStatus>, Vec<_>) = voters.into_iter().partition(|voter| voter.reachable);
+    if 2 * live.len() > own.voters.len() {
+        return Err(format!(
+            "region {region} needs no takeover: a majority of its voters responds ({}); look at `hanse status`",
+            names(&live).join(", ")
+        ));
+    }
+    none_reaches(statuses, &lost)?;
+    // A version that does not report the term of its last entry is compared by the index alone.
+    let end = |daemon: &DaemonStatus| (daemon.last_log_term.or(own.last_log_term), daemon.last_log);
+    let longest = daemons.iter().filter(|daemon| daemon.reachable && daemon.removed.is_none()).max_by_key(|it| end(it));
+    if let Some(better) = longest.filter(|daemon| end(daemon) > end(own)) {
+        return Err(format!("{0} has a longer log than {1}: type this at {0}", better.name, own.name));
+    }
+    // A learner beside a lost voter may hold writes that are to be saved from its disk.
+    let lost_sites: BTreeSet<_> = lost.iter().map(|voter| &voter.site).collect();
+    let standbys = learners.into_iter().filter(|learner| learner.reachable || !lost_sites.contains(&learner.site));
+    let followers: Vec<_> = standbys.chain(live.iter().copied()).filter(|it| it.daemon != own.daemon).collect();
+    let away = statuses.regions.iter().filter(|other| !other.reachable);
+    Ok(Plan {
+        name: own.name.clone(),
+        region: region.to_owned(),
+        revision: own.revision.unwrap_or_default(),
+        leader_heard_ms,
+        loses_nothing: 2 * live.len() >= own.voters.len(),
+        lost_voters: names(&lost),
+        followers: names(&followers),
+        follower_ids: followers.iter().map(|follower| DaemonId(follower.daemon)).collect(),
+        unreachable: away.map(|other| other.region.clone()).collect(),
+    })
+}
+
+/// Refuses while any daemon has a link to a voter that does not respond here. That voter may lead, or have a longer log.
+fn none_reaches(statuses: &FederationStatus, lost: &[&DaemonStatus]) -> Result<(), String> {
+    for witness in statuses.regions.iter().flat_map(|region| &region.daemons) {
+        let reaches = |voter: &&&DaemonStatus| {
+            witness.links.iter().any(|link| link.daemon == voter.daemon && link.state == "connected")
+        };
+        if let Some(voter) = lost.iter().find(reaches) {
+            return Err(format!(
+                "{0} still reaches {1}, so the region may still write: repair the link between {2} and {1}, or stop \
+                 {1} and type this again",
+                witness.name, voter.name, statuses.asked
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn names(daemons: &[&DaemonStatus]) -> Vec<String> {
+    daemons.iter().map(|daemon| daemon.name.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::{Plan, plan};
+
+    /// Plans at `eu-3`, where `eu-1` and `eu-2` vote unless the case says otherwise.
+    fn planned(eu: [Value; 4], us: Value) -> Result<Plan, String> {
+        let daemons: Vec<Value> = (1..)
+            .zip(eu)
+            .map(|(id, mut daemon): (u64, Value)| {
+                (daemon["daemon"], daemon["name"]) = (id.into(), format!("eu-{id}").into());
+                daemon["site"] = if id < 3 { "eu" } else { "us" }.into();
+                daemon
+            })
+            .collect();
+        let region = |name: &str, daemons: Value| json!({"region": name, "group": name, "founder": false, "reachable": true, "daemons": daemons});
+        let regions = [region("eu", daemons.into()), region("us", Value::Array(vec![us]))];
+        let statuses = json!({"federation": "f", "now_ms": 0, "asked": "eu-3", "regions": regions});
+        plan(&serde_json::from_value(statuses).unwrap(), "eu", None)
+    }
+
+    fn up(voters: &[u64], term: u64, index: u64) -> Value {
+        json!({"reachable": true, "voters": voters, "last_log_term": term, "last_log": index, "revision": 40})
+    }
+
+    fn us(state: &str) -> Value {
+        json!({"name": "us-1", "reachable": true, "links": [{"daemon": 2, "state": state}]})
+    }
+
+    #[test]
+    fn a_standby_takes_over_when_nobody_reaches_a_voter_and_the_other_follows() {
+        let plan = planned([json!({}), json!({}), up(&[1, 2], 3, 50), json!({})], us("down")).unwrap();
+        assert_eq!((plan.revision, plan.loses_nothing), (40, false));
+        assert_eq!((plan.lost_voters, plan.followers), (vec!["eu-1".into(), "eu-2".into()], vec!["eu-4".into()]));
+    }
+
+    #[test]
+    fn half_of_the_voters_lose_nothing() {
+        let half = || up(&[1, 2, 3, 4], 3, 50);
+        let plan = planned([json!({}), json!({}), half(), half()], us("down")).unwrap();
+        assert_eq!((plan.loses_nothing, plan.followers), (true, vec!["eu-4".into()]));
+    }
+
+    #[test]
+    fn a_takeover_is_refused_while_the_old_side_may_write_or_a_better_log_responds() {
+        let own = || up(&[1, 2], 3, 50);
+        for (eu, link, why) in [
+            ([own(), own(), own(), json!({})], "down", "needs no takeover"),
+            ([json!({}), json!({}), own(), json!({})], "connected", "us-1 still reaches eu-2"),
+            ([json!({}), json!({}), own(), up(&[1, 2], 3, 51)], "down", "type this at eu-4"),
+            ([json!({}), json!({}), own(), up(&[1, 2], 4, 49)], "down", "type this at eu-4"),
+            ([json!({}), json!({}), up(&[], 0, 0), json!({})], "down", "never caught up"),
+        ] {
+            let refusal = planned(eu, us(link)).unwrap_err();
+            assert!(refusal.contains(why), "{refusal}");
+        }
+    }
+}
