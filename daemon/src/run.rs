@@ -64,7 +64,7 @@ use crate::replica::home::{GroupHome, StoreMachine};
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position::{self, PositionError};
 use crate::replica::notice::{Notice, Trust};
-use crate::replica::succession::is_following;
+use crate::replica::succession::{is_following, own_notice};
 
 /// The reason why a daemon did not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -134,12 +134,13 @@ pub(crate) enum RunError {
 /// # Errors
 /// A [`RunError`] if the start fails, the group fails, or the shutdown times out or is interrupted.
 pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), RunError> {
-    let notice = Notice::read(&config.data)?;
+    let notice = own_notice(&config)?;
     let config = Arc::new(match &notice {
         Some(notice) => notice.apply_url(config),
         None => config,
     });
     let mut stops = Signals::new(stop_with_stdin)?;
+    let alive = restart::KeepAlive::after_restart();
     let _lock = ProcessLock::take(&config.pid_file)?;
     privacy::repair(&config);
     divergence::check(&config.data)?;
@@ -153,15 +154,19 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
         }
     };
     let watchdog = Watchdog::start(std::mem::take(&mut daemon.watched))?;
+    drop(alive);
     let mut telling = JoinSet::new();
     telling.spawn_boxed(ready());
     let (mut failure, mut restart) = (daemon.group.failure(), daemon.restart.clone());
     let ended = tokio::select! {
         reason = stops.next() => Ok(reason),
         Some(reason) = async { restart.wait_for(Option::is_some).await.ok()?.clone() } => {
+            let _alive = restart::KeepAlive::start();
             drop(watchdog);
             timeout(STOP_MAX, daemon.stop()).await.map_err(|_elapsed| RunError::Late)?;
-            return Err(restart::restart(&config, reason).await.into());
+            restart::replace_data(&config, reason).await?;
+            // A request to stop would not outlive the new start.
+            return if timeout(Duration::from_millis(1), stops.next()).await.is_ok() { Ok(()) } else { Err(restart::execute().into()) };
         }
         failed = failure.wait_for(Option::is_some) => match failed.as_deref() {
             Ok(Some(failure)) => {

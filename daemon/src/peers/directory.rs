@@ -63,12 +63,14 @@ impl Directory {
     /// Applies the notices that the state does not reflect yet. A follower without a roster learns its leader from one.
     pub(crate) fn with_notices(mut self, config: &Config, membership: &Membership, notices: &Notices) -> Self {
         for (region, notice) in notices.iter().filter(|(region, _)| self.regions.contains(region)) {
-            let is_own = *region == config.region;
-            if is_own && self.roster.is_some() || !is_own && !is_ahead(notice, membership) {
+            let known =
+                if *region == config.region { membership.roster() } else { membership.neighbours().get(region) };
+            let successor = notice.statement.member.daemon;
+            if notice.is_ahead_of(membership) {
+                self.members.retain(|member| member.region != *region);
+            } else if known.is_some_and(|roster| roster.version > 0) {
                 continue;
             }
-            let successor = notice.statement.member.daemon;
-            self.members.retain(|member| member.region != *region || is_own && member.daemon != successor);
             if self.members.iter().all(|member| member.daemon != successor) {
                 self.members.extend(members_of(region, &notice.roster()));
             }
@@ -171,22 +173,13 @@ impl Directories {
 
     /// Whether a daemon of another region belongs to a lineage that a notice has replaced.
     pub(crate) fn is_fenced(&self, region: &RegionName, daemon: DaemonId, membership: &Membership) -> bool {
-        self.notices.borrow().get(region).is_some_and(|notice| match membership.neighbours().get(region) {
-            Some(roster) if !is_ahead(notice, membership) => roster.member(daemon).is_none(),
-            _ => notice.statement.member.daemon != daemon,
-        })
+        self.notices.borrow().get(region).is_some_and(|notice| notice.fences(daemon, membership))
     }
 
     /// Subscribes to changes of the directory.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
-}
-
-/// Whether the state has only rosters from before the notice's lineage.
-fn is_ahead(notice: &Notice, membership: &Membership) -> bool {
-    let known = membership.neighbours().get(&notice.statement.region);
-    known.is_none_or(|roster| roster.version < notice.statement.roster_version)
 }
 
 /// Keeps each daemon in one region only, even if several rosters list it: the local region wins, then the first by

@@ -89,7 +89,13 @@ impl Fence {
         let region = notice.statement.region.clone();
         let state = self.home.read_local();
         let is_known = state.membership().neighbours().contains_key(&region) || self.config.regions().contains(&region);
-        if !is_known || state.membership().removed_regions().contains(&region) || !self.take(notice.clone()) {
+        let directory = self.directories.now();
+        let claims_other = directory.member(notice.statement.member.daemon).is_some_and(|known| known.region != region);
+        if !is_known
+            || claims_other
+            || state.membership().removed_regions().contains(&region)
+            || !self.take(notice.clone())
+        {
             return;
         }
         if region == self.config.region && matches!(self.trust, Trust::Roots(_)) {
@@ -111,12 +117,27 @@ impl Fence {
         } else if notice.replaces(&self.lineage()) {
             self.group.retire(successor.clone());
             if notice.statement.followers.contains(&self.config.daemon) {
-                self.restart.send_replace(Some(Restart::Follow(Box::new(notice))));
+                tracing::warn!(
+                    by = notice.statement.member.name,
+                    "the region was taken over: this daemon follows when it reaches that one"
+                );
             } else {
                 tracing::error!("{}", lineage::replaced(&self.config, &successor));
             }
         }
         true
+    }
+
+    /// Asks the process to follow, if this daemon is invited to and `peer` began the new lineage. Until that daemon has
+    /// responded, the data here may be the last that the region has.
+    pub(crate) fn follow(&self, peer: DaemonId) {
+        if let Some(notice) = self.own_notice()
+            && notice.replaces(&self.lineage())
+            && notice.statement.member.daemon == peer
+            && notice.statement.followers.contains(&self.config.daemon)
+        {
+            self.restart.send_replace(Some(Restart::Follow(Box::new(notice))));
+        }
     }
 
     /// Responds to another daemon's exchange. `by` is that daemon, if a link has authenticated it.
@@ -134,7 +155,7 @@ impl Fence {
             retry = self.admit(member).await.err();
         }
         let own = self.directories.notices().borrow().get(&region).map(|own| own.signed.clone());
-        Exchanged { notice: own.filter(|own| Some(own) != notice.as_ref()), retry }
+        Exchanged { notice: own.filter(|own| Some(own) != notice.as_ref()), retry, error: None }
     }
 
     /// Adds a follower to the roster as a learner, if this daemon began the lineage.
@@ -163,7 +184,8 @@ impl Fence {
             return Ok(());
         }
         let roster = MembershipChange::SetNeighbour { region: region.clone(), roster: notice.roster() };
-        let operations = vec![Operation::Membership(roster), record::put(&key, &notice.signed)];
+        let roster = notice.is_ahead_of(state.membership()).then_some(Operation::Membership(roster));
+        let operations = roster.into_iter().chain([record::put(&key, &notice.signed)]).collect();
         self.submit(vec![record::unchanged(&state, &key)], operations).await
     }
 
@@ -204,10 +226,8 @@ impl Fence {
 /// # Errors
 /// The state has a notice that fences the daemon.
 pub(crate) fn unfenced(state: &State, region: &RegionName, daemon: DaemonId) -> Result<Precondition, String> {
-    let key = Notice::key(region);
-    let is_member = state.membership().neighbours().get(region).is_some_and(|roster| roster.member(daemon).is_some());
-    if state.get(&key).is_some() && !is_member {
+    if Notice::stored(state, region).is_some_and(|notice| notice.fences(daemon, state.membership())) {
         return Err("its region has a new lineage".to_owned());
     }
-    Ok(record::unchanged(state, &key))
+    Ok(record::unchanged(state, &Notice::key(region)))
 }

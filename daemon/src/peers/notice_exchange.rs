@@ -31,8 +31,7 @@ const EXCHANGE_MAX: Duration = Duration::from_secs(3);
 /// The interval of the check for new links, while the daemon holds its requests and afterwards.
 const HOLDING_PAUSE: Duration = Duration::from_millis(50);
 const SERVING_PAUSE: Duration = Duration::from_millis(300);
-/// The pause before an exchange is repeated grows by this much with each failure, up to [`RETRY_PAUSE_MAX`]. A daemon of
-/// an older version never understands it.
+/// The pause before an exchange is repeated grows by this much with each failure, up to [`RETRY_PAUSE_MAX`].
 const RETRY_STEP: Duration = Duration::from_millis(200);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 
@@ -106,11 +105,12 @@ impl NoticeExchange {
         let (mut notices, mut members) = (directories.notices(), directories.changes());
         loop {
             self.round(false).await;
-            let has_peers = !self.links.links().is_empty();
+            // An old daemon can connect as a guest, which no directory lists.
+            let polls = !self.sent.is_empty() || !self.links.links().is_empty();
             tokio::select! {
                 _ = notices.changed() => {}
                 _ = members.changed() => {}
-                () = sleep(SERVING_PAUSE), if has_peers => {}
+                () = sleep(SERVING_PAUSE), if polls => {}
             }
         }
     }
@@ -161,11 +161,8 @@ impl NoticeExchange {
                 notice.filter(|_| region == own && link.peer.region == *own).and_then(|it| self.follower(it));
             let request =
                 Exchange::Notice { region: region.clone(), notice: notice.map(|it| it.signed.clone()), follower };
-            let request = serde_json::json!(request).to_string().into();
-            let response = self.links.call(link.peer.daemon, StreamKind::Status, request, EXCHANGE_MAX).await;
-            let Some(Exchanged { notice, retry }) = response.ok().and_then(|it| serde_json::from_slice(&it).ok())
-            else {
-                return false;
+            let Some(Exchanged { notice, retry, error: None }) = self.call(link, &request).await else {
+                return self.is_too_old(link).await;
             };
             if let Some(notice) = notice {
                 self.fence.hear(notice).await;
@@ -174,7 +171,26 @@ impl NoticeExchange {
                 return false;
             }
         }
+        self.fence.follow(link.peer.daemon);
         true
+    }
+
+    async fn call(&self, link: &LinkStatus, request: &Exchange) -> Option<Exchanged> {
+        let request = serde_json::json!(request).to_string().into();
+        serde_json::from_slice(
+            &self.links.call(link.peer.daemon, StreamKind::Status, request, EXCHANGE_MAX).await.ok()?,
+        )
+        .ok()
+    }
+
+    /// An older version drops a request as long as a notice, and rejects a short one.
+    async fn is_too_old(&self, link: &LinkStatus) -> bool {
+        let probe = Exchange::Notice { region: self.fence.config.region.clone(), notice: None, follower: None };
+        let is_too_old = self.call(link, &probe).await.is_some_and(|response| response.error.is_some());
+        if is_too_old && !self.sent.is_empty() {
+            tracing::warn!(peer = %link.peer.daemon, region = %link.peer.region, "a daemon is too old to fence a replaced lineage: upgrade it");
+        }
+        is_too_old
     }
 
     /// Exchanges with a peer that refuses this daemon's links: it may have fenced this daemon, or not know it yet. Asks

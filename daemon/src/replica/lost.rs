@@ -144,7 +144,7 @@ async fn read(old: &Config, lineage: &GroupId, after: Revision) -> Result<(Arc<S
         let machine = Machine::new(group_of(&old.region));
         let hub = Arc::clone(machine.hub());
         let (machine, trail) = TrailedMachine::new(machine, after);
-        salvage(&group, Arc::new(UntouchedDisk(disk.clone())), machine).await?;
+        salvage(&group, Arc::new(UntouchedDisk(disk.clone())), machine, || ()).await?;
         let trail = std::mem::take(&mut *trail.lock().unwrap_or_else(PoisonError::into_inner));
         Ok((hub.view(), trail))
     };

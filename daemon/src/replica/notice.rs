@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 use hanse_base::id::{DaemonId, GroupId, RegionName, Revision};
 use hanse_store::key::{Key, Scope};
 use hanse_store::record;
-use hanse_store::roster::{Member, Roster};
+use hanse_store::roster::{Member, Membership, Roster};
 use hanse_store::state::State;
 use hanse_sync::join::{self, Target};
 use serde::{Deserialize, Serialize};
@@ -102,10 +102,13 @@ pub(crate) struct Exchanged {
     /// The reason why the sender should repeat the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) retry: Option<String>,
+    /// The response of a version that does not know the request.
+    #[serde(default, skip_serializing)]
+    pub(crate) error: Option<String>,
 }
 
 impl Notice {
-    /// Signs a statement. Without an authority only the simulation accepts the notice.
+    /// Signs a statement. Without an authority the notice has no seal, and only the simulation accepts it.
     ///
     /// # Errors
     /// The authority cannot sign.
@@ -134,6 +137,27 @@ impl Notice {
     /// Whether this notice's lineage replaces that one.
     pub(crate) fn replaces(&self, other: &GroupId) -> bool {
         lineage::is_later(&self.statement.region, &self.statement.lineage, other)
+    }
+
+    /// Whether a group's own roster of the region is from before this lineage. Introduced contacts have no age: the
+    /// notice's member may have left long ago, and an old daemon among them retires when it is shown the notice.
+    pub(crate) fn is_ahead_of(&self, membership: &Membership) -> bool {
+        let known = membership.neighbours().get(&self.statement.region);
+        known.is_some_and(|roster| (1..self.statement.roster_version).contains(&roster.version))
+    }
+
+    /// Whether a daemon of the region belongs to a lineage that this one has replaced, as far as a group can tell.
+    pub(crate) fn fences(&self, daemon: DaemonId, membership: &Membership) -> bool {
+        if self.is_ahead_of(membership) {
+            return daemon != self.statement.member.daemon;
+        }
+        let known = membership.neighbours().get(&self.statement.region);
+        known.is_some_and(|roster| roster.version > 0 && roster.member(daemon).is_none())
+    }
+
+    /// Whether an authority has signed it.
+    pub(crate) fn has_seal(&self) -> bool {
+        !self.signed.seal.is_empty()
     }
 
     /// The first roster of the new lineage.

@@ -1,17 +1,19 @@
 //! `hansed recover`: restarts a region that has permanently lost the majority of its voters, from the disk of one
 //! stopped daemon. It differs from a restore only in the source of the state.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
 use hanse_base::clock::Clock;
-use hanse_base::id::{DaemonId, GroupId, LogIndex, Revision, Term};
+use hanse_base::id::{DaemonId, GroupId, LogIndex, RegionName, Revision, Term};
 use hanse_base::random::Random;
 use hanse_raft::config::GroupConfig;
 use hanse_raft::restore::{Remains, salvage};
 use hanse_store::machine::Machine;
+use hanse_store::roster::Roster;
 use hanse_store::state::State;
 use hanse_usage::quoted;
 
@@ -22,7 +24,7 @@ use crate::replica::first_start::holds_log;
 use crate::replica::home::StoreMachine;
 use crate::replica::lineage;
 use crate::replica::log_position;
-use crate::replica::notice::knock;
+use crate::replica::notice::{Notice, knock};
 use crate::replica::restore::{End, RestoreError, StagedData, disk, none_runs, stage, what_next};
 use crate::replica::succession::Succession;
 
@@ -73,14 +75,25 @@ pub(crate) async fn recover(
         return ask(config).map_err(output());
     }
     none_runs(config, &data.state).await?;
-    let neighbours = data.state.membership().neighbours().values();
-    let others: Vec<_> = neighbours.flat_map(|roster| &roster.members).map(|member| member.peers).collect();
+    let neighbours = data.state.membership().neighbours().clone();
     let (anew, aside) = data.replace(config, Revision(args.above), Vec::new(), clock, random).await?;
-    // The old side may still run. Until the other regions hear of its end, they send it writes that are lost.
-    if let Some(notice) = &anew.notice {
-        join_all(others.into_iter().map(|address| knock(config, address, Some(notice)))).await;
+    let untold = announce(config, &neighbours, anew.notice.as_ref().filter(|notice| notice.has_seal())).await;
+    if !untold.is_empty() {
+        let line = "these regions learn of the recovery later, and may use the old daemons until then";
+        writeln!(io::stdout(), "{line}: {}", untold.join(", ")).map_err(output())?;
     }
     tell_done(config, &anew, &aside).map_err(output())
+}
+
+/// Sends the notice to all daemons of the other regions: the old side may still run, and their writes to it are lost.
+/// Returns the regions of which no daemon has responded.
+async fn announce(config: &Config, regions: &BTreeMap<RegionName, Roster>, notice: Option<&Notice>) -> Vec<String> {
+    let tell = async |(region, roster): (&RegionName, &Roster)| {
+        let members = roster.members.iter().filter(|_| notice.is_some());
+        let responses = join_all(members.map(|member| knock(config, member.peers, notice))).await;
+        responses.iter().all(Result::is_err).then(|| region.to_string())
+    };
+    join_all(regions.iter().map(tell)).await.into_iter().flatten().collect()
 }
 
 /// Makes this daemon, which has just stopped, its region's only member. Returns the place of its old data.
@@ -118,7 +131,7 @@ impl SurvivingData {
         random: &dyn Random,
     ) -> Result<(StagedData, PathBuf), RestoreError> {
         let end = End { term: self.remains.term, index: self.last.1, above };
-        let succession = Succession { lineage: Some(self.lineage), kept: self.committed, followers };
+        let succession = Succession { lineage: Some(self.lineage), kept: self.committed, followers, was_member: true };
         let anew = stage(config, self.state, end, succession, clock, random).await?;
         log_position::forget(&config.data).map_err(disk(&config.data))?;
         let aside = anew.take_place(&config.data).map_err(disk(&config.data))?;

@@ -182,7 +182,7 @@ pub(crate) struct StagedData {
     pub(crate) lineage: GroupId,
     /// Its first revision.
     pub(crate) revision: Revision,
-    /// Its notice; `None` without the region's authority.
+    /// Its notice, if this daemon begins the lineage.
     pub(crate) notice: Option<Notice>,
 }
 
@@ -205,7 +205,7 @@ impl StagedData {
         };
         let before = format!("before-{}", self.lineage);
         let aside = place.join(&before);
-        fs::create_dir(&aside)?;
+        fs::create_dir_all(&aside)?;
         let leaving = parts(place).into_iter().zip(parts(&aside));
         let coming = parts(&self.staged).into_iter().zip(parts(place)).rev();
         for (from, to) in leaving.chain(coming).filter(|(from, _)| from.exists()) {
@@ -281,8 +281,8 @@ pub(super) async fn stage(
         .await
         .inspect_err(|_| drop(clear(&staged)))?;
     lineage::write(&staged, &lineage)?;
-    notice.as_ref().map(|notice| notice.write(&staged)).transpose()?;
-    Ok(StagedData { staged, lineage, revision, notice })
+    notice.write(&staged)?;
+    Ok(StagedData { staged, lineage, revision, notice: Some(notice) })
 }
 
 /// Fails while another daemon that the state's roster lists responds: any write that it acknowledged from now on would

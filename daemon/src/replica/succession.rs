@@ -4,10 +4,10 @@ use std::fs;
 use std::path::PathBuf;
 
 use hanse_base::id::{DaemonId, GroupId, Revision};
-use hanse_store::roster::Member;
+use hanse_store::roster::{MEMBERS_MAX, Member};
 use hanse_store::state::State;
 
-use crate::config::{Config, group_of};
+use crate::config::{AuthorityFiles, Config, group_of};
 use crate::keys::authority::RegionAuthority;
 use crate::keys::pki::PkiError;
 use crate::replica::notice::{ANCESTORS_MAX, Notice, Statement};
@@ -22,6 +22,8 @@ pub(crate) struct Succession {
     pub(crate) kept: Revision,
     /// The daemons that may join the new lineage without a token.
     pub(crate) followers: Vec<DaemonId>,
+    /// Whether the configuration is that of a former member. It may then give the region the URL of a lost daemon.
+    pub(crate) was_member: bool,
 }
 
 impl Succession {
@@ -31,7 +33,7 @@ impl Succession {
             None => Some(group_of(&config.region)),
             Some(_) => Notice::stored(state, &config.region).map(|notice| notice.statement.lineage),
         };
-        Self { lineage, kept: state.revision(), followers: Vec::new() }
+        Self { lineage, kept: state.revision(), followers: Vec::new(), was_member: false }
     }
 
     /// Describes the lineage that continues `old` with `member` alone. `known` are the region's earlier notices.
@@ -48,40 +50,71 @@ impl Succession {
         let previous = known.find(|statement| Some(&statement.lineage) == self.lineage.as_ref());
         let inherited = previous.into_iter().flat_map(|previous| previous.ancestors.iter().cloned());
         let ancestors = self.lineage.clone().map(|from| (from, self.kept)).into_iter().chain(inherited);
-        let (mut url, mut former_urls) =
-            previous.map(|previous| (previous.url.clone(), previous.former_urls.clone())).unwrap_or_default();
+        let (mut url, mut former_urls) = previous
+            .filter(|_| self.was_member)
+            .map(|previous| (previous.url.clone(), previous.former_urls.clone()))
+            .unwrap_or_default();
         // An address that is no daemon's own belongs to a balancer, which the operator can point anywhere.
         let members = old.membership().roster().into_iter().flat_map(|roster| &roster.members);
-        let mut lost = members.filter(|other| other.api != member.api).map(|other| &other.api);
+        let mut lost = members.filter(|other| self.was_member && other.api != member.api).map(|other| &other.api);
         if let Some(former) = lost.find(|api| old.region().is_some_and(|region| region.url == **api)) {
             former_urls.truncate(ANCESTORS_MAX);
             former_urls.push(former.clone());
             url = Some(member.api.clone());
         }
+        // A follower that has been down since the takeover before is in no roster.
+        let roster = old.membership().roster().cloned().unwrap_or_default();
+        let is_pending = |daemon: &&DaemonId| {
+            roster.member(**daemon).is_none() && roster.removed.iter().all(|gone| gone.daemon != **daemon)
+        };
+        let pending = previous.into_iter().flat_map(|previous| &previous.followers).filter(is_pending).copied();
+        let followers =
+            self.followers.iter().copied().chain(pending.filter(|daemon| self.was_member && *daemon != member.daemon));
+        let followers = followers.take(MEMBERS_MAX).collect();
         Statement {
             region: config.region.clone(),
             lineage,
             member,
             roster_version,
             ancestors: ancestors.take(ANCESTORS_MAX).collect(),
-            followers: self.followers,
+            followers,
             url,
             former_urls,
         }
     }
 }
 
-/// Signs a statement with the region's authority; `None` if this daemon does not have it.
+/// Signs a statement with the region's authority. If that cannot be read now, the notice has no seal: a service manager
+/// may provide the key only to the running daemon, which then signs at its start.
 ///
 /// # Errors
-/// The authority cannot be read.
-pub(crate) fn sign(config: &Config, statement: Statement) -> Result<Option<Notice>, PkiError> {
-    let Some(files) = &config.peers.authority else {
-        tracing::warn!("without the region's authority no notice fences its old daemons: never start them again");
-        return Ok(None);
+/// The authority cannot sign.
+pub(crate) fn sign(config: &Config, statement: Statement) -> Result<Notice, PkiError> {
+    let load = |files: &AuthorityFiles| {
+        RegionAuthority::load(&files.certificate, &files.key, &config.federation, &config.region).ok()
     };
-    let authority = RegionAuthority::load(&files.certificate, &files.key, &config.federation, &config.region)?;
-    Notice::sign(statement, Some(&authority)).map(Some)
+    Notice::sign(statement, config.peers.authority.as_ref().and_then(load).as_ref())
+}
+
+/// Reads the notice of the data directory at a start, and signs it if it has no seal yet.
+///
+/// # Errors
+/// The file cannot be read or written.
+pub(crate) fn own_notice(config: &Config) -> Result<Option<Notice>, PkiError> {
+    match Notice::read(&config.data)? {
+        Some(unsealed) if !unsealed.has_seal() => {
+            let notice = sign(config, unsealed.statement)?;
+            if notice.has_seal() {
+                notice.write(&config.data)?;
+            } else {
+                tracing::warn!(
+                    "without the region's authority no notice fences its old daemons: never start them again"
+                );
+            }
+            Ok(Some(notice))
+        }
+        notice => Ok(notice),
+    }
 }
 
 /// Moves a stopped standby's data aside, and leaves it an empty directory of the notice's lineage. Returns the place of

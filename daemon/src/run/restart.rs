@@ -7,6 +7,8 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::mpsc;
+use std::time::Duration;
 
 use hanse_base::clock::SystemClock;
 use hanse_base::random::SystemRandom;
@@ -16,10 +18,40 @@ use crate::peers::fence::Restart;
 use crate::process::notify::{Progress, notify};
 use crate::replica::{recover, succession};
 
-/// Returns only if the daemon cannot go on. After a failed takeover it starts again with its old data.
-pub(super) async fn restart(config: &Config, reason: Restart) -> io::Error {
+/// Tells the new program that its service manager counts it as running already.
+const RESTARTED: &str = "HANSE_RESTARTED";
+const ALIVE_EVERY: Duration = Duration::from_secs(1);
+
+/// Feeds the service manager's watchdog until it is dropped. Replaying a log can take longer than that watchdog waits.
+pub(super) struct KeepAlive {
+    _running: mpsc::SyncSender<()>,
+}
+
+impl KeepAlive {
+    pub(super) fn start() -> Option<Self> {
+        let (running, dropped) = mpsc::sync_channel(1);
+        let feed = move || loop {
+            notify(Progress::Alive);
+            if dropped.recv_timeout(ALIVE_EVERY) != Err(mpsc::RecvTimeoutError::Timeout) {
+                return;
+            }
+        };
+        std::thread::Builder::new().name("keep-alive".to_owned()).spawn(feed).ok()?;
+        Some(Self { _running: running })
+    }
+
+    /// For the start that follows [`execute`].
+    pub(super) fn after_restart() -> Option<Self> {
+        std::env::var_os(RESTARTED).and_then(|_| Self::start())
+    }
+}
+
+/// After a failed takeover the daemon keeps its old data.
+///
+/// # Errors
+/// A follower cannot move its data aside. Another start would only try the same again.
+pub(super) async fn replace_data(config: &Config, reason: Restart) -> io::Result<()> {
     notify(Progress::Status("begins a new lineage of its region"));
-    notify(Progress::Alive);
     match reason {
         Restart::TakeOver(followers) => {
             match recover::take_over(config, followers, &SystemClock::default(), &SystemRandom).await {
@@ -35,14 +67,17 @@ pub(super) async fn restart(config: &Config, reason: Restart) -> io::Error {
                 old_data = %aside.display(),
                 "another daemon has taken the region over, and this one follows it"
             ),
-            // Another start would only try the same again.
-            Err(error) => return io::Error::other(error),
+            Err(error) => return Err(io::Error::other(error)),
         },
     }
-    notify(Progress::Alive);
+    Ok(())
+}
+
+/// Executes this program again. Returns only if that fails.
+pub(super) fn execute() -> io::Error {
     // After an upgrade of the package the program's path leads to another file, or to none.
     let program = std::env::current_exe().ok().filter(|path| path.exists());
     let mut arguments = std::env::args_os();
     let mut command = Command::new(program.unwrap_or_else(|| PathBuf::from("/proc/self/exe")));
-    command.arg0(arguments.next().unwrap_or_default()).args(arguments).exec()
+    command.arg0(arguments.next().unwrap_or_default()).args(arguments).env(RESTARTED, "1").exec()
 }
