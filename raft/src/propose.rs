@@ -119,6 +119,8 @@ async fn send(replica: &Replica, commands: Commands) -> Result<(LogIndex, Vec<By
         }
         let attempt = match replica.route() {
             Route::Here => replica.write(commands.clone()).await,
+            // The leader may not know yet that the group has been replaced.
+            Route::There(_) if replica.is_retired() => Attempt::Again,
             Route::There(leader) => forward(replica, leader, &commands).await,
             Route::Nowhere => Attempt::Again,
         };
