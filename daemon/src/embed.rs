@@ -10,9 +10,10 @@ use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_server::api::Api;
-use hanse_base::id::{DaemonId, RegionName};
+use hanse_base::id::{DaemonId, GroupId, RegionName, Revision};
 use hanse_raft::group::{Environment, Group};
 use hanse_store::home::Home;
+use hanse_store::state::State;
 use hanse_store::watch_hub::WatchHub;
 use hanse_sync::mesh::Incoming;
 use hanse_sync::transport::Transport;
@@ -25,15 +26,31 @@ use crate::keys::serving::ServingState;
 use crate::node::{self, Node, Stops, Tasks};
 use crate::process::disk_space::Space;
 use crate::replica::home::GroupHome;
-use crate::replica::notice::Trust;
+use crate::replica::notice::{Notice, Trust};
+use crate::replica::succession::Succession;
+use crate::replica::{lineage, restore};
 
-/// The id and region of one daemon of a federation.
+/// The id, region and first role of one daemon of a federation.
 #[derive(Debug, Clone)]
 pub struct DaemonAddress {
     /// The daemon.
     pub daemon: DaemonId,
     /// Its region.
     pub region: RegionName,
+    /// Whether it begins without a vote.
+    pub is_learner: bool,
+}
+
+/// The notice of a new lineage, without a seal. Only embedded daemons accept it.
+#[derive(Debug, Clone)]
+pub struct UnsealedNotice(Notice);
+
+impl UnsealedNotice {
+    /// The new lineage.
+    #[must_use]
+    pub fn lineage(&self) -> &GroupId {
+        &self.0.statement.lineage
+    }
 }
 
 /// The dependencies of an embedded daemon.
@@ -42,6 +59,10 @@ pub struct Dependencies {
     pub daemon: DaemonId,
     /// All daemons of the federation. The first region is the founder.
     pub places: Vec<DaemonAddress>,
+    /// Its site.
+    pub site: String,
+    /// The notice in its data directory.
+    pub notice: Option<UnsealedNotice>,
     /// The newest format that its program reads.
     pub reads_format: u8,
     /// The limits of workspaces and copies.
@@ -64,7 +85,7 @@ pub struct Dependencies {
 pub struct Embedded {
     /// The API, called in-process.
     pub api: Arc<Api>,
-    /// The local group.
+    /// The local group, as the API uses it.
     pub home: Arc<dyn Home>,
     /// Its tasks.
     pub work: JoinSet<()>,
@@ -80,17 +101,18 @@ pub struct WiringError(String);
 /// # Errors
 /// A [`WiringError`] if the listed daemons do not form a valid federation or the tokens cannot be parsed.
 pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
-    let config = Config::parse(&text(&dependencies)?, "/simulation/hansed.toml".as_ref()).map_err(wiring)?;
-    let config =
-        Arc::new(Config { reads_format: dependencies.reads_format, workspaces: dependencies.workspaces, ..config });
-    let Dependencies { tokens, environment, group, hub, links, incoming, .. } = dependencies;
+    let config = config(dependencies.daemon, &dependencies.places)?;
+    let Dependencies {
+        site, notice, reads_format, workspaces, tokens, environment, group, hub, links, incoming, ..
+    } = dependencies;
+    let config = Arc::new(Config { site, reads_format, workspaces, ..config });
     let home: Arc<dyn Home> = Arc::new(GroupHome::new(group_of(&config.region), group.clone(), hub));
     let node = Node::new(node::Dependencies {
         config,
         clock: environment.clock,
         random: environment.random,
         group,
-        home: Arc::clone(&home),
+        home,
         links,
         authenticator: Authenticator::new(TokenTable::parse(&tokens).map_err(wiring)?, None),
         root_ca: None,
@@ -99,7 +121,7 @@ pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
         credentials: Arc::default(),
         space: Space::default(),
         trust: Trust::Simulated,
-        notice: None,
+        notice: notice.map(|notice| notice.0),
     });
     // There is no graceful shutdown here: a simulated process ends when its runtime does.
     let (stop, stopped) = watch::channel(false);
@@ -108,19 +130,49 @@ pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
         let _stop = stop;
         while peers.join_next().await.is_some() {}
     });
-    Ok(Embedded { api: node.api, home, work })
+    Ok(Embedded { api: node.api, home: node.home, work })
+}
+
+/// Turns the state on a stopped daemon's disk into the first state of a new lineage, as a takeover does. The state has
+/// all writes of the lineage `old` up to the revision `kept`.
+///
+/// # Errors
+/// A [`WiringError`] if the listed daemons do not form a valid federation.
+pub fn take_over(
+    daemon: DaemonId,
+    places: &[DaemonAddress],
+    state: &mut State,
+    (old, kept): (GroupId, Revision),
+    now_ms: u64,
+    random: u64,
+) -> Result<UnsealedNotice, WiringError> {
+    let config = config(daemon, places)?;
+    let (before, member) = (state.clone(), restore::member(&config));
+    let known: Vec<Notice> = Notice::stored(&before, &config.region).into_iter().collect();
+    let lineage = lineage::begin(&config.region, &old, now_ms, random);
+    state.revive(now_ms, Revision(0), member.clone());
+    let version = state.membership().roster().map_or(0, |roster| roster.version);
+    let succession = Succession { lineage: Some(old), kept, followers: Vec::new() };
+    let statement = succession.statement(&config, &before, &known, lineage, member, version);
+    Notice::sign(statement, None).map(UnsealedNotice).map_err(wiring)
+}
+
+/// Whether a group has committed a notice of the region.
+#[must_use]
+pub fn has_notice(state: &State, region: &RegionName) -> bool {
+    state.get(&Notice::key(region)).is_some()
 }
 
 fn wiring(error: impl std::fmt::Display) -> WiringError {
     WiringError(error.to_string())
 }
 
-/// The configuration file of the daemon. Paths in it are never opened.
-fn text(dependencies: &Dependencies) -> Result<String, WiringError> {
-    let own = dependencies.places.iter().find(|place| place.daemon == dependencies.daemon);
+/// The configuration of the daemon. Paths in it are never opened.
+fn config(daemon: DaemonId, places: &[DaemonAddress]) -> Result<Config, WiringError> {
+    let own = places.iter().find(|place| place.daemon == daemon);
     let own = own.ok_or_else(|| wiring("the daemon is not among the places"))?;
-    let founder = dependencies.places.first().map_or(&own.region, |place| &place.region);
-    let regions: BTreeSet<&RegionName> = dependencies.places.iter().map(|place| &place.region).collect();
+    let founder = places.first().map_or(&own.region, |place| &place.region);
+    let regions: BTreeSet<&RegionName> = places.iter().map(|place| &place.region).collect();
     let number = |region: &RegionName| regions.iter().position(|other| *other == region).unwrap_or(0);
     let mut text = format!(
         "federation = \"sim\"\nregion = \"{}\"\ndaemon = {}\nfounder = \"{founder}\"\n\
@@ -128,12 +180,12 @@ fn text(dependencies: &Dependencies) -> Result<String, WiringError> {
          client_ca = \"a\"\ntokens = \"t\"\n[peers]\nlisten = \"127.0.0.1:7443\"\ncertificate = \"c\"\nkey = \"k\"\nca = \"a\"\n",
         own.region, own.daemon, own.region,
     );
-    for DaemonAddress { daemon, region } in &dependencies.places {
+    for DaemonAddress { daemon, region, is_learner } in places {
         let address = format!("10.0.{}.{}", number(region), daemon);
         text += &format!(
             "[[member]]\ndaemon = {daemon}\nregion = \"{region}\"\nname = \"{region}-{daemon}\"\n\
-             peers = \"{address}:7443\"\napi = \"{address}:6443\"\n"
+             peers = \"{address}:7443\"\napi = \"{address}:6443\"\nlearner = {is_learner}\n"
         );
     }
-    Ok(text)
+    Config::parse(&text, "/simulation/hansed.toml".as_ref()).map_err(wiring)
 }

@@ -3,10 +3,10 @@
 
 /// Declares the enum and its list from one set of names.
 macro_rules! mutants {
-    ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// A deliberate bug. Each variant's comment names the crate that holds it.
+    ($($name:ident: $doc:literal,)*) => {
+        /// A deliberate bug. Each variant's description names the crate that holds it.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Mutant { $($(#[$doc])* $name,)* }
+        pub enum Mutant { $(#[doc = $doc] $name,)* }
 
         impl Mutant {
             /// All mutants.
@@ -16,58 +16,38 @@ macro_rules! mutants {
 }
 
 mutants! {
-    /// `raft`: entries count as durable before they are synced.
-    AckBeforeSync,
-    /// `raft`: a vote is sent before it is synced.
-    VoteNotSynced,
-    /// `raft`: the last entry of the log is dropped at start-up.
-    LogCutAtStart,
-    /// `raft`: the name of a new snapshot is not synced before the log is dropped.
-    SnapshotNotSynced,
-    /// `raft`: the leader serves reads without confirming that it still leads.
-    ReadWithoutQuorum,
-    /// `raft`: a batch whose outcome is unknown is sent again.
-    ForwardTwice,
-    /// `store`: the revision that a precondition names is not compared.
-    PreconditionSkipped,
-    /// `store`: the precondition that an object is absent is not checked.
-    AbsenceSkipped,
-    /// `store`: a deletion does nothing.
-    DeletionForgotten,
-    /// `store`: a watcher occasionally misses an event.
-    WatchSkips,
-    /// `store`: a restored state lacks an object.
-    RestoreForgets,
-    /// `store`: the last of many merged changes does not reach the tree.
-    MergeSkips,
-    /// `daemon`: any replica serves a linearizable read from its local state.
-    FollowerReadsLocally,
-    /// `daemon`: an unknown outcome is reported as a refusal.
-    UnknownIsRefused,
-    /// `daemon`: the first of many changes is not sent to other regions.
-    SourceSkips,
-    /// `raft`: a replica that has lost its disk participates.
-    EmptyLogAccepted,
-    /// `raft`: a replica participates with an older copy of its log.
-    OlderLogAccepted,
-    /// `raft`: the leader serves reads under a lease that it measures by the wall clock.
-    WallClockLease,
-    /// `daemon`: a member that does not respond counts as upgraded.
-    SilenceIsUpgraded,
-    /// `store`: any group's row can take the id of a workspace.
-    AnyRowCounts,
-    /// `store`: a deletion also cascades to workspaces that are placed below the deleted one later.
-    DeletionTakesAll,
-    /// `api`: deleting a workspace whose content is lost also deletes its intact descendants.
-    LostParentDeleted,
-    /// `api`: a stale or incomplete publication copy is used, and a full one accepts no page that grows it.
-    StaleCopyDecides,
-    /// `api`: a path in a workspace type is resolved anew instead of staying pinned.
-    PathsResolvedAnew,
-    /// `api`: an inactive workspace continues to act as a provider.
-    InactiveProvides,
-    /// `api`: a provider lists the objects of an inactive consumer.
-    InactiveConsumes,
+    AckBeforeSync: "`raft`: entries count as durable before they are synced.",
+    VoteNotSynced: "`raft`: a vote is sent before it is synced.",
+    LogCutAtStart: "`raft`: the last entry of the log is dropped at start-up.",
+    SnapshotNotSynced: "`raft`: the name of a new snapshot is not synced before the log is dropped.",
+    ReadWithoutQuorum: "`raft`: the leader serves reads without confirming that it still leads.",
+    ForwardTwice: "`raft`: a batch whose outcome is unknown is sent again.",
+    PreconditionSkipped: "`store`: the revision that a precondition names is not compared.",
+    AbsenceSkipped: "`store`: the precondition that an object is absent is not checked.",
+    DeletionForgotten: "`store`: a deletion does nothing.",
+    WatchSkips: "`store`: a watcher occasionally misses an event.",
+    RestoreForgets: "`store`: a restored state lacks an object.",
+    MergeSkips: "`store`: the last of many merged changes does not reach the tree.",
+    FollowerReadsLocally: "`daemon`: any replica serves a linearizable read from its local state.",
+    UnknownIsRefused: "`daemon`: an unknown outcome is reported as a refusal.",
+    SourceSkips: "`daemon`: the first of many changes is not sent to other regions.",
+    EmptyLogAccepted: "`raft`: a replica that has lost its disk participates.",
+    OlderLogAccepted: "`raft`: a replica participates with an older copy of its log.",
+    WallClockLease: "`raft`: the leader serves reads under a lease that it measures by the wall clock.",
+    SilenceIsUpgraded: "`daemon`: a member that does not respond counts as upgraded.",
+    AnyRowCounts: "`store`: any group's row can take the id of a workspace.",
+    DeletionTakesAll: "`store`: a deletion also cascades to workspaces that are placed below the deleted one later.",
+    LostParentDeleted: "`api`: deleting a workspace whose content is lost also deletes its intact descendants.",
+    StaleCopyDecides: "`api`: a stale or partial publication copy is used, and a full one takes no page that grows it.",
+    PathsResolvedAnew: "`api`: a path in a workspace type is resolved anew instead of staying pinned.",
+    InactiveProvides: "`api`: an inactive workspace continues to act as a provider.",
+    InactiveConsumes: "`api`: a provider lists the objects of an inactive consumer.",
+    ForwardsToFenced: "`daemon`: requests are forwarded to daemons that a notice has fenced.",
+    MergesFromFenced: "`daemon`: changes of the tree from a fenced daemon are committed.",
+    ReplacedServes: "`daemon`: a daemon goes on serving after it has heard of a later lineage.",
+    ServesUnconfirmed: "`daemon`: a new lineage serves before the others have confirmed its notice.",
+    ServesWithoutAsking: "`daemon`: a restarted daemon serves without asking whether its standby has taken over.",
+    NoticeNotPassedOn: "`daemon`: the notices of other regions are not passed on.",
 }
 
 impl Mutant {

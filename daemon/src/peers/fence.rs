@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId, RegionName};
+use hanse_base::mutant::Mutant;
 use hanse_raft::group::Group;
 use hanse_store::home::Home;
 use hanse_store::record;
@@ -114,7 +115,7 @@ impl Fence {
         }
         if region != self.config.region {
             tracing::info!(%region, lineage = %successor, "a region has a new lineage: its old daemons are fenced");
-        } else if notice.replaces(&self.lineage()) {
+        } else if notice.replaces(&self.lineage()) && !Mutant::ReplacedServes.lives() {
             self.group.retire(successor.clone());
             if notice.statement.followers.contains(&self.config.daemon) {
                 tracing::warn!(

@@ -13,6 +13,7 @@ use hanse_api_http::body::{Body, BodyError};
 use hanse_api_http::federation::{ForwardError, ForwardedRequest, ForwardedResponse, NameReservation};
 use hanse_api_http::limits::FORWARDED_HEADER_BYTES_MAX;
 use hanse_base::id::{DaemonId, GroupId, RegionName};
+use hanse_base::mutant::Mutant;
 use hanse_sync::error::LinkError;
 use hanse_sync::mesh::{LinkState, LinkStatus};
 use hanse_sync::stream::{ReceiveHalf, Stream};
@@ -86,7 +87,7 @@ impl Forwarding {
     /// The links to all daemons that no notice has fenced. The mesh drops the others a moment later.
     fn links(&self) -> Vec<LinkStatus> {
         let mut links = self.mesh.links();
-        links.retain(|link| !self.fence.fences(&link.peer.id()));
+        links.retain(|link| !self.fence.fences(&link.peer.id()) || Mutant::ForwardsToFenced.lives());
         links
     }
 

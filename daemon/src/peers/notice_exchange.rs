@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use hanse_base::id::{DaemonId, RegionName};
+use hanse_base::mutant::Mutant;
 use hanse_store::sites::Sites;
 use hanse_sync::mesh::{LinkState, LinkStatus};
 use hanse_sync::stream_kind::StreamKind;
@@ -54,7 +55,9 @@ impl Hold {
         let (raft, sites) = (fence.group.status(), Sites::of(&state));
         let sites: BTreeSet<&str> = raft.voters.iter().map(|voter| sites.site(*voter, region.as_str())).collect();
         if is_new {
-            Some(Self::Announces)
+            (!Mutant::ServesUnconfirmed.lives()).then_some(Self::Announces)
+        } else if Mutant::ServesWithoutAsking.lives() {
+            None
         } else {
             (!raft.learners.is_empty() || sites.len() > 1).then_some(Self::Asks)
         }
@@ -156,6 +159,9 @@ impl NoticeExchange {
         }
         let regions: BTreeSet<&RegionName> = self.sent.keys().chain(asks.then_some(own)).collect();
         for region in regions {
+            if Mutant::NoticeNotPassedOn.lives() && region != own {
+                continue;
+            }
             let notice = self.sent.get(region);
             let follower =
                 notice.filter(|_| region == own && link.peer.region == *own).and_then(|it| self.follower(it));

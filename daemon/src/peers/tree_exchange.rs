@@ -293,7 +293,9 @@ impl TreePuller {
         daemon: DaemonId,
         changes: Changes,
     ) -> Result<(), String> {
-        let preconditions = vec![unfenced(&self.home.read_local(), from, daemon)?];
+        let is_checked = !Mutant::MergesFromFenced.lives();
+        let preconditions =
+            if is_checked { vec![unfenced(&self.home.read_local(), from, daemon)?] } else { Vec::new() };
         match self.home.submit(Txn { preconditions, ..merge_of(group, &changes, self.clock.wall_ms()) }).await {
             Ok(Outcome::Done { .. }) => {
                 self.contacts.merged(changes.changes.len() as u64);

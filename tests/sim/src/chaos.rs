@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::dice::Dice;
 use crate::fault::{Kind, Remedy};
 use crate::plan::Plan;
+use crate::sites::Layout;
 use crate::wire::End;
 use crate::world::World;
 
@@ -25,6 +26,10 @@ pub struct Chaos {
     next: Duration,
     ends: Vec<(Duration, Remedy)>,
     bridges: Vec<Bridge>,
+    /// The time at which the next site is lost, if the first region is stretched.
+    next_site: Option<Duration>,
+    /// The number of sites that were lost.
+    pub sites_lost: u64,
     /// The number of injected faults of each kind.
     pub counts: [u64; Kind::ALL.len()],
 }
@@ -35,7 +40,18 @@ impl Chaos {
     pub fn new(plan: &Plan, mut dice: Dice) -> Self {
         let next = FIRST + Duration::from_millis(dice.below(2_000));
         let (weights, every) = (plan.weights.clone(), plan.fault_every);
-        Self { dice, weights, every, next, ends: Vec::new(), bridges: Vec::new(), counts: [0; Kind::ALL.len()] }
+        let next_site = (plan.layout == Some(Layout::Stretched)).then_some(SITES_REST);
+        Self {
+            dice,
+            weights,
+            every,
+            next,
+            ends: Vec::new(),
+            bridges: Vec::new(),
+            next_site,
+            sites_lost: 0,
+            counts: [0; Kind::ALL.len()],
+        }
     }
 
     /// Injects and undoes the faults that are due.
@@ -54,6 +70,9 @@ impl Chaos {
             self.ends.push((now + pause, Remedy::Start(end)));
         }
         self.watch_bridges(world);
+        if self.next_site.is_some_and(|next| now >= next) {
+            self.lose_site(world);
+        }
         if now >= self.next {
             let gap = self.dice.below(2 * u64::try_from(self.every.as_millis()).unwrap_or(1_000));
             self.next = now + Duration::from_millis(gap);
@@ -142,6 +161,27 @@ impl Chaos {
                         .filter(|end| *end != victim)
                         .for_each(|end| self.cut_off(world, victim, end, until));
                 }
+            }
+        }
+    }
+
+    /// A whole site loses its power, is cut off, or both.
+    fn lose_site(&mut self, world: &mut World) {
+        let site = world.site_of(self.victim(world));
+        let (loses_power, is_cut) = *self.dice.pick(&[(true, false), (false, true), (true, true)]);
+        let until = world.now() + Duration::from_millis(self.dice.between(500, 6_000));
+        world.wire.note(site as u64 + 5000, || format!("site {site} is lost: power {loses_power}, links {is_cut}"));
+        self.next_site = Some(until + SITES_REST);
+        self.sites_lost += 1;
+        let (within, without): (Vec<End>, Vec<End>) =
+            (0..world.machines()).partition(|end| world.site_of(*end) == site);
+        for end in within {
+            if loses_power {
+                world.lose_power(end);
+                self.ends.push((until, Remedy::Start(end)));
+            }
+            if is_cut {
+                without.iter().for_each(|other| self.cut_off(world, end, *other, until));
             }
         }
     }
@@ -254,5 +294,7 @@ impl Chaos {
     }
 }
 
+/// The time for which all sites are there, before each loss of one.
+const SITES_REST: Duration = Duration::from_millis(2_500);
 /// The fault-free time in which the federation starts up.
 const FIRST: Duration = Duration::from_millis(500);

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+pub mod fence;
 pub mod kept;
 pub mod linearizable;
 pub mod live;
@@ -27,6 +28,8 @@ impl fmt::Display for Broken {
         write!(f, "{}: {}", self.promise, self.what)
     }
 }
+
+impl std::error::Error for Broken {}
 
 /// Reports a violated invariant.
 ///

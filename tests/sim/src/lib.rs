@@ -32,8 +32,11 @@
 //! exports, restores and lost regions, under the same faults. A model (`tests/sim/src/tenants/model.rs`) states which
 //! workspaces and objects must exist and which users may read them. A new feature adds its verb to that scenario.
 //!
+//! With `--sites`, the first region stands at several [`sites`]: it is stretched and loses whole sites besides the other
+//! faults, or it has a standby that takes it over ([`takeover`]).
+//!
 //! Reading order: [`run`], [`plan`], [`world`], [`machine`], [`process`]; then [`wire`], [`disk`], [`clock`], [`dice`];
-//! [`fault`], [`chaos`], [`client`], [`tenants`]; [`observer`], [`invariants`].
+//! [`fault`], [`chaos`], [`client`], [`tenants`], [`sites`], [`takeover`]; [`observer`], [`invariants`].
 
 pub mod run;
 
@@ -57,6 +60,8 @@ pub mod client;
 pub mod crowd;
 pub mod fault;
 pub mod history;
+pub mod sites;
+pub mod takeover;
 pub mod tenants;
 
 pub mod invariants;

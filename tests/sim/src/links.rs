@@ -27,6 +27,8 @@ pub struct SimLinks {
     wire: Wire,
     here: End,
     regions: Arc<BTreeMap<DaemonId, RegionName>>,
+    /// Stands for the beginning of the simulation.
+    origin: Instant,
     /// The tasks that move the chunks of open pipes.
     pumps: Mutex<JoinSet<()>>,
 }
@@ -35,7 +37,7 @@ impl SimLinks {
     /// Creates the links from an endpoint to all daemons.
     #[must_use]
     pub fn new(wire: Wire, here: End, regions: Arc<BTreeMap<DaemonId, RegionName>>) -> Arc<Self> {
-        Arc::new(Self { wire, here, regions, pumps: Mutex::default() })
+        Arc::new(Self { wire, here, regions, origin: Instant::now(), pumps: Mutex::default() })
     }
 
     /// Accepts a stream that another daemon has opened.
@@ -71,7 +73,8 @@ impl SimLinks {
 
     fn status(&self, daemon: DaemonId, region: &RegionName) -> LinkStatus {
         let end = end_of(daemon);
-        let since = Instant::now();
+        // The product recognizes a new link by this.
+        let since = self.origin + self.wire.linked_at(self.here, end);
         let state = if self.wire.is_open(self.here, end) {
             // Fixed round-trip times, as without load, so that the nearest daemon is tried first.
             let is_near = self.regions.get(&daemon_at(self.here)) == Some(region);

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hanse_base::id::{DaemonId, GroupId};
 use hanse_raft::status::{Leadership, LogPosition};
+use hansed::embed::UnsealedNotice;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -28,8 +29,10 @@ pub struct Spec {
     pub daemon: DaemonId,
     /// The daemon's group.
     pub group: GroupId,
-    /// Its Raft group, which changes with a restore.
+    /// Its Raft group, which changes with a restore or a takeover.
     pub lineage: GroupId,
+    /// The notice of its takeover, kept apart from the disk.
+    pub notice: Option<UnsealedNotice>,
     /// The newest format that the installed program reads.
     pub reads_format: u8,
     /// The log position that the last process recorded, kept apart from the disk.

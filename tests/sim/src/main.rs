@@ -4,15 +4,26 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use anyhow::Context;
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
 use hanse_base::mutant::Mutant;
 use hanse_sim::fault::Kind;
 use hanse_sim::plan::{Plan, Shape};
 use hanse_sim::run::{Report, run};
+use hanse_sim::sites::Layout;
 
 /// The same allocator as the daemon's.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// The deliberate bugs that only a takeover shows.
+const OF_THE_FENCE: [Mutant; 6] = [
+    Mutant::ForwardsToFenced,
+    Mutant::MergesFromFenced,
+    Mutant::ReplacedServes,
+    Mutant::ServesUnconfirmed,
+    Mutant::ServesWithoutAsking,
+    Mutant::NoticeNotPassedOn,
+];
 
 /// A whole federation in one process, in virtual time, from one seed
 ///
@@ -58,6 +69,9 @@ struct RunArguments {
     /// Whether seeds run the life of tenants, in place of the other clients; the seed decides when not given
     #[arg(long)]
     tenants: Option<bool>,
+    /// Let the first region stand at several sites; overrides --regions and --tenants
+    #[arg(long)]
+    sites: Option<Layout>,
     /// Threads, each of which runs seeds
     #[arg(long, default_value_t = 1)]
     threads: u64,
@@ -81,6 +95,7 @@ impl RunArguments {
             regions: self.regions,
             daemons: self.daemons,
             tenants: self.tenants,
+            layout: self.sites,
             chaos: std::time::Duration::from_secs(self.chaos),
         }
     }
@@ -93,6 +108,7 @@ impl RunArguments {
             ("regions", number(self.regions)),
             ("daemons", number(self.daemons)),
             ("tenants", self.tenants.map(|tenants| tenants.to_string())),
+            ("sites", self.sites.and_then(|sites| sites.to_possible_value()).map(|value| value.get_name().to_owned())),
         ];
         options.into_iter().filter_map(|(name, value)| Some([format!("--{name}"), value?])).flatten().collect()
     }
@@ -197,6 +213,9 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
         let mut child = std::process::Command::new(std::env::current_exe()?);
         child.env("HANSE_MUTANT", name).args(["run", "--seeds", &arguments.seeds.to_string()]);
         child.args(["--from", &arguments.from.to_string()]).args(arguments.options());
+        if arguments.sites.is_none() && OF_THE_FENCE.iter().any(|mutant| format!("{mutant:?}") == *name) {
+            child.args(["--sites", "standby"]);
+        }
         let output = child.output().context("run a bug in a process of its own")?;
         let text = String::from_utf8_lossy(&output.stdout);
         let found = text.lines().find(|line| line.starts_with("seed ") && line.contains("breaks a promise"));
@@ -233,7 +252,7 @@ fn table(reports: &[Report], broken: u64, took: std::time::Duration) {
         *verbs.entry(verb).or_default() += count;
     }
     let verbs: Vec<String> = verbs.iter().map(|(verb, count)| format!("{verb} {count}")).collect();
-    say(&format!("tenants            {}", verbs.join(", ")));
+    say(&format!("scenario           {}", verbs.join(", ")));
     say(&format!("events             {}", sum(|report| report.events)));
     if let [report] = reports {
         say(&format!("trace              {:016x}", report.trace));

@@ -1,7 +1,7 @@
 //! A global observer: sees every entry that any replica applies and compares the replicas, which no real daemon could
 //! do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -9,14 +9,17 @@ use bytes::Bytes;
 use hanse_base::id::{DaemonId, GroupId, LogIndex};
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
 use hanse_raft::status::Leadership;
+use hansed::embed::has_notice;
 use hansed::replica::home::StoreMachine;
 
 use crate::dice::{hash, mix};
 use crate::invariants::Broken;
+use crate::invariants::fence::Takeover;
 use crate::invariants::one_leader::Leaders;
 use crate::invariants::same_log::SameLog;
 use crate::invariants::same_state::SameState;
 use crate::machine::Spec;
+use crate::world::region_name;
 
 /// The observed history of all groups. Clones share it.
 #[derive(Clone, Default)]
@@ -27,6 +30,9 @@ struct Seen {
     groups: BTreeMap<GroupId, Group>,
     broken: Option<Broken>,
     entries: u64,
+    takeover: Option<Takeover>,
+    /// The daemons whose published state has the notice of the takeover.
+    informed: BTreeSet<DaemonId>,
 }
 
 #[derive(Default)]
@@ -58,6 +64,17 @@ impl Observer {
         if let Err(broken) = seen.group(group).leaders.says(daemon, leadership) {
             seen.broken.get_or_insert(broken);
         }
+    }
+
+    /// Records the takeover of a run.
+    pub fn note_takeover(&self, takeover: Takeover) {
+        self.seen().takeover = Some(takeover);
+    }
+
+    /// Whether a daemon's published state has the notice of the takeover.
+    #[must_use]
+    pub fn is_informed(&self, daemon: DaemonId) -> bool {
+        self.seen().informed.contains(&daemon)
     }
 
     /// Returns the highest index that any replica applied, and the number of commands.
@@ -114,6 +131,12 @@ impl WatchedMachine {
         }
     }
 
+    /// The takeover, once this replica has applied its notice.
+    fn known_takeover(&self) -> Option<Takeover> {
+        let takeover = self.observer.seen().takeover.clone()?;
+        has_notice(self.inner.0.state(), &region_name(takeover.region)).then_some(takeover)
+    }
+
     fn state_hash(&self) -> u64 {
         let mut sum = Summing(17);
         // Writing to memory does not fail.
@@ -137,7 +160,11 @@ impl io::Write for Summing {
 
 impl Machine for WatchedMachine {
     fn apply(&mut self, index: LogIndex, commands: &[Bytes]) -> Result<Vec<Bytes>, MachineError> {
+        let takeover = self.known_takeover();
         let outcomes = self.inner.apply(index, commands)?;
+        if let Some(Err(broken)) = takeover.map(|takeover| takeover.merges(self.daemon, commands, &outcomes)) {
+            self.observer.report(broken);
+        }
         if self.inner.0.state().format() > self.reads_format {
             let what = format!("daemon {} meets a format that its program does not read", self.daemon);
             self.observer.report(Broken { promise: "format", what });
@@ -158,6 +185,9 @@ impl Machine for WatchedMachine {
 
     fn publish(&mut self) {
         self.inner.publish();
+        if self.known_takeover().is_some() {
+            self.observer.seen().informed.insert(self.daemon);
+        }
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {

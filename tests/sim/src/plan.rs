@@ -7,7 +7,8 @@ use hanse_api_http::limits::WorkspaceLimits;
 
 use crate::dice::Dice;
 use crate::disk::DiskMood;
-use crate::wire::Weather;
+use crate::sites::{self, Layout};
+use crate::wire::{End, Weather};
 
 /// The time for which a copy stays authoritative while its home is unreachable, in the tenant scenario.
 pub const COPY_AGE_MAX: Duration = Duration::from_secs(12);
@@ -27,6 +28,8 @@ pub struct Plan {
     pub regions: Vec<usize>,
     /// Whether the run is the tenant scenario ([`crate::tenants`]) instead of the other clients.
     pub tenants: bool,
+    /// The sites of the first region, if it has several.
+    pub layout: Option<Layout>,
     /// The duration of the fault phase.
     pub chaos: Duration,
     /// The time allowed for recovery afterwards.
@@ -81,10 +84,11 @@ impl Plan {
         let weights = crate::fault::Kind::ALL.iter().map(|_| if dice.happens(400_000) { 0 } else { dice.below(10) });
         let weights = weights.collect();
         let heartbeat = *dice.pick(&[50, 50, 100]);
-        Self {
+        let plan = Self {
             seed,
             regions,
             tenants,
+            layout: None,
             chaos: shape.chaos,
             // Long enough for a client that repeatedly calls a daemon that is gone for good.
             heal: Duration::from_secs(60),
@@ -105,6 +109,26 @@ impl Plan {
             think_ms_max: *dice.pick(&[5, 40, 200]),
             exports: has_api && dice.happens(700_000),
             older_per_million: *dice.pick(&[0, 300_000, 700_000]),
+        };
+        match shape.layout {
+            Some(layout) => sites::spread(plan, layout, shape.daemons),
+            None => plan,
+        }
+    }
+
+    /// The machine of the first region that has no vote.
+    #[must_use]
+    pub fn standby(&self) -> Option<End> {
+        (self.layout == Some(Layout::Standby)).then(|| self.regions[0] - 1)
+    }
+
+    /// The site of an endpoint of a region. A region's own site has its number.
+    #[must_use]
+    pub fn site_of(&self, end: End, region: usize) -> usize {
+        match self.layout {
+            Some(Layout::Stretched) if end < self.regions[0] => end % sites::MAIN_SITES,
+            Some(Layout::Standby) if self.standby() == Some(end) => sites::MAIN_SITES,
+            _ => region,
         }
     }
 }
@@ -118,13 +142,15 @@ pub struct Shape {
     pub daemons: Option<usize>,
     /// Whether the run is the tenant scenario; drawn when it is left open.
     pub tenants: Option<bool>,
+    /// The sites of the first region; one when it is left open. A layout overrides `regions` and `tenants`.
+    pub layout: Option<Layout>,
     /// The duration of the fault phase.
     pub chaos: Duration,
 }
 
 impl Default for Shape {
     fn default() -> Self {
-        Self { regions: None, daemons: None, tenants: None, chaos: Duration::from_secs(20) }
+        Self { regions: None, daemons: None, tenants: None, layout: None, chaos: Duration::from_secs(20) }
     }
 }
 
@@ -134,6 +160,7 @@ fn weather(dice: &mut Dice) -> Weather {
     Weather {
         near_ms: near,
         far_ms: far,
+        distances_ms: None,
         loss_per_million: *dice.pick(&[0, 0, 10_000, 100_000]),
         again_ms: *dice.pick(&[10, 50]),
         late_per_million: *dice.pick(&[0, 0, 1_000, 20_000]),

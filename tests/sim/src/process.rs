@@ -34,6 +34,7 @@ use crate::message::{Answer, Call, Forest, Http, Reading};
 use crate::observer::{Observer, WatchedMachine};
 use crate::plan::{Plan, tenant_limits};
 use crate::wire::{Arrived, End, Lost, Wire};
+use crate::world::region_name;
 
 /// The network as one process sees it.
 struct SimNet {
@@ -91,7 +92,7 @@ impl Net for SimNet {
 pub struct Orders {
     /// The parameters drawn from the seed.
     pub plan: Arc<Plan>,
-    /// The daemons of its region.
+    /// The first voters of its group.
     pub founders: BTreeSet<DaemonId>,
     /// All daemons, with their regions.
     pub regions: Arc<BTreeMap<DaemonId, RegionName>>,
@@ -175,11 +176,11 @@ fn embedded(
     links: Arc<SimLinks>,
     incoming: mpsc::Receiver<Incoming>,
 ) -> Result<Embedded, Ended> {
-    let places =
-        orders.regions.iter().map(|(daemon, region)| DaemonAddress { daemon: *daemon, region: region.clone() });
     let dependencies = Dependencies {
         daemon: spec.daemon,
-        places: places.collect(),
+        places: places(&orders.plan, &orders.regions),
+        site: region_name(orders.plan.site_of(spec.end, spec.region)).to_string(),
+        notice: spec.notice.clone(),
         reads_format: spec.reads_format,
         workspaces: if orders.plan.tenants { tenant_limits() } else { WorkspaceLimits::default() },
         tokens: TOKENS.to_owned(),
@@ -190,6 +191,18 @@ fn embedded(
         incoming,
     };
     embed::start(dependencies).map_err(|error| Ended::NotStarted(error.to_string()))
+}
+
+/// The members that every daemon's configuration lists.
+#[must_use]
+pub fn places(plan: &Plan, regions: &BTreeMap<DaemonId, RegionName>) -> Vec<DaemonAddress> {
+    let standby = plan.standby().map(daemon_at);
+    let place = |(daemon, region): (&DaemonId, &RegionName)| DaemonAddress {
+        daemon: *daemon,
+        region: region.clone(),
+        is_learner: standby == Some(*daemon),
+    };
+    regions.iter().map(place).collect()
 }
 
 fn show(window: &Window, group: &Group) {

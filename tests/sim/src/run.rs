@@ -14,9 +14,9 @@ use crate::invariants::{Broken, live, tree};
 use crate::message::Forest;
 use crate::plan::{Plan, Shape};
 use crate::process::daemon_at;
-use crate::tenants;
 use crate::wire::End;
 use crate::world::World;
+use crate::{takeover, tenants};
 
 /// The result of a run.
 #[derive(Debug, Clone)]
@@ -47,7 +47,7 @@ pub struct Report {
     pub workspaces: (u64, u64),
     /// Objects that consumers of an export created.
     pub served: usize,
-    /// The count of each action in the tenant scenario.
+    /// The count of each action or outcome in the scenarios of tenants and sites.
     pub verbs: BTreeMap<&'static str, u64>,
 }
 
@@ -60,8 +60,12 @@ pub fn run(seed: u64, shape: &Shape, lines_max: usize) -> anyhow::Result<Report>
     let mut simulation = Simulation::new(seed, shape, lines_max)?;
     let (broken, verbs) = if simulation.world.plan.tenants {
         tenants::run(&mut simulation.world, &mut simulation.chaos)?
+    } else if let Some(standby) = simulation.world.plan.standby() {
+        takeover::run(&mut simulation.world, standby)?
     } else {
-        (simulation.all()?.err(), BTreeMap::new())
+        let broken = simulation.all()?.err();
+        let lost = simulation.chaos.sites_lost;
+        (broken, (lost > 0).then_some(("lose a site", lost)).into_iter().collect())
     };
     let (trace, events, lines) = simulation.world.wire.traced();
     let (operations, made) = (simulation.crowd.operations(), simulation.crowd.made());
@@ -97,7 +101,8 @@ impl Simulation {
         let chaos = Chaos::new(&plan, dice.fork("chaos"));
         let world = World::new(plan, lines_max)?;
         let stop = watch::Sender::new(false);
-        let crowd = if world.plan.tenants { Crowd::default() } else { Crowd::start(&world, &stop, &mut dice) };
+        let has_own_clients = world.plan.tenants || world.plan.standby().is_some();
+        let crowd = if has_own_clients { Crowd::default() } else { Crowd::start(&world, &stop, &mut dice) };
         Ok(Self { world, chaos, stop, crowd })
     }
 
@@ -169,7 +174,7 @@ impl Simulation {
 }
 
 /// Checks that all replicas have the same tree and that it holds every acknowledged workspace.
-fn trees(forests: &[(End, Forest)], made: &Made) -> Result<(), Broken> {
+pub(crate) fn trees(forests: &[(End, Forest)], made: &Made) -> Result<(), Broken> {
     for (end, forest) in forests {
         tree::check(forest, made)?;
         if forest.digest != forests[0].1.digest {
@@ -181,7 +186,7 @@ fn trees(forests: &[(End, Forest)], made: &Made) -> Result<(), Broken> {
 }
 
 /// The number of times that the trees are compared, a second apart, before they must be equal.
-const CONVERGENCE_TRIES: u32 = 30;
+pub(crate) const CONVERGENCE_TRIES: u32 = 30;
 /// Writes that each region must acknowledge when all faults are over.
 const WRITES_WANTED: usize = 3;
 /// The steps that run after the last operation has started.

@@ -24,10 +24,12 @@ pub type End = usize;
 /// The network's conditions.
 #[derive(Debug, Clone)]
 pub struct Weather {
-    /// The range of one-way delays within a region, in milliseconds.
+    /// The range of one-way delays within a site, in milliseconds.
     pub near_ms: (u64, u64),
-    /// The range of one-way delays between regions.
+    /// The range of one-way delays between sites.
     pub far_ms: (u64, u64),
+    /// The least one-way delay between each two sites. If given, it replaces `far_ms`.
+    pub distances_ms: Option<[[u64; 4]; 4]>,
     /// Packets per million that are lost and retransmitted.
     pub loss_per_million: u64,
     /// The delay of a retransmission.
@@ -78,11 +80,16 @@ struct State {
     now: Duration,
     weather: Weather,
     dice: Dice,
-    regions: Vec<usize>,
+    /// The site of each endpoint.
+    sites: Vec<usize>,
     /// The generation of the process at each endpoint, if one runs.
     lives: Vec<Option<u64>>,
     /// The cut links, each with the time of the cut.
     cuts: BTreeMap<(End, End), Duration>,
+    /// The time at which the last process at each endpoint started.
+    started: Vec<Duration>,
+    /// The time at which each dead link last came back.
+    revived: BTreeMap<(End, End), Duration>,
     queue: BinaryHeap<Reverse<Flight>>,
     waiting: BTreeMap<u64, Waiting>,
     pipes: BTreeMap<PipeId, Pipe>,
@@ -136,17 +143,19 @@ impl Ord for Flight {
 }
 
 impl Wire {
-    /// Creates a network with one endpoint in each of these regions. No process runs yet.
+    /// Creates a network with one endpoint at each of these sites. No process runs yet.
     #[must_use]
-    pub fn new(regions: Vec<usize>, weather: Weather, dice: Dice, trace: Trace) -> Self {
-        let lives = vec![None; regions.len()];
+    pub fn new(sites: Vec<usize>, weather: Weather, dice: Dice, trace: Trace) -> Self {
+        let (lives, started) = (vec![None; sites.len()], vec![Duration::ZERO; sites.len()]);
         Self(Arc::new(Mutex::new(State {
             now: Duration::ZERO,
             weather,
             dice,
-            regions,
+            sites,
             lives,
             cuts: BTreeMap::new(),
+            started,
+            revived: BTreeMap::new(),
             queue: BinaryHeap::new(),
             waiting: BTreeMap::new(),
             pipes: BTreeMap::new(),
@@ -215,7 +224,10 @@ impl Wire {
 
     /// Registers a process at the endpoint.
     pub fn begin(&self, end: End, life: u64) {
-        self.state().lives[end] = Some(life);
+        let mut state = self.state();
+        let now = state.now;
+        state.lives[end] = Some(life);
+        state.started[end] = now;
     }
 
     /// Unregisters the endpoint's process. Nothing that was sent to it arrives any more.
@@ -241,12 +253,24 @@ impl Wire {
 
     /// Restores a link.
     pub fn mend(&self, from: End, to: End) {
-        self.state().cuts.remove(&(from, to));
+        self.state().mend(from, to);
     }
 
     /// Restores all links.
     pub fn mend_all(&self) {
-        self.state().cuts.clear();
+        let mut state = self.state();
+        let cuts: Vec<(End, End)> = state.cuts.keys().copied().collect();
+        for (from, to) in cuts {
+            state.mend(from, to);
+        }
+    }
+
+    /// The time at which the link from one endpoint to the process at another was last established.
+    #[must_use]
+    pub fn linked_at(&self, from: End, to: End) -> Duration {
+        let state = self.state();
+        let revived = [(from, to), (to, from)].into_iter().filter_map(|way| state.revived.get(&way).copied());
+        revived.fold(state.started[to], Duration::max)
     }
 
     /// Changes the network's conditions.
@@ -294,6 +318,13 @@ impl State {
         self.next
     }
 
+    fn mend(&mut self, from: End, to: End) {
+        let silence = Duration::from_millis(self.weather.silence_ms);
+        if self.cuts.remove(&(from, to)).is_some_and(|since| self.now.saturating_sub(since) >= silence) {
+            self.revived.insert((from, to), self.now);
+        }
+    }
+
     /// Returns the reason why nothing can be sent, as far as the sender knows.
     fn known_dead(&self, from: End, to: End) -> Option<&'static str> {
         let silence = Duration::from_millis(self.weather.silence_ms);
@@ -312,7 +343,12 @@ impl State {
 
     /// Draws a packet's delay.
     fn delay(&mut self, from: End, to: End) -> Duration {
-        let ways = if self.regions[from] == self.regions[to] { self.weather.near_ms } else { self.weather.far_ms };
+        let (one, other, near) = (self.sites[from], self.sites[to], self.weather.near_ms);
+        let ways = match &self.weather.distances_ms {
+            _ if one == other => near,
+            Some(distances) => (distances[one][other], distances[one][other] + near.1),
+            None => self.weather.far_ms,
+        };
         let mut ms = self.dice.between(ways.0, ways.1);
         let mut lost = 0;
         while lost < 5 && self.dice.happens(self.weather.loss_per_million) {

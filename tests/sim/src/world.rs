@@ -58,8 +58,9 @@ impl World {
         for (region, daemons) in plan.regions.iter().enumerate() {
             regions.extend(std::iter::repeat_n(region, *daemons));
         }
-        let ends = regions.iter().copied().chain(0..plan.regions.len()).collect();
-        let wire = Wire::new(ends, plan.weather.clone(), dice.fork("wire"), Trace::keeping(lines_max));
+        let ends = regions.iter().copied().chain(0..plan.regions.len()).enumerate();
+        let sites = ends.map(|(end, region)| plan.site_of(end, region)).collect();
+        let wire = Wire::new(sites, plan.weather.clone(), dice.fork("wire"), Trace::keeping(lines_max));
         let machines = (0..count).map(|end| {
             let group = group_of(regions[end]);
             let reads_format = format::NEWEST - u8::from(dice.happens(plan.older_per_million));
@@ -71,6 +72,7 @@ impl World {
                 group,
                 reads_format,
                 position: None,
+                notice: None,
             };
             let disk = SimDisk::new(dice.fork("disk"), plan.disk.clone());
             let drift = i64::try_from(dice.below(2 * plan.drift_ppm + 1)).unwrap_or(0);
@@ -133,6 +135,12 @@ impl World {
     #[must_use]
     pub fn region_of(&self, end: End) -> usize {
         self.machines.get(end).map_or_else(|| end - self.machines.len(), |machine| machine.spec.region)
+    }
+
+    /// The site of an endpoint.
+    #[must_use]
+    pub fn site_of(&self, end: End) -> usize {
+        self.plan.site_of(end, self.region_of(end))
     }
 
     /// The machines of an endpoint's region.
@@ -291,8 +299,9 @@ impl World {
             return Ok(());
         }
         let is_of_lineage = |other: &End| self.machines[*other].spec.lineage == self.machines[end].spec.lineage;
+        let votes = |other: &End| self.plan.standby() != Some(*other) || self.machines[*other].spec.notice.is_some();
         let founders: BTreeSet<DaemonId> =
-            self.neighbours(end).into_iter().filter(is_of_lineage).map(daemon_at).collect();
+            self.neighbours(end).into_iter().filter(is_of_lineage).filter(votes).map(daemon_at).collect();
         let orders = Orders {
             plan: Arc::clone(&self.plan),
             founders,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hanse_sim::plan::Shape;
 use hanse_sim::run::run;
+use hanse_sim::sites::Layout;
 
 fn shape() -> Shape {
     Shape { chaos: Duration::from_secs(6), tenants: Some(false), ..Shape::default() }
@@ -62,6 +63,41 @@ fn a_seed_gives_the_same_run_each_time() {
         let runs: Vec<_> = (0..2).map(|_| run(seed, &shape(), 0).unwrap()).collect();
         assert_eq!((runs[0].trace, runs[0].events), (runs[1].trace, runs[1].events), "seed {seed}");
     }
+}
+
+/// Runs the seeds with several sites, and returns all that happened in any of them.
+fn survive(layout: Layout, seeds: RangeInclusive<u64>) -> BTreeSet<&'static str> {
+    let (shape, mut verbs) = (Shape { layout: Some(layout), ..shape() }, BTreeSet::new());
+    for seed in seeds {
+        let report = run(seed, &shape, 0).expect("the simulation starts");
+        let sites = format!("{layout:?}").to_lowercase();
+        let again = format!("cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6 --sites {sites}");
+        assert_eq!(report.broken, None, "seed {seed}; again: {again}");
+        verbs.extend(report.verbs.into_keys());
+    }
+    verbs
+}
+
+#[test]
+fn a_standby_takes_over_from_voters_that_still_run() {
+    assert!(survive(Layout::Standby, 2..=2).contains("cut the voters from the standby"));
+}
+
+#[test]
+#[ignore = "slow: four runs"]
+fn a_stretched_region_loses_sites_and_breaks_no_promise() {
+    assert!(survive(Layout::Stretched, 1..=4).contains("lose a site"));
+}
+
+#[test]
+#[ignore = "slow: eight runs"]
+fn no_takeover_breaks_a_promise_and_it_repeats() {
+    let verbs = survive(Layout::Standby, 1..=6);
+    for verb in ["kill the voters", "cut the voters off", "cut a region from the standby", "write kept", "write lost"] {
+        assert!(verbs.contains(verb), "no seed has this: {verb}");
+    }
+    let trace = || run(1, &Shape { layout: Some(Layout::Standby), ..shape() }, 0).unwrap().trace;
+    assert_eq!(trace(), trace());
 }
 
 /// With the deliberate bugs compiled in, each is found.

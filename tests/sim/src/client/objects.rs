@@ -129,7 +129,7 @@ pub(super) fn object_of(item: &Value) -> Option<(u64, u64, u64)> {
     Some((object, revision_of(item)?, value))
 }
 
-pub(super) fn revision_of(object: &Value) -> Option<u64> {
+pub(crate) fn revision_of(object: &Value) -> Option<u64> {
     object["metadata"]["resourceVersion"].as_str()?.parse().ok()
 }
 

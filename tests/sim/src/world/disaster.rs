@@ -1,4 +1,5 @@
-//! The loss of all machines of a region, and its restore from a backup, in the steps of `hansed restore`.
+//! The loss of all machines of a region and its restore from a backup, in the steps of `hansed restore`; and the
+//! takeover by a standby, in the steps of `hansed recover --force`.
 
 use std::io;
 use std::sync::Arc;
@@ -6,15 +7,20 @@ use std::sync::Arc;
 use anyhow::Context;
 use hanse_base::id::{GroupId, LogIndex, Revision, Term};
 use hanse_raft::machine::Snapshot;
-use hanse_raft::restore::{Origin, restore};
+use hanse_raft::restore::{Origin, restore, salvage};
 use hanse_store::format;
+use hanse_store::machine::Machine;
 use hanse_store::state::State;
+use hansed::embed;
+use hansed::replica::home::StoreMachine;
 
 use crate::clock::WALL_START_MS;
 use crate::dice::Dice;
 use crate::disk::SimDisk;
+use crate::invariants::fence::Takeover;
 use crate::machine::runtime;
 use crate::process;
+use crate::wire::End;
 use crate::world::World;
 
 struct Backup(State);
@@ -55,9 +61,50 @@ impl World {
         state.revive(now_ms, Revision(0), own);
         machine.spec.lineage = GroupId::new(&format!("{}-{now_ms}", machine.spec.group))?;
         (machine.spec.reads_format, machine.spec.position) = (format::NEWEST, None);
+        self.begin_anew(end, state, (Term(now_ms / 1000), LogIndex(1)), dice)
+    }
+
+    /// Stops a machine, and restarts it as its region's only member from all that its disk holds. Like the product's
+    /// forced recovery, it does not ask whether the voters still run.
+    ///
+    /// # Errors
+    /// The disk holds nothing of the region, or a runtime cannot be built.
+    pub fn take_over(&mut self, end: End, dice: &mut Dice) -> anyhow::Result<Takeover> {
+        self.kill(end);
+        let places = process::places(&self.plan, &self.regions);
+        let (machine, now_ms) = (&mut self.machines[end], WALL_START_MS + u64::try_from(self.now.as_millis())?);
+        machine.spec.position = None;
+        let config = process::config(&machine.spec, &self.plan, [machine.spec.daemon].into());
+        let (store, mut kept) = (Machine::new(machine.spec.group.clone()), Revision(0));
+        let hub = Arc::clone(store.hub());
+        let at_commit = || kept = hub.view().revision();
+        let reading = salvage(&config, Arc::new(machine.disk.next_life()), StoreMachine(store), at_commit);
+        let remains = runtime(dice.number())?.block_on(reading)?;
+        let (_, index) = remains.last.context("the standby has a log")?;
+        let mut state = State::clone(&hub.view());
+        let (documents, old) = (state.cursor(&machine.spec.group), (machine.spec.lineage.clone(), kept));
+        let notice = embed::take_over(machine.spec.daemon, &places, &mut state, old, now_ms, dice.number())?;
+        machine.spec.lineage = notice.lineage().clone();
+        machine.spec.notice = Some(notice);
+        let takeover = Takeover { region: machine.spec.region, kept: kept.0, begun: state.revision().0, documents };
+        self.wire.note(end as u64 + 4000, || format!("{end} takes over with the writes up to revision {kept}"));
+        self.observer.note_takeover(takeover.clone());
+        self.begin_anew(end, state, (Term(now_ms / 1000), index), dice)?;
+        Ok(takeover)
+    }
+
+    /// Starts a machine on a new disk, as the only member of a group that continues from a state.
+    fn begin_anew(
+        &mut self,
+        end: End,
+        state: State,
+        (term, index): (Term, LogIndex),
+        dice: &mut Dice,
+    ) -> anyhow::Result<()> {
+        let machine = &mut self.machines[end];
         machine.disk = SimDisk::new(dice.fork("disk"), self.plan.disk.clone());
         let config = process::config(&machine.spec, &self.plan, [machine.spec.daemon].into());
-        let origin = Origin { term: Term(now_ms / 1000), index: LogIndex(1), salt: 1 };
+        let origin = Origin { term, index, salt: 1 };
         let writing = restore(&config, Arc::new(machine.disk.next_life()), origin, Box::new(Backup(state)));
         runtime(dice.number())?.block_on(writing)?;
         machine.disk.kill();
