@@ -152,7 +152,7 @@ pub fn take_over(
     let lineage = lineage::begin(&config.region, &old, now_ms, random);
     state.revive(now_ms, Revision(0), member.clone());
     let version = state.membership().roster().map_or(0, |roster| roster.version);
-    let succession = Succession { lineage: Some(old), kept, followers: Vec::new() };
+    let succession = Succession { lineage: Some(old), kept, followers: Vec::new(), was_member: true };
     let statement = succession.statement(&config, &before, &known, lineage, member, version);
     Notice::sign(statement, None).map(UnsealedNotice).map_err(wiring)
 }

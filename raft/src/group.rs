@@ -18,6 +18,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::IOFlushed;
 use openraft::type_config::TypeConfigExt;
 use openraft::{Config, LogIdOptionExt, Raft, RaftMetrics, ServerState, SnapshotPolicy};
+use openraft_rt::Instant as _;
 use tokio::io::AsyncRead;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;

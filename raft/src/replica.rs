@@ -12,6 +12,7 @@ use hanse_base::random::Random;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{LogIdOptionExt, Raft, RaftMetrics, ServerState};
+use openraft_rt::Instant as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 

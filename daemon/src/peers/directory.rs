@@ -62,7 +62,7 @@ impl Directory {
 
     /// Applies the notices that the state does not reflect yet. A follower without a roster learns its leader from one.
     pub(crate) fn with_notices(mut self, config: &Config, membership: &Membership, notices: &Notices) -> Self {
-        for (region, notice) in notices.iter().filter(|(region, _)| self.regions.contains(region)) {
+        for (region, notice) in notices.iter().filter(|(region, _)| self.regions.contains(*region)) {
             let known =
                 if *region == config.region { membership.roster() } else { membership.neighbours().get(region) };
             let successor = notice.statement.member.daemon;
