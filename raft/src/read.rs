@@ -56,8 +56,8 @@ async fn round(replica: &Replica) -> Result<LogIndex, ReadError> {
         known.borrow_and_update();
         let index = match replica.route() {
             Route::Here => index::as_leader(replica, None).await,
-            Route::There(leader) => index::from_leader(replica, leader).await,
-            Route::Nowhere => None,
+            Route::There(leader) if !replica.is_retired() => index::from_leader(replica, leader).await,
+            Route::There(_) | Route::Nowhere => None,
         };
         if let Some(index) = index {
             return Ok(index);
