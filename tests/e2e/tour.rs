@@ -17,8 +17,6 @@ use hanse_tests::federation::Federation;
 use hanse_tests::needs;
 use tempfile::TempDir;
 
-use crate::{eventually, names, runtime};
-
 struct Step {
     command: String,
     expected: Vec<String>,
@@ -215,10 +213,6 @@ fn the_tour_of_the_readme_works_line_by_line() -> Result<()> {
     needs::programs(&["kubectl"])?;
     for kubectl in kubectls("README.md")? {
         let mut federation = Federation::up_with("eu,us,ap", &["--stretched", "world"])?;
-        // A reader needs longer to open a terminal than a new region to tell the others what it survives.
-        let shards = "/clusters/root/apis/core.kcp.io/v1alpha1/shards?labelSelector=survives%3Dregion";
-        let eu = federation.client("eu-1")?;
-        runtime()?.block_on(eventually("world survives a site", &eu, shards, |list| names(list) == ["world"]))?;
         let _place =
             walk("README.md", &federation, &[], kubectl.as_deref()).with_context(|| format!("with {kubectl:?}"))?;
         ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use hanse_base::id::RegionName;
+use hanse_store::sites::Survival;
 use hanse_usage::quoted;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
@@ -136,6 +137,7 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
         name = stops.next() => { say(format_args!("{name}: ending before all daemons are ready")); Ok(false) }
     };
     if let Ok(true) = started {
+        wait_for_labels(&prepared, &probe).await;
         say(format_args!("ready\n\n{}", next_steps(&prepared)));
         watch(&mut daemons, &mut stops).await;
     }
@@ -214,6 +216,35 @@ async fn wait_ready(daemons: &mut Daemons, prepared: &PreparedDirectory, probe: 
                 Some(Err(error)) => return Err(UpError::Start(io::Error::other(error))),
                 None => return Ok(()),
             }
+        }
+    }
+}
+
+/// Waits until the Shards say what the regions survive, so that `hanse ws create --survives` works at once. Gives up
+/// soon, because the members may have changed since the directory was made.
+async fn wait_for_labels(prepared: &PreparedDirectory, probe: &Probe) {
+    let (Some(first), end) = (prepared.daemons.first(), Instant::now() + LABELS_WITHIN) else { return };
+    for region in first.regions() {
+        let sites = |is_learner: bool| -> Vec<&str> {
+            let daemons = prepared.daemons.iter().filter(|config| config.region == region);
+            daemons
+                .filter(|config| config.learners.contains(&config.daemon) == is_learner)
+                .map(|config| config.site.as_str())
+                .collect()
+        };
+        let label = match Survival::of(&sites(false), &sites(true)) {
+            Survival::Zone => continue,
+            Survival::Standby => r#""standby":"true""#,
+            Survival::Region => r#""survives":"region""#,
+        };
+        while Instant::now() < end {
+            let (probe, address, token) = (probe.clone(), first.api.listen, prepared.token.clone());
+            let path = format!("/clusters/root/apis/core.kcp.io/v1alpha1/shards/{region}");
+            let asked = tokio::task::spawn_blocking(move || probe.get(address, &path, Some(&token))).await;
+            if matches!(asked, Ok(Ok((200, shard))) if shard.contains(label)) {
+                break;
+            }
+            sleep(Duration::from_millis(50)).await;
         }
     }
 }
@@ -362,6 +393,7 @@ fn complain(line: &str) {
 
 /// Timeout from the start of the processes until the last one is ready.
 const READY_WITHIN: Duration = Duration::from_secs(30);
+const LABELS_WITHIN: Duration = Duration::from_secs(10);
 /// The grace period between SIGTERM and SIGKILL.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
 /// Polling interval for daemons that were started by hand.
