@@ -116,6 +116,7 @@ impl Group {
             disk: watch::Sender::new(DiskCondition::default()),
             heard: std::sync::Mutex::default(),
             full: AtomicBool::new(false),
+            outvoted: AtomicBool::new(false),
             successor: OnceLock::new(),
             astray: AtomicUsize::new(0),
             read_ways: ReadWays::default(),
@@ -268,6 +269,12 @@ impl Group {
     /// Sets whether the disk is full. While it is, this replica accepts no entries, and leads only if no other can.
     pub fn set_disk_full(&self, is_full: bool) {
         self.inner.replica.full.store(is_full, Ordering::Relaxed);
+    }
+
+    /// Notes that a majority holds another state than this replica. Until it restarts, it tells a leader that looks for
+    /// a successor not to choose it. It still stands for election, because it may have the longest log.
+    pub fn set_outvoted(&self) {
+        self.inner.replica.outvoted.store(true, Ordering::Relaxed);
     }
 
     /// The liveness signal of the group's background loop, for the watchdog.

@@ -3,12 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use hanse_base::id::DaemonId;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ServerState};
 
 use crate::error::MembershipError;
+use crate::frame::{Request, Response};
 use crate::group::Group;
+
+/// The time that a replica gets to say whether it can lead.
+const FITNESS_WAIT: Duration = Duration::from_secs(1);
 
 impl Group {
     /// Adds learners. Only on the leader. Does not wait until they have caught up.
@@ -39,6 +44,25 @@ impl Group {
     /// [`MembershipError`]: this replica is not the leader, the change is refused, or its outcome is unknown.
     pub async fn remove_learners(&self, daemons: BTreeSet<DaemonId>) -> Result<(), MembershipError> {
         self.change(ChangeMembers::RemoveNodes(daemons)).await
+    }
+
+    /// Asks those of `daemons` that this leader hears whether they can lead. Returns the ones that cannot, each with the
+    /// reason: its disk is full or stalled, it is outvoted, or it does not respond.
+    ///
+    /// Such a replica may keep up with the log, so the leader's own view does not show it. Ask before a transfer, which
+    /// cannot be cancelled.
+    pub async fn unfit_to_lead(&self, daemons: &BTreeSet<DaemonId>) -> BTreeMap<DaemonId, String> {
+        let followers = self.status().followers;
+        let is_live = |daemon: &DaemonId| followers.get(daemon).is_some_and(|follower| follower.is_live);
+        let asked: Vec<DaemonId> = daemons.iter().copied().filter(is_live).collect();
+        let ask = |daemon: DaemonId| async move {
+            match self.replica().links.ask(daemon, &Request::Ping, FITNESS_WAIT).await {
+                Ok(Response::Refused(_, why)) => Some((daemon, why)),
+                Ok(_) => None,
+                Err(error) => Some((daemon, error.to_string())),
+            }
+        };
+        join_all(asked.into_iter().map(ask)).await.into_iter().flatten().collect()
     }
 
     /// Transfers leadership to another voter, waits until another daemon leads, and returns that daemon, which need not

@@ -46,6 +46,8 @@ pub(crate) struct Replica {
     pub(crate) heard: Mutex<Option<Instant>>,
     /// Whether the daemon has reported the disk as full.
     pub(crate) full: AtomicBool,
+    /// Whether the daemon has reported that a majority holds another state than this replica.
+    pub(crate) outvoted: AtomicBool,
     /// The group that has replaced this one. Once it is set, the replica serves neither writes nor reads.
     pub(crate) successor: std::sync::OnceLock<hanse_base::id::GroupId>,
     /// Counts the attempts that reached a non-leader while this replica's disk was stalled. Selects the next voter to

@@ -842,6 +842,26 @@ async fn a_full_disk_takes_no_entries_and_leadership_goes_where_there_is_room() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_is_outvoted_or_full_tells_its_leader_that_it_cannot_lead() {
+    let trio = Trio::start(Limits::default()).await;
+    trio.propose(trio.leader().await, &command(0)).await;
+    // Whichever replica leads gets the same reason from both of the others.
+    let both_say = async |words: &str| loop {
+        let unfit = trio.group(trio.leader_now().await).unfit_to_lead(&BTreeSet::from(ALL)).await;
+        if unfit.values().filter(|why| why.contains(words)).count() == 2 {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    };
+    let limit = Duration::from_secs(30);
+    ALL.iter().for_each(|daemon| trio.group(*daemon).set_outvoted());
+    tokio::time::timeout(limit, both_say("differs")).await.unwrap();
+    ALL.iter().for_each(|daemon| trio.group(*daemon).set_disk_full(true));
+    tokio::time::timeout(limit, both_say("is full")).await.unwrap();
+    trio.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_whose_sync_fails_stops_and_says_why() {
     let trio = Trio::start(Limits::default()).await;
     let follower = trio.follower().await;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use hanse_base::disk::DiskFile;
@@ -138,6 +139,9 @@ async fn execute(replica: &Replica, from: DaemonId, request: Request) -> Respons
         Request::Forward(commands) => forwarded(replica, commands).await,
         Request::ReadIndex => read_index(replica, None).await,
         Request::WitnessedReadIndex { term } => read_index(replica, Some(Witness { daemon: from, term })).await,
+        Request::Ping if replica.outvoted.load(Ordering::Relaxed) => {
+            Response::Refused(Refusal::Busy, "the state of this replica differs from the majority's".to_owned())
+        }
         Request::Ping => Response::Done,
         Request::Lost { vote, acknowledged } => lost(replica, vote, acknowledged),
     }

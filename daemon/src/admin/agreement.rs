@@ -61,6 +61,7 @@ impl Agreement {
     /// Records the leader's verdict on this replica. Only a restart takes back that it is outvoted.
     pub(crate) fn judged(&self, is_outvoted: bool) {
         if is_outvoted {
+            self.group.set_outvoted();
             self.is_outvoted.send_replace(true);
         }
     }

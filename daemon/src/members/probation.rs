@@ -24,7 +24,7 @@ impl Probation {
         self.able = able.map(|daemon| (*daemon, self.able.get(daemon).copied().unwrap_or((now, last)))).collect();
         let mut steady = BTreeSet::new();
         for (daemon, (since, last_then)) in &self.able {
-            // A voter with a full disk responds and, in a quiet region, hardly lags. But it takes no entries.
+            // A voter that takes no entries still responds and, in a quiet region, hardly lags.
             let matched = view.followers.get(daemon).and_then(|follower| follower.matched);
             if now >= *since + STEADY && matched >= *last_then {
                 steady.insert(*daemon);
@@ -77,6 +77,7 @@ mod tests {
                 learners: &BTreeSet::new(),
                 followers: &BTreeMap::from([(DaemonId(2), status)]),
                 preferred: &BTreeSet::from([DaemonId(2)]),
+                unfit: &BTreeMap::new(),
             };
             probation.look(&view, Some(LogIndex(7)), Duration::from_secs(*second)) == Some(DaemonId(2))
         })

@@ -54,7 +54,7 @@ impl MembershipReconciler {
         while *leads.borrow_and_update() {
             let membership = Arc::clone(self.home.read_local().membership());
             let step = match membership.roster() {
-                Some(roster) => self.next_step(roster),
+                Some(roster) => self.next_step(roster).await,
                 None => Step::Done,
             };
             match &step {
@@ -80,9 +80,16 @@ impl MembershipReconciler {
         }
     }
 
-    fn next_step(&self, roster: &Roster) -> Step {
+    async fn next_step(&self, roster: &Roster) -> Step {
         let preferred = Sites::of(&self.home.read_local()).preferred_voters(roster, self.config.region.as_str());
-        LeaderView::of(&self.group.status(), roster).preferring(&preferred).step()
+        let status = self.group.status();
+        let view = LeaderView::of(&status, roster).preferring(&preferred);
+        let step = view.step();
+        if !matches!(step, Step::HandOver(_)) {
+            return step;
+        }
+        let unfit = self.group.unfit_to_lead(&status.voters).await;
+        view.avoiding(&unfit).step()
     }
 
     async fn take(&self, step: &Step) {

@@ -92,7 +92,8 @@ impl SiteKeeper {
             let voters: BTreeSet<DaemonId> = roster.voters().map(|member| member.daemon).collect();
             return raft.voter_sets != [voters];
         }
-        if let Some(to) = probation.look(&view, raft.last_log, self.clock.monotonic()) {
+        let unfit = self.group.unfit_to_lead(&preferred).await;
+        if let Some(to) = probation.look(&view.avoiding(&unfit), raft.last_log, self.clock.monotonic()) {
             probation.end();
             match self.group.transfer_leader(to).await {
                 Ok(leader) if preferred.contains(&leader) => tracing::info!(%leader, "the preferred site leads"),

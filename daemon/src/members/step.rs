@@ -27,6 +27,8 @@ pub(crate) struct LeaderView<'a> {
     pub(crate) followers: &'a BTreeMap<DaemonId, FollowerStatus>,
     /// The desired voters at the region's preferred site.
     pub(crate) preferred: &'a BTreeSet<DaemonId>,
+    /// The voters that were asked and cannot lead, each with its reason.
+    pub(crate) unfit: &'a BTreeMap<DaemonId, String>,
 }
 
 /// One safe step.
@@ -50,13 +52,19 @@ impl<'a> LeaderView<'a> {
     /// Builds the view from Raft's status and the roster, without a preferred site.
     pub(crate) fn of(status: &'a GroupStatus, roster: &'a Roster) -> Self {
         static NOBODY: BTreeSet<DaemonId> = BTreeSet::new();
+        static UNASKED: BTreeMap<DaemonId, String> = BTreeMap::new();
         let GroupStatus { daemon, voter_sets, learners, followers, .. } = status;
-        Self { me: *daemon, roster, voter_sets, learners, followers, preferred: &NOBODY }
+        Self { me: *daemon, roster, voter_sets, learners, followers, preferred: &NOBODY, unfit: &UNASKED }
     }
 
     /// The same view with the desired voters at the preferred site.
     pub(crate) fn preferring(self, preferred: &'a BTreeSet<DaemonId>) -> Self {
         Self { preferred, ..self }
+    }
+
+    /// The same view with the voters that cannot lead.
+    pub(crate) fn avoiding(self, unfit: &'a BTreeMap<DaemonId, String>) -> Self {
+        Self { unfit, ..self }
     }
 
     /// Whether the preferred site has desired voters, and `daemon` is none of them.
@@ -124,10 +132,10 @@ impl<'a> LeaderView<'a> {
         })
     }
 
-    /// The best successor of this leader: a live voter that stays a voter. One at the preferred site comes first, then
+    /// The best successor of this leader: a fit voter that stays a voter. One at the preferred site comes first, then
     /// the one that lags least.
     pub(crate) fn successor(&self, voters: &BTreeSet<DaemonId>, desired: &BTreeSet<DaemonId>) -> Option<DaemonId> {
-        let able = |daemon: &&DaemonId| **daemon != self.me && self.keeps_up(**daemon).is_ok();
+        let able = |daemon: &&DaemonId| **daemon != self.me && self.is_fit(**daemon).is_ok();
         let rank = |daemon: &DaemonId| (self.prefers_others_to(*daemon), self.lag(*daemon), *daemon);
         voters.intersection(desired).filter(able).copied().min_by_key(rank)
     }
@@ -135,7 +143,7 @@ impl<'a> LeaderView<'a> {
     /// Checks that `daemon` could take over leadership at once.
     ///
     /// # Errors
-    /// It is drained, has no vote, is unreachable or lags. The message gives the reason and any remedy.
+    /// It is drained, has no vote, is unreachable, lags or is unfit. The message gives the reason and any remedy.
     pub(crate) fn can_lead(&self, daemon: DaemonId) -> Result<(), String> {
         let name = self.name(daemon);
         match self.roster.member(daemon) {
@@ -148,7 +156,15 @@ impl<'a> LeaderView<'a> {
             _ if !self.voter_sets.iter().all(|voters| voters.contains(&daemon)) => {
                 Err(format!("{name} has no vote yet: wait until it has caught up"))
             }
-            _ => self.keeps_up(daemon),
+            _ => self.is_fit(daemon),
+        }
+    }
+
+    /// Checks that a daemon keeps up, and has given no reason against leading.
+    fn is_fit(&self, daemon: DaemonId) -> Result<(), String> {
+        match self.unfit.get(&daemon) {
+            Some(why) => Err(format!("{} cannot lead ({why}): look at `hanse status`", self.name(daemon))),
+            None => self.keeps_up(daemon),
         }
     }
 
@@ -260,6 +276,7 @@ mod tests {
             learners: &learners,
             followers: &followers,
             preferred: &BTreeSet::new(),
+            unfit: &BTreeMap::new(),
         };
         view.step()
     }
@@ -317,6 +334,7 @@ mod tests {
             learners: &learners,
             followers: &followers,
             preferred: &BTreeSet::new(),
+            unfit: &BTreeMap::new(),
         };
         assert_eq!(view.can_lead(DaemonId(2)), Ok(()));
         let refused = [
@@ -329,12 +347,16 @@ mod tests {
         for (daemon, why) in refused {
             assert_eq!(view.can_lead(DaemonId(daemon)), Err(why.to_owned()));
         }
+        let unfit = BTreeMap::from([(DaemonId(2), "it is full".to_owned())]);
+        let refusal = view.avoiding(&unfit).can_lead(DaemonId(2)).unwrap_err();
+        assert_eq!(refusal, "d2 cannot lead (it is full): look at `hanse status`");
     }
 
     #[test]
     fn a_leader_that_goes_hands_over_to_the_preferred_site_if_that_can_lead() {
         let (roster, sets, nobody, preferred) = (roster("1d 2v 3v"), [set("1 2 3")], set(""), set("3"));
-        for (seen, successor) in [("2 3", 3), ("2 3-", 2), ("2 3+", 2)] {
+        for (seen, unfit, successor) in [("2 3", "", 3), ("2 3-", "", 2), ("2 3+", "", 2), ("2 3", "3", 2)] {
+            let unfit = set(unfit);
             let view = LeaderView {
                 me: DaemonId(1),
                 roster: &roster,
@@ -342,6 +364,7 @@ mod tests {
                 learners: &nobody,
                 followers: &followers(seen),
                 preferred: &preferred,
+                unfit: &unfit.iter().map(|daemon| (*daemon, "it is full".to_owned())).collect(),
             };
             assert_eq!(view.step(), Step::HandOver(DaemonId(successor)), "{seen}");
         }
@@ -383,6 +406,7 @@ mod tests {
                         learners: &learners,
                         followers: &followers,
                         preferred: &BTreeSet::new(),
+                        unfit: &BTreeMap::new(),
                     };
                     match view.step() {
                         Step::Add(daemon) => assert!(learners.insert(daemon)),

@@ -159,7 +159,8 @@ impl Verbs {
         }
         let sites = Sites::of(&self.home.read_local());
         let preferred = sites.preferred_voters(roster, self.config.region.as_str());
-        let view = LeaderView::of(&status, roster).preferring(&preferred);
+        let unfit = self.group.unfit_to_lead(&status.voters).await;
+        let view = LeaderView::of(&status, roster).preferring(&preferred).avoiding(&unfit);
         let desired: BTreeSet<DaemonId> = roster.voters().map(|member| member.daemon).collect();
         let named = to.map(DaemonId);
         let to = match named {
