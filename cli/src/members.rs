@@ -374,7 +374,7 @@ fn look_on(client: &Client, order: &Order<'_>, as_json: bool) -> Result<String, 
 }
 
 /// Shows the warning of a response, if it has one.
-fn warn(answer: &Value) {
+pub(crate) fn warn(answer: &Value) {
     if let Some(warning) = answer["warning"].as_str() {
         // A failed write to stderr cannot be reported.
         drop(writeln!(io::stderr(), "Warning: {}", printable(warning)));

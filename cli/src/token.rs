@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::client::{self, Client, ClientError};
-use crate::members::duration;
+use crate::members::{duration, warn};
 use crate::region::founder;
 use crate::table::{age, render};
 
@@ -163,6 +163,7 @@ pub(crate) fn run(client: &Client, verb: &Verb, as_json: bool) -> Result<String,
                 format!("token {} lets one {role} join region {} within {}\n", text("id"), text("region"), age(ttl_ms));
             // A failed write to stderr cannot be reported.
             drop(io::stderr().write_all(told.as_bytes()));
+            warn(&answer);
             Ok(format!("{}\n", text("token")))
         }
         Verb::List { region } => {

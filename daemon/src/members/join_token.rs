@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hanse_base::random::Random;
 use hanse_store::roster::{Member, Membership, MembershipChange};
+use hanse_store::sites::Sites;
 use hanse_store::token::{TOKEN_MS_MAX, Token};
 use hanse_store::txn::{Outcome, Refusal};
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use sha2::{Digest, Sha256};
 
 use crate::keys::key_files;
 use crate::members::order::Role;
+use crate::members::site_verbs::lowered_by_joining;
 use crate::members::verbs::Verbs;
 
 /// The content of a join token.
@@ -131,14 +133,21 @@ impl Verbs {
             new_region = new_region.as_ref().map(|region| region.as_str()),
             "an administrator made a token"
         );
-        Ok(json!({
+        let mut response = json!({
             "id": id,
             "token": invitation.encode(),
             "expires_ms": expires_ms,
             "role": role,
             "region": new_region.as_ref().unwrap_or(&self.config.region),
             "new_region": new_region.is_some(),
-        }))
+        });
+        if matches!(role, Role::Voter)
+            && new_region.is_none()
+            && let Some(warning) = lowered_by_joining(&Sites::of(&self.home.read_local()), self.config.region.as_str())
+        {
+            response["warning"] = warning.into();
+        }
+        Ok(response)
     }
 
     /// Lists all tokens, without their secrets, which are not stored.

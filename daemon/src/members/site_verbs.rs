@@ -76,13 +76,35 @@ pub(crate) fn lowered(before: &Sites, region: &str, daemon: DaemonId, votes: Opt
     }
 }
 
+/// A warning for a voter's token, if there are sites at which a further voter lowers what the region survives. The region
+/// learns a daemon's site only after that daemon has started, so the join itself cannot warn.
+pub(crate) fn lowered_by_joining(before: &Sites, region: &str) -> Option<String> {
+    // No daemon has this id.
+    let joiner = DaemonId(0);
+    let lowers = |site: &&str| {
+        let mut after = before.clone();
+        after.daemons.insert(joiner, (*site).to_owned());
+        after.voters.insert(joiner);
+        after.survival() < before.survival()
+    };
+    let sites: Vec<&str> = before.names().into_iter().filter(lowers).collect();
+    (!sites.is_empty()).then(|| {
+        format!(
+            "if this voter joins at {}, that site has at least half of the voters of region {region}, and its loss \
+             stops all writes until `hanse region takeover`: give `hansed join` another --site, or add a further voter \
+             elsewhere",
+            sites.join(" or ")
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use hanse_base::id::DaemonId;
     use hanse_store::roster::{Member, MemberRole, Roster};
     use hanse_store::sites::Sites;
 
-    use super::{has_voter, lowered};
+    use super::{has_voter, lowered, lowered_by_joining};
     use crate::testing::member;
 
     /// Daemons from 1 on at these sites. The first `voters` of them vote.
@@ -106,6 +128,16 @@ mod tests {
         assert_eq!(warning(&stretched, 4, None), "");
         assert_eq!(warning(&with_standby, 2, Some(true)), "");
         assert_eq!(warning(&Sites::default(), 1, None), "");
+    }
+
+    #[test]
+    fn a_voters_token_names_the_sites_that_would_get_half_of_the_voters() {
+        let warning = |names: &[&str], voters: u64| lowered_by_joining(&sites(names, voters), "r").unwrap_or_default();
+        assert!(warning(&["eu", "us", "ap", "sa"], 3).contains("joins at ap or eu or us, that"), "sa has no voter");
+        assert!(warning(&["eu", "eu", "us", "us", "ap"], 5).contains("joins at eu or us, that"));
+        assert_eq!(warning(&["eu", "us", "ap", "sa"], 4), "");
+        assert_eq!(warning(&["eu", "us"], 1), "");
+        assert_eq!(warning(&[], 0), "");
     }
 
     #[test]
