@@ -130,6 +130,9 @@ async fn on_new_machine(args: &RestoreArgs, like: Option<&Config>) -> Result<()>
     for line in moved.chain(changes).chain(doubt) {
         writeln!(io::stdout(), "  - {line}")?;
     }
+    if let Some(warning) = like.filter(|_| args.empty).and_then(|like| unlisted(&lost.region, like)) {
+        writeln!(io::stderr(), "Warning: {warning}")?;
+    }
     let next = machine.start()?.unwrap_or_else(|| "hanse status".to_owned());
     Ok(writeln!(
         io::stdout(),
@@ -255,6 +258,22 @@ fn check_like(like: Option<&Config>, federation: &str) -> Result<()> {
     bail!("{} is of federation {}: give --like a hansed.toml of {federation}", like.path.display(), like.federation)
 }
 
+/// A warning if `like` does not name the region. That is no reason to refuse: a configuration lacks the regions that have
+/// joined after it was written, and a daemon lists its federation's regions to members only.
+fn unlisted(region: &RegionName, like: &Config) -> Option<String> {
+    let mut known = like.regions();
+    known.insert(like.founder.clone());
+    let names: Vec<&str> = known.iter().map(RegionName::as_str).collect();
+    (!known.contains(region)).then(|| {
+        format!(
+            "{} names no region {region}, only {}. That is in order if {region} has joined after the file was written. \
+             If --region is mistyped, the other regions refuse this daemon: stop it, move its files away, and restore again",
+            like.path.display(),
+            names.join(", ")
+        )
+    })
+}
+
 /// The configuration that an earlier run of the same command has written.
 fn earlier_attempt(machine: &Machine, lost: &LostRegion) -> Result<Option<Config>> {
     if !exists(&machine.config)? {
@@ -342,8 +361,15 @@ fn configure(
 mod tests {
     use hanse_base::id::{DaemonId, RegionName};
 
-    use super::empty_state;
+    use super::{empty_state, unlisted};
     use crate::testing::config;
+
+    #[test]
+    fn a_region_that_the_other_configuration_does_not_name_gets_a_warning_with_those_that_it_does() {
+        let warning = |name: &str| unlisted(&RegionName::new(name).unwrap(), &config());
+        assert_eq!((warning("eu"), warning("us")), (None, None));
+        assert!(warning("ue").unwrap().contains("names no region ue, only eu, us."));
+    }
 
     #[test]
     fn an_empty_region_knows_its_neighbours_and_its_former_daemons() {
