@@ -15,7 +15,6 @@ use hanse_store::home::{Home, HomeError};
 use hanse_store::txn::{Operation, Txn};
 use hanse_sync::stream_kind::StreamKind;
 use serde_json::Value;
-
 use tokio::time::sleep;
 
 use crate::config::Config;

@@ -41,7 +41,6 @@ use hanse_sync::stream_kind::StreamKind;
 use hanse_tree::batch::{ChangeLog, NewChange};
 use hanse_tree::document::DocumentId;
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
-
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
@@ -73,12 +72,34 @@ pub(crate) struct TreePuller {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Contacts(Arc<Mutex<BTreeMap<GroupId, Contact>>>, Arc<AtomicU64>);
 
+/// The entry of one group, which its task writes. An aborted task can run on for a moment; its entry is no longer
+/// listed by then, so it changes nothing that anybody reads.
+#[derive(Debug, Clone, Default)]
+struct Contact(Arc<Mutex<Progress>>);
+
 #[derive(Debug, Clone, Copy, Default)]
-struct Contact {
+struct Progress {
     /// The number of changes known to be missing; `None` without a session.
     behind: Option<u64>,
     /// When the last session ended.
     heard: Option<Instant>,
+}
+
+impl Contact {
+    fn progress(&self) -> Progress {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn heard(&self, behind: u64) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).behind = Some(behind);
+    }
+
+    fn lost(&self) {
+        let mut progress = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if progress.behind.take().is_some() {
+            progress.heard = Some(Instant::now());
+        }
+    }
 }
 
 impl Contacts {
@@ -88,11 +109,12 @@ impl Contacts {
         let milliseconds = |heard: Instant| u64::try_from(heard.elapsed().as_millis()).unwrap_or(u64::MAX);
         contacts
             .iter()
-            .map(|(group, contact)| Lag {
+            .map(|(group, contact)| (group, contact.progress()))
+            .map(|(group, progress)| Lag {
                 group: group.to_string(),
-                behind: contact.behind,
+                behind: progress.behind,
                 // An open session detects silence within seconds.
-                last_contact_ms: if contact.behind.is_some() { Some(0) } else { contact.heard.map(milliseconds) },
+                last_contact_ms: if progress.behind.is_some() { Some(0) } else { progress.heard.map(milliseconds) },
             })
             .collect()
     }
@@ -106,17 +128,11 @@ impl Contacts {
         self.1.fetch_add(changes, Ordering::Relaxed);
     }
 
-    fn heard(&self, group: &GroupId, behind: u64) {
-        let mut contacts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        contacts.entry(group.clone()).or_default().behind = Some(behind);
-    }
-
-    fn lost(&self, group: &GroupId) {
-        let mut contacts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let contact = contacts.entry(group.clone()).or_default();
-        if contact.behind.take().is_some() {
-            contact.heard = Some(Instant::now());
-        }
+    /// Lists a group, with a new entry.
+    fn add(&self, group: &GroupId) -> Contact {
+        let contact = Contact::default();
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(group.clone(), contact.clone());
+        contact
     }
 
     fn forget(&self, group: &GroupId) {
@@ -166,8 +182,8 @@ impl TreePuller {
             });
             for group in desired {
                 if let Entry::Vacant(place) = followed.entry(group) {
-                    self.contacts.lost(place.key());
-                    let session = sessions.spawn(Arc::clone(&self).follow(place.key().clone()));
+                    let contact = self.contacts.add(place.key());
+                    let session = sessions.spawn(Arc::clone(&self).follow(place.key().clone(), contact));
                     place.insert(session);
                 }
             }
@@ -180,14 +196,14 @@ impl TreePuller {
     }
 
     /// Runs sessions with one group, one after another. Never returns.
-    async fn follow(self: Arc<Self>, group: GroupId) {
+    async fn follow(self: Arc<Self>, group: GroupId, contact: Contact) {
         let region = region_of(&group);
         let (mut failures, mut relayed) = (0_u32, BTreeSet::new());
         loop {
             for daemon in self.forwarding.nearest(&region, StreamKind::Tree) {
                 let began = Instant::now();
-                let Err(why) = self.session(&group, daemon).await;
-                self.contacts.lost(&group);
+                let Err(why) = self.session(&group, daemon, &contact).await;
+                contact.lost();
                 tracing::debug!(%group, %daemon, why, "a tree session has ended");
                 if began.elapsed() > SETTLED {
                     failures = 0;
@@ -217,7 +233,7 @@ impl TreePuller {
     }
 
     /// Pulls from one daemon until the session ends, and returns the reason.
-    async fn session(&self, group: &GroupId, daemon: DaemonId) -> Result<Infallible, String> {
+    async fn session(&self, group: &GroupId, daemon: DaemonId, contact: &Contact) -> Result<Infallible, String> {
         // A linearizable read contains everything that this group has merged, so nothing is requested twice.
         let view = self.home.read_linearizable().await.map_err(|error| error.to_string())?;
         if view.must_learn_from(group) {
@@ -236,12 +252,12 @@ impl TreePuller {
             match pulled {
                 Ok(Pulled::Changes(mut changes)) => {
                     ahead = gather(&mut puller, &mut changes);
-                    self.contacts.heard(group, changes.changes.len() as u64);
+                    contact.heard(changes.changes.len() as u64);
                     self.merge(group, &region_of(group), daemon, changes).await?;
-                    self.contacts.heard(group, 0);
+                    contact.heard(0);
                 }
                 Ok(Pulled::Notice(notice)) => self.take_news(group, daemon, &notice).await?,
-                Ok(Pulled::CaughtUp { heads }) => self.contacts.heard(group, missing(&heads, puller.cursor())),
+                Ok(Pulled::CaughtUp { heads }) => contact.heard(missing(&heads, puller.cursor())),
                 Err(error) => return Err(error.to_string()),
             }
         }
@@ -519,7 +535,7 @@ mod tests {
     use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
     use hanse_tree::row::Row;
 
-    use super::{Contacts, CopySource, Source, batch, cursor_of, merge_of, missing};
+    use super::{Contacts, CopySource, Source, TermContacts, batch, cursor_of, merge_of, missing};
     use crate::testing::{cluster, create, group};
 
     #[test]
@@ -591,11 +607,24 @@ mod tests {
     fn a_lost_group_is_known_by_when_it_was_heard_last() {
         let contacts = Contacts::default();
         let group = GroupId::new("us").unwrap();
-        contacts.lost(&group);
+        let contact = contacts.add(&group);
+        contact.lost();
         assert_eq!(contacts.lag()[0].last_contact_ms, None, "never heard");
-        contacts.heard(&group, 3);
+        contact.heard(3);
         assert_eq!((contacts.lag()[0].behind, contacts.lag()[0].last_contact_ms), (Some(3), Some(0)));
-        contacts.lost(&group);
+        contact.lost();
         assert!(contacts.lag()[0].behind.is_none() && contacts.lag()[0].last_contact_ms.is_some());
+    }
+
+    #[test]
+    fn a_session_that_outlasts_its_term_leaves_no_lag() {
+        let (contacts, group) = (Contacts::default(), GroupId::new("us").unwrap());
+        let late = contacts.add(&group);
+        drop(TermContacts(contacts.clone()));
+        late.heard(3);
+        assert!(contacts.lag().is_empty());
+        contacts.add(&group).heard(1);
+        late.lost();
+        assert_eq!(contacts.lag()[0].behind, Some(1), "the next term has its own entry");
     }
 }
