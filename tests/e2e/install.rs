@@ -153,6 +153,13 @@ fn the_unit_of_an_instance_differs_only_in_its_directories() -> Result<()> {
     Ok(())
 }
 
+/// The gate runs this first: a program that does not start would otherwise fail it half an hour later.
+#[test]
+#[ignore = "needs the programs of .ci/install"]
+fn every_needed_program_starts() -> Result<()> {
+    needs::all_programs()
+}
+
 #[test]
 #[ignore = "needs systemd-analyze"]
 fn the_unit_is_hardened() -> Result<()> {

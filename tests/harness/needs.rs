@@ -5,26 +5,41 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+/// Each program that a test may need: its name, arguments with which it only starts, and where to get it.
+const PROGRAMS: &[(&str, &[&str], &str)] = &[
+    ("curl", &["--version"], "Debian's curl"),
+    ("dpkg-shlibdeps", &["--version"], "Debian's dpkg-dev"),
+    ("go", &["version"], "the version of Go that tests/go/go.mod names"),
+    ("haproxy", &["-v"], "Debian's haproxy"),
+    ("jq", &["--version"], "Debian's jq"),
+    ("kubectl", &["version", "--client"], "conda-forge's kubernetes-client"),
+    ("node", &["--version"], "Node.js 20 or newer"),
+    ("npm", &["--version"], "Node.js 20 or newer"),
+    ("openssl", &["version"], "Debian's openssl"),
+    ("python3", &["--version"], "Debian's python3"),
+    ("systemd-analyze", &["--version"], "Debian's systemd"),
+];
+
 /// Checks that each program is in the `PATH` and starts.
 ///
 /// # Errors
 /// One is missing; the error says how to get it.
 pub fn programs(names: &[&str]) -> Result<()> {
     for name in names {
-        let (arguments, source): (&[&str], _) = match *name {
-            "kubectl" => (&["version", "--client"], "conda-forge's kubernetes-client"),
-            "go" => (&["version"], "the version of Go that tests/go/go.mod names"),
-            "node" | "npm" => (&["--version"], "Node.js 20 or newer"),
-            "haproxy" => (&["-v"], "Debian's haproxy"),
-            "openssl" => (&["version"], "Debian's openssl"),
-            "systemd-analyze" => (&["--version"], "Debian's systemd"),
-            "dpkg-shlibdeps" => (&["--version"], "Debian's dpkg-dev"),
-            _ => (&["--version"], "Debian's package of that name"),
-        };
+        let listed = PROGRAMS.iter().find(|(listed, ..)| listed == name);
+        let &(_, arguments, source) = listed.with_context(|| format!("add {name} to tests/harness/needs.rs"))?;
         let starts = Command::new(name).args(arguments).output().is_ok_and(|output| output.status.success());
         ensure!(starts, "this test needs {name} in the PATH: install {source}, or run .ci/install");
     }
     Ok(())
+}
+
+/// Checks every program that any test needs.
+///
+/// # Errors
+/// As for [`programs`].
+pub fn all_programs() -> Result<()> {
+    PROGRAMS.iter().try_for_each(|&(name, ..)| programs(&[name]))
 }
 
 /// The directory with Helm and the programs of a cluster.
