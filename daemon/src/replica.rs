@@ -10,7 +10,8 @@
 //! has lost its majority. Each such start is a new lineage with a Raft group name of its own, so that replicas of the
 //! lost group are ignored. `lost` writes out what only the disk of such a replica holds.
 //!
-//! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`, `notice`; `restore`, `recover`.
+//! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`, `notice`; `restore`, `recover`,
+//! `swap`.
 
 pub(crate) mod bootstrap;
 pub(crate) mod divergence;
@@ -26,4 +27,5 @@ pub(crate) mod notice;
 pub(crate) mod recover;
 pub(crate) mod restore;
 pub(crate) mod succession;
+pub(crate) mod swap;
 pub(crate) mod workspace_tree;

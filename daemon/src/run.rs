@@ -65,6 +65,7 @@ use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position::{self, PositionError};
 use crate::replica::notice::{Notice, Trust};
 use crate::replica::succession::{is_following, own_notice};
+use crate::replica::swap::{self, SwapError};
 
 /// The reason why a daemon did not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -112,6 +113,9 @@ pub(crate) enum RunError {
     /// The recorded log position cannot be read, so a rollback would go undetected.
     #[error(transparent)]
     Position(#[from] PositionError),
+    /// An interrupted replacement of the data cannot be finished.
+    #[error(transparent)]
+    Swap(#[from] SwapError),
     /// The replica's history has diverged from its group's.
     #[error(transparent)]
     Diverged(#[from] Diverged),
@@ -134,14 +138,15 @@ pub(crate) enum RunError {
 /// # Errors
 /// A [`RunError`] if the start fails, the group fails, or the shutdown times out or is interrupted.
 pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), RunError> {
+    let mut stops = Signals::new(stop_with_stdin)?;
+    let alive = restart::KeepAlive::after_restart();
+    let _lock = ProcessLock::take(&config.pid_file)?;
+    swap::resume(&config.data)?;
     let notice = own_notice(&config)?;
     let config = Arc::new(match &notice {
         Some(notice) => notice.apply_url(config),
         None => config,
     });
-    let mut stops = Signals::new(stop_with_stdin)?;
-    let alive = restart::KeepAlive::after_restart();
-    let _lock = ProcessLock::take(&config.pid_file)?;
     privacy::repair(&config);
     divergence::check(&config.data)?;
     let mut daemon = tokio::select! {

@@ -29,6 +29,7 @@ use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{FoundingError, holds_log};
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::notice::kept_revision;
+use crate::replica::swap;
 use loss::Loss;
 use trail::{Trail, TrailedMachine};
 use untouched_disk::UntouchedDisk;
@@ -82,6 +83,9 @@ pub(crate) enum LostError {
     /// The directory holds no log.
     #[error("{path} holds nothing of the region: give the old data directory with --data", path = .0.display())]
     Nothing(PathBuf),
+    /// The old data is on its way out of the directory.
+    #[error("a replacement of the data in {path} was interrupted: start the daemon, which finishes it, then give the old data directory with --data", path = .0.display())]
+    Interrupted(PathBuf),
     /// Nobody tells which revision the region has kept.
     #[error("{0}")]
     Kept(String),
@@ -110,7 +114,8 @@ pub(crate) async fn lost(args: &LostArgs, config: &Config, out: &mut dyn Write) 
     // The daemon may run on its new data while a directory that was moved aside is read.
     let is_in_use = fs::canonicalize(&old.data).ok() == fs::canonicalize(&config.data).ok();
     if !holds_log(&old.data)? {
-        return Err(LostError::Nothing(old.data));
+        let is_interrupted = swap::committed(&old.data).exists();
+        return Err(if is_interrupted { LostError::Interrupted(old.data) } else { LostError::Nothing(old.data) });
     }
     let _lock = is_in_use.then(|| ProcessLock::take(&config.pid_file)).transpose()?;
     if fs::read_dir(&args.to).is_ok_and(|mut entries| entries.next().is_some()) {

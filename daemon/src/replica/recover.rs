@@ -23,10 +23,10 @@ use crate::replica::encrypted_disk::EncryptedDisk;
 use crate::replica::first_start::holds_log;
 use crate::replica::home::StoreMachine;
 use crate::replica::lineage;
-use crate::replica::log_position;
 use crate::replica::notice::{Notice, knock};
 use crate::replica::restore::{End, RestoreError, StagedData, disk, none_runs, stage, what_next};
 use crate::replica::succession::Succession;
+use crate::replica::swap;
 
 /// Flags of `hansed recover`.
 #[derive(Debug, clap::Args)]
@@ -67,6 +67,7 @@ pub(crate) async fn recover(
     random: &dyn Random,
 ) -> Result<(), RestoreError> {
     let _lock = ProcessLock::take(&config.pid_file)?;
+    swap::resume(&config.data)?;
     let output = || disk(Path::new("the standard output"));
     let data = left(config).await?;
     let (term, index) = data.last;
@@ -133,8 +134,7 @@ impl SurvivingData {
         let end = End { term: self.remains.term, index: self.last.1, above };
         let succession = Succession { lineage: Some(self.lineage), kept: self.committed, followers, was_member: true };
         let anew = stage(config, self.state, end, succession, clock, random).await?;
-        log_position::forget(&config.data).map_err(disk(&config.data))?;
-        let aside = anew.take_place(&config.data).map_err(disk(&config.data))?;
+        let aside = anew.take_place(&config.data)?;
         Ok((anew, aside))
     }
 }

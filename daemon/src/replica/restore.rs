@@ -13,7 +13,6 @@ use hanse_base::clock::Clock;
 use hanse_base::id::{GroupId, LogIndex, Revision, Term};
 use hanse_base::random::Random;
 use hanse_raft::config::GroupConfig;
-use hanse_raft::directories::{log_directory, snapshot_directory};
 use hanse_raft::error::StartError;
 use hanse_raft::restore::Origin;
 use hanse_store::history::HistoryLimits;
@@ -26,19 +25,18 @@ use hanse_usage::quoted;
 use crate::config::{Config, group_of};
 use crate::keys::key_files::{self, KeyError};
 use crate::keys::pki::PkiError;
+use crate::process::disk_space;
 use crate::process::lock::{LockError, ProcessLock};
-use crate::process::{disk_space, owner};
-use crate::replica::divergence;
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{FoundingError, holds_log};
 use crate::replica::home::StateSnapshot;
 use crate::replica::lineage::{self, LineageError};
-use crate::replica::log_position;
-use crate::replica::notice::{self, Notice};
+use crate::replica::notice::Notice;
 use crate::replica::succession::{self, Succession};
+use crate::replica::swap::{self, SwapError};
 
-/// The reason why a region was not restored or recovered. Nothing was changed, except that a directory may be left
-/// behind, which the next attempt removes.
+/// The reason why a region was not restored or recovered. Except after [`RestoreError::Swap`], the old data still
+/// counts. A directory may be left behind, which the next attempt removes.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {
     /// The daemon is running, or its lock file is unusable.
@@ -87,8 +85,7 @@ pub(crate) enum RestoreError {
     },
     /// There is nothing to recover.
     #[error(
-        "{path} holds nothing of the region: give the configuration of a daemon whose disk is whole; where an attempt was \
-         interrupted, move the contents of {path}/before-... back over what is there; where none is left, \
+        "{path} holds nothing of the region: give the configuration of a daemon whose disk is whole; where none is left, \
          restore a backup with `hansed restore`",
         path = path.display()
     )]
@@ -123,6 +120,9 @@ pub(crate) enum RestoreError {
     /// The lineage cannot be written.
     #[error(transparent)]
     Written(#[from] PkiError),
+    /// The new data counts, but is not in place yet.
+    #[error(transparent)]
+    Swap(#[from] SwapError),
     /// A write to the disk fails.
     #[error("{path} cannot be written: {source}: free some space or correct the permissions, then try again", path = path.display())]
     Disk {
@@ -139,7 +139,10 @@ pub(crate) enum RestoreError {
 /// A [`RestoreError`] if the daemon runs, or the directory holds a log.
 pub(crate) fn claim(config: &Config) -> Result<ProcessLock, RestoreError> {
     let lock = ProcessLock::take(&config.pid_file)?;
-    if holds_log(&config.data)? {
+    // An interrupted restore may be typed again: no daemon has run on its data.
+    let is_repeated = swap::committed(&config.data).join(RESTORE_MARK).exists();
+    swap::resume(&config.data)?;
+    if !is_repeated && holds_log(&config.data)? {
         return Err(RestoreError::NotEmpty { path: config.data.clone() });
     }
     Ok(lock)
@@ -159,8 +162,8 @@ pub(crate) async fn restore(
 ) -> Result<Revision, RestoreError> {
     let place = &config.data;
     let anew = begin(config, state, end, clock, random).await?;
-    log_position::forget(place).map_err(disk(place))?;
-    anew.take_place(place).map_err(disk(place))?;
+    fs::write(anew.staged.join(RESTORE_MARK), "").map_err(disk(&anew.staged))?;
+    anew.take_place(place)?;
     Ok(anew.revision)
 }
 
@@ -191,35 +194,14 @@ impl StagedData {
     pub(super) fn of(staged: PathBuf, lineage: GroupId) -> Self {
         Self { staged, lineage, revision: Revision(0), notice: None }
     }
-    /// Durably moves the new data into place, owned by the daemon's user. Returns the directory that keeps the old
-    /// data.
-    ///
-    /// The old log is moved out first and the new one is moved in last, so the daemon cannot start in between.
-    pub(crate) fn take_place(&self, place: &Path) -> io::Result<PathBuf> {
-        owner::give_new_directory(place)?;
-        owner::give_to_owner_of_directory(&self.staged)?;
-        let parts = |directory: &Path| {
-            let [lineage, notice, mark] =
-                [lineage::FILE, notice::FILE, divergence::FILE].map(|name| directory.join(name));
-            [log_directory(directory), snapshot_directory(directory), lineage, notice, mark]
-        };
-        let before = format!("before-{}", self.lineage);
-        let aside = place.join(&before);
-        fs::create_dir_all(&aside)?;
-        let leaving = parts(place).into_iter().zip(parts(&aside));
-        let coming = parts(&self.staged).into_iter().zip(parts(place)).rev();
-        for (from, to) in leaving.chain(coming).filter(|(from, _)| from.exists()) {
-            fs::rename(from, to)?;
-            sync_directory(&aside)?;
-            sync_directory(place)?;
-        }
-        fs::remove_dir(&self.staged)?;
-        let mut name = place.file_name().unwrap_or_default().to_owned();
-        name.push(format!(".{before}"));
-        let beside = place.with_file_name(name);
-        let is_moved = fs::remove_dir(&aside).is_err() && fs::rename(&aside, &beside).is_ok();
-        sync_directory(place.parent().unwrap_or(Path::new(".")))?;
-        Ok(if is_moved { beside } else { aside })
+
+    /// Durably moves the new data into place, owned by the daemon's user: see [`swap`]. Returns the directory that keeps
+    /// the old data.
+    pub(crate) fn take_place(&self, place: &Path) -> Result<PathBuf, RestoreError> {
+        swap::commit(&self.staged, place).map_err(disk(place))?;
+        swap::finish(place)?;
+        let [beside, inside] = swap::places_aside(place, &self.lineage);
+        Ok(if inside.exists() { inside } else { beside })
     }
 }
 
@@ -352,10 +334,6 @@ pub(crate) fn member(config: &Config) -> Member {
     Member { daemon: own.daemon, name, role: MemberRole::Voter, drained: false, peers, api }
 }
 
-fn sync_directory(path: &Path) -> io::Result<()> {
-    File::open(path).and_then(|directory| directory.sync_all())
-}
-
 /// Removes the leftovers of an interrupted attempt.
 pub(super) fn clear(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
@@ -375,7 +353,39 @@ pub(crate) fn what_next(config: &Config, out: &mut dyn Write) -> io::Result<()> 
 
 /// The directory inside the data directory in which new data is staged.
 pub(super) const STAGING: &str = "restoring";
+/// The file that tells the staged data of a restore from that of a recovery.
+const RESTORE_MARK: &str = "restore";
 /// The minimum distance between a restored group's term and its backup's.
 const TERM_MARGIN: u64 = 1 << 20;
 /// The highest accepted revision; it leaves room for later ones.
 const REVISION_MAX: u64 = 1 << 62;
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::{RESTORE_MARK, RestoreError, STAGING, claim};
+    use crate::replica::swap;
+    use crate::testing::config;
+
+    #[test]
+    fn a_restore_repeats_an_interrupted_restore_and_yields_to_an_interrupted_recovery() {
+        for was_restore in [true, false] {
+            let directory = tempfile::tempdir().unwrap();
+            let mut config = config();
+            (config.data, config.pid_file) = (directory.path().join("data"), directory.path().join("pid"));
+            let staged = config.data.join(STAGING);
+            fs::create_dir_all(staged.join("log")).unwrap();
+            fs::write(staged.join("log/1"), "").unwrap();
+            if was_restore {
+                fs::write(staged.join(RESTORE_MARK), "").unwrap();
+            }
+            swap::commit(&staged, &config.data).unwrap();
+            match claim(&config) {
+                Ok(_lock) => assert!(was_restore),
+                Err(error) => assert!(!was_restore && matches!(error, RestoreError::NotEmpty { .. }), "{error}"),
+            }
+            assert!(config.data.join("log/1").exists());
+        }
+    }
+}

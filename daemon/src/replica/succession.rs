@@ -10,9 +10,9 @@ use hanse_store::state::State;
 use crate::config::{AuthorityFiles, Config, group_of};
 use crate::keys::authority::RegionAuthority;
 use crate::keys::pki::PkiError;
+use crate::replica::lineage;
 use crate::replica::notice::{ANCESTORS_MAX, Notice, Statement};
 use crate::replica::restore::{RestoreError, STAGING, StagedData, clear, disk};
-use crate::replica::{lineage, log_position};
 
 /// The source of a new lineage's state.
 pub(crate) struct Succession {
@@ -127,8 +127,7 @@ pub(crate) fn follow(config: &Config, notice: &Notice) -> Result<PathBuf, Restor
     clear(&staged).and_then(|()| fs::create_dir(&staged)).map_err(disk(&staged))?;
     lineage::write(&staged, &notice.statement.lineage)?;
     notice.write(&staged)?;
-    log_position::forget(place).map_err(disk(place))?;
-    StagedData::of(staged, notice.statement.lineage.clone()).take_place(place).map_err(disk(place))
+    StagedData::of(staged, notice.statement.lineage.clone()).take_place(place)
 }
 
 /// Whether this daemon's data belongs to the notice's lineage, which it has joined as a follower.

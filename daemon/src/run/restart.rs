@@ -46,7 +46,7 @@ impl KeepAlive {
     }
 }
 
-/// After a failed takeover the daemon keeps its old data.
+/// After a failed takeover the daemon keeps its old data, unless the swap was committed: the next start finishes that.
 ///
 /// # Errors
 /// A follower cannot move its data aside. Another start would only try the same again.
