@@ -1,6 +1,6 @@
-//! Keeps the path annotation and `spec.owner` of a LogicalCluster up to date. Both are written at creation. This
-//! controller updates them when the workspace or one of its ancestors is renamed or moved. The same step mirrors the
-//! phase into the Workspace ([`crate::phase`]).
+//! Keeps the path annotation, `spec.owner` and `status.URL` of a LogicalCluster up to date. All are written at creation.
+//! This controller updates them when the workspace or one of its ancestors is renamed or moved, or when the region's URL
+//! changes. The same step mirrors the phase into the Workspace ([`crate::phase`]).
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
-use hanse_store::state::State;
+use hanse_store::state::{ROOT, State};
 use hanse_store::txn::Precondition;
 use hanse_store::workspace::WORKSPACES;
 use serde_json::Value;
@@ -22,14 +22,17 @@ use crate::workspace::LOGICAL_CLUSTERS;
 
 /// JSON pointer to the path annotation of a LogicalCluster.
 const PATH: &str = "/metadata/annotations/kcp.io~1path";
+const SHARDS: &str = "shards.core.kcp.io";
 
-/// Maps a store event to the logical cluster that it may have moved. A Workspace object contains its path, so every
-/// change of path causes an event.
+/// Maps a store event to the logical cluster that it may have moved. A Workspace object contains its path and the
+/// region's URL, so every change of either causes an event.
 pub(crate) fn triggered(state: &State, event: &Event) -> Option<Item> {
     let key = &event.key;
     let id = match key.resource() {
         _ if event.kind == EventKind::Deleted => return None,
         WORKSPACES => state.workspace_row(key)?.0,
+        // `root` has no Workspace, but the region's Shard contains the URL too.
+        SHARDS if key.name() == state.group().as_str() => ClusterId::new(ROOT).ok()?,
         // A new LogicalCluster is created in the same commit as its Workspace.
         LOGICAL_CLUSTERS if event.kind == EventKind::Modified => key.cluster(),
         _ => return None,
@@ -66,22 +69,28 @@ fn description<'s>(state: &'s State, id: &ClusterId) -> Option<(Key, &'s Arc<Obj
     Some((key, object, parse(&object.bytes())))
 }
 
-/// The LogicalCluster with corrected path and owner, or `None` if they are correct. Absent fields are not added.
+/// The LogicalCluster with corrected path, owner and URL, or `None` if they are correct. Absent fields are not added.
 fn corrected(state: &State, id: &ClusterId, mut value: Value) -> Option<Value> {
-    let (node, path) = (state.tree().get(id)?, state.tree().path(id)?);
-    let parent = node.parent.as_ref()?;
-    let is_home = value["metadata"]["annotations"]["internal.tenancy.kcp.io/type"] == "root:home";
-    let path =
-        value["spec"]["createdBy"]["username"].as_str().filter(|_| is_home).map_or(path, |user| format!("user:{user}"));
-    let desired = [(PATH, &*path), ("/spec/owner/cluster", parent.as_str()), ("/spec/owner/name", &*node.name)];
+    let url = state.region().map(|region| ("/status/URL", format!("{}/clusters/{id}", region.url)));
+    let desired = place_in_tree(state, id, &value);
     let mut changed = false;
-    for (place, text) in desired {
-        if let Some(said) = value.pointer_mut(place).filter(|said| *said != text) {
+    for (place, text) in desired.into_iter().flatten().chain(url) {
+        if let Some(said) = value.pointer_mut(place).filter(|said| said.as_str() != Some(text.as_str())) {
             *said = text.into();
             changed = true;
         }
     }
     changed.then_some(value)
+}
+
+/// The path and the owner, each with its JSON pointer. `None` for a logical cluster without a parent.
+fn place_in_tree(state: &State, id: &ClusterId, value: &Value) -> Option<[(&'static str, String); 3]> {
+    let (node, path) = (state.tree().get(id)?, state.tree().path(id)?);
+    let parent = node.parent.as_ref()?;
+    let is_home = value["metadata"]["annotations"]["internal.tenancy.kcp.io/type"] == "root:home";
+    let path =
+        value["spec"]["createdBy"]["username"].as_str().filter(|_| is_home).map_or(path, |user| format!("user:{user}"));
+    Some([(PATH, path), ("/spec/owner/cluster", parent.to_string()), ("/spec/owner/name", String::from(&*node.name))])
 }
 
 #[cfg(test)]
@@ -130,6 +139,36 @@ mod tests {
         describe(&group, "team", "org", "root:elsewhere");
         assert_eq!(group.settle(), 1, "nobody else has a say in it");
         assert_eq!(said(&group, "team")[0], "root:b:firm:team");
+    }
+
+    #[test]
+    fn logical_clusters_follow_the_url_of_their_region() {
+        let mut group = Group::new();
+        group.create_workspace("org", "root", &workspace());
+        let description = |id: &str| key("logicalclusters.core.kcp.io", id, "", "cluster");
+        for id in ["root", "org"] {
+            let status = json!({"URL": format!("https://127.0.0.1:6443/clusters/{id}")});
+            group.put(
+                &description(id),
+                &json!({"metadata": {"name": "cluster", "resourceVersion": ""}, "status": status}),
+            );
+        }
+        assert_eq!(group.settle(), 0);
+        for (url, has_new_leader) in [("https://b", false), ("https://c", true)] {
+            let mut region = group.state().region().unwrap().clone();
+            region.url = url.to_owned();
+            group.apply(vec![Operation::Describe(region)]);
+            if has_new_leader {
+                group.work_queue = WorkQueue::default();
+            } else {
+                let shard = json!({"metadata": {"name": "eu", "resourceVersion": ""}, "spec": {"baseURL": url}});
+                group.put(&key("shards.core.kcp.io", "root", "", "eu"), &shard);
+            }
+            assert_eq!(group.settle(), 2);
+            for id in ["root", "org"] {
+                assert_eq!(group.get(&description(id)).unwrap()["status"]["URL"], format!("{url}/clusters/{id}"));
+            }
+        }
     }
 
     #[test]
