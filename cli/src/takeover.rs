@@ -22,6 +22,7 @@ struct Plan {
     lost_voters: Vec<String>,
     followers: Vec<String>,
     unreachable: Vec<String>,
+    outdated: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -50,6 +51,13 @@ impl Plan {
         if !self.unreachable.is_empty() {
             let regions = self.unreachable.join(", ");
             lines.push(format!("these regions are out of reach, and may still use the old daemons: {regions}"));
+        }
+        if !self.outdated.is_empty() {
+            let regions = self.outdated.join(", ");
+            lines.push(format!(
+                "these regions run an older version, and use the old daemons if those come back: {regions}; keep the \
+                 old daemons stopped, or upgrade these regions"
+            ));
         }
         lines.join("\n") + "\n"
     }

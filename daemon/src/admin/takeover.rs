@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 
 use hanse_base::id::DaemonId;
+use hanse_store::format;
 use serde::Serialize;
 
 use crate::status::{DaemonStatus, FederationStatus};
+
+/// A program that reads this format understands notices.
+const FORMAT_WITH_NOTICES: u8 = 5;
 
 /// What a takeover by this daemon would do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -27,6 +31,8 @@ pub(crate) struct Plan {
     pub(crate) follower_ids: Vec<DaemonId>,
     /// The other regions of which no daemon responds.
     pub(crate) unreachable: Vec<String>,
+    /// The other regions with a daemon whose version does not fence the old daemons.
+    pub(crate) outdated: Vec<String>,
 }
 
 /// Plans a takeover by the daemon that has collected the statuses.
@@ -64,6 +70,8 @@ pub(crate) fn plan(statuses: &FederationStatus, region: &str, leader_heard_ms: O
     let standbys = learners.into_iter().filter(|learner| learner.reachable || !lost_sites.contains(&learner.site));
     let followers: Vec<_> = standbys.chain(live.iter().copied()).filter(|it| it.daemon != own.daemon).collect();
     let away = statuses.regions.iter().filter(|other| !other.reachable);
+    let is_old = |it: &DaemonStatus| it.reachable && it.reads_format.unwrap_or(format::FIRST) < FORMAT_WITH_NOTICES;
+    let outdated = statuses.regions.iter().filter(|other| other.region != region && other.daemons.iter().any(is_old));
     Ok(Plan {
         name: own.name.clone(),
         region: region.to_owned(),
@@ -74,6 +82,7 @@ pub(crate) fn plan(statuses: &FederationStatus, region: &str, leader_heard_ms: O
         followers: names(&followers),
         follower_ids: followers.iter().map(|follower| DaemonId(follower.daemon)).collect(),
         unreachable: away.map(|other| other.region.clone()).collect(),
+        outdated: outdated.map(|other| other.region.clone()).collect(),
     })
 }
 
@@ -133,6 +142,19 @@ mod tests {
         let plan = planned([json!({}), json!({}), up(&[1, 2], 3, 50), json!({})], us("down")).unwrap();
         assert_eq!((plan.revision, plan.loses_nothing), (40, false));
         assert_eq!((plan.lost_voters, plan.followers), (vec!["eu-1".into(), "eu-2".into()], vec!["eu-4".into()]));
+    }
+
+    #[test]
+    fn the_plan_names_the_regions_whose_version_does_not_fence() {
+        for (us, expected) in [
+            (json!({"reachable": true, "reads_format": 3}), "us"),
+            (json!({"reachable": true}), "us"),
+            (json!({"reachable": true, "reads_format": hanse_store::format::NEWEST}), ""),
+            (json!({"reachable": false}), ""),
+        ] {
+            let plan = planned([json!({}), json!({}), up(&[1, 2], 3, 50), json!({})], us).unwrap();
+            assert_eq!(plan.outdated.join(","), expected);
+        }
     }
 
     #[test]
