@@ -264,6 +264,7 @@ impl Node {
             let retire = async {
                 lineage::succeeded(&fence.config, &fence.group).await;
                 api.retire();
+                fence.report_replacement().await;
             };
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => {}

@@ -65,6 +65,8 @@ fn a_standby_takes_over_the_other_follows_and_the_old_voter_gives_up_what_only_i
 
         federation.start("eu-1")?;
         is_retired(&federation, "eu-1").await?;
+        let log = fs::read_to_string(federation.path().join("eu-1/hansed.log"))?;
+        ensure!(log.matches("was begun anew without").count() == 1, "{log}");
         // It stays retired when nobody is left to tell it.
         federation.kill_all()?;
         federation.start("eu-1")?;

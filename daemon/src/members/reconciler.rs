@@ -141,7 +141,6 @@ impl DirectoryUpdater {
                 && self.group.successor().is_none()
             {
                 self.api.retire();
-                tracing::error!("{}", lineage::replaced(&self.config, &successor));
                 lineage::hand_over(&self.config, &*self.home, &self.mesh).await;
                 self.group.retire(successor);
             }

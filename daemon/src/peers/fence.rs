@@ -116,17 +116,27 @@ impl Fence {
         if region != self.config.region {
             tracing::info!(%region, lineage = %successor, "a region has a new lineage: its old daemons are fenced");
         } else if notice.replaces(&self.lineage()) && !Mutant::ReplacedServes.lives() {
-            self.group.retire(successor.clone());
+            self.group.retire(successor);
             if notice.statement.followers.contains(&self.config.daemon) {
                 tracing::warn!(
                     by = notice.statement.member.name,
                     "the region was taken over: this daemon follows when it reaches that one"
                 );
-            } else {
-                tracing::error!("{}", lineage::replaced(&self.config, &successor));
             }
         }
         true
+    }
+
+    /// Logs that the region goes on without this daemon, whose lineage has a successor. Waits while the newest notice
+    /// invites the daemon to follow.
+    pub(crate) async fn report_replacement(&self) {
+        let (own, mut notices) = (self.lineage(), self.directories.notices());
+        let invites =
+            |notice: &Notice| notice.replaces(&own) && notice.statement.followers.contains(&self.config.daemon);
+        let is_left_out = notices.wait_for(|all| !all.get(&self.config.region).is_some_and(invites)).await.is_ok();
+        if is_left_out && let Some(successor) = lineage::successor(&self.config, &self.group) {
+            tracing::error!("{}", lineage::replaced(&self.config, &successor));
+        }
     }
 
     /// Asks the process to follow, if this daemon is invited to and `peer` began the new lineage. Until that daemon has
