@@ -243,6 +243,8 @@ pub(crate) async fn knock(config: &Config, address: SocketAddr, own: Option<&Not
 /// The revision up to which the region's newest lineage has the writes of the lineage in `data`. Asks the daemons that
 /// the configuration lists, and also reads the notice of that directory.
 ///
+/// Waits for every daemon. The slowest may be the only one with the newest notice, and that lineage can have kept less.
+///
 /// # Errors
 /// Nobody knows a later lineage. The message says what to do.
 pub(crate) async fn kept_revision(config: &Config, data: &Path, lineage: &GroupId) -> Result<Revision, String> {
