@@ -14,14 +14,21 @@ use hanse_store::memory::MemoryHome;
 use hanse_store::roster::{Member, MemberRole, MembershipChange};
 use hanse_store::txn::{Operation, Region, Txn};
 use hanse_sync::message::Notice;
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use crate::admin::diagnosis::findings;
 use crate::admin::{frames, socket};
 use crate::config::{Config, DAEMON_ID_MAX, MEMBERS_MAX, group_of};
+use crate::keys::authority::is_sealed;
 use crate::members::join::{self, JoinDetails, JoinResponse, key_of};
 use crate::members::join_token::Invitation;
 use crate::peers::name_messages::{self, ReserveRequest};
 use crate::peers::roster_exchange;
+use crate::replica::notice::{self, Exchange, Exchanged, Statement, Trust};
 use crate::setup::probe;
 use crate::status::Question as StatusQuestion;
 use crate::status::{CertificateStatus, DaemonStatus, Follower, Lag, LinkStatus, RegionStatus, TreeStatus};
@@ -205,6 +212,41 @@ pub fn a_notice() -> Vec<u8> {
     }
     let notice = roster_exchange::notice(home.read_local().membership(), 0).expect("there is something to say");
     notice.bytes.to_vec()
+}
+
+/// Decodes an exchange of lineage notices and its response, and checks the notice in it. Each decoded message survives
+/// a round trip. `root`, PEM, vouches for no other statement than `sealed`. Returns whether it vouches for the notice.
+pub fn lineage_notice(bytes: &[u8], root: &str, sealed: &str) -> bool {
+    let asked = round_trip::<Exchange>(bytes).and_then(|Exchange::Notice { notice, .. }| notice);
+    let responded = round_trip::<Exchanged>(bytes).and_then(|response| response.notice);
+    let Some(signed) = asked.or(responded) else { return false };
+    // The authority of a region can seal any statement.
+    if let Some(unchecked) = notice::Notice::verify(signed.clone(), &Trust::Simulated, "f") {
+        assert!(!unchecked.replaces(&unchecked.statement.lineage));
+        drop(notice::Notice::key(&unchecked.statement.region));
+    }
+    let Some(checked) = notice::Notice::verify(signed, &Trust::Roots(roots(root)), "f") else { return false };
+    assert_eq!(Some(checked.statement), serde_json::from_str::<Statement>(sealed).ok());
+    true
+}
+
+/// Parses a seal of region `eu` in the federation `f`: it holds for one text, one region and one federation only.
+pub fn seal(seal: &str, root: &str, sealed: &str) -> bool {
+    let roots = roots(root);
+    let holds = |text: &str, federation: &str, name: &str| is_sealed(text, seal, &roots, federation, &region(name));
+    assert!(!holds("other", "f", "eu") && !holds(sealed, "other", "eu") && !holds(sealed, "f", "us"));
+    holds(sealed, "f", "eu")
+}
+
+fn roots(pem: &str) -> Vec<Vec<u8>> {
+    vec![CertificateDer::from_pem_slice(pem.as_bytes()).expect("it is a certificate").to_vec()]
+}
+
+fn round_trip<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let message: T = serde_json::from_slice(bytes).ok()?;
+    let again: T = serde_json::from_str(&json!(message).to_string()).expect("what was written is read");
+    assert_eq!(json!(again), json!(message));
+    Some(message)
 }
 
 /// Decodes status requests between the daemons of a region, and the response to an API probe.

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use hansed::fuzzing;
 use rcgen::{CertificateParams, KeyPair};
+use serde_json::json;
 
 use crate::target::Target;
 
@@ -26,6 +27,16 @@ pub(crate) const TARGETS: &[Target] = &[
     Target { name: "signing-request", run: fuzzing::signing_request, seeds: || vec![SIGNING_REQUEST.clone()] },
     // The samples of format 1 have this name.
     Target { name: "tidings", run: fuzzing::rosters, seeds: || vec![fuzzing::a_notice()] },
+    Target {
+        name: "lineage-notice",
+        run: |bytes| fuzzing::lineage_notice(bytes, ROOT, STATEMENT.trim_end()),
+        seeds: lineage_notices,
+    },
+    Target {
+        name: "seal",
+        run: |bytes| fuzzing::seal(&String::from_utf8_lossy(bytes), ROOT, STATEMENT.trim_end()),
+        seeds: || vec![SEAL.as_bytes().to_vec()],
+    },
     Target { name: "status", run: fuzzing::status, seeds: statuses },
     Target { name: "daemon-status", run: fuzzing::daemon_status, seeds: || vec![fuzzing::a_daemon_status()] },
 ];
@@ -62,6 +73,26 @@ static SIGNING_REQUEST: LazyLock<Vec<u8>> = LazyLock::new(|| {
 
 fn joins() -> Vec<Vec<u8>> {
     fuzzing::join_messages(&SIGNING_REQUEST).iter().map(|message| message.to_vec()).collect()
+}
+
+// A notice with fixed certificates, so that an input of one process holds in the next. They are valid until 2200, and
+// their keys were discarded.
+const ROOT: &str = include_str!("notice/root.pem");
+const STATEMENT: &str = include_str!("notice/statement.json");
+const SEAL: &str = include_str!("notice/seal.pem");
+
+fn lineage_notices() -> Vec<Vec<u8>> {
+    let notice = json!({"statement": STATEMENT.trim_end(), "seal": SEAL});
+    let follower = json!({
+        "daemon": 3, "name": "eu-3", "role": "Learner", "drained": false, "peers": "[::1]:6464", "api": "https://eu-3",
+    });
+    let messages = [
+        json!({"request": "notice", "region": "eu", "notice": notice, "follower": follower}),
+        json!({"notice": notice, "retry": "no leader"}),
+        json!({"notice": {"statement": STATEMENT, "seal": ""}}),
+        json!({"error": "unknown request"}),
+    ];
+    messages.iter().map(|message| message.to_string().into_bytes()).collect()
 }
 
 fn statuses() -> Vec<Vec<u8>> {
