@@ -298,6 +298,7 @@ pub fn a_daemon_status() -> Vec<u8> {
         followers: vec![Follower { daemon: 2, lag: 20_000, heard_ms: Some(1), is_live: true }],
         links: vec![LinkStatus {
             daemon: 2,
+            region: Some("eu".to_owned()),
             state: "down".to_owned(),
             rtt_us: Some(7),
             why: Some("timed out".to_owned()),

@@ -337,6 +337,9 @@ pub(crate) struct Lag {
 pub(crate) struct LinkStatus {
     /// The other daemon.
     pub(crate) daemon: u64,
+    /// Its region.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) region: Option<String>,
     /// `connected`, `dialing` or `down`.
     pub(crate) state: String,
     /// The round trip time measured last.

@@ -566,6 +566,7 @@ mod tests {
     fn link(daemon: u64, state: &str) -> LinkStatus {
         LinkStatus {
             daemon,
+            region: None,
             state: state.to_owned(),
             rtt_us: None,
             why: (state == "down").then(|| "timed out".into()),

@@ -395,7 +395,8 @@ impl Overview {
                 LinkState::Dialing => ("dialing", None, None, false),
                 LinkState::Down { why, not_a_member, .. } => ("down", None, Some(why), not_a_member),
             };
-            LinkStatus { daemon: link.peer.daemon.0, state: state.to_owned(), rtt_us, why, not_a_member }
+            let region = Some(link.peer.region.to_string());
+            LinkStatus { daemon: link.peer.daemon.0, region, state: state.to_owned(), rtt_us, why, not_a_member }
         };
         self.forwarding.mesh().links().into_iter().map(link).collect()
     }

@@ -48,7 +48,10 @@ pub(crate) fn plan(statuses: &FederationStatus, region: &str, leader_heard_ms: O
         ));
     };
     if own.voters.is_empty() {
-        return Err(format!("{} has never caught up with region {region}, and holds nothing of it", own.name));
+        return Err(format!(
+            "{} has never caught up with region {region}: type this at another daemon of it, or see \"The successor is lost, too\" in docs/operate/disaster.md",
+            own.name
+        ));
     }
     let (voters, learners): (Vec<_>, Vec<_>) = daemons.iter().partition(|daemon| own.voters.contains(&daemon.daemon));
     let (live, lost): (Vec<&DaemonStatus>, Vec<_>) = voters.into_iter().partition(|voter| voter.reachable);
@@ -58,7 +61,8 @@ pub(crate) fn plan(statuses: &FederationStatus, region: &str, leader_heard_ms: O
             names(&live).join(", ")
         ));
     }
-    none_reaches(statuses, &lost)?;
+    none_reaches(statuses, region, &lost)?;
+    witnesses_have_responded(statuses, own, region)?;
     // A version that does not report the term of its last entry is compared by the index alone.
     let end = |daemon: &DaemonStatus| (daemon.last_log_term.or(own.last_log_term), daemon.last_log);
     let longest = daemons.iter().filter(|daemon| daemon.reachable && daemon.removed.is_none()).max_by_key(|it| end(it));
@@ -87,20 +91,41 @@ pub(crate) fn plan(statuses: &FederationStatus, region: &str, leader_heard_ms: O
 }
 
 /// Refuses while any daemon has a link to a voter that does not respond here. That voter may lead, or have a longer log.
-fn none_reaches(statuses: &FederationStatus, lost: &[&DaemonStatus]) -> Result<(), String> {
-    for witness in statuses.regions.iter().flat_map(|region| &region.daemons) {
-        let reaches = |voter: &&&DaemonStatus| {
-            witness.links.iter().any(|link| link.daemon == voter.daemon && link.state == "connected")
-        };
-        if let Some(voter) = lost.iter().find(reaches) {
-            return Err(format!(
-                "{0} still reaches {1}, so the region may still write: repair the link between {2} and {1}, or stop \
-                 {1} and type this again",
-                witness.name, voter.name, statuses.asked
-            ));
+/// This daemon's list of members may be old, so a daemon that only other regions know counts as a voter.
+fn none_reaches(statuses: &FederationStatus, region: &str, lost: &[&DaemonStatus]) -> Result<(), String> {
+    let all = || statuses.regions.iter().flat_map(|it| it.daemons.iter().map(move |daemon| (&it.region, daemon)));
+    for (witness_region, witness) in all() {
+        for link in witness.links.iter().filter(|link| link.state == "connected") {
+            let known = all().map(|(_, daemon)| daemon).find(|daemon| daemon.daemon == link.daemon);
+            let may_vote = lost.iter().any(|voter| voter.daemon == link.daemon)
+                || witness_region != region
+                    && link.region.as_deref() == Some(region)
+                    && known.is_none_or(|daemon| !daemon.reachable);
+            if may_vote {
+                let name = known.map_or_else(|| format!("daemon {}", link.daemon), |daemon| daemon.name.clone());
+                return Err(format!(
+                    "{0} still reaches {name}, so the region may still write: repair the link between {1} and {name}, \
+                     or stop {name} and type this again",
+                    witness.name, statuses.asked
+                ));
+            }
         }
     }
     Ok(())
+}
+
+/// Refuses while another region is connected and silent: it may reach the voters.
+fn witnesses_have_responded(statuses: &FederationStatus, own: &DaemonStatus, region: &str) -> Result<(), String> {
+    let silent = statuses.regions.iter().filter(|other| other.region != region && !other.reachable);
+    let is_linked =
+        |other: &&DaemonStatus| own.links.iter().any(|link| link.daemon == other.daemon && link.state == "connected");
+    silent.flat_map(|other| &other.daemons).find(is_linked).map_or(Ok(()), |witness| {
+        Err(format!(
+            "{0} is connected, and has not said in time whether it reaches region {region}: type this again, or stop {0} \
+             if it hangs",
+            witness.name
+        ))
+    })
 }
 
 fn names(daemons: &[&DaemonStatus]) -> Vec<String> {
@@ -123,7 +148,10 @@ mod tests {
                 daemon
             })
             .collect();
-        let region = |name: &str, daemons: Value| json!({"region": name, "group": name, "founder": false, "reachable": true, "daemons": daemons});
+        let region = |name: &str, daemons: Value| {
+            let reachable = name == "eu" || daemons[0]["reachable"] == true;
+            json!({"region": name, "group": name, "founder": false, "reachable": reachable, "daemons": daemons})
+        };
         let regions = [region("eu", daemons.into()), region("us", Value::Array(vec![us]))];
         let statuses = json!({"federation": "f", "now_ms": 0, "asked": "eu-3", "regions": regions});
         plan(&serde_json::from_value(statuses).unwrap(), "eu", None)
@@ -155,6 +183,26 @@ mod tests {
             let plan = planned([json!({}), json!({}), up(&[1, 2], 3, 50), json!({})], us).unwrap();
             assert_eq!(plan.outdated.join(","), expected);
         }
+    }
+
+    #[test]
+    fn a_voter_that_the_standby_does_not_know_stops_a_takeover() {
+        let own = || [json!({}), json!({}), up(&[1, 2], 3, 50), json!({})];
+        let witness = |daemon: u64, region: &str| json!({"name": "us-1", "reachable": true, "links": [{"daemon": daemon, "region": region, "state": "connected"}]});
+        assert!(planned(own(), witness(77, "eu")).unwrap_err().contains("us-1 still reaches daemon 77"));
+        assert!(planned(own(), witness(4, "eu")).unwrap_err().contains("us-1 still reaches eu-4"));
+        assert!(planned(own(), witness(3, "eu")).is_ok() && planned(own(), witness(77, "ap")).is_ok());
+    }
+
+    #[test]
+    fn a_witness_that_is_connected_must_respond() {
+        let with_link = |state: &str| {
+            let mut own = up(&[1, 2], 3, 50);
+            own["links"] = json!([{"daemon": 9, "state": state}]);
+            planned([json!({}), json!({}), own, json!({})], json!({"name": "us-1", "daemon": 9}))
+        };
+        assert!(with_link("connected").unwrap_err().contains("us-1 is connected, and has not said"));
+        assert_eq!(with_link("down").unwrap().unreachable, ["us"]);
     }
 
     #[test]
