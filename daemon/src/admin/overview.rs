@@ -47,6 +47,7 @@ use crate::process::disk_space::{Space, SpaceLevel};
 use crate::process::usage::rss_bytes;
 use crate::replica::first_start::Founding;
 use crate::replica::lineage;
+use crate::replica::notice::Statement;
 use crate::replica::workspace_tree::{PAGE_NODES_MAX, digest, heads, ignored_rows, walk};
 use crate::status::{CertificateStatus, CopyStatus, DaemonStatus, Follower, Head, LinkStatus, Question, TreeStatus};
 
@@ -272,7 +273,15 @@ impl Overview {
     /// its state records its removal, or its peers refuse its links.
     pub(crate) fn removed(&self) -> Option<String> {
         if let Some(successor) = lineage::successor(&self.config, &self.group) {
-            return Some(lineage::replaced(&self.config, &successor));
+            let notice = self.forwarding.fence().own_notice().map(|notice| notice.statement);
+            return Some(match notice.filter(|statement| statement.followers.contains(&self.config.daemon)) {
+                Some(Statement { region, member, .. }) => format!(
+                    "{0} has taken region {region} over, and this daemon follows when it reaches {0}: keep its data; if {0} \
+             is lost, too, stop this daemon and type `hansed recover`",
+                    member.name
+                ),
+                None => lineage::replaced(&self.config, &successor),
+            });
         }
         let directory = self.forwarding.directories().now();
         if let Some(removed) = &directory.removed {

@@ -153,7 +153,7 @@ impl Directories {
     pub(crate) fn add_notice(&self, notice: &Notice) -> bool {
         self.notices.send_if_modified(|notices| {
             let region = &notice.statement.region;
-            let is_news = notices.get(region).is_none_or(|known| notice.replaces(&known.statement.lineage));
+            let is_news = notices.get(region).is_none_or(|known| notice.is_newer_than(known));
             if is_news {
                 notices.insert(region.clone(), notice.clone());
             }

@@ -24,8 +24,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
 use crate::peers::directory::Directories;
-use crate::replica::lineage;
+
 use crate::replica::notice::{Exchange, Exchanged, Notice, SignedNotice, Trust};
+use crate::replica::{lineage, succession};
 
 /// The timeout of one commit. The sender of a notice waits for it.
 const COMMIT_MAX: Duration = Duration::from_millis(1500);
@@ -79,32 +80,33 @@ impl Fence {
         }
     }
 
-    /// Takes in a notice of another daemon, if its seal holds and its region belongs to the federation.
-    pub(crate) async fn hear(&self, signed: SignedNotice) {
+    /// Takes in a notice of another daemon, unless it is outdated.
+    ///
+    /// # Errors
+    /// Its seal does not hold, or its region is not known here yet.
+    pub(crate) async fn hear(&self, signed: SignedNotice) -> Result<(), String> {
         if self.directories.notices().borrow().values().any(|known| known.signed == signed) {
-            return;
+            return Ok(());
         }
-        let Some(notice) = Notice::verify(signed, &self.trust, &self.config.federation) else {
-            return tracing::debug!("a notice is not signed by the authority of its region");
-        };
-        let region = notice.statement.region.clone();
-        let state = self.home.read_local();
-        let is_known = state.membership().neighbours().contains_key(&region) || self.config.regions().contains(&region);
-        let directory = self.directories.now();
-        let claims_other = directory.member(notice.statement.member.daemon).is_some_and(|known| known.region != region);
-        if !is_known
-            || claims_other
-            || state.membership().removed_regions().contains(&region)
-            || !self.take(notice.clone())
-        {
-            return;
+        let notice = Notice::verify(signed, &self.trust, &self.config.federation);
+        let notice = notice.ok_or("the notice is not signed by the authority of its region")?;
+        let (region, state) = (notice.statement.region.clone(), self.home.read_local());
+        if state.membership().removed_regions().contains(&region) {
+            return Ok(());
         }
-        if region == self.config.region && matches!(self.trust, Trust::Roots(_)) {
+        if !state.membership().neighbours().contains_key(&region) && !self.config.regions().contains(&region) {
+            return Err(format!("region {region} is not known here"));
+        }
+        if self.directories.now().member(notice.statement.member.daemon).is_some_and(|known| known.region != region) {
+            return Err("the notice names a daemon of another region".to_owned());
+        }
+        if self.take(notice.clone()) && region == self.config.region && matches!(self.trust, Trust::Roots(_)) {
             let data = self.config.data.clone();
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || notice.write(&data)).await {
                 tracing::error!(%error, "the notice of the region's new lineage cannot be stored");
             }
         }
+        Ok(())
     }
 
     /// Acts on a notice. Returns whether it was the newest of its region.
@@ -156,17 +158,17 @@ impl Fence {
         let Exchange::Notice { region, notice, follower } = request;
         let mut retry = None;
         if let Some(signed) = notice.clone() {
-            self.hear(signed).await;
+            retry = self.hear(signed).await.err();
         }
         if notice.is_some() && region != self.config.region {
             // The fence holds without the commit. With it, the new lineage learns of all that the old one sent here.
             drop(self.commit(&region).await);
         }
         if let Some(member) = follower.filter(|member| by.is_some_and(|by| by.daemon == member.daemon)) {
-            retry = self.admit(member).await.err();
+            retry = self.admit(member).await.err().or(retry);
         }
         let own = self.directories.notices().borrow().get(&region).map(|own| own.signed.clone());
-        Exchanged { notice: own.filter(|own| Some(own) != notice.as_ref()), retry, error: None }
+        Exchanged { notice: own.filter(|own| Some(own) != notice.as_ref()), retry, ..Exchanged::default() }
     }
 
     /// Adds a follower to the roster as a learner, if this daemon began the lineage.
@@ -189,8 +191,7 @@ impl Fence {
     async fn commit(&self, region: &RegionName) -> Result<(), String> {
         let Some(notice) = self.directories.notices().borrow().get(region).cloned() else { return Ok(()) };
         let (state, key) = (self.home.read_local(), Notice::key(region));
-        let is_stored =
-            Notice::stored(&state, region).is_some_and(|stored| !notice.replaces(&stored.statement.lineage));
+        let is_stored = Notice::stored(&state, region).is_some_and(|stored| !notice.is_newer_than(&stored));
         if is_stored || self.group.successor().is_some() {
             return Ok(());
         }
@@ -210,24 +211,45 @@ impl Fence {
         }
     }
 
+    /// At the leader, signs the own notice again if the roster has outdated it. Returns whether it is outdated here.
+    async fn revise(&self, state: &State) -> bool {
+        let notice = self.own_notice().filter(|notice| notice.statement.lineage == self.lineage());
+        // A state that lacks the notice may be older than the roster that the notice was made from.
+        let notice = notice.filter(|notice| Notice::stored(state, &self.config.region).as_ref() == Some(notice));
+        let revised = notice
+            .zip(state.membership().roster())
+            .and_then(|(notice, roster)| succession::revised(&notice.statement, roster, self.config.daemon));
+        let Some(statement) = revised else { return false };
+        if self.group.is_led()
+            && self.group.status().leader == Some(self.config.daemon)
+            && let Ok(notice) = succession::sign(&self.config, statement)
+        {
+            drop(self.hear(notice.signed).await);
+        }
+        true
+    }
+
     /// Keeps the notices in memory and those in the state equal. Never returns.
     pub(crate) async fn reconcile(&self) {
         let mut notices = self.directories.notices();
         loop {
             let mut stored = self.home.hub().subscribe(Notice::scope(), self.home.read_local().revision());
             self.load(None);
+            let state = self.home.read_local();
+            let (membership, mut has_failed) = (Arc::clone(state.membership()), self.revise(&state).await);
+            drop(state);
             let regions: Vec<RegionName> = notices.borrow_and_update().keys().cloned().collect();
-            let mut has_failed = false;
             for region in regions {
                 // The own notice waits until the daemon serves: a start that lacks it in the state must announce it.
                 let waits = region == self.config.region && !*self.is_serving.borrow();
                 has_failed |= waits || self.commit(&region).await.is_err();
             }
             tokio::select! {
-                _ = stored.next() => {}
-                _ = notices.changed() => {}
-                () = sleep(RETRY_PAUSE), if has_failed => {}
-            }
+                            _ = stored.next() => {}
+            _ = self.home.hub().membership_changed(&membership) => {}
+                            _ = notices.changed() => {}
+                            () = sleep(RETRY_PAUSE), if has_failed => {}
+                        }
         }
     }
 }

@@ -35,6 +35,8 @@ const SERVING_PAUSE: Duration = Duration::from_millis(300);
 /// The pause before an exchange is repeated grows by this much with each failure, up to [`RETRY_PAUSE_MAX`].
 const RETRY_STEP: Duration = Duration::from_millis(200);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The failures after which a refusal is logged, once.
+const WARN_AFTER: u32 = 3;
 
 /// The reason why a starting daemon holds its requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -158,6 +160,7 @@ impl NoticeExchange {
             return self.knock(link).await;
         }
         let regions: BTreeSet<&RegionName> = self.sent.keys().chain(asks.then_some(own)).collect();
+        let mut is_done = true;
         for region in regions {
             if Mutant::NoticeNotPassedOn.lives() && region != own {
                 continue;
@@ -167,18 +170,21 @@ impl NoticeExchange {
                 notice.filter(|_| region == own && link.peer.region == *own).and_then(|it| self.follower(it));
             let request =
                 Exchange::Notice { region: region.clone(), notice: notice.map(|it| it.signed.clone()), follower };
-            let Some(Exchanged { notice, retry, error: None }) = self.call(link, &request).await else {
+            let Some(Exchanged { notice, retry, error: None, .. }) = self.call(link, &request).await else {
                 return self.is_too_old(link).await;
             };
             if let Some(notice) = notice {
-                self.fence.hear(notice).await;
+                drop(self.fence.hear(notice).await);
             }
-            if retry.is_some() {
-                return false;
+            if let Some(why) = retry {
+                if self.peers.get(&link.peer.daemon).is_some_and(|progress| progress.failures == WARN_AFTER) {
+                    tracing::warn!(peer = %link.peer.daemon, %region, why, "a daemon does not accept the notice of a lineage");
+                }
+                is_done = false;
             }
         }
         self.fence.follow(link.peer.daemon);
-        true
+        is_done
     }
 
     async fn call(&self, link: &LinkStatus, request: &Exchange) -> Option<Exchanged> {
@@ -206,7 +212,7 @@ impl NoticeExchange {
         if matches!(fence.trust, Trust::Roots(_))
             && let Ok(Exchanged { notice: Some(notice), .. }) = knock(&fence.config, link.peer.address, own).await
         {
-            fence.hear(notice).await;
+            drop(fence.hear(notice).await);
         }
         fence.group.successor().is_some()
     }

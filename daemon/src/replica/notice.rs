@@ -39,9 +39,12 @@ pub(crate) struct Statement {
     pub(crate) region: RegionName,
     /// The new lineage.
     pub(crate) lineage: GroupId,
-    /// Its only member.
+    /// Counts the times that the lineage has signed its notice again.
+    #[serde(default)]
+    pub(crate) edition: u32,
+    /// A member of it: the first one, until that leaves.
     pub(crate) member: Member,
-    /// The version of its first roster.
+    /// Rosters below this version do not count. At first it is the version of the lineage's first roster.
     pub(crate) roster_version: u64,
     /// The lineages that it descends from, the nearest first, each with the revision up to which it has their writes.
     pub(crate) ancestors: Vec<(GroupId, Revision)>,
@@ -139,6 +142,14 @@ impl Notice {
         lineage::is_later(&self.statement.region, &self.statement.lineage, other)
     }
 
+    /// Whether this notice takes the place of another one of its region.
+    pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
+        let rank = |it: &Self| {
+            (lineage::number(&it.statement.region, &it.statement.lineage), it.statement.edition, it.has_seal())
+        };
+        rank(self) > rank(other)
+    }
+
     /// Whether a group's own roster of the region is from before this lineage. Introduced contacts have no age: the
     /// notice's member may have left long ago, and an old daemon among them retires when it is shown the notice.
     pub(crate) fn is_ahead_of(&self, membership: &Membership) -> bool {
@@ -160,7 +171,7 @@ impl Notice {
         !self.signed.seal.is_empty()
     }
 
-    /// The first roster of the new lineage.
+    /// The roster by which a region that has an older one finds the lineage.
     pub(crate) fn roster(&self) -> Roster {
         let Statement { member, roster_version, .. } = &self.statement;
         Roster { version: *roster_version, members: vec![member.clone()], removed: Vec::new() }
@@ -286,6 +297,7 @@ mod tests {
         Statement {
             region: RegionName::new("eu").unwrap(),
             lineage: lineage(99),
+            edition: 0,
             member: member(2, "eu-2"),
             roster_version: 7,
             ancestors,
@@ -315,6 +327,19 @@ mod tests {
         let unsigned = Notice::sign(statement(Vec::new()), None).unwrap().signed;
         for bad in [changed, unsigned, signed(&root, &ours, "us"), signed(&other_root, &theirs, "eu")] {
             assert_eq!(Notice::verify(bad, &trust, "fed"), None);
+        }
+    }
+
+    #[test]
+    fn a_later_lineage_counts_and_then_a_later_edition_and_then_a_seal() {
+        let notices = [(1, 0, ""), (1, 0, "seal"), (1, 1, ""), (2, 0, "")].map(|(number, edition, seal)| {
+            let statement = Statement { lineage: lineage(number), edition, ..statement(Vec::new()) };
+            let mut notice = Notice::sign(statement, None).unwrap();
+            notice.signed.seal = seal.to_owned();
+            notice
+        });
+        for (one, other) in (0..4).flat_map(|one| (0..4).map(move |other| (one, other))) {
+            assert_eq!(notices[one].is_newer_than(&notices[other]), one > other);
         }
     }
 

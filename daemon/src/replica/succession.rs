@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use hanse_base::id::{DaemonId, GroupId, Revision};
-use hanse_store::roster::{MEMBERS_MAX, Member};
+use hanse_store::roster::{MEMBERS_MAX, Member, Roster};
 use hanse_store::state::State;
 
 use crate::config::{AuthorityFiles, Config, group_of};
@@ -74,6 +74,7 @@ impl Succession {
         Statement {
             region: config.region.clone(),
             lineage,
+            edition: 0,
             member,
             roster_version,
             ancestors: ancestors.take(ANCESTORS_MAX).collect(),
@@ -90,10 +91,35 @@ impl Succession {
 /// # Errors
 /// The authority cannot sign.
 pub(crate) fn sign(config: &Config, statement: Statement) -> Result<Notice, PkiError> {
-    let load = |files: &AuthorityFiles| {
-        RegionAuthority::load(&files.certificate, &files.key, &config.federation, &config.region).ok()
-    };
-    Notice::sign(statement, config.peers.authority.as_ref().and_then(load).as_ref())
+    Notice::sign(statement, authority(config).ok().as_ref())
+}
+
+/// Loads the region's authority. Blocks.
+///
+/// # Errors
+/// The configuration names none, or its files cannot be used. The message says what to do.
+pub(crate) fn authority(config: &Config) -> Result<RegionAuthority, String> {
+    let AuthorityFiles { certificate, key } = config
+        .peers
+        .authority
+        .as_ref()
+        .ok_or("set authority_certificate and authority_key in [peers], and restart it")?;
+    RegionAuthority::load(certificate, key, &config.federation, &config.region).map_err(|error| error.to_string())
+}
+
+/// The next edition of a lineage's statement, if its roster has outdated this one. `leader` is the daemon that signs it.
+///
+/// A region that was away finds the lineage only by the statement's member, so that must still be one. And a URL that
+/// leads to a member again is no former URL.
+pub(crate) fn revised(statement: &Statement, roster: &Roster, leader: DaemonId) -> Option<Statement> {
+    let mut next = statement.clone();
+    next.former_urls.retain(|url| roster.members.iter().all(|member| member.api != *url));
+    if roster.member(statement.member.daemon).is_none() {
+        next.member = roster.member(leader)?.clone();
+        // A region takes the whole roster only if that is above the one from the notice.
+        next.roster_version = roster.version.saturating_sub(1);
+    }
+    (next != *statement).then(|| Statement { edition: statement.edition.saturating_add(1), ..next })
 }
 
 /// Reads the notice of the data directory at a start, and signs it if it has no seal yet.
@@ -133,4 +159,39 @@ pub(crate) fn follow(config: &Config, notice: &Notice) -> Result<PathBuf, Restor
 /// Whether this daemon's data belongs to the notice's lineage, which it has joined as a follower.
 pub(crate) fn is_following(config: &Config, notice: &Notice, lineage: &GroupId) -> bool {
     notice.statement.lineage == *lineage && notice.statement.followers.contains(&config.daemon)
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_base::id::{DaemonId, GroupId, RegionName};
+    use hanse_store::roster::{Member, Roster};
+
+    use super::revised;
+    use crate::replica::notice::Statement;
+    use crate::testing::member;
+
+    #[test]
+    fn a_statement_is_revised_when_its_member_leaves_or_a_former_url_returns() {
+        let at = |id, name: &str| Member { api: format!("https://{name}"), ..member(id, name) };
+        let first = Statement {
+            region: RegionName::new("eu").unwrap(),
+            lineage: GroupId::new("eu-0000000000000063").unwrap(),
+            edition: 0,
+            member: at(2, "eu-2"),
+            roster_version: 7,
+            ancestors: Vec::new(),
+            followers: Vec::new(),
+            url: Some("https://eu-2".to_owned()),
+            former_urls: vec!["https://eu-1".to_owned()],
+        };
+        let after = |statement: &Statement, members: &[Member]| {
+            revised(statement, &Roster { version: 12, members: members.to_vec(), removed: Vec::new() }, DaemonId(3))
+        };
+        assert_eq!(after(&first, &[at(2, "eu-2"), at(3, "eu-3")]), None);
+        let back = after(&first, &[at(2, "eu-2"), at(3, "eu-1")]);
+        assert_eq!(back, Some(Statement { edition: 1, former_urls: Vec::new(), ..first.clone() }));
+        let left = after(&first, &[at(3, "eu-3")]).unwrap();
+        assert_eq!(left, Statement { edition: 1, member: at(3, "eu-3"), roster_version: 11, ..first });
+        assert_eq!(after(&left, &[at(3, "eu-3")]), None);
+    }
 }

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use crate::admin::overview::{Overview, milliseconds};
 use crate::admin::takeover::plan;
 use crate::peers::fence::Restart;
+use crate::replica::succession;
 
 /// A refusal stands after this long. The links to a daemon that has just died stay up for 1.5 s.
 const SETTLE_MAX: Duration = Duration::from_secs(3);
@@ -19,10 +20,8 @@ impl Overview {
         if let Some(why) = self.removed() {
             return Ok(self.gone(&why));
         }
-        if self.config.peers.authority.is_none() {
-            return Err("this daemon lacks its region's authority, which signs a takeover: set authority_certificate \
-                        and authority_key in [peers], and restart it"
-                .to_owned());
+        if let Err(why) = succession::authority(&self.config) {
+            return Err(format!("this daemon lacks its region's authority, which signs a takeover: {why}"));
         }
         let begun = Instant::now();
         let plan = loop {
