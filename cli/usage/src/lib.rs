@@ -62,8 +62,10 @@ pub fn lines_with_each_argument(mut root: Command) -> Vec<Vec<Vec<String>>> {
 /// Builds a command line that sets `argument` to `sample` and includes the other arguments that clap then requires.
 fn line_with(root: &Command, words: &[String], command: &Command, argument: &Arg, sample: &str) -> Vec<String> {
     let line = |missing: &[String]| -> Vec<String> {
-        let is_given =
-            |other: &&Arg| *other == argument || other.is_required_set() || missing.contains(&other.to_string());
+        // A positional argument is `[NAME]` in the help, and `<NAME>` in the error that demands it.
+        let bare = |name: &str| name.replace(['[', ']', '<', '>'], "");
+        let is_missing = |other: &Arg| missing.iter().any(|name| bare(name) == bare(&other.to_string()));
+        let is_given = |other: &&Arg| *other == argument || other.is_required_set() || is_missing(other);
         let mut given: Vec<&Arg> = command.get_arguments().filter(is_given).collect();
         given.sort_by_key(|other| other.is_last_set());
         let typed = given.into_iter().flat_map(|other| typed(other, if other == argument { sample } else { "a" }));
