@@ -119,7 +119,12 @@ impl RbacCache {
             Err(why) if why.code() == 503 => why,
             decided => return decided,
         };
-        let last = self.held(&self.federation.local().read_local(), &cluster);
+        let view = self.federation.local().read_local();
+        // An incomplete copy may lack a restriction.
+        if view.home_of(&cluster).is_some_and(|group| !copy::is_whole(&view, group, &cluster)) {
+            return Err(why);
+        }
+        let last = self.held(&view, &cluster);
         let defaults = Policy::new(cluster, []);
         let allows = |policy: &Policy| decide(&Rights::of(user, policy)).is_ok();
         if allows(&defaults) && allows(&last) { Ok(()) } else { Err(why) }
