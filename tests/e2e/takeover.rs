@@ -117,3 +117,26 @@ fn with_only_the_link_down_a_takeover_is_refused_and_a_forced_recovery_leaves_on
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     federation.stop()
 }
+
+#[test]
+#[ignore = "slow: a takeover and two changes of members"]
+fn a_region_that_was_away_finds_the_lineage_after_its_first_daemon_has_left() -> Result<()> {
+    let mut federation = Federation::up_with("eu,us,ap", &["--standby", "eu=us", "--standby", "eu=ap"])?;
+    runtime()?.block_on(async {
+        write(&federation, "before", "ap-1", "eu-2").await?;
+        federation.kill("ap-1")?;
+        federation.kill("eu-1")?;
+        let said = hanse(&federation, "region takeover eu --yes")?;
+        let (first, other) = if said.contains("eu-2 is region eu now") { ("eu-2", "eu-3") } else { ("eu-3", "eu-2") };
+        let promote = format!("--socket {first}/admin.sock members promote {other}");
+        until("the other standby votes", || Ok(hanse(&federation, &promote).is_ok()))?;
+        hanse(&federation, &format!("--socket {other}/admin.sock members remove {first}"))?;
+        federation.kill(first)?;
+        federation.start("ap-1")?;
+        federation.ready("ap-1").await?;
+        federation.client(other)?.post(CONFIGMAPS, &configmap("after", "x")).await?.ok()?;
+        eventually("ap finds eu", &federation.client("ap-1")?, CONFIGMAPS, |list| has(list, "after")).await
+    })?;
+    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    federation.stop()
+}
