@@ -14,4 +14,5 @@ pub(crate) mod restore;
 mod restore_keys;
 mod sites;
 pub(crate) mod supervise;
+mod survey;
 pub(crate) mod up;

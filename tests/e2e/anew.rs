@@ -34,10 +34,10 @@ fn refuses(federation: &Federation, line: &str, words: &str) -> Result<()> {
     Ok(())
 }
 
-/// The flags of a daemon `eu-9` at new addresses.
-fn new_machine(federation: &Federation) -> Result<String> {
+/// The flags of a daemon at new addresses.
+fn new_machine(federation: &Federation, name: &str) -> Result<String> {
     let (api, peers) = (federation.spare_address()?, federation.spare_address()?);
-    Ok(format!("--name eu-9 --data-dir eu-9 --api-listen {api} --peers-listen {peers}"))
+    Ok(format!("--name {name} --data-dir {name} --api-listen {api} --peers-listen {peers}"))
 }
 
 /// Creates `root:org` in `eu`, and `root:org:team` and `root:shop` in `us`. Returns the tenant of `root:shop`, at `us`.
@@ -94,13 +94,15 @@ fn a_backup_and_the_root_key_bring_the_founder_back_on_a_new_machine() -> Result
     let runtime = runtime()?;
     let tenant = runtime.block_on(populate(&federation))?;
     succeeds(&federation, "hanse", "--socket eu-1/admin.sock backup region --to eu.backup")?;
-    let line = format!("restore --from eu.backup {}", new_machine(&federation)?);
+    succeeds(&federation, "hanse", "--socket us-1/admin.sock backup region --to us.backup")?;
+    let line = format!("restore --from eu.backup {}", new_machine(&federation, "eu-9")?);
     succeeds(&federation, "hansed", "init --region eu --address 127.0.0.1 --data-dir foreign/etc")?;
     refuses(&federation, &format!("{line} --root-dir foreign/etc/admin"), "holds another root")?;
     ensure!(!federation.path().join("eu-9").exists(), "a wrong root leaves files behind");
-    // This attempt fails after it has written the configuration. The daemon cannot start from that.
     let line = format!("{line} --root-dir pki");
-    refuses(&federation, &line, "still run")?;
+    refuses(&federation, &line, "us-1 still reaches a daemon of region eu")?;
+    // This attempt fails after it has written the configuration. The daemon cannot start from that.
+    refuses(&federation, &format!("{line} --force"), "still run")?;
     refuses(&federation, "run --config eu-9/hansed.toml", "hansed restore")?;
     lose_founder(&mut federation)?;
     let printed = succeeds(&federation, "hansed", &line)?;
@@ -113,6 +115,18 @@ fn a_backup_and_the_root_key_bring_the_founder_back_on_a_new_machine() -> Result
         let us = federation.client("us-1")?;
         us.get(&format!("{CONFIGMAPS}/before")).await?.ok()?;
         ensure!(is_ready(&us.get(&format!("{WORKSPACES}/org")).await?.ok()?));
+
+        // Neither region knows a present daemon of the other.
+        federation.kill("us-1")?;
+        let line = format!("restore --from us.backup --root-dir pki {}", new_machine(&federation, "us-9")?);
+        succeeds(&federation, "hansed", &format!("{line} --like eu-9/hansed.toml"))?;
+        federation.start("us-9")?;
+        federation.ready("us-9").await?;
+        eventually("us finds eu", &federation.client("us-9")?, &format!("{CONFIGMAPS}/before"), |it| {
+            it["data"].is_object()
+        })
+        .await?;
+        eventually("eu finds us", &federation.client("eu-9")?, IN_SHOP, |list| list["items"].is_array()).await?;
         anyhow::Ok(())
     })?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
@@ -129,8 +143,13 @@ fn without_a_backup_the_founder_begins_empty_and_the_tree_stands() -> Result<()>
         let us = federation.client("us-1")?;
         us.post(TYPES, &json!({"metadata": {"name": "custom"}, "spec": {}})).await?.ok()?;
         lose_founder(&mut federation)?;
-        let line = format!("restore --empty --region eu --root-dir pki {}", new_machine(&federation)?);
+        let line = format!("restore --empty --region eu --root-dir pki {}", new_machine(&federation, "eu-9")?);
         refuses(&federation, &line, "--like")?;
+        refuses(
+            &federation,
+            &format!("{} --like us-1/hansed.toml", line.replace("--region eu", "--region ue")),
+            "no region ue",
+        )?;
         let printed = succeeds(&federation, "hansed", &format!("{line} --like us-1/hansed.toml"))?;
         ensure!(printed.contains("root is founded again"), "{printed}");
         start_and_use(&mut federation, &tenant).await?;

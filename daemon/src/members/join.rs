@@ -30,6 +30,7 @@ use crate::keys::pki::read_file;
 use crate::members::join_token::admitted;
 use crate::members::verbs::Verbs;
 use crate::peers::roster_exchange::REGION_MEMBERS_MAX;
+use crate::replica::notice::{Exchange, Exchanged};
 
 /// A join request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,8 +202,11 @@ impl JoinServer {
 
     async fn respond(&self, asked: JoinRequest) {
         // A daemon whose links are refused exchanges notices here. That request is JSON, so no version byte begins it.
-        if let Ok(exchange) = serde_json::from_slice(&asked.request) {
-            let response = self.verbs.forwarding.fence().respond(None, exchange).await;
+        if let Ok(exchange) = serde_json::from_slice::<Exchange>(&asked.request) {
+            let (forwarding, Exchange::Notice { region, .. }) = (&self.verbs.forwarding, &exchange);
+            let reaches = *region != forwarding.fence().config.region && forwarding.reaches(region);
+            let is_unknown = !forwarding.directories().now().regions().contains(region);
+            let response = Exchanged { reaches, is_unknown, ..forwarding.fence().respond(None, exchange).await };
             return asked.respond(serde_json::json!(response).to_string().into());
         }
         let from = asked.from;

@@ -105,6 +105,12 @@ pub(crate) struct Exchanged {
     /// The reason why the sender should repeat the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) retry: Option<String>,
+    /// Whether the receiver has a link to a daemon of that region, which is not its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) reaches: bool,
+    /// Whether the receiver's federation lacks that region.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unknown: bool,
     /// The response of a version that does not know the request.
     #[serde(default, skip_serializing)]
     pub(crate) error: Option<String>,

@@ -131,7 +131,7 @@ impl SurvivingData {
         clock: &dyn Clock,
         random: &dyn Random,
     ) -> Result<(StagedData, PathBuf), RestoreError> {
-        let end = End { term: self.remains.term, index: self.last.1, above };
+        let end = End { term: self.remains.term, index: self.last.1, above, newest: None };
         let succession = Succession { lineage: Some(self.lineage), kept: self.committed, followers, was_member: true };
         let anew = stage(config, self.state, end, succession, clock, random).await?;
         let aside = anew.take_place(&config.data)?;

@@ -16,6 +16,7 @@ use hanse_raft::config::GroupConfig;
 use hanse_raft::error::StartError;
 use hanse_raft::restore::Origin;
 use hanse_store::history::HistoryLimits;
+use hanse_store::restored::time_above_ms;
 use hanse_store::roster::{Member, MemberRole};
 use hanse_store::snapshot::{self, SnapshotError};
 use hanse_store::state::State;
@@ -175,6 +176,8 @@ pub(crate) struct End {
     pub(crate) index: LogIndex,
     /// The highest revision that a client may have seen, in addition to the bounds from the state and the clock.
     pub(crate) above: Revision,
+    /// The region's newest notice that other regions have.
+    pub(crate) newest: Option<Notice>,
 }
 
 /// New data, staged inside the data directory. That directory may be a mount point, which rename(2) neither replaces
@@ -232,11 +235,17 @@ pub(super) async fn stage(
     if highest.0 > REVISION_MAX {
         return Err(RestoreError::Revision(highest));
     }
-    let now_ms = clock.wall_ms();
     // The new lineage must supersede what is left of earlier ones, even if the clock is behind. A backup does not name
     // its lineage, but it records when that lineage started.
-    let known: Vec<Notice> =
-        Notice::read(&config.data)?.into_iter().chain(Notice::stored(&state, &config.region)).collect();
+    let known: Vec<Notice> = Notice::read(&config.data)?
+        .into_iter()
+        .chain(Notice::stored(&state, &config.region))
+        .chain(end.newest)
+        .collect();
+    // Rosters and revisions begin by the clock, and must begin above those of a lineage that the state does not know.
+    let own_version = state.membership().roster().map_or(0, |roster| roster.version);
+    let unknown = known.iter().map(|notice| notice.statement.roster_version).filter(|version| *version > own_version);
+    let now_ms = unknown.map(time_above_ms).fold(clock.wall_ms(), u64::max);
     let before = known.iter().fold(lineage::read(config)?, |before, notice| {
         if notice.replaces(&before) { notice.statement.lineage.clone() } else { before }
     });

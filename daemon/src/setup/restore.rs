@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use futures_util::future::join_all;
 use hanse_backup::head::Head;
 use hanse_base::clock::SystemClock;
 use hanse_base::id::{DaemonId, LogIndex, RegionName, Revision, Term, is_segment};
@@ -15,23 +14,24 @@ use hanse_store::machine::Machine as StateMachine;
 use hanse_store::roster::{MembershipChange, VOTERS_MAX};
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Region, Txn};
-use hanse_sync::join::{self, JoinError, Target};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use sha2::{Digest, Sha256};
 
 use crate::config::{CERTIFICATE_LIFE, Config, DAEMON_ID_MAX, Member, group_of, region_of};
 use crate::keys::authority::{RegionAuthority, Root};
+use crate::keys::key_files;
 use crate::keys::pki::{SECRET, exists, write_file};
 use crate::members::format;
 use crate::members::join::Contact;
 use crate::process::log;
 use crate::replica::bootstrap::founders;
 use crate::replica::first_start::MARK;
+use crate::replica::notice::Notice;
 use crate::replica::restore::{self as data, End};
 use crate::setup::config_text::{self, Membership};
 use crate::setup::machine::{Machine, MachineArgs};
 use crate::setup::restore_keys::{self, RestoreKeys};
+use crate::setup::survey::{Findings, Survey};
 use crate::setup::up::parse_region;
 
 /// Flags of `hansed restore`.
@@ -60,6 +60,9 @@ pub(crate) struct RestoreArgs {
     /// trusted
     #[arg(long, value_name = "REVISION", default_value_t = 0)]
     above: u64,
+    /// Restore although another region still reaches a daemon of this one, or does not know this one
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     machine: MachineArgs,
 }
@@ -91,11 +94,17 @@ pub(crate) async fn restore(args: &RestoreArgs) -> Result<()> {
 async fn with_configuration(args: &RestoreArgs, path: &Path, like: Option<&Config>) -> Result<()> {
     let config = Config::load(path)?;
     log::start(config.log_format)?;
-    ensure!(like.is_none() || args.empty, "the backup and the configuration tell everything: leave --like out");
+
     check_like(like, &config.federation)?;
     let _lock = data::claim(&config)?;
     let backup = args.from.as_deref().map(|from| data::read(from, Some(&config))).transpose()?;
-    let report = Box::pin(write_data(args, &config, backup, like)).await?;
+    let listed = like.into_iter().chain([&config]).flat_map(|file| &file.members).cloned();
+    let known = listed.chain(backup.iter().flat_map(|(_, state)| neighbours(state)));
+    let others = distinct(known.filter(|member| member.region != config.region));
+    let (federation, roots) = (config.federation.as_str(), key_files::roots(&config)?);
+    let findings =
+        Survey { federation, region: &config.region, roots, others: &others, is_forced: args.force }.run().await?;
+    let report = Box::pin(write_data(args, &config, backup, like, findings.notice)).await?;
     writeln!(io::stdout(), "{report}")?;
     Ok(data::what_next(&config, &mut io::stdout())?)
 }
@@ -107,7 +116,9 @@ async fn on_new_machine(args: &RestoreArgs, like: Option<&Config>) -> Result<()>
     let url = machine.founding_url()?;
     let begun = earlier_attempt(&machine, &lost)?;
     let root = load_root(&args.root_dir)?;
-    let doubt = check_root(&root, &args.root_dir, &lost).await?;
+    let findings = survey(args, &root, &lost).await?;
+    let doubt = (!findings.has_response && !lost.others.is_empty())
+        .then(|| "no other region has responded from here: look at `hanse status` after the start".to_owned());
     if begun.is_none() {
         machine.prepare()?;
     }
@@ -120,7 +131,7 @@ async fn on_new_machine(args: &RestoreArgs, like: Option<&Config>) -> Result<()>
     };
     log::start(config.log_format)?;
     let lock = data::claim(&config)?;
-    let report = Box::pin(write_data(args, &config, backup, like)).await?;
+    let report = Box::pin(write_data(args, &config, backup, like, findings.notice)).await?;
     drop(lock);
     machine.hand_over()?;
     let moved = lost.url.iter().filter(|before| *before != url);
@@ -129,9 +140,6 @@ async fn on_new_machine(args: &RestoreArgs, like: Option<&Config>) -> Result<()>
     writeln!(io::stdout(), "{report}\n{name} is configured in {path}. For clients:")?;
     for line in moved.chain(changes).chain(doubt) {
         writeln!(io::stdout(), "  - {line}")?;
-    }
-    if let Some(warning) = like.filter(|_| args.empty).and_then(|like| unlisted(&lost.region, like)) {
-        writeln!(io::stderr(), "Warning: {warning}")?;
     }
     let next = machine.start()?.unwrap_or_else(|| "hanse status".to_owned());
     Ok(writeln!(
@@ -147,13 +155,22 @@ async fn write_data(
     config: &Config,
     backup: Option<(Head, State)>,
     like: Option<&Config>,
+    newest: Option<Notice>,
 ) -> Result<String> {
-    let (head, state) = match backup {
+    let (head, mut state) = match backup {
         Some((head, state)) => (Some(head), state),
         None => (None, empty_state(config, like)?),
     };
+    // The backup may know none of that region's present daemons.
+    if let Some(like) = like.filter(|like| like.region != config.region) {
+        let listed = distinct(std::iter::once(like.own()).chain(like.members_of(&like.region)).cloned());
+        let known = neighbours(&state).any(|member| (member.daemon, member.peers) == (like.daemon, like.own().peers));
+        if !known {
+            state.introduce(like.region.clone(), founders(listed.iter().take(VOTERS_MAX)))?;
+        }
+    }
     let (term, index) = head.as_ref().map_or((0, 0), |head| (head.term, head.index));
-    let end = End { term: Term(term), index: LogIndex(index.max(1)), above: Revision(args.above) };
+    let end = End { term: Term(term), index: LogIndex(index.max(1)), above: Revision(args.above), newest };
     let clock = SystemClock::default();
     let begun = Box::pin(data::restore(config, state, end, &clock, &SystemRandom)).await?;
     let region = &config.region;
@@ -223,15 +240,8 @@ impl LostRegion {
         let own = own.context("the backup names no region or no federation: take another one")?;
         ensure!(region.is_none_or(|given| *given == own.name), "the backup is of {}: leave --region out", own.name);
         check_like(like, &head.federation)?;
-        let others = state.membership().neighbours().iter().flat_map(|(region, roster)| {
-            roster.members.iter().map(move |member| Member {
-                daemon: member.daemon,
-                region: region.clone(),
-                name: member.name.clone(),
-                peers: member.peers,
-                api: member.api.clone(),
-            })
-        });
+        let listed = like.into_iter().flat_map(|like| &like.members).filter(|member| member.region != own.name);
+        let others = listed.cloned().chain(neighbours(state));
         Ok(Self {
             federation: head.federation.clone(),
             region: own.name.clone(),
@@ -240,6 +250,19 @@ impl LostRegion {
             others: distinct(others),
         })
     }
+}
+
+/// The daemons of the other regions, as a state knows them.
+fn neighbours(state: &State) -> impl Iterator<Item = Member> {
+    state.membership().neighbours().iter().flat_map(|(region, roster)| {
+        roster.members.iter().map(move |member| Member {
+            daemon: member.daemon,
+            region: region.clone(),
+            name: member.name.clone(),
+            peers: member.peers,
+            api: member.api.clone(),
+        })
+    })
 }
 
 /// The first member with each id, name and address: a configuration and a roster allow each only once.
@@ -256,22 +279,6 @@ fn distinct(members: impl Iterator<Item = Member>) -> Vec<Member> {
 fn check_like(like: Option<&Config>, federation: &str) -> Result<()> {
     let Some(like) = like.filter(|like| like.federation != federation) else { return Ok(()) };
     bail!("{} is of federation {}: give --like a hansed.toml of {federation}", like.path.display(), like.federation)
-}
-
-/// A warning if `like` does not name the region. That is no reason to refuse: a configuration lacks the regions that have
-/// joined after it was written, and a daemon lists its federation's regions to members only.
-fn unlisted(region: &RegionName, like: &Config) -> Option<String> {
-    let mut known = like.regions();
-    known.insert(like.founder.clone());
-    let names: Vec<&str> = known.iter().map(RegionName::as_str).collect();
-    (!known.contains(region)).then(|| {
-        format!(
-            "{} names no region {region}, only {}. That is in order if {region} has joined after the file was written. \
-             If --region is mistyped, the other regions refuse this daemon: stop it, move its files away, and restore again",
-            like.path.display(),
-            names.join(", ")
-        )
-    })
 }
 
 /// The configuration that an earlier run of the same command has written.
@@ -305,23 +312,18 @@ fn load_root(directory: &Path) -> Result<Root> {
     Ok(Root::load_or_make(directory)?)
 }
 
-/// Fails if the other regions would not trust a daemon under this root. Returns a warning if none of them responds.
-async fn check_root(root: &Root, directory: &Path, lost: &LostRegion) -> Result<Option<String>> {
-    let root_sha256 = Sha256::digest(CertificateDer::from_pem_slice(root.certificate_pem().as_bytes())?).into();
-    let target = Target { federation: lost.federation.clone(), region: None, root_sha256 };
-    let responses = join_all(lost.others.iter().map(|member| join::root(member.peers, &target))).await;
-    if responses.is_empty() || responses.iter().any(Result::is_ok) {
-        return Ok(None);
-    }
-    let mut errors = responses.into_iter().filter_map(Result::err);
-    if let Some(error) = errors.find(|error| matches!(error, JoinError::NotTrusted { .. })) {
+/// Asks the other regions. Also fails if they would not trust a daemon under this root.
+async fn survey(args: &RestoreArgs, root: &Root, lost: &LostRegion) -> Result<Findings> {
+    let LostRegion { federation, region, others, .. } = lost;
+    let roots = vec![CertificateDer::from_pem_slice(root.certificate_pem().as_bytes())?.to_vec()];
+    let findings = Survey { federation, region, roots, others, is_forced: args.force }.run().await?;
+    if let Some(error) = findings.distrust.as_ref().filter(|_| !findings.has_response) {
+        let directory = args.root_dir.display();
         bail!(
-            "{} holds another root than that of federation {} ({error}): give the right --root-dir",
-            directory.display(),
-            lost.federation
+            "{directory} holds another root than that of federation {federation} ({error}): give the right --root-dir"
         );
     }
-    Ok(Some("no other region has responded from here: look at `hanse status` after the start".to_owned()))
+    Ok(findings)
 }
 
 /// Gives the daemon a new id, its certificates and its configuration.
@@ -361,15 +363,8 @@ fn configure(
 mod tests {
     use hanse_base::id::{DaemonId, RegionName};
 
-    use super::{empty_state, unlisted};
+    use super::empty_state;
     use crate::testing::config;
-
-    #[test]
-    fn a_region_that_the_other_configuration_does_not_name_gets_a_warning_with_those_that_it_does() {
-        let warning = |name: &str| unlisted(&RegionName::new(name).unwrap(), &config());
-        assert_eq!((warning("eu"), warning("us")), (None, None));
-        assert!(warning("ue").unwrap().contains("names no region ue, only eu, us."));
-    }
 
     #[test]
     fn an_empty_region_knows_its_neighbours_and_its_former_daemons() {

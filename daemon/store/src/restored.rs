@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_base::id::{Epoch, GroupId, Revision};
+use hanse_base::id::{Epoch, GroupId, RegionName, Revision};
 use hanse_tree::batch::{Cursor, DOCUMENTS_MAX};
 use hanse_tree::documents::Documents;
 use hanse_tree::history::{Mark, Relation};
@@ -112,7 +112,22 @@ pub(crate) fn begun_above(known: u64, at_ms: u64) -> u64 {
     if by_clock > known { by_clock } else { known.saturating_add(STEPS_MARGIN) }
 }
 
+/// The earliest time at which the clock alone puts a restarted group's revisions and roster above `known`.
+#[must_use]
+pub const fn time_above_ms(known: u64) -> u64 {
+    (known / STEPS_PER_SECOND + 1).saturating_mul(1000)
+}
+
 impl State {
+    /// Replaces the daemons that the state of a backup knows of another region, until that region sends its roster.
+    ///
+    /// # Errors
+    /// `Refusal::Forbidden` if the daemons make no roster.
+    pub fn introduce(&mut self, region: RegionName, members: Vec<Member>) -> Result<(), Refusal> {
+        self.membership = Arc::new(self.membership.introduced(region, members)?);
+        Ok(())
+    }
+
     /// Turns the state of a backup into that of a restarted group. The new revision is above `above`. It is also above
     /// every revision that the group may have issued since the backup, provided that the clock is not behind the
     /// previous restart. Clients that watch or paginate from an older revision must list again.

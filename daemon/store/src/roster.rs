@@ -238,6 +238,13 @@ impl Membership {
         self.tokens.get(id)
     }
 
+    /// The membership with these contacts in place of a neighbour's roster.
+    pub(crate) fn introduced(&self, region: RegionName, members: Vec<Member>) -> Result<Self, Refusal> {
+        let mut next = self.clone();
+        next.neighbours.insert(region, Roster::new(0, members)?);
+        next.sound().map(|()| next)
+    }
+
     /// The membership of a group that restarts from a backup. Its daemon is the only member. The version is above any
     /// that other regions can have seen, even from an earlier restart. Former members are dropped and may join again.
     /// All earlier tokens are revoked.
