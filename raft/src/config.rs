@@ -23,8 +23,8 @@ pub struct GroupConfig {
     /// determines the membership. A daemon that is not among them starts empty, follows the leader that they elect, and
     /// waits to be added.
     pub voters: BTreeSet<DaemonId>,
-    /// The leader's heartbeat interval. If the round trip to a voter is longer, it and both election timeouts stretch
-    /// by the same factor.
+    /// The leader's heartbeat interval. If two round trips to a voter take longer than three intervals, it and both
+    /// election timeouts stretch by the same factor.
     pub heartbeat_ms: u64,
     /// The minimum election timeout. Each election draws a random timeout between this and `election_ms_max`.
     pub election_ms_min: u64,

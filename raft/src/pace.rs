@@ -30,9 +30,9 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Makes the heartbeat interval at least one round trip.
+    /// Makes three heartbeats, the default minimum election timeout, last at least the two round trips of an election.
     pub(crate) fn fit(&self, heartbeat: Duration, round_trip: Duration) {
-        let percent = (round_trip.as_micros() * 100 / heartbeat.as_micros().max(1)).max(100);
+        let percent = (round_trip.as_micros() * 200 / (3 * heartbeat.as_micros()).max(1)).max(100);
         self.percent.store(u32::try_from(percent).unwrap_or(u32::MAX), Ordering::Relaxed);
     }
 
@@ -175,7 +175,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_timers_of_spawned_tasks_stretch_and_those_outside_do_not() {
         let ms = Duration::from_millis;
-        for (round_trip, real) in [(1, 100), (50, 100), (150, 300)] {
+        for (round_trip, real) in [(1, 100), (75, 100), (225, 300)] {
             let (pace, begun) = (Pace::default(), PacedInstant::now());
             pace.fit(ms(50), ms(round_trip));
             let engine = async move {

@@ -113,7 +113,7 @@ pub struct GroupStatus {
     pub learners: BTreeSet<DaemonId>,
     /// The other members, on the leader; empty elsewhere.
     pub followers: BTreeMap<DaemonId, FollowerStatus>,
-    /// The heartbeat interval: the configured one, or the round trip to the farthest voter if that is longer.
+    /// The heartbeat interval: the configured one, or two thirds of the round trip to the farthest voter if that is longer.
     pub heartbeat: Duration,
     /// Bytes of its log files.
     pub log_bytes: u64,

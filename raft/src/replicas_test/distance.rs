@@ -19,7 +19,7 @@ async fn voters_far_apart_elect_a_leader_and_keep_it() {
     sleep(Duration::from_secs(40)).await;
     resume();
     for daemon in ALL {
-        assert!(heartbeat(&trio, daemon) >= Duration::from_millis(400), "{:?}", heartbeat(&trio, daemon));
+        assert!(heartbeat(&trio, daemon) >= Duration::from_millis(266), "{:?}", heartbeat(&trio, daemon));
     }
     let leader = trio.leader().await;
     trio.kill(leader).await;
