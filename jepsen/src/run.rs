@@ -153,7 +153,9 @@ pub async fn run(wish: &Wish) -> Result<Outcome> {
         checks.push(Check::new("finish", Status::Failed, format!("final reads are impossible: {error:#}")));
     }
     let after = stage.cluster.terms().await;
-    let elections = after.iter().map(|(region, term)| term.saturating_sub(*before.get(region).unwrap_or(term))).sum();
+    let terms = after.iter().map(|(region, term)| term.saturating_sub(*before.get(region).unwrap_or(term)));
+    // A takeover skips at least a million terms.
+    let elections = terms.map(|terms| if terms >= 1 << 20 { 1 } else { terms }).sum();
     checks.extend(stage.look_around(wish, elections));
     let history = stage.recorder.history();
     drop(stage);
