@@ -20,6 +20,17 @@ fn released() -> Result<Vec<PathBuf>> {
     Ok(folders)
 }
 
+/// Tests all formats side by side: most of the time is spent waiting.
+fn for_each_released(test: impl Fn(&Path) -> Result<()> + Sync) -> Result<()> {
+    let formats = released()?;
+    std::thread::scope(|scope| {
+        let tests: Vec<_> = formats.iter().map(|format| (format, scope.spawn(|| test(format)))).collect();
+        tests.into_iter().try_for_each(|(format, test)| {
+            test.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).context(format.display().to_string())
+        })
+    })
+}
+
 /// Removes the URLs from an object, because they depend on the machine that reads it. So does the `resourceVersion` of
 /// an object that has one.
 fn without_addresses(mut object: Value) -> Value {
@@ -61,8 +72,8 @@ fn expected(format: &Path) -> Result<Map<String, Value>> {
 
 #[test]
 fn the_directory_of_every_released_format_opens_whole_and_goes_on() -> Result<()> {
-    for format in released()? {
-        let expected = expected(&format)?;
+    for_each_released(|format| {
+        let expected = expected(format)?;
         let mut federation = Federation::open(&format.join("federation"), |_directory| Ok(()))?;
         runtime()?.block_on(async {
             let compared = holds(&federation, &expected).await?;
@@ -76,15 +87,14 @@ fn the_directory_of_every_released_format_opens_whole_and_goes_on() -> Result<()
         federation.stop()?;
         federation.up_again()?;
         ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
-        federation.stop()?;
-    }
-    Ok(())
+        federation.stop()
+    })
 }
 
 #[test]
 fn the_backups_of_every_released_format_are_restored() -> Result<()> {
-    for format in released()? {
-        let expected = expected(&format)?;
+    for_each_released(|format| {
+        let expected = expected(format)?;
         let hansed = binary("hansed")?;
         // The region `eu` is lost, disks and all.
         let lose = |directory: &Path| {
@@ -118,9 +128,8 @@ fn the_backups_of_every_released_format_are_restored() -> Result<()> {
             anyhow::Ok(())
         })?;
         ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
-        federation.stop()?;
-    }
-    Ok(())
+        federation.stop()
+    })
 }
 
 #[test]
