@@ -48,6 +48,13 @@ mutants! {
     ServesUnconfirmed: "`daemon`: a new lineage serves before the others have confirmed its notice.",
     ServesWithoutAsking: "`daemon`: a restarted daemon serves without asking whether its standby has taken over.",
     NoticeNotPassedOn: "`daemon`: the notices of other regions are not passed on.",
+    LastPageUnsettled: "`api`: the source of a move sends the last page before its standby has the departure.",
+    WithdrawsAfterLeaving: "`store`: a move can be withdrawn after the workspace has left.",
+    ArrivesEarly: "`api`: the target of a move gets the last page before the workspace has left.",
+    ArrivesInAnyEpoch: "`store`: a workspace arrives although its epoch is not above the one that counts.",
+    OpensUnsettled: "`api`: the target of a move serves, and the source drops, before the target's standby has it.",
+    DropsInAnyEpoch: "`store`: the step that drops a parcel takes whatever the group holds of that workspace.",
+    HeirNeverBelieved: "`store`: a group goes on believing the row of a former home alone.",
 }
 
 impl Mutant {

@@ -581,7 +581,8 @@ mod tests {
         for number in 0..2_000 {
             let id = cluster(&format!("w{number}"));
             let (placements, content) = (Vec::new(), Bytes::new());
-            anew.put(&Row { id, epoch: Epoch(1), version: 1, placements, deleted: false, content }).unwrap();
+            anew.put(&Row { id, epoch: Epoch(1), version: 1, placements, deleted: false, content, custody: None })
+                .unwrap();
         }
         let first = batch(vec![anew.restart_above(&[]).remove(0)]);
         let Some(Batch::Changes(first)) = first else { panic!("there is a change") };

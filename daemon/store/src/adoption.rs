@@ -62,7 +62,8 @@ impl Adoption {
 
     /// Drops the rows whose ids are in the state's tree, and those that cannot be decoded.
     pub fn retain_unknown(&mut self, state: &State) {
-        self.rows.retain(|row| Row::decode(row).is_ok_and(|row| state.tree.get(&row.id).is_none()));
+        let is_news = |row: Row| state.tree.get(&row.id).is_none_or(|node| node.row.heir() == Some(&self.group));
+        self.rows.retain(|row| Row::decode(row).is_ok_and(is_news));
     }
 
     /// The message to the founder: a version byte, and the fields in postcard.
@@ -102,14 +103,16 @@ impl State {
     /// Whether an id is stranded here although the founder's row for it has arrived.
     #[must_use]
     pub fn awaits_acceptance(&self, id: &ClusterId) -> bool {
-        self.tree.get(id).is_some_and(|node| self.is_removed(&node.owner))
+        // A later format accepts each row as soon as it can.
+        self.format < format::WITH_MOVES
+            && self.tree.get(id).is_some_and(|node| self.is_removed(&node.owner))
             && self.region().is_some_and(|region| !self.counts(&region.founder, id))
     }
 
     /// Adopts the rows that are stranded or unknown here, and skips all others. A refusal changes nothing.
     pub(crate) fn adopt(&mut self, adoption: &Adoption, time_ms: u64) -> Result<(), Refusal> {
         let Adoption { group, rows } = adoption;
-        let is_founder = self.region().is_some_and(|region| region.founder == self.group);
+        let is_founder = self.owner_of_root() == Some(&self.group);
         if self.format < format::WITH_ADOPTION || !is_founder || rows.len() > ROWS_MAX {
             return Err(malformed("only a founding region in a format with adoptions adopts, and not so many rows"));
         }
@@ -120,6 +123,13 @@ impl State {
         for row in rows {
             let offered = Row::decode(row).map_err(|error| Refusal::Malformed { why: error.to_string() })?;
             let row = match self.tree.get(&offered.id) {
+                // It must hold no objects when it becomes a home. The transit ends by itself.
+                _ if self.transit(&offered.id).is_some() => continue,
+                _ if offered.custody.is_some() && self.format < format::WITH_MOVES => continue,
+                Some(node) if node.row.heir() == Some(group) && offered.epoch > node.row.epoch => {
+                    former.extend((node.owner != self.group).then(|| (node.owner.clone(), offered.id.clone())));
+                    offered
+                }
                 Some(node) if node.owner == *group => {
                     former.push((group.clone(), offered.id));
                     Row::clone(&node.row)
@@ -130,6 +140,7 @@ impl State {
             adopted.insert(row.id.clone(), adopted_row(&row, group, time_ms));
         }
         for row in adopted.values() {
+            self.ignored.remove(&(self.group.clone(), row.id.clone()));
             self.own.put(row).expect("the row's limits were checked when it was made");
             if !row.deleted {
                 let cluster = cluster_of(row);
@@ -145,6 +156,9 @@ impl State {
 
     /// Lets the founder's rows count for those of the ids that await it. The caller projects the result.
     pub(crate) fn accept_adoption(&mut self, ids: &[ClusterId]) -> Changed {
+        if self.format >= format::WITH_MOVES {
+            return self.follow_heirs(ids);
+        }
         let founder = self.region().map(|region| region.founder.clone());
         let Some(founder) = founder.filter(|_| self.format >= format::WITH_ADOPTION) else { return Changed::default() };
         let (mut rows, mut former) = (Vec::new(), Vec::new());
@@ -162,7 +176,7 @@ impl State {
     }
 
     /// Puts the new rows before it removes the former ones, so that no node leaves the tree in between.
-    fn change_owners(&mut self, rows: Vec<(GroupId, Row)>, former: Vec<(GroupId, ClusterId)>) -> Changed {
+    pub(crate) fn change_owners(&mut self, rows: Vec<(GroupId, Row)>, former: Vec<(GroupId, ClusterId)>) -> Changed {
         let mut changed = self.tree.put_all(rows);
         for (group, id) in former {
             let more = self.tree.remove(&group, &id);
@@ -180,6 +194,8 @@ fn adopted_row(row: &Row, group: &GroupId, time_ms: u64) -> Row {
         epoch: Epoch(row.epoch.0.saturating_add(1)),
         version: row.version.saturating_add(1),
         content: if row.deleted { Bytes::new() } else { lost_with_region(content, group.as_str(), time_ms) },
+        // The keys of a removed region count no more, and it gives nothing away.
+        custody: None,
         ..row.clone()
     };
     let marked = with(&row.content);

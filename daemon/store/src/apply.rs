@@ -45,7 +45,8 @@ pub(crate) fn apply(state: &mut State, txn: Txn) -> Outcome {
 }
 
 fn checked(state: &mut State, txn: Txn) -> Result<(), Refusal> {
-    state.rehearse(&txn.preconditions)?;
+    // The objects of a logical cluster that has left no longer say anything about it.
+    state.rehearse(&txn.preconditions).map_err(|refusal| state.departure(&txn).unwrap_or(refusal))?;
     let plain = |operation: &Operation| matches!(operation, Operation::Put(..) | Operation::Delete(_));
     if txn.operations.iter().all(plain) {
         return state.change_objects(txn.operations);
@@ -65,6 +66,12 @@ fn checked(state: &mut State, txn: Txn) -> Result<(), Refusal> {
     if let [Operation::AcceptAdoption(ids)] = txn.operations.as_slice() {
         let changed = state.accept_adoption(ids);
         state.project(changed);
+        return Ok(());
+    }
+    if let [Operation::Handover(handover)] = txn.operations.as_slice() {
+        let mut next = state.clone();
+        next.hand_over(handover, txn.time_ms)?;
+        *state = next;
         return Ok(());
     }
     // A creation checks everything before it changes anything.
@@ -105,7 +112,7 @@ impl Steps<'_> {
                 self.state.put_object(key, draft)
             }
             Operation::Delete(key) => {
-                not_projected(&key)?;
+                self.state.may_delete(&key)?;
                 self.state.remove_object(&key);
                 Ok(())
             }
@@ -131,6 +138,7 @@ impl Steps<'_> {
             Operation::Adopt(_) | Operation::AcceptAdoption(_) => {
                 Err(malformed("an adoption stands alone in its transaction"))
             }
+            Operation::Handover(_) => Err(malformed("a step of a move stands alone in its transaction")),
             Operation::Describe(region) => self.describe(region),
             Operation::FoundRoot(objects) => self.found_root(objects),
             Operation::Membership(change) => self.change_membership(change),
@@ -152,7 +160,7 @@ impl Steps<'_> {
         if self.state.clusters.contains_key(&root) {
             return Err(Refusal::Exists { what: ROOT.into() });
         }
-        if self.state.region().is_none_or(|region| region.founder != self.state.group) {
+        if self.state.home_of(&root) != Some(&self.state.group) || self.state.tree.get(&root).is_some() {
             return Err(Refusal::NotHome { cluster: root });
         }
         self.begin_cluster(&root, objects)
@@ -162,7 +170,11 @@ impl Steps<'_> {
         let own = self.state.region().map(|region| region.name.clone());
         let own = own.ok_or_else(|| malformed("a group that has not been told its region has no members"))?;
         if let Some(next) = self.state.membership.changed(&own, change, self.time_ms)? {
+            let removes = next.removed_regions().len() > self.state.membership.removed_regions().len();
             self.state.membership = Arc::new(next);
+            if removes {
+                self.state.follow_all_heirs();
+            }
         }
         Ok(())
     }
@@ -180,6 +192,9 @@ impl Steps<'_> {
         if before < format::WITH_ORDERS && to >= format::WITH_ORDERS {
             let nodes = self.state.tree.orphans().cloned().collect();
             self.state.project(Changed { nodes, ..Changed::default() });
+        }
+        if before < format::WITH_MOVES {
+            self.state.follow_all_heirs();
         }
         Ok(())
     }
@@ -317,6 +332,11 @@ impl State {
         if self.is_home(key.cluster_str()) { Ok(()) } else { Err(Refusal::NotHome { cluster: key.cluster() }) }
     }
 
+    fn may_delete(&self, key: &Key) -> Result<(), Refusal> {
+        not_projected(key)?;
+        self.elsewhere(key).map_or(Ok(()), Err)
+    }
+
     /// Applies the common transaction, which has only puts and deletes. Validates all operations first, so the state
     /// need not be copied.
     fn change_objects(&mut self, operations: Vec<Operation>) -> Result<(), Refusal> {
@@ -326,7 +346,7 @@ impl State {
                     self.may_hold(key)?;
                     draft.place().ok_or_else(|| malformed("an object has no place for its revision"))?;
                 }
-                Operation::Delete(key) => not_projected(key)?,
+                Operation::Delete(key) => self.may_delete(key)?,
                 _ => return Err(malformed("the operation is not one on an object")),
             }
         }
@@ -357,7 +377,16 @@ impl State {
         let mut documents = held.unwrap_or_else(|| Documents::new(group.clone(), ROWS_PER_DOCUMENT_MAX));
         let mut merged = Vec::new();
         for (sequence, change) in (first..).zip(changes) {
+            let before = (self.format < format::WITH_MOVES).then(|| documents.clone());
             match documents.merge(document, sequence, change) {
+                // A replica of an older version cannot read such a row, and all replicas must agree.
+                Ok(step) if before.is_some() && step.rows.iter().any(|row| row.custody.is_some()) => {
+                    if sequence == first {
+                        return Err(malformed("a workspace has moved, and this region's upgrade is not finalized"));
+                    }
+                    documents = before.unwrap_or(documents);
+                    break;
+                }
                 Ok(step) => merged.push(step),
                 Err(error) if sequence == first => return Err(Refusal::Malformed { why: error.to_string() }),
                 Err(_) => break,
@@ -373,7 +402,8 @@ impl State {
                 self.ignored.remove(&(group.clone(), id.clone()));
             }
             let ignored = rows.extract_if(.., |row| !self.accept_row(group, &row.id));
-            let ignored: Vec<ClusterId> = ignored.map(|row| row.id).collect();
+            let mut contested: Vec<ClusterId> = ignored.map(|row| row.id).collect();
+            contested.extend(rows.iter().filter(|row| row.heir().is_some()).map(|row| row.id.clone()));
             for row in &rows {
                 if let Some(placement) = row.placements.last() {
                     self.reservations.fulfil(&placement.parent, &placement.name, &row.id);
@@ -381,7 +411,7 @@ impl State {
             }
             let gone = removed.iter().map(|id| self.tree.remove(group, id)).collect::<Vec<_>>();
             let come = self.tree.put_all(rows.into_iter().map(|row| (group.clone(), row)));
-            let adopted = self.accept_adoption(&ignored);
+            let adopted = self.accept_adoption(&contested);
             for changed in gone.into_iter().chain([come, adopted]) {
                 all.nodes.extend(changed.nodes);
                 all.paths.extend(changed.paths);

@@ -22,6 +22,7 @@ impl Txn {
     #[must_use]
     pub fn grows(&self, state: &State) -> bool {
         self.operations.iter().any(|operation| match operation {
+            Operation::Handover(handover) => handover.grows(),
             Operation::Put(key, draft) if is_vital(key.resource()) => {
                 draft.bytes.len() > state.get(key).map_or(0, |object| object.size()) + COPY_SLACK_BYTES
             }

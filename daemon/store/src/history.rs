@@ -1,6 +1,7 @@
 //! The history window: the group's recent events, which serve watches and lists at past revisions.
 //!
-//! Each event takes the group's next revision, so the window is an array and a watch resumes by index. Recent events
+//! Each event takes the group's next revision, so the window is an array and a watch resumes by index. Only an arriving
+//! workspace makes the revision jump. Recent events
 //! that leave the window are retained per logical cluster and resource. A revision that neither covers is `Compacted`
 //! (410 in the API).
 
@@ -90,11 +91,14 @@ impl Default for HistoryLimits {
     }
 }
 
-/// The history window. Invariant: the events' revisions are `oldest + 1 ..= newest`, without a gap.
+/// The history window. Invariant: it has all events of `oldest + 1 ..= newest`, and those above `jumped` have no gap.
 #[derive(Debug, Clone)]
 pub struct History {
     limits: HistoryLimits,
     oldest: Revision,
+    newest: Revision,
+    /// The target of the last [`History::jump`].
+    jumped: Revision,
     events: Vector<Arc<Event>>,
     bytes: usize,
     retained: Retained,
@@ -104,7 +108,15 @@ impl History {
     /// An empty window that starts at the revision.
     #[must_use]
     pub fn new(oldest: Revision, limits: HistoryLimits) -> Self {
-        Self { limits, oldest, events: Vector::new(), bytes: 0, retained: Retained::new(oldest) }
+        Self {
+            limits,
+            oldest,
+            newest: oldest,
+            jumped: oldest,
+            events: Vector::new(),
+            bytes: 0,
+            retained: Retained::new(oldest),
+        }
     }
 
     /// Adds the next event.
@@ -113,6 +125,7 @@ impl History {
     /// When its revision is not the next one.
     pub(crate) fn push(&mut self, event: Arc<Event>) {
         assert_eq!(event.revision, self.newest().next(), "events are consecutive in revision");
+        self.newest = event.revision;
         self.bytes += event.bytes();
         self.events.push_back(event);
         while self.events.len() > self.limits.history_events_max || self.bytes > self.limits.history_bytes_max {
@@ -120,6 +133,13 @@ impl History {
             self.bytes -= event.bytes();
             self.oldest = event.revision;
             self.retained.push(event, self.limits.retained_bytes_max);
+        }
+    }
+
+    /// Raises the revision without an event, unless it is that high already. The window keeps its events.
+    pub(crate) fn jump(&mut self, to: Revision) {
+        if to > self.newest {
+            (self.newest, self.jumped) = (to, to);
         }
     }
 
@@ -134,10 +154,10 @@ impl History {
         self.oldest
     }
 
-    /// The last event's revision.
+    /// The last event's revision, or the target of a later jump.
     #[must_use]
     pub fn newest(&self) -> Revision {
-        Revision(self.oldest.0 + self.events.len() as u64)
+        self.newest
     }
 
     /// Bytes of the events, retained ones included, each counted once.
@@ -156,10 +176,16 @@ impl History {
     /// # Errors
     /// The revision is older than the window.
     pub fn after(&self, revision: Revision) -> Result<impl Iterator<Item = &Arc<Event>>, Compacted> {
-        let Some(skipped) = revision.0.checked_sub(self.oldest.0) else {
+        if revision < self.oldest {
             return Err(Compacted { oldest: self.oldest });
+        }
+        let start = if revision >= self.jumped {
+            let later = usize::try_from(self.newest.0.saturating_sub(revision.0)).unwrap_or(usize::MAX);
+            self.events.len().saturating_sub(later)
+        } else {
+            let (Ok(start) | Err(start)) = self.events.binary_search_by_key(&revision.next(), |event| event.revision);
+            start
         };
-        let start = usize::try_from(skipped).unwrap_or(usize::MAX).min(self.events.len());
         Ok(self.events.focus().narrow(start..).into_iter())
     }
 
@@ -186,11 +212,13 @@ impl History {
         assert!(self.retained.bytes() <= self.limits.retained_bytes_max);
         let mut revision = self.oldest;
         for event in &self.events {
-            revision = revision.next();
-            assert_eq!(event.revision, revision, "events are consecutive in revision");
+            let has_no_gap = event.revision == revision.max(self.jumped).next();
+            assert!(event.revision > revision && (event.revision <= self.jumped || has_no_gap), "events are in order");
+            revision = event.revision;
             assert_eq!(event.object.revision(), revision, "an event's object has its revision");
             assert_eq!(event.kind == EventKind::Added, event.previous.is_none(), "what is added was not there");
         }
+        assert_eq!(self.newest, revision.max(self.jumped));
         assert_eq!(self.bytes, self.events.iter().map(|event| event.bytes()).sum::<usize>());
         assert!(self.events.len() <= self.limits.history_events_max && self.bytes <= self.limits.history_bytes_max);
     }

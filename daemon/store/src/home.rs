@@ -88,6 +88,12 @@ pub trait Home: Send + Sync + 'static {
         true
     }
 
+    /// At the leader: whether a daemon at each site holds all that was committed before the call, so that a takeover
+    /// keeps it. Waits a few seconds for that. True at once in a region that needs no takeover, or has no standby.
+    fn is_settled(&self) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(true))
+    }
+
     /// The hub on which watchers wait for the local replica's events.
     fn hub(&self) -> &Arc<WatchHub>;
 }

@@ -30,7 +30,7 @@ impl State {
             assert_eq!(object.draft().place(), Some(object.draft().revision_at as usize), "{key:?}");
             let ending = key.resource() == "namespaces" && object.deleting();
             assert_eq!(self.ending_namespaces.contains(key), ending, "{key:?}");
-            assert!(key.resource() == WORKSPACES || self.is_home(key.cluster_str()), "{key:?} is not at home here");
+            assert!(self.has_place_for(key), "{key:?} is not at home here");
             content.add(key, object.size(), object.revision());
             owned.replace(key, None, Some(object));
         }
@@ -46,7 +46,7 @@ impl State {
 
     fn check_workspaces(&self) {
         let mut tree = Tree::new();
-        tree.put_all(self.own.rows().map(|row| (self.group.clone(), row)));
+        tree.put_all(self.counting(&self.group, self.own.rows()));
         for (group, documents) in &self.others {
             assert_ne!(*group, self.group);
             tree.put_all(self.counting(group, documents.rows()));
@@ -61,7 +61,8 @@ impl State {
         for (id, cluster) in &self.clusters {
             assert_eq!(self.ending_clusters.contains(id), cluster.deleting);
             let row = self.own.get(id);
-            assert!(id.as_str() == ROOT || row.is_some_and(|row| !row.deleted), "{id} has a row");
+            assert!(row.map_or(id.as_str() == ROOT, |row| !row.deleted && row.heir().is_none()), "{id} has a row");
+            assert!(self.counts(&self.group, id), "{id} is served by its owner");
             assert_eq!(self.doomed.contains(id), !cluster.deleting && self.goes_with_parent(id), "{id}");
         }
         let orders = self.tree.iter().filter_map(|(id, _)| Some((id.clone(), Arc::new(self.order_in_row(id)?))));

@@ -47,6 +47,7 @@ mod apply;
 pub mod backup;
 pub mod deletion;
 pub mod growth;
+pub mod handover;
 mod invariants;
 mod ownership;
 mod projection;
@@ -55,6 +56,7 @@ pub mod restored;
 pub mod sites;
 pub mod staged;
 mod tenancy;
+pub mod transit;
 pub mod workspace;
 
 pub mod line;

@@ -1,26 +1,85 @@
-//! Decides which group owns a workspace id: the first group whose row arrived. No group owns `root`.
+//! Decides which group owns a workspace id: the first group whose row arrived, and for `root` the founder.
 //!
 //! Any group can write a row with any id into its own documents. If that row counted, the group would receive the
 //! workspace's requests with their credentials, or could hide the workspace with a tombstone. So such a row stays in
 //! the copy of its document and never enters the tree. The documents do not record the order of arrival, so a snapshot
 //! lists the ignored rows.
 //!
-//! An id changes its owner only when that owner's region is removed: see [`crate::adoption`].
+//! An id changes its owner in two ways. The owner's row names an *heir*, and the heir has a row at a higher epoch
+//! ([`crate::handover`]). Or the owner or its heir was removed, and any group has a row at a higher epoch; of these the
+//! highest counts ([`crate::adoption`]). A former home keeps its row, so a group that was away follows the chain.
 
+use std::cmp::Reverse;
+
+use hanse_base::id::Epoch;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_base::mutant::Mutant;
 use hanse_tree::row::Row;
+use hanse_tree::tree::Changed;
 
 use crate::format;
 use crate::state::{ROOT, State};
 
 impl State {
-    /// The rows that claim another group's id, by their group and that id. Leaves out both sides of an adoption.
+    /// The rows that claim another group's id, by their group and that id. Leaves out both sides of a move or adoption.
     pub fn ignored_rows(&self) -> impl Iterator<Item = &(GroupId, ClusterId)> {
-        let is_founder = move |group: &GroupId| self.region().is_some_and(|region| region.founder == *group);
-        self.ignored
-            .iter()
-            .filter(move |(group, id)| !(self.is_removed(group) || (is_founder(group) && self.awaits_acceptance(id))))
+        self.ignored.iter().filter(move |(group, id)| {
+            let Some(row) = self.others.get(group).and_then(|documents| documents.get(id)) else { return false };
+            let owner = self.believed(id).map(|(owner, _)| owner);
+            let is_next = row.custody.as_ref().is_some_and(|custody| custody.former.last() == owner);
+            let is_adopted = Some(group) == self.owner_of_root() && self.awaits_acceptance(id);
+            !(self.is_removed(group) || row.heir().is_some() || is_next || is_adopted)
+        })
+    }
+
+    /// The group whose row of an id counts, and the epoch of that row.
+    pub(crate) fn believed(&self, id: &ClusterId) -> Option<(&GroupId, Epoch)> {
+        match self.tree.get(id) {
+            Some(node) => Some((&node.owner, node.row.epoch)),
+            None => self.region().filter(|_| id.as_str() == ROOT).map(|region| (&region.founder, Epoch(1))),
+        }
+    }
+
+    /// The ignored row that takes the place of the one that counts.
+    pub(crate) fn successor(&self, id: &ClusterId) -> Option<(GroupId, Row)> {
+        let ((owner, epoch), heir) = (self.believed(id)?, self.tree.get(id).and_then(|node| node.row.heir()));
+        let is_vacant = self.is_removed(owner) || heir.is_some_and(|heir| self.is_removed(heir));
+        let may_succeed = |group: &GroupId| (is_vacant || Some(group) == heir) && !self.is_removed(group);
+        let groups = self.others.iter().filter(|(group, _)| may_succeed(group) && !self.counts(group, id));
+        let rows = groups.filter_map(|(group, documents)| Some((group.clone(), documents.get(id)?)));
+        rows.filter(|(_, row)| row.epoch > epoch).min_by_key(|(_, row)| Reverse(row.epoch))
+    }
+
+    /// Follows the chain of successors of each id to its end. The caller projects the result.
+    pub(crate) fn follow_heirs(&mut self, ids: &[ClusterId]) -> Changed {
+        let mut all = Changed::default();
+        for id in ids.iter().filter(|_| !Mutant::HeirNeverBelieved.lives()) {
+            // Each round raises the epoch, and no group's row is taken twice.
+            while let Some((group, row)) = self.successor(id).filter(|_| !self.clusters.contains_key(id)) {
+                let changed = self.believe(group, row);
+                all.nodes.extend(changed.nodes);
+                all.paths.extend(changed.paths);
+            }
+        }
+        all
+    }
+
+    /// Like [`State::follow_heirs`], for all ids. Needed when the rule's inputs other than rows have changed.
+    pub(crate) fn follow_all_heirs(&mut self) {
+        if self.format >= format::WITH_MOVES {
+            let ids: Vec<ClusterId> = self.ignored.iter().map(|(_, id)| id.clone()).collect();
+            let changed = self.follow_heirs(&ids);
+            self.project(changed);
+        }
+    }
+
+    /// Lets a group's row count, and ignores that of the owner before. The caller projects the result.
+    pub(crate) fn believe(&mut self, group: GroupId, row: Row) -> Changed {
+        let id = row.id.clone();
+        let former =
+            self.tree.get(&id).map(|node| (node.owner.clone(), id.clone())).filter(|(owner, _)| *owner != group);
+        self.ignored.remove(&(group.clone(), id));
+        self.change_owners(vec![(group, row)], former.into_iter().collect())
     }
 
     /// Decides whether an incoming row enters the tree. Records it as ignored otherwise.
@@ -28,7 +87,9 @@ impl State {
         if self.format < format::WITH_OWNERS || Mutant::AnyRowCounts.lives() {
             return true;
         }
-        if id.as_str() == ROOT || self.tree.get(id).is_some_and(|node| node.owner != *group) {
+        let is_rowless = id.as_str() == ROOT && self.format < format::WITH_MOVES;
+        let owner = self.believed(id).map(|(owner, _)| owner);
+        if is_rowless || owner.map_or(id.as_str() == ROOT, |owner| owner != group) {
             self.ignored.insert((group.clone(), id.clone()));
         }
         self.counts(group, id)

@@ -79,6 +79,12 @@ impl Reservations {
         self.by_name.get_next(&(parent.clone(), "".into())).is_some_and(|((held, _), _)| held == parent)
     }
 
+    /// The reservations below a parent.
+    pub(crate) fn below<'a>(&'a self, parent: &'a ClusterId) -> impl Iterator<Item = (&'a str, &'a Reservation)> {
+        let all = self.by_name.range((parent.clone(), Box::<str>::from(""))..);
+        all.take_while(move |((held, _), _)| held == parent).map(|((_, name), reservation)| (&**name, reservation))
+    }
+
     /// All reservations, ordered by parent and name.
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&ClusterId, &str, &Reservation)> {
         self.by_name.iter().map(|((parent, name), reservation)| (parent, &**name, reservation))

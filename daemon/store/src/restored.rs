@@ -20,6 +20,7 @@ use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use crate::apply::{GROUPS_MAX, Steps, malformed};
+use crate::format;
 use crate::history::History;
 use crate::reservation::Reservations;
 use crate::roster::Member;
@@ -94,7 +95,7 @@ impl Learned {
 const PART_ROWS: usize = 1_000;
 const PART_BYTES: usize = 1 << 20;
 /// A restarted group derives its counters from the seconds since 1970, with about a million steps for each second.
-const STEPS_PER_SECOND: u64 = 1 << 20;
+pub(crate) const STEPS_PER_SECOND: u64 = 1 << 20;
 /// If the clock is behind the known value of a counter, the counter restarts this far above that value.
 const STEPS_MARGIN: u64 = 1 << 32;
 /// A copy with more extra documents than this cannot come from this group: they would hold millions of workspaces
@@ -208,6 +209,9 @@ impl State {
         }
         let rows = learned.rows.iter().map(|row| Row::decode(row)).collect::<Result<Vec<_>, _>>();
         let rows = rows.map_err(|error| Refusal::Malformed { why: error.to_string() })?;
+        if self.format < format::WITH_MOVES && rows.iter().any(|row| row.custody.is_some()) {
+            return Err(malformed("a workspace has moved, and this region's upgrade is not finalized"));
+        }
         let (rows, lost) = self.keep(rows, (lost_ms, time_ms))?;
         let seen = Cursor::new(learned.seen.iter().copied());
         // Older daemons logged `seen` with the last rows and put those rows in any document with space. Such commands
@@ -235,6 +239,9 @@ impl State {
         let mut count = 0;
         let mut steps = Steps { state: self, time_ms, rows: Vec::new() };
         for row in rows {
+            if steps.state.format >= format::WITH_MOVES && steps.keep_custody(&row, restored_ms)? {
+                continue;
+            }
             let known = steps.state.tree.get(&row.id).is_some() || steps.state.clusters.contains_key(&row.id);
             let Some(last) = row.placements.last().filter(|_| !known && row.id.as_str() != ROOT) else { continue };
             if row.deleted {
@@ -282,6 +289,7 @@ fn lost_row(row: &Row, placement: Placement, restored_ms: u64) -> Row {
         placements: vec![placement.clone()],
         deleted: false,
         content,
+        custody: row.custody.clone(),
     };
     let marked = with(lost(&row.content, restored_ms));
     // If the marked row is too large, drop its content and keep the mark.

@@ -82,6 +82,12 @@ impl Sites {
         voters.resize(self.voters.len(), largest);
         Survival::of(&voters, &sites(false))
     }
+
+    /// A site at which no daemon `holds` something, in a region whose takeover could lose it then.
+    pub fn site_without(&self, holds: impl Fn(DaemonId) -> bool) -> Option<&str> {
+        let has = |site: &&str| self.daemons.iter().any(|(daemon, at)| at == site && holds(*daemon));
+        self.names().into_iter().find(|site| !has(site)).filter(|_| self.survival() == Survival::Standby)
+    }
 }
 
 /// What happens to a region when its most important site is lost.

@@ -38,10 +38,10 @@ pub const ROOT: &str = "root";
 /// The state of one group.
 ///
 /// Invariants:
-/// - the revision is that of the window's newest event; no object has a higher one;
+/// - the revision is that of the window's newest event, or of a later jump; no object has a higher one;
 /// - `content` counts exactly the objects, and records no last change that is earlier than an object's revision;
 /// - `owned` has exactly the owners of the objects, and the objects that wait for the garbage collector;
-/// - every object's logical cluster is at home here or `system:`, except for Workspace objects: these are the
+/// - every object's logical cluster is at home here, in transit, or `system:`, except for Workspace objects: these are the
 ///   projection of the tree, one for each node that has a parent, and `shown` has their keys;
 /// - the tree has the rows of all documents, this group's and other groups', except those in `ignored`;
 /// - `ending_namespaces`, `inactive`, `ending_clusters`, `doomed` and `orders` are exact indexes of the objects,
@@ -78,7 +78,7 @@ pub struct State {
     /// Set if the group was restored from a backup.
     pub(crate) restored: Option<Restored>,
     pub(crate) tree: Tree,
-    /// Rows of other groups' documents that claim an id which has another owner.
+    /// Rows whose id has another owner: those of former homes, this group among them, and mere claims.
     pub(crate) ignored: OrdSet<(GroupId, ClusterId)>,
     /// Key of the Workspace object of each logical cluster that has one.
     pub(crate) shown: OrdMap<ClusterId, Key>,
@@ -409,15 +409,24 @@ impl State {
 
     /// The home group of a logical cluster, as far as this group knows. Every group is the home of its own `system:`
     /// clusters. A deleted logical cluster has no home: its row stays, but no group serves it.
+    ///
+    /// During a move it is the heir, which may not serve yet: only [`State::cluster`] tells that this group does.
     #[must_use]
     pub fn home_of(&self, id: &ClusterId) -> Option<&GroupId> {
         if self.is_home(id.as_str()) {
             return Some(&self.group);
         }
-        if id.as_str() == ROOT {
-            return self.region.as_ref().map(|region| &region.founder);
+        match self.tree.get(id) {
+            Some(node) if node.row.deleted => None,
+            Some(node) => Some(node.row.heir().filter(|heir| !self.is_removed(heir)).unwrap_or(&node.owner)),
+            None => self.region.as_ref().map(|region| &region.founder).filter(|_| id.as_str() == ROOT),
         }
-        self.tree.get(id).filter(|node| !node.row.deleted).map(|node| &node.owner)
+    }
+
+    /// The group whose row of `root` counts: the founder, until `root` has arrived elsewhere. It alone removes regions.
+    #[must_use]
+    pub fn owner_of_root(&self) -> Option<&GroupId> {
+        self.believed(&ClusterId::new(ROOT).ok()?).map(|(owner, _)| owner)
     }
 
     /// Whether objects of the logical cluster are kept here.

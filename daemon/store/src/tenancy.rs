@@ -24,8 +24,15 @@ impl Steps<'_> {
         self.expect_parent(&parent)?;
         self.expect_free(&parent, &name, &id)?;
         let placement = self.placement(&parent, &name, reserved);
-        let row =
-            Row { id: id.clone(), epoch: Epoch(1), version: 1, placements: vec![placement], deleted: false, content };
+        let row = Row {
+            id: id.clone(),
+            epoch: Epoch(1),
+            version: 1,
+            placements: vec![placement],
+            deleted: false,
+            content,
+            custody: None,
+        };
         expect_storable(&row)?;
         self.begin_cluster(&id, objects)?;
         self.write(row)

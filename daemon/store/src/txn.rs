@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::adoption::Adoption;
 use crate::format::{self, TooNew};
+use crate::handover::Handover;
 use crate::key::Key;
 use crate::object::Draft;
 use crate::restored::Learned;
@@ -73,6 +74,7 @@ impl Txn {
             Operation::RaiseFormat { to, .. } => (*to).max(WITH_RAISING),
             Operation::Salvage(_) => format::WITH_SALVAGE,
             Operation::Adopt(_) | Operation::AcceptAdoption(_) => format::WITH_ADOPTION,
+            Operation::Handover(_) => format::WITH_MOVES,
             _ => format::FIRST,
         };
         self.operations.iter().map(of).max().unwrap_or(format::FIRST)
@@ -235,6 +237,9 @@ pub enum Operation {
     /// Lets the founder's rows count for those of these ids that a removed region still owns here. Must be the only
     /// operation of its transaction. Since [`format::WITH_ADOPTION`].
     AcceptAdoption(#[serde(deserialize_with = "bounded")] Vec<ClusterId>),
+    /// One step of a workspace's move to another group. Must be the only operation of its transaction. Since
+    /// [`format::WITH_MOVES`].
+    Handover(Handover),
 }
 
 /// A workspace to create.

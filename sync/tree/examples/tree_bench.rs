@@ -175,7 +175,15 @@ fn row(index: u32) -> Row {
     let name = format!("workspace-{index}").into();
     let placement = Placement { lamport: u64::from(index) + 1, group: group(), parent, name, reserved: true };
     let content = vec![b'c'; CONTENT_BYTES].into();
-    Row { id: id(index), epoch: Epoch(1), version: 1, placements: vec![placement], deleted: false, content }
+    Row {
+        id: id(index),
+        epoch: Epoch(1),
+        version: 1,
+        placements: vec![placement],
+        deleted: false,
+        content,
+        custody: None,
+    }
 }
 
 fn each(took: Duration, count: u32) -> String {

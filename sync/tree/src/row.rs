@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_base::id::{ClusterId, Epoch, GroupId, is_segment};
+use hanse_base::id::{ClusterId, Epoch, GroupId, Revision, is_segment};
+use serde::{Deserialize, Serialize};
 
 /// One placement of a workspace in the tree: its creation, a move or a rename. Placements of all workspaces form one
 /// order by `(lamport, group, id of the workspace, position in the row)`.
@@ -37,6 +38,21 @@ pub struct Row {
     pub deleted: bool,
     /// The content of the Workspace object (type, phase, labels, ...); opaque to the tree.
     pub content: Bytes,
+    /// Set from the first time that the logical cluster leaves a home.
+    pub custody: Option<Arc<Custody>>,
+}
+
+/// The part of a row that records changes of home. Opaque to the tree.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Custody {
+    /// The group to which the row's writer has given the logical cluster. The writer serves it no more.
+    pub heir: Option<GroupId>,
+    /// The writer's revision at which the logical cluster arrived; 0 if it was created there.
+    pub arrived: Revision,
+    /// The home before the writer. The logical cluster stays until that one has dropped its parcel.
+    pub previous: Option<GroupId>,
+    /// The earlier homes whose keys still count for it, the latest last, at most [`FORMER_MAX`].
+    pub former: Vec<GroupId>,
 }
 
 /// Why a row cannot be written, or bytes are not a row.
@@ -60,6 +76,12 @@ pub enum RowError {
 }
 
 impl Row {
+    /// The group to which the row's writer has given the logical cluster.
+    #[must_use]
+    pub fn heir(&self) -> Option<&GroupId> {
+        self.custody.as_ref()?.heir.as_ref()
+    }
+
     /// Adds a move or a rename. A row at its limit gives up an older placement for it: the oldest that, like the one
     /// before it, names the same parent (so that the structure of the tree is the same at all times), or, if there is
     /// none, the oldest after the creation. The creation and the last placement always stay.
@@ -79,7 +101,11 @@ impl Row {
     pub fn encode(&self) -> Result<Vec<u8>, RowError> {
         self.check()?;
         let size = 96 + self.content.len() + 160 * self.placements.len();
-        let bytes = postcard::to_extend(&v1::Row::from(self), v1::start(size)).ok().ok_or(RowError::Malformed)?;
+        let mut bytes = postcard::to_extend(&v1::Row::from(self), v1::start(size)).ok().ok_or(RowError::Malformed)?;
+        if let Some(custody) = &self.custody {
+            bytes[0] = WITH_CUSTODY;
+            bytes = postcard::to_extend(&**custody, bytes).ok().ok_or(RowError::Malformed)?;
+        }
         if bytes.len() > ROW_BYTES_MAX { Err(RowError::TooLarge(bytes.len())) } else { Ok(bytes) }
     }
 
@@ -101,14 +127,20 @@ impl Row {
             return Err(RowError::TooLarge(bytes.len()));
         }
         let (version, rest) = bytes.split_first().ok_or(RowError::Malformed)?;
-        if *version != v1::VERSION {
+        if ![v1::VERSION, WITH_CUSTODY].contains(version) {
             return Err(RowError::Version(*version));
         }
         let (row, rest) = postcard::take_from_bytes::<v1::Row<'_>>(rest).ok().ok_or(RowError::Malformed)?;
+        let (custody, rest) = match *version {
+            WITH_CUSTODY => postcard::take_from_bytes(rest)
+                .map(|(custody, rest)| (Some(Arc::new(custody)), rest))
+                .or(Err(RowError::Malformed))?,
+            _ => (None, rest),
+        };
         if !rest.is_empty() {
             return Err(RowError::Malformed);
         }
-        let row = row.owned(keep)?;
+        let row = Self { custody, ..row.owned(keep)? };
         row.check()?;
         Ok(row)
     }
@@ -116,6 +148,9 @@ impl Row {
     fn check(&self) -> Result<(), RowError> {
         if self.placements.len() > PLACEMENTS_MAX {
             return Err(RowError::TooManyPlacements(self.placements.len()));
+        }
+        if self.custody.as_ref().is_some_and(|custody| custody.former.len() > FORMER_MAX) {
+            return Err(RowError::Malformed);
         }
         if !is_segment(self.id.as_str()) {
             return Err(RowError::Grammar("id"));
@@ -207,6 +242,7 @@ mod v1 {
                 placements,
                 deleted: self.deleted,
                 content: keep(self.content),
+                custody: None,
             })
         }
     }
@@ -216,6 +252,10 @@ mod v1 {
 pub const ROW_BYTES_MAX: usize = 256 * 1024;
 /// Placements of one row, at most.
 pub const PLACEMENTS_MAX: usize = 64;
+/// Former homes of one row, at most.
+pub const FORMER_MAX: usize = 64;
+/// The version of a row whose fields of version 1 are followed by a [`Custody`].
+const WITH_CUSTODY: u8 = 2;
 
 #[cfg(test)]
 mod tests {
@@ -242,6 +282,7 @@ mod tests {
             version: 300,
             placements: vec![placement(7, "root", "org"), placement(9, "b", "c")],
             deleted: false,
+            custody: None,
             content: Bytes::from_static(b"{}"),
         }
     }

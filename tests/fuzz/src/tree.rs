@@ -29,6 +29,7 @@ fn rows() -> Vec<Row> {
         id: id(own),
         epoch: Epoch(0),
         version: 1,
+        custody: None,
         placements: (1..)
             .zip(parents)
             .map(|(lamport, parent)| Placement {

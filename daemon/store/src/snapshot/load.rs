@@ -1,5 +1,6 @@
 //! Rebuilds a state from the records of a snapshot.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::sync::Arc;
 
@@ -76,6 +77,7 @@ pub(super) fn load(
         staged_left: 0,
         changes: 0,
         last_changes: None,
+        guests: BTreeSet::new(),
     };
     while !loading.take(&v3::read(input, &mut buffer)?)? {}
     loading.finish(version)
@@ -96,6 +98,8 @@ struct Loading {
     /// The number of `Changes` records read so far; `last_changes` is the logical cluster of the last one.
     changes: u64,
     last_changes: Option<ClusterId>,
+    /// The logical clusters that have objects and are not at home here.
+    guests: BTreeSet<ClusterId>,
 }
 
 /// The section of the snapshot that the loader has reached. It never goes back.
@@ -249,7 +253,8 @@ impl Loading {
     fn ignored(&mut self, group: &str, id: &str) -> Result<(), SnapshotError> {
         let row = (GroupId::new(group).or(Err(SnapshotError::Damaged("a group is not an id")))?, cluster_id(id)?);
         let is_ascending = self.state.ignored.get_max().is_none_or(|last| *last < row);
-        if !is_ascending || row.0 == self.state.group || self.state.format < format::WITH_OWNERS {
+        let first_format = if row.0 == self.state.group { format::WITH_MOVES } else { format::WITH_OWNERS };
+        if !is_ascending || self.state.format < first_format {
             return Err(SnapshotError::Damaged("the ignored rows are out of order"));
         }
         self.state.ignored.insert(row);
@@ -313,7 +318,7 @@ impl Loading {
             return Err(SnapshotError::Damaged("an object is newer than the state"));
         }
         if key.resource() != WORKSPACES && !state.is_home(key.cluster_str()) {
-            return Err(SnapshotError::Damaged("an object's logical cluster is not at home here"));
+            self.guests.insert(key.cluster());
         }
         let digits = revision.to_string();
         let quoted = [b"\"", digits.as_bytes(), b"\""].concat();
@@ -357,7 +362,12 @@ impl Loading {
     /// Checks that the records are consistent, and rebuilds the derived data.
     fn finish(self, version: u8) -> Result<State, SnapshotError> {
         let mut state = self.state;
-        let living = state.own.shared_rows().filter(|row| !row.deleted).map(|row| row.id);
+        if self.guests.iter().any(|id| state.transit(id).is_none()) {
+            return Err(SnapshotError::Damaged("an object's logical cluster is not at home here"));
+        }
+        let living =
+            state.own.shared_rows().filter(|row| !row.deleted && row.heir().is_none() && row.id.as_str() != ROOT);
+        let living = living.map(|row| row.id).filter(|id| state.counts(&state.group, id));
         let homes = state.clusters.keys().filter(|id| id.as_str() != ROOT);
         let mut living: Vec<_> = living.collect();
         living.sort();

@@ -20,6 +20,7 @@ fn forge(to: &mut Machine, ids: &[&str], epoch: u64) {
             placements: vec![],
             deleted: true,
             content: Bytes::new(),
+            custody: None,
         };
         documents.put(&row).unwrap();
     }

@@ -152,7 +152,7 @@ fn a_hostile_row_spoils_nobody_elses() {
         let (id, placements) = (id(&format!("evil{number}")), vec![placement.clone()]);
         let content = Bytes::copy_from_slice(content);
         let epoch = hanse_base::id::Epoch(u64::MAX);
-        hostile.put(&Row { id, epoch, version: u64::MAX, placements, deleted: false, content }).unwrap();
+        hostile.put(&Row { id, epoch, version: u64::MAX, placements, deleted: false, content, custody: None }).unwrap();
     }
     for change in hostile.commit() {
         let (document, sequence) = (change.document, change.sequence);

@@ -20,7 +20,7 @@ fn row(id: &str, version: u64) -> Row {
         reserved: true,
     };
     let (id, content) = (ClusterId::new(id).unwrap(), vec![b'c'; usize::try_from(version).unwrap() * 7].into());
-    Row { id, epoch: Epoch(1), version, placements: vec![placement], deleted: false, content }
+    Row { id, epoch: Epoch(1), version, placements: vec![placement], deleted: false, content, custody: None }
 }
 
 /// A document after a few changes: creations, updates, a forgotten row.

@@ -19,7 +19,7 @@ fn cluster(text: &str) -> ClusterId {
 
 fn row(id: &str, version: u64) -> Row {
     let content = Bytes::from(vec![b'c'; 3_000]);
-    Row { id: cluster(id), epoch: Epoch(1), version, placements: vec![], deleted: false, content }
+    Row { id: cluster(id), epoch: Epoch(1), version, placements: vec![], deleted: false, content, custody: None }
 }
 
 /// Brings a copy up to date by batches that go over the wire, and a model of its rows with it.

@@ -30,7 +30,15 @@ fn placed(lamport: u64, parent: &str, name: &str) -> Placement {
 }
 
 fn row(id: &str, placements: Vec<Placement>) -> Row {
-    Row { id: cluster(id), epoch: Epoch(0), version: 0, placements, deleted: false, content: Bytes::new() }
+    Row {
+        id: cluster(id),
+        epoch: Epoch(0),
+        version: 0,
+        placements,
+        deleted: false,
+        content: Bytes::new(),
+        custody: None,
+    }
 }
 
 /// The observable state of one node.

@@ -88,8 +88,15 @@ impl Actor {
         let (id, _) = self.pick(|one| !one.is_ordered && !one.is_lost)?;
         let mut documents = Documents::new(GroupId::new(&self.new_name("a")).ok()?, ROWS_PER_DOCUMENT_MAX);
         let (placements, content) = (Vec::new(), Bytes::new());
-        let row =
-            Row { id: ClusterId::new(&id).ok()?, epoch: Epoch(9), version: 9, placements, deleted: true, content };
+        let row = Row {
+            id: ClusterId::new(&id).ok()?,
+            epoch: Epoch(9),
+            version: 9,
+            placements,
+            deleted: true,
+            content,
+            custody: None,
+        };
         documents.put(&row).ok()?;
         let change = documents.commit().pop()?;
         let merge = Operation::MergeChanges {

@@ -1,0 +1,155 @@
+//! Packs a logical cluster into a parcel, and unpacks one. Neither touches any object but the doors.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hanse_base::id::{ClusterId, Epoch, GroupId, Revision, is_segment};
+use hanse_tree::row::{Custody, FORMER_MAX, Row};
+use serde::{Deserialize, Serialize};
+
+use crate::apply::{Steps, malformed};
+use crate::key::Key;
+use crate::record;
+use crate::reservation::Reservation;
+use crate::restored::cluster_of;
+use crate::state::ROOT;
+use crate::transit::{DOORS, PARCEL_PREFIX, Phase, scope};
+use crate::txn::{Operation, Refusal};
+
+/// The object of a parcel that holds what is no object at home.
+#[derive(Debug, Serialize, Deserialize)]
+struct Label {
+    /// The source's last row, encoded, in base64.
+    row: String,
+    /// The names that are reserved below the logical cluster: for which id, and since when.
+    reservations: Vec<(String, ClusterId, u64)>,
+}
+
+fn label_key(id: &ClusterId) -> Key {
+    Key::new(&format!("{PARCEL_PREFIX}labels"), id, "", "label").expect("constants that follow the grammar")
+}
+
+impl Steps<'_> {
+    /// Stops serving a logical cluster, and names its heir.
+    pub(super) fn leave(&mut self, id: &ClusterId, heir: &GroupId) -> Result<(), Refusal> {
+        let row = self.row_at_home(id)?;
+        let custody = Custody { heir: Some(heir.clone()), ..row.custody.as_deref().cloned().unwrap_or_default() };
+        self.pack(Row { version: row.version.saturating_add(1), custody: Some(Arc::new(custody)), ..row })
+    }
+
+    /// The row of a logical cluster at home here. `root` has none before its first move.
+    pub(super) fn row_at_home(&self, id: &ClusterId) -> Result<Row, Refusal> {
+        match self.state.tree.get(id) {
+            Some(node) => Ok(Row::clone(&node.row)),
+            None if id.as_str() == ROOT => Ok(Row {
+                id: id.clone(),
+                epoch: Epoch(1),
+                version: 0,
+                placements: Vec::new(),
+                deleted: false,
+                content: Bytes::new(),
+                custody: None,
+            }),
+            None => Err(Refusal::NotHome { cluster: id.clone() }),
+        }
+    }
+
+    /// Makes a parcel of a logical cluster at home here, and writes its row, which names an heir.
+    pub(super) fn pack(&mut self, row: Row) -> Result<(), Refusal> {
+        let id = row.id.clone();
+        // The target's row has one more former home, and must fit, too.
+        let at_target = arrived(&row, Epoch(u64::MAX), Some(&self.state.group), u64::MAX);
+        let encoded = at_target.encode().and_then(|_| row.encode());
+        let encoded = encoded.map_err(|error| Refusal::Forbidden { why: error.to_string() })?;
+        self.state.clusters.remove(&id);
+        self.state.ending_clusters.remove(&id);
+        self.state.doomed.remove(&id);
+        for door in DOORS {
+            self.rename(&id, door, &format!("{PARCEL_PREFIX}{door}"))?;
+        }
+        let reserved = self.state.reservations.below(&id);
+        let reservations = reserved.map(|(name, held)| (name.to_owned(), held.id.clone(), held.made_ms)).collect();
+        let label = Label { row: STANDARD.encode(encoded), reservations };
+        if let Operation::Put(key, draft) = record::put(&label_key(&id), &label) {
+            self.state.put_object(key, draft)?;
+        }
+        self.write(row)?;
+        let changed = self.state.follow_heirs(&[id]);
+        self.state.project(changed);
+        Ok(())
+    }
+
+    /// Checks that the objects are a parcel for this group from this epoch, so that [`Steps::open`] cannot fail.
+    pub(super) fn expect_parcel(&self, id: &ClusterId, epoch: Epoch) -> Result<Phase, Refusal> {
+        let (row, _) = self.label(id)?;
+        let is_whole = row.epoch == epoch && row.heir() == Some(&self.state.group);
+        if is_whole { Ok(Phase::Received) } else { Err(malformed("the parcel is for another group or epoch")) }
+    }
+
+    fn label(&self, id: &ClusterId) -> Result<(Row, Label), Refusal> {
+        let label: Option<Label> = self.state.get(&label_key(id)).and_then(|object| record::decode(object));
+        let read = |label: Label| Some((Row::decode(&STANDARD.decode(&label.row).ok()?).ok()?, label));
+        let sound = |(row, _): &(Row, Label)| {
+            row.id == *id && !row.deleted && (id.as_str() == ROOT) == row.placements.is_empty()
+        };
+        label.and_then(read).filter(sound).ok_or_else(|| malformed("the parcel has no label"))
+    }
+
+    /// Serves a parcel at an epoch. `from` is its source, unless that is this group.
+    pub(super) fn open(&mut self, id: &ClusterId, epoch: Epoch, from: Option<&GroupId>) -> Result<(), Refusal> {
+        let (row, label) = self.label(id)?;
+        self.state.remove_object(&label_key(id));
+        for door in DOORS.into_iter().rev() {
+            self.rename(id, &format!("{PARCEL_PREFIX}{door}"), door)?;
+        }
+        for (name, child, made_ms) in label.reservations {
+            if is_segment(&name) && self.state.tree.child(id, &name).is_none() {
+                self.state.reservations.hold(id, &name, Reservation { id: child, made_ms: made_ms.min(self.time_ms) });
+            }
+        }
+        self.own(arrived(&row, epoch, from, self.state.revision().0))
+    }
+
+    /// Writes a row of this group that counts from now on, and serves its logical cluster if the row says so.
+    pub(super) fn own(&mut self, row: Row) -> Result<(), Refusal> {
+        row.encode().map_err(|error| Refusal::Malformed { why: error.to_string() })?;
+        let id = row.id.clone();
+        if !row.deleted && row.heir().is_none() {
+            let cluster = cluster_of(&row);
+            self.state.clusters.insert(id.clone(), cluster);
+            self.state.ending_clusters.extend(cluster.deleting.then(|| id.clone()));
+        }
+        let mut changed = self.state.believe(self.state.group.clone(), row.clone());
+        let later = self.state.follow_heirs(std::slice::from_ref(&id));
+        changed.nodes.extend(later.nodes.into_iter().chain([id]));
+        changed.paths.extend(later.paths);
+        self.state.project(changed);
+        self.rows.push(row);
+        Ok(())
+    }
+
+    /// Gives all objects of a resource another resource name.
+    fn rename(&mut self, id: &ClusterId, from: &str, to: &str) -> Result<(), Refusal> {
+        let scope = scope(from, id);
+        let objects: Vec<_> =
+            self.state.list(&scope, None).map(|(key, object)| (key.clone(), object.draft())).collect();
+        for (key, draft) in objects {
+            self.state.remove_object(&key);
+            let renamed = Key::new(to, id, key.namespace(), key.name()).map_err(|error| malformed(error.0))?;
+            self.state.put_object(renamed, draft)?;
+        }
+        Ok(())
+    }
+}
+
+/// The row of a logical cluster at the home that opens its parcel.
+fn arrived(row: &Row, epoch: Epoch, from: Option<&GroupId>, revision: u64) -> Row {
+    let mut former = row.custody.as_ref().map(|custody| custody.former.clone()).unwrap_or_default();
+    former.retain(|group| Some(group) != from);
+    former.extend(from.cloned());
+    former.drain(..former.len().saturating_sub(FORMER_MAX));
+    let custody = Custody { heir: None, arrived: Revision(revision), previous: from.cloned(), former };
+    Row { epoch, version: row.version.saturating_add(1), custody: Some(Arc::new(custody)), ..row.clone() }
+}
