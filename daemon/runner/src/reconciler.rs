@@ -32,11 +32,20 @@ pub enum ReconcilerName {
     SystemObjects,
     /// The workspaces of removed regions.
     Adoption,
+    /// The workspaces that move to or from another region.
+    Moves,
 }
 
 impl ReconcilerName {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Controllers, Self::Exports, Self::Mounts, Self::Publications, Self::SystemObjects, Self::Adoption];
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Controllers,
+        Self::Exports,
+        Self::Mounts,
+        Self::Publications,
+        Self::SystemObjects,
+        Self::Adoption,
+        Self::Moves,
+    ];
 
     pub(crate) fn as_str(self) -> &'static str {
         match self {
@@ -46,6 +55,7 @@ impl ReconcilerName {
             Self::Publications => "publications",
             Self::SystemObjects => "system-objects",
             Self::Adoption => "adoption",
+            Self::Moves => "moves",
         }
     }
 }

@@ -486,6 +486,10 @@ mod tests {
             &self.0
         }
 
+        fn daemon(&self) -> hanse_base::id::DaemonId {
+            hanse_base::id::DaemonId(1)
+        }
+
         fn regions(&self) -> Vec<RegionView> {
             Vec::new()
         }

@@ -54,6 +54,10 @@ impl Federation for FederationImpl {
         &self.home
     }
 
+    fn daemon(&self) -> DaemonId {
+        self.forwarding.fence().config.daemon
+    }
+
     fn regions(&self) -> Vec<RegionView> {
         let state = self.home.read_local();
         self.forwarding.directories().now().regions().iter().map(|region| self.view(&state, region)).collect()

@@ -53,6 +53,10 @@ impl Home for HeldHome {
         })
     }
 
+    fn is_settled(&self) -> BoxFuture<'_, bool> {
+        self.home.is_settled()
+    }
+
     fn has_room(&self) -> bool {
         self.home.has_room()
     }

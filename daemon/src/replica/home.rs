@@ -12,13 +12,18 @@ use hanse_raft::error::{ProposeError, ReadError};
 use hanse_raft::group::Group;
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
 use hanse_store::home::{Home, HomeError};
+use hanse_store::sites::Sites;
 use hanse_store::state::State;
 use hanse_store::txn::{Outcome, Txn};
 use hanse_store::watch_hub::WatchHub;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::config::names::with_names;
 use crate::process::disk_space::{Space, SpaceLevel};
+
+/// The timeout of [`Home::is_settled`], and the interval of its checks.
+const SETTLED_MAX: Duration = Duration::from_secs(3);
+const SETTLED_EVERY: Duration = Duration::from_millis(5);
 
 /// Adapts the store's state machine to Raft's `Machine` trait.
 pub struct StoreMachine(pub hanse_store::machine::Machine);
@@ -140,6 +145,27 @@ impl Home for GroupHome {
 
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>> {
         Box::pin(self.propose(txn))
+    }
+
+    fn is_settled(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let sites = Sites::of(&self.hub.view());
+            if sites.site_without(|_| false).is_none() {
+                return true;
+            }
+            let Ok(index) = self.group.read_index().await else { return false };
+            let held = async {
+                loop {
+                    let raft = self.group.status();
+                    let has = |daemon| raft.followers.get(&daemon).is_some_and(|it| it.matched >= Some(index));
+                    if sites.site_without(|daemon| daemon == raft.daemon || has(daemon)).is_none() {
+                        return;
+                    }
+                    sleep(SETTLED_EVERY).await;
+                }
+            };
+            timeout(SETTLED_MAX, held).await.is_ok()
+        })
     }
 
     fn has_room(&self) -> bool {

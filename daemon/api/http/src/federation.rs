@@ -202,6 +202,9 @@ pub trait Federation: Send + Sync + 'static {
     /// This daemon's regional group.
     fn local(&self) -> &Arc<dyn Home>;
 
+    /// This daemon.
+    fn daemon(&self) -> DaemonId;
+
     /// All groups of the federation, this daemon's included.
     fn regions(&self) -> Vec<RegionView>;
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt;
 use hanse_api_mount::reconciler::MountReconciler;
+use hanse_api_workspace::handover::Mover;
 use hanse_base::clock::Clock;
 use hanse_base::id::GroupId;
 use hanse_base::pulse::Pulse;
@@ -506,6 +507,12 @@ impl Api {
     #[must_use]
     pub fn lags(&self) -> &Arc<Lags> {
         &self.services.policies.lags
+    }
+
+    /// The reconciler of moves between regions, for the group's leader to run.
+    #[must_use]
+    pub fn move_reconciler(&self) -> Mover {
+        Mover::new(Arc::clone(&self.services))
     }
 
     /// The reconciler of mounted clusters, for the group's leader to run.

@@ -7,7 +7,7 @@ use hanse_api_export::breakage;
 use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
 use hanse_api_mount::presence;
 use hanse_api_publication::{message, source};
-use hanse_api_workspace::{adoption, merge};
+use hanse_api_workspace::{adoption, handover, merge};
 
 /// Serves an internal request from a daemon of `from`. Returns `None` for a forwarded client request.
 pub(super) async fn respond(
@@ -20,6 +20,7 @@ pub(super) async fn respond(
         message::TARGET => Box::pin(source::respond(home, &services.crds, body, services.closing.subscribe())).await,
         merge::TARGET => Box::pin(merge::respond(home)).await,
         adoption::TARGET => Box::pin(adoption::respond(home, &*services.clock, body)).await,
+        handover::TARGET => Box::pin(handover::respond(services, from, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,
         _ => return None,

@@ -21,7 +21,8 @@
 //! restored Workspace is a CREATE.
 //!
 //! [`system_objects`] has the reconciler for Shards and built-in types. `hanse_runner` runs it while this daemon leads,
-//! and retries a failed step. [`adoption`] has the one for the workspaces of removed regions.
+//! and retries a failed step. [`adoption`] has the one for the workspaces of removed regions, and [`handover`] the one
+//! for moves between regions.
 //!
 //! This crate must not know routing, Raft or QUIC: it reaches its group through `Home` and other regions through
 //! `Federation`.
@@ -31,6 +32,7 @@
 
 pub mod adoption;
 pub mod content;
+pub mod handover;
 pub mod restore;
 pub mod survival;
 pub mod system_objects;

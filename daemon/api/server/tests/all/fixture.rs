@@ -180,6 +180,10 @@ impl Federation for Link {
         &self.local
     }
 
+    fn daemon(&self) -> hanse_base::id::DaemonId {
+        hanse_base::id::DaemonId(1)
+    }
+
     fn regions(&self) -> Vec<RegionView> {
         let groups = self.peers.get().unwrap().keys();
         groups
