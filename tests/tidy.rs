@@ -63,6 +63,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hansed",
         ],
     ),
+    ("hanse-model", &[]),
     ("jepsen", &[]),
 ];
 /// Stands in [`ARROWS`] for all crates of the API.
