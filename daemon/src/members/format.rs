@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use hanse_api_workspace::handover::profile;
 use hanse_base::clock::Clock;
 use hanse_base::id::DaemonId;
 use hanse_base::mutant::Mutant;
@@ -75,7 +76,8 @@ impl FormatRaiser {
             return Ok(());
         };
         if common > view.format() {
-            let operations = vec![Operation::RaiseFormat { to: common, roster: roster.version }];
+            let mut operations = vec![Operation::RaiseFormat { to: common, roster: roster.version }];
+            operations.extend((common >= format::WITH_MOVES).then(|| profile::raised(common)));
             let txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations };
             let outcome = self.home.submit(txn).await?;
             tracing::info!(region = %self.config.region, format = common, ?outcome, "all members read a newer format: the region writes it");

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use hanse_api_authn::token::Issuer;
 use hanse_api_workspace::content::root_objects;
+use hanse_api_workspace::handover::profile::Settings;
 use hanse_api_workspace::system_objects::SystemObjects;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, RegionName};
@@ -67,7 +68,13 @@ impl Bootstrap {
             Arc::clone(&self.random),
             self.config.fairness.objects(),
             self.issuer.as_ref(),
-        );
+        )
+        .with_settings(Settings {
+            encrypts: self.config.encryption_keys.is_some(),
+            audits: self.config.audit.is_some(),
+            has_oidc: self.config.api.authentication_config.is_some(),
+            ..Settings::new(&self.config.workspaces, &format!("{:?}", self.config.egress))
+        });
         BootstrapReconciler { bootstrap: Arc::clone(self), is_established: false, objects }
     }
 

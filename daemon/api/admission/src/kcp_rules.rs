@@ -15,7 +15,7 @@ use hanse_api_context::Context;
 use hanse_api_http::lifecycle::STAGES;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX, pending, wants_inactive};
-use hanse_api_kinds::shard::{self, CORDON, SITES};
+use hanse_api_kinds::shard::{self, CORDON, FORMAT, SETTINGS, SITES};
 use hanse_api_kinds::workspace_type;
 
 /// Checks a write. `old` is null for a creation.
@@ -75,7 +75,9 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Ap
     ];
     if context.subresource != Subresource::Object
         || fixed.iter().any(|field| object.pointer(field) != old.pointer(field))
-        || metadata::annotation(object, SITES) != metadata::annotation(old, SITES)
+        || [SITES, FORMAT, SETTINGS]
+            .iter()
+            .any(|key| metadata::annotation(object, key) != metadata::annotation(old, key))
     {
         return Err(forbidden(
             context,

@@ -50,7 +50,12 @@ impl<'a> Action<'a> {
 
     /// Derives the action of a request, like k8s.io/apiserver's `RequestInfo`.
     pub fn of(request: &'a Request) -> Self {
-        let RequestKind::Resource(path) = &request.kind else { return Self::on_path("get", &request.rest) };
+        let path = match &request.kind {
+            RequestKind::Resource(path) => path,
+            RequestKind::Move(Verb::Create) => return Self::on_path("post", &request.rest),
+            RequestKind::Move(Verb::Delete) => return Self::on_path("delete", &request.rest),
+            _ => return Self::on_path("get", &request.rest),
+        };
         let named = path.name.as_deref();
         let lists = matches!(path.verb, Verb::List | Verb::Watch);
         let selected = || selected_name(request.query.text("fieldSelector")).filter(|_| lists);

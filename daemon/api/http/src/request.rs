@@ -212,6 +212,8 @@ pub enum RequestKind {
     MyExports,
     /// `/access/who-can`: the subjects to which a logical cluster's bindings grant a permission.
     WhoCan,
+    /// `/move`: creates, gets or deletes the move of a logical cluster to another region.
+    Move(Verb),
     /// The version of the API.
     Version,
     /// `/metrics`: the daemon's metrics.
@@ -295,20 +297,21 @@ impl Request {
         Ok(Self { lifecycle, export, identity, target, kind, query, rest: rest.to_owned(), raw_query })
     }
 
-    /// Builds an opaque request if the path names a mounted cluster. `/access/who-can` is excepted, because this server
-    /// serves it.
+    /// Builds an opaque request if the path names a mounted cluster. `/access/who-can` and `/move` are excepted,
+    /// because this server serves them.
     pub fn mounted(path: &str, query: &str, is_mounted: impl Fn(&ClusterText) -> bool) -> Option<Self> {
         let (target, rest) = split_target(path).ok()?;
-        (matches!(&target, Target::Cluster(text) if is_mounted(text)) && rest != "/access/who-can").then(|| Self {
-            lifecycle: None,
-            export: None,
-            identity: None,
-            target,
-            kind: RequestKind::Mounted,
-            query: Query::default(),
-            rest: if rest.is_empty() { "/" } else { rest }.to_owned(),
-            raw_query: query.to_owned(),
-        })
+        (matches!(&target, Target::Cluster(text) if is_mounted(text)) && !matches!(rest, "/access/who-can" | "/move"))
+            .then(|| Self {
+                lifecycle: None,
+                export: None,
+                identity: None,
+                target,
+                kind: RequestKind::Mounted,
+                query: Query::default(),
+                rest: if rest.is_empty() { "/" } else { rest }.to_owned(),
+                raw_query: query.to_owned(),
+            })
     }
 
     /// Whether the request uses a tunnel. Tunnels have separate limits, so that a slow cluster holds no permit of a
@@ -432,6 +435,14 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["access", "exports"] => RequestKind::MyExports,
         ["access", "agents"] => RequestKind::AgentPlace,
         ["access", "who-can"] => RequestKind::WhoCan,
+        ["move"] if matches!(target, Target::Cluster(_)) => {
+            return match method.as_str() {
+                "GET" => Ok(RequestKind::Move(Verb::Get)),
+                "POST" => Ok(RequestKind::Move(Verb::Create)),
+                "DELETE" => Ok(RequestKind::Move(Verb::Delete)),
+                _ => Err(ApiError::MethodNotServed),
+            };
+        }
         ["agents", name, "register"] if method == http::Method::POST => {
             return Ok(RequestKind::Agent((*name).to_owned(), AgentVerb::Register));
         }

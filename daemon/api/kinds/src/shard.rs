@@ -19,6 +19,10 @@ pub const CORDON: &str = "experimental.core.kcp.io/unschedulable";
 pub const REPRESENTATION: &str = "core.kcp.io/shard-representation";
 /// Annotation of a Shard: the sites of the region's daemons, separated by commas.
 pub const SITES: &str = "hanse.dev/sites";
+/// Annotation of a Shard: the format that the region writes.
+pub const FORMAT: &str = "hanse.dev/format";
+/// Annotation of a Shard: the settings of the region's leader that matter to a workspace that moves there, in JSON.
+pub const SETTINGS: &str = "hanse.dev/settings";
 
 /// A region's capacity for a new workspace, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

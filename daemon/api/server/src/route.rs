@@ -9,6 +9,7 @@ mod forwarding;
 mod inactive;
 mod lifecycle;
 mod mounted;
+mod moves;
 mod provider;
 mod registration;
 pub(crate) mod token_user;
@@ -117,6 +118,9 @@ async fn route_non_resource(
         (RequestKind::WhoCan, RouteTarget::Here(located)) => {
             Box::pin(access_pages::who_can(services, &authenticated, &located.cluster)).await
         }
+        (RequestKind::Move(_), RouteTarget::Here(located)) => {
+            Box::pin(moves::respond(services, admission, &mut authenticated, &located.cluster)).await
+        }
         (RequestKind::AgentPlace, RouteTarget::Here(located)) => agent::place(services, &authenticated.user, located),
         (RequestKind::Mounted, RouteTarget::Here(located)) => {
             Box::pin(mounted::respond(services, authenticated, &located.cluster)).await
@@ -130,7 +134,7 @@ async fn route_non_resource(
             Box::pin(agent::connect(services, &authenticated, &located.cluster)).await
         }
         (kind, RouteTarget::Elsewhere(located))
-            if matches!(kind, RequestKind::WhoCan | RequestKind::Agent(..))
+            if matches!(kind, RequestKind::WhoCan | RequestKind::Move(_) | RequestKind::Agent(..))
                 || authenticated.request.export.is_some() =>
         {
             Box::pin(forwarding::forward(services, authenticated, located)).await

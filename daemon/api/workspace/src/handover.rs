@@ -3,7 +3,10 @@
 //! A move begins with a [`Step::Offer`] at the workspace's home. From then on all work follows from the records in the
 //! two groups' states, so any leader goes on with it. The source pushes: `source` calls `target`.
 
+mod order;
 mod pages;
+pub mod profile;
+pub mod request;
 mod source;
 mod target;
 
@@ -27,6 +30,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+pub use order::order;
 pub use target::respond;
 
 /// The path at which a target takes its source's requests. The listener does not serve it to clients.

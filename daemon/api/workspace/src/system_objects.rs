@@ -37,6 +37,7 @@ use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::scope;
 use hanse_api_publication::region_keys::KEYS_ANNOTATION;
 
+use crate::handover::profile::{self, Settings};
 use crate::survival;
 
 /// The pause between steps, so that a burst of creations causes few writes of the workspace count.
@@ -57,6 +58,8 @@ pub struct SystemObjects {
     settled: (Revision, BTreeSet<String>),
     /// The types with a path that has not resolved yet.
     unpinned: BTreeSet<Key>,
+    /// The settings that this region's Shard shows.
+    settings: Option<Settings>,
 }
 
 impl SystemObjects {
@@ -77,7 +80,14 @@ impl SystemObjects {
             keys: issuer.map(|issuer| issuer.published()),
             settled: Default::default(),
             unpinned: BTreeSet::new(),
+            settings: None,
         }
+    }
+
+    /// Also shows these settings on the region's Shard.
+    #[must_use]
+    pub fn with_settings(self, settings: Settings) -> Self {
+        Self { settings: Some(settings), ..self }
     }
 
     /// Writes the objects that differ from their desired state. Returns false if work remains.
@@ -88,7 +98,7 @@ impl SystemObjects {
         let state = self.home.read_linearizable().await?;
         let mut txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations: Vec::new() };
         let now = Moment::from_unix_ms(txn.time_ms).format(Precision::Seconds);
-        let mut shards = shards(&state, &now);
+        let mut shards = shards(&state, &now, self.settings.as_ref());
         if let Some((own, keys)) = shards.first_mut().zip(self.keys.as_mut()) {
             set_annotation(own, KEYS_ANNOTATION, &keys.borrow_and_update());
         }
@@ -167,7 +177,10 @@ impl Reconciler for SystemObjects {
                 return Ok(Wake::after(PAUSE));
             }
             let resources = [LOGICAL_CLUSTERS, WORKSPACES, WORKSPACE_TYPES, SHARDS, &copy::stored_as(SHARDS)];
-            let scopes = resources.into_iter().map(|resource| scope(resource, None)).chain([Sites::scope()]);
+            let scopes = resources
+                .into_iter()
+                .map(|resource| scope(resource, None))
+                .chain([Sites::scope(), profile::raisings()]);
             let changes = Changes::In(scopes.collect(), seen);
             Ok(Wake { pause: PAUSE, timeout: None, changes: Some(changes), signal: self.keys.clone().map(rotation) })
         })
@@ -184,7 +197,7 @@ fn rotation(mut keys: watch::Receiver<String>) -> BoxFuture<'static, ()> {
 }
 
 /// This region's Shard, a copy of each other region's, and an alias `root` of the founding region's.
-fn shards(state: &State, now: &str) -> Vec<Value> {
+fn shards(state: &State, now: &str, settings: Option<&Settings>) -> Vec<Value> {
     let Some(region) = state.region() else { return Vec::new() };
     let labels = |name: &str, region: &str| json!({"name": name, "region": region});
     let name = state.group().as_str();
@@ -195,6 +208,7 @@ fn shards(state: &State, now: &str) -> Vec<Value> {
     }
     shard::set_status(&mut own, shard::used(state), now);
     survival::describe_own(&mut own, state);
+    profile::describe_own(&mut own, state, settings);
     let copy_of = |original: &Value, name: &str, region: &str| {
         let mut copy = shard::get(state, name)
             .unwrap_or_else(|| json!({"metadata": {"name": name, "labels": labels(name, region)}}));
@@ -203,6 +217,7 @@ fn shards(state: &State, now: &str) -> Vec<Value> {
             set_annotation(&mut copy, CORDON, cordon);
         }
         survival::describe_copy(&mut copy, original);
+        profile::describe_copy(&mut copy, original);
         (copy["spec"], copy["status"]) = (original["spec"].clone(), original["status"].clone());
         copy
     };

@@ -22,7 +22,7 @@ use hanse_api_http::request::{AgentVerb, ClusterText, Request, RequestKind, Targ
 use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::shard::is_shards;
 use hanse_api_mount::object as mount;
-use hanse_api_workspace::orphan;
+use hanse_api_workspace::{handover, orphan};
 
 /// The authorized destination of a request. Only [`authorize`] creates one, and routing uses it instead of the URL. So
 /// no request reads across logical clusters without one, and a rename after the decision cannot redirect the request.
@@ -117,7 +117,7 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     let located = find(services, text, authenticated).await?;
     // The replica did not know the workspace yet when the request was parsed.
     if text.as_str().contains(':')
-        && authenticated.request.kind != RequestKind::WhoCan
+        && !matches!(authenticated.request.kind, RequestKind::WhoCan | RequestKind::Move(_))
         && mount::reference(&services.federation.local().read_local(), &located.cluster).is_some()
     {
         return Err(ApiError::Unavailable("the workspace has just been mounted, please try again".to_owned()));
@@ -132,9 +132,11 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     } else if desired.is_some() {
         Box::pin(impersonate(services, authenticated, &located.cluster, desired)).await?;
     }
-    if !authenticated.user.is_administrator() && !is_question {
-        let action = Action::of(&authenticated.request);
-        let AuthenticatedRequest { request, user, .. } = &*authenticated;
+    let AuthenticatedRequest { request, user, .. } = &*authenticated;
+    if matches!(request.kind, RequestKind::Move(_)) {
+        Box::pin(handover::request::authorize(services, &located.cluster, request, user)).await?;
+    } else if !user.is_administrator() && !is_question {
+        let action = Action::of(request);
         if let Err(refusal) = services.policies.decide(&located.cluster, user, |rights| rights.expect(&action)).await
             && !Box::pin(orphan::is_by_owner(services, &located.cluster, request, user)).await
         {
@@ -220,7 +222,7 @@ pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, us
 pub(super) fn is_for_home(request: &Request) -> bool {
     match &request.kind {
         RequestKind::Resource(path) => !hanse_api_workspace::is_projected(path) && !is_shards(path),
-        RequestKind::Discovery(_) | RequestKind::OpenApi(_) | RequestKind::WhoCan => true,
+        RequestKind::Discovery(_) | RequestKind::OpenApi(_) | RequestKind::WhoCan | RequestKind::Move(_) => true,
         _ => false,
     }
 }

@@ -20,6 +20,7 @@ mod homes;
 mod junk;
 mod kcp_plugins;
 mod lists;
+mod move_orders;
 mod namespaces;
 mod objects;
 mod orphans;

@@ -1,0 +1,122 @@
+//! Who may begin, see and cancel a move between regions, and when it is refused. Nothing here runs the move.
+
+use std::sync::atomic::Ordering;
+
+use hanse_store::format;
+use hanse_store::txn::Operation;
+use serde_json::{Value, json};
+
+use crate::fixture::{Region, Reply, apply, synchronize};
+use crate::tenants::{ACME, SHOP, WORKSPACES, settle, tenants};
+
+fn upgrade(region: &Region) {
+    apply(&region.home, vec![Operation::RaiseFormat { to: format::NEWEST, roster: 0 }]);
+}
+
+async fn upgraded() -> Vec<Region> {
+    let all = tenants().await;
+    all.iter().for_each(upgrade);
+    settle(&all).await;
+    all
+}
+
+async fn order(region: &Region, user: &str, cluster: &str, to: &str) -> Reply {
+    region.by(user, &format!("POST {cluster}/move"), &json!({"region": to})).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_is_begun_seen_and_cancelled_through_any_region() {
+    let all = upgraded().await;
+    let (eu, path) = (&all[0], format!("{SHOP}/move"));
+    let brief = |reply: Reply| {
+        let report = reply.expect(200);
+        json!([report["phase"], report["region"], report["to"]])
+    };
+    let dry = eu.by("alice", &format!("POST {path}?dryRun=All"), &json!({"region": "eu"})).await;
+    assert_eq!(brief(dry), json!(["Settled", "us", "eu"]));
+    assert_eq!(brief(eu.get_by("alice", &path).await), json!(["Settled", "us", null]));
+    for _ in 0..2 {
+        assert_eq!(brief(order(eu, "alice", SHOP, "eu").await), json!(["Copying", "us", "eu"]));
+    }
+    assert!(order(eu, "alice", SHOP, "us").await.failure(409).contains("--cancel"));
+    assert_eq!(brief(eu.by("alice", &format!("DELETE {path}"), &Value::Null).await), json!(["Withdrawn", "us", "eu"]));
+    assert_eq!(brief(order(eu, "alice", SHOP, "us").await), json!(["Settled", "us", null]));
+    assert_eq!(brief(eu.post(&path, &json!({"survives": "zone"})).await), json!(["Settled", "us", null]));
+    for body in [json!({}), json!({"region": "mars"}), json!({"survives": "region"}), json!({"regoin": "eu"})] {
+        eu.post(&path, &body).await.expect(400);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_is_refused_while_a_region_is_older_cordoned_or_away() {
+    let all = tenants().await;
+    let (eu, us) = (&all[0], &all[1]);
+    upgrade(eu);
+    settle(&all).await;
+    assert!(order(eu, "admin", ACME, "us").await.failure(409).contains("upgrade: us;"));
+    upgrade(us);
+    let cordon = async |value: Value| {
+        settle(&all).await;
+        let patch = json!({"metadata": {"annotations": {"experimental.core.kcp.io/unschedulable": value}}});
+        us.merge("//services/admin/apis/core.kcp.io/v1alpha1/shards/us", &patch).await.expect(200);
+        settle(&all).await;
+    };
+    Box::pin(cordon(json!("true"))).await;
+    assert!(order(eu, "admin", ACME, "us").await.failure(403).contains("us is cordoned"));
+    Box::pin(cordon(Value::Null)).await;
+    us.link.cut.store(true, Ordering::Relaxed);
+    assert!(order(eu, "admin", ACME, "us").await.failure(503).contains("us is out of reach"));
+    us.link.cut.store(false, Ordering::Relaxed);
+    order(eu, "admin", ACME, "us").await.expect(200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_parent_decides_who_moves_a_workspace_but_a_home_is_its_owners() {
+    let all = upgraded().await;
+    let eu = &all[0];
+    assert!(order(eu, "alice", ACME, "us").await.failure(403).contains("workspace"));
+    order(eu, "alice", "/clusters/root", "us").await.expect(403);
+    let missing = order(eu, "bob", "/clusters/root:acme:none", "eu").await.failure(403);
+    assert_eq!(order(eu, "bob", SHOP, "eu").await.failure(403), missing);
+    for method in ["GET", "DELETE"] {
+        eu.by("bob", &format!("{method} {SHOP}/move"), &Value::Null).await.expect(403);
+    }
+    let home = eu.get_by("alice", &format!("{WORKSPACES}/~")).await.expect(200);
+    let home = format!("/clusters/{}", home["spec"]["cluster"].as_str().unwrap());
+    order(eu, "bob", &home, "us").await.expect(403);
+    assert_eq!(order(eu, "alice", &home, "us").await.expect(200)["phase"], "Copying");
+    assert_eq!(order(eu, "admin", "/clusters/root", "us").await.expect(200)["phase"], "Copying");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_selector_binds_until_it_is_removed() {
+    let all = upgraded().await;
+    let (eu, pinned) = (&all[0], format!("{ACME}:pinned"));
+    let location = json!({"selector": {"matchLabels": {"region": "eu"}}});
+    let workspace = json!({"metadata": {"name": "pinned"}, "spec": {"location": location}});
+    eu.by("alice", &format!("POST {ACME}{WORKSPACES}"), &workspace).await.expect(201);
+    let refusal = order(eu, "alice", &pinned, "us").await.expect(409);
+    assert_eq!(refusal["reason"], "Pinned");
+    assert!(refusal["message"].as_str().unwrap().contains("`hanse ws move :root:acme:pinned --region us --unpin`"));
+    eu.by("alice", &format!("PATCH {ACME}{WORKSPACES}/pinned"), &json!({"spec": {"location": null}})).await.expect(200);
+    order(eu, "alice", &pinned, "us").await.expect(200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_of_the_parent_forbids_a_region_from_another_one() {
+    let all = upgraded().await;
+    let (eu, admission) = (&all[0], format!("{ACME}/apis/admissionregistration.k8s.io/v1"));
+    let rule = json!({
+        "apiGroups": ["tenancy.kcp.io"], "apiVersions": ["*"], "operations": ["CREATE"], "resources": ["workspaces"],
+    });
+    let check =
+        json!({"expression": "object.spec.location.selector.matchLabels.region != 'eu'", "message": "not there"});
+    let spec = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [check]});
+    let policy = json!({"metadata": {"name": "p"}, "spec": spec});
+    eu.post(&format!("{admission}/validatingadmissionpolicies"), &policy).await.expect(201);
+    let binding = json!({"metadata": {"name": "p"}, "spec": {"policyName": "p", "validationActions": ["Deny"]}});
+    eu.post(&format!("{admission}/validatingadmissionpolicybindings"), &binding).await.expect(201);
+    synchronize(&all);
+    assert!(order(eu, "alice", SHOP, "eu").await.failure(422).contains("not there"));
+    assert_eq!(eu.get(&format!("{SHOP}/move")).await.expect(200)["phase"], "Settled");
+}
