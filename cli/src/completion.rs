@@ -34,7 +34,11 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
             let Some((parent, _)) = word.rsplit_once(':') else { return Ok("root\n".to_owned()) };
             (Tree::fetch(&client, parent)?.json()["nodes"].take(), "path")
         }
-        ["ws"] | ["ws", "use" | "tree"] | [.., "-w" | "--under"] | ["grant" | "revoke", _, _] => {
+        ["ws"]
+        | ["ws", "use" | "tree" | "move"]
+        | ["ws", "move", .., "--to"]
+        | [.., "-w" | "--under"]
+        | ["grant" | "revoke", _, _] => {
             return ws::complete(&Kube::default(), word);
         }
         _ => return Ok(String::new()),

@@ -1,6 +1,9 @@
 //! `hanse ws`: switches kubectl between workspaces. It uses the same two contexts as kcp's plugin, so the two tools can
 //! be mixed.
 
+mod progress;
+mod relocation;
+
 use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -25,7 +28,8 @@ const PREVIOUS: &str = "workspace.kcp.io/previous";
   hanse ws '~'             your home workspace
   hanse ws :admin          the regions, for administrators
   hanse ws create shop --region us --enter
-  hanse ws create bank --survives region")]
+  hanse ws create bank --survives region
+  hanse ws move shop --region ap --unpin")]
 pub(crate) struct Ws {
     /// The workspace to enter; without one, the current one is shown
     path: Option<String>,
@@ -64,12 +68,14 @@ enum Verb {
         #[arg(long)]
         enter: bool,
     },
+    /// Move a workspace to another region while it is used, or to another path
+    Move(relocation::Relocation),
     /// The paths that a word can become, for shells
     #[command(hide = true)]
     Complete { word: Option<String> },
 }
 
-/// What a new workspace is to survive.
+/// What a workspace is to survive.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Survives {
     /// The region depends on one site
@@ -112,6 +118,7 @@ impl Ws {
             None => enter(kube, self.path.as_deref().unwrap_or("."), as_json),
             Some(Verb::Use { path }) => enter(kube, path, as_json),
             Some(Verb::Tree { path }) => tree(kube, path.as_deref(), as_json),
+            Some(Verb::Move(relocation)) => relocation.run(kube, as_json),
             Some(Verb::Complete { word }) => complete(kube, word.as_deref().unwrap_or_default()),
             Some(Verb::Create { name, of_type, region, survives, enter: enters }) => {
                 let (parent, mut workspace) = (resolve(kube, ".")?, json!({"metadata": {"name": name}}));

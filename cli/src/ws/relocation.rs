@@ -1,0 +1,326 @@
+//! `hanse ws move`: moves a workspace to another region, to another place in the tree, or both.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use hanse_schema::value::text;
+use serde_json::{Value, json};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::Survives;
+use super::progress::Progress;
+use crate::client::ClientError;
+use crate::kube::Kube;
+use crate::output::{self, lines};
+use crate::workspace_path::{WORKSPACES, resolve};
+
+/// The most workspaces that one command moves at a time.
+const MOVES_MAX: usize = 8;
+/// The pause between two looks at a move. It grows by a tenth each time.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The command stops waiting for a move of which it has heard nothing for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  hanse ws move shop --region us
+  hanse ws move :root:acme --survives region --recursive
+  hanse ws move shop --to :root:globex:store
+  hanse ws move shop --cancel")]
+pub(super) struct Relocation {
+    /// The workspace
+    path: String,
+    /// Move it to this region
+    #[arg(long, conflicts_with = "survives", required_unless_present_any = ["survives", "to", "cancel"])]
+    region: Option<String>,
+    /// Move it to a region that survives this
+    #[arg(long, value_name = "WHAT")]
+    survives: Option<Survives>,
+    /// Give it this path: another name, another parent, or both
+    #[arg(long, value_name = "PATH")]
+    to: Option<String>,
+    /// Cancel its move to another region
+    #[arg(long, conflicts_with_all = ["region", "survives", "to"])]
+    cancel: bool,
+    /// Also the workspaces below it
+    #[arg(long)]
+    recursive: bool,
+    /// Remove its spec.location, if that forbids the region
+    #[arg(long)]
+    unpin: bool,
+    /// Only check whether it can be moved
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// A workspace to move.
+struct Workspace {
+    path: String,
+    id: String,
+}
+
+/// The state that the moves of one command share.
+struct Batch<'a> {
+    asked: &'a Relocation,
+    kube: &'a Kube,
+    progress: Progress,
+    is_interrupted: Arc<AtomicBool>,
+}
+
+impl Relocation {
+    pub(super) fn run(&self, kube: &Kube, as_json: bool) -> Result<String, ClientError> {
+        let found = kube.get(&format!("/clusters/{}/move", resolve(kube, &self.path)?))?;
+        let mut top = Workspace { path: text(&found["path"]).to_owned(), id: text(&found["id"]).to_owned() };
+        let (mut reports, mut said, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+        if let Some(to) = &self.to {
+            let path = self.rename(kube, &found, to)?;
+            said.push(format!("{} {} {path}", top.path, if self.dry_run { "can become" } else { "is now" }));
+            if !self.dry_run {
+                top.path = path;
+            }
+        }
+        if self.region.is_some() || self.survives.is_some() || self.cancel {
+            let all = if self.recursive { subtree(kube, top, &mut failures) } else { vec![top] };
+            let is_interrupted = catch_interrupts()
+                .map_err(|error| ClientError::Refused(format!("Ctrl-C cannot be caught: {error}")))?;
+            let batch = Batch { asked: self, kube, progress: Progress::new(all.len()), is_interrupted };
+            for (workspace, ended) in all.iter().zip(batch.run(&all)) {
+                match ended {
+                    Ok(mut report) => {
+                        report["path"] = json!(workspace.path);
+                        said.push(self.sentence(&report));
+                        reports.push(report);
+                    }
+                    Err(error) => failures.push(format!("{}: {error}", workspace.path)),
+                }
+            }
+        } else {
+            reports.push(found);
+            reports[0]["path"] = json!(top.path);
+        }
+        let data = json!({"items": reports, "failures": failures});
+        let shown = if as_json { format!("{data:#}\n") } else { lines(&said) };
+        if failures.is_empty() {
+            return Ok(shown);
+        }
+        output::show(&shown)?;
+        if self.recursive {
+            failures.push("type the command again to go on with these".to_owned());
+        }
+        Err(ClientError::Refused(failures.join("\nhanse: ")))
+    }
+
+    /// Gives the workspace another path, and returns that.
+    fn rename(&self, kube: &Kube, found: &Value, to: &str) -> Result<String, ClientError> {
+        let path = resolve(kube, to)?;
+        let Some((parent, name)) = path.rsplit_once(':') else {
+            return Err(ClientError::Refused(format!("give the whole new path, such as :{path}:NAME")));
+        };
+        if found["path"] != path {
+            let url = format!("{}/{}/move{}", siblings(found)?, text(&found["name"]), self.query());
+            kube.post(&url, &json!({"parent": parent, "name": name}))?;
+        }
+        Ok(path)
+    }
+
+    fn query(&self) -> &'static str {
+        if self.dry_run { "?dryRun=All" } else { "" }
+    }
+
+    fn sentence(&self, report: &Value) -> String {
+        let [path, region, to] = ["path", "region", "to"].map(|field| text(&report[field]));
+        match (self.cancel, text(&report["phase"])) {
+            (true, "Withdrawn") => format!("{path} stays in region {region}"),
+            (true, "Copying") => format!("{path} can stay in region {region}"),
+            (false, _) if self.dry_run && !to.is_empty() => {
+                format!("{path} can move from region {region} to region {to}")
+            }
+            _ => format!("{path} is in region {region}"),
+        }
+    }
+}
+
+impl Batch<'_> {
+    /// Moves the workspaces. Returns the last report of each, in their order.
+    fn run(&self, all: &[Workspace]) -> Vec<Result<Value, ClientError>> {
+        let (next, ended) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+        let work = || {
+            loop {
+                let index = next.fetch_add(1, Ordering::Relaxed);
+                let Some(workspace) = all.get(index) else { return };
+                let report = self.one(workspace);
+                self.progress.end(&workspace.id);
+                ended.lock().unwrap_or_else(PoisonError::into_inner).push((index, report));
+            }
+        };
+        std::thread::scope(|scope| {
+            for _ in 0..all.len().min(MOVES_MAX) {
+                scope.spawn(work);
+            }
+        });
+        self.progress.clear();
+        let mut ended = ended.into_inner().unwrap_or_else(PoisonError::into_inner);
+        ended.sort_by_key(|(index, _)| *index);
+        ended.into_iter().map(|(_, report)| report).collect()
+    }
+
+    fn one(&self, workspace: &Workspace) -> Result<Value, ClientError> {
+        if self.is_interrupted.load(Ordering::Relaxed) {
+            return Err(ClientError::Refused("it was left as it is".to_owned()));
+        }
+        let url = format!("/clusters/{}/move", workspace.id);
+        if self.asked.cancel {
+            return self.kube.delete(&format!("{url}{}", self.asked.query()));
+        }
+        let begun = self.begin(&url)?;
+        for warning in begun["warnings"].as_array().into_iter().flatten() {
+            self.progress.say(&format!("Warning: {}: {}", workspace.path, text(warning)));
+        }
+        if self.asked.dry_run || begun["to"].is_null() {
+            return Ok(begun);
+        }
+        let mut report = self.wait(&url, &begun)?;
+        report["warnings"] = begun["warnings"].clone();
+        Ok(report)
+    }
+
+    /// The server checks the selector last, so a workspace is not unpinned for a move that fails for another reason.
+    fn begin(&self, url: &str) -> Result<Value, ClientError> {
+        let survives = self.asked.survives.map(|survives| match survives {
+            Survives::Zone => "zone",
+            Survives::Standby => "standby",
+            Survives::Region => "region",
+        });
+        let wish = json!({"region": self.asked.region, "survives": survives});
+        let post = || self.kube.post(&format!("{url}{}", self.asked.query()), &wish);
+        match post() {
+            Err(ClientError::Status { reason, .. }) if reason == "Pinned" && self.asked.unpin => {}
+            begun => return begun,
+        }
+        let mut found = self.kube.get(url)?;
+        if self.asked.dry_run {
+            found["to"] = json!(self.asked.region.as_deref().unwrap_or("(chosen when it is unpinned)"));
+            return Ok(found);
+        }
+        let siblings = siblings(&found)?;
+        let mut object = self.kube.get(&format!("{siblings}/{}", text(&found["name"])))?;
+        if let Some(spec) = object["spec"].as_object_mut() {
+            spec.remove("location");
+        }
+        self.kube.store(&siblings, &object)?;
+        post()
+    }
+
+    /// Follows a move to its end. Cancels it after Ctrl-C, if that is still possible.
+    fn wait(&self, url: &str, begun: &Value) -> Result<Value, ClientError> {
+        let (mut pause, mut heard, mut is_too_late) = (PAUSE_MIN, Instant::now(), false);
+        loop {
+            std::thread::sleep(pause);
+            pause = (pause + pause / 10).min(PAUSE_MAX);
+            let cancels = !is_too_late && self.is_interrupted.load(Ordering::Relaxed);
+            match if cancels { self.kube.delete(url) } else { self.kube.get(url) } {
+                Ok(report) => {
+                    if has_arrived(&report, text(&begun["to"]))? {
+                        return Ok(report);
+                    }
+                    self.progress.show(&report);
+                    heard = Instant::now();
+                }
+                Err(ClientError::Status { reason, .. }) if cancels && reason == "Conflict" => {
+                    self.progress.say(&format!("it is too late to cancel the move of {}", text(&begun["path"])));
+                    is_too_late = true;
+                }
+                Err(error) if is_passing(&error) && heard.elapsed() < SILENCE_MAX => {}
+                Err(error) => {
+                    let why = format!("{error}: the move may go on: type the command again to wait for it");
+                    return Err(ClientError::Refused(why));
+                }
+            }
+        }
+    }
+}
+
+/// Whether a move has ended in its target. An error if it has ended elsewhere.
+fn has_arrived(report: &Value, to: &str) -> Result<bool, ClientError> {
+    let (region, why) = (text(&report["region"]), text(&report["message"]));
+    match text(&report["phase"]) {
+        "Settled" if region == to => Ok(true),
+        "Settled" => Err(ClientError::Refused(format!("the move has ended, and it is in region {region}"))),
+        "Withdrawn" => Err(ClientError::Refused(format!("it stays in region {region}: {why}"))),
+        _ => Ok(false),
+    }
+}
+
+fn is_passing(error: &ClientError) -> bool {
+    match error {
+        ClientError::Status { reason, .. } => {
+            matches!(reason.as_str(), "ServiceUnavailable" | "Timeout" | "TooManyRequests" | "InternalError")
+        }
+        _ => true,
+    }
+}
+
+/// The URL of the Workspaces in a workspace's parent.
+fn siblings(report: &Value) -> Result<String, ClientError> {
+    let parent = report["parent"].as_str().ok_or_else(|| ClientError::Refused("root keeps its path".to_owned()))?;
+    Ok(format!("/clusters/{parent}{WORKSPACES}"))
+}
+
+/// A workspace and those below it, parents first.
+fn subtree(kube: &Kube, top: Workspace, failures: &mut Vec<String>) -> Vec<Workspace> {
+    let (mut all, mut next) = (vec![top], 0);
+    while let Some(parent) = all.get(next) {
+        let list = kube.get(&format!("/clusters/{}{WORKSPACES}", parent.id)).unwrap_or_else(|error| {
+            failures.push(format!("the workspaces below {}: {error}", parent.path));
+            Value::Null
+        });
+        let child = |object: &Value| Workspace {
+            path: format!("{}:{}", parent.path, text(&object["metadata"]["name"])),
+            id: text(&object["spec"]["cluster"]).to_owned(),
+        };
+        let children: Vec<Workspace> = list["items"].as_array().into_iter().flatten().map(child).collect();
+        all.extend(children);
+        next += 1;
+    }
+    all
+}
+
+/// A flag that the first Ctrl-C raises. The second one ends the program.
+fn catch_interrupts() -> std::io::Result<Arc<AtomicBool>> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut interrupts = {
+        let _inside = runtime.enter();
+        signal(SignalKind::interrupt())?
+    };
+    let flag = Arc::new(AtomicBool::new(false));
+    let raised = Arc::clone(&flag);
+    std::thread::spawn(move || {
+        while runtime.block_on(interrupts.recv()).is_some() {
+            if raised.swap(true, Ordering::Relaxed) {
+                std::process::exit(130);
+            }
+        }
+    });
+    Ok(flag)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::has_arrived;
+
+    #[test]
+    fn only_a_workspace_that_is_settled_in_the_target_has_arrived() {
+        let look = |phase: &str, region: &str| {
+            has_arrived(&json!({"phase": phase, "region": region, "message": "no room"}), "us")
+        };
+        assert!(look("Settled", "us").unwrap());
+        assert!(!look("Copying", "eu").unwrap() && !look("Switching", "eu").unwrap());
+        assert!(look("Settled", "eu").is_err());
+        assert_eq!(look("Withdrawn", "eu").unwrap_err().to_string(), "it stays in region eu: no room");
+    }
+}
