@@ -297,13 +297,10 @@ impl View<'_> {
             all.push(advice(goal, &["hanse token create --role learner", join, "hanse members promote NAME"]));
         }
         let stretched = self.regions.iter().find(|other| other.survives == Some(Survival::Region));
-        if let Some(other) = stretched.filter(|_| home.survives != Some(Survival::Region) && path != ROOT) {
+        if let Some(other) = stretched.filter(|_| home.survives != Some(Survival::Region)) {
             let other = &other.region;
-            let goal = format!("Region {other} survives the loss of a site. A workspace cannot move there; copy it");
-            let backup = format!("hanse backup workspace {path} --to FILE");
-            let restore = format!("hanse restore workspace --from FILE --to NEW-PATH --region {other}");
-            all.push(advice(goal, &[&backup, &restore]));
-            all.push(advice("Or begin with an empty one".to_owned(), &["hanse ws create NAME --survives region"]));
+            let goal = format!("Region {other} survives the loss of a site. To move the workspace there");
+            all.push(advice(goal, &[&format!("hanse ws move :{path} --region {other}")]));
         }
         let backup = format!("hanse backup region --region {region} --to FILE");
         all.push(advice("To survive the loss of all its disks, keep a backup elsewhere".to_owned(), &[&backup]));
@@ -434,7 +431,7 @@ mod tests {
     fn the_advice_fits_the_state_of_the_home() {
         let world = || region("world", Survival::Region, true, Some(1));
         let cases = [
-            (vec![region("us", Survival::Zone, true, Some(1))], "a standby", "--survives"),
+            (vec![region("us", Survival::Zone, true, Some(1))], "a standby", "ws move"),
             (vec![region("us", Survival::Standby, true, Some(1)), world()], "--region world", "a standby"),
             (vec![region("us", Survival::Region, true, Some(1)), world()], "hanse backup region", "hansed join"),
             (vec![region("us", Survival::Standby, true, None)], "hanse region takeover us", "hansed join"),
