@@ -9,6 +9,7 @@ mod export;
 mod flow_control;
 mod kcp;
 mod lease;
+mod migration;
 mod mount;
 mod rbac;
 mod review;
@@ -57,7 +58,8 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         kcp::workspace(),
         kcp::workspace_type(),
     ];
-    kinds.into_iter().chain(export::all()).chain(mount::all()).map(Arc::new).collect()
+    let kinds = kinds.into_iter().chain(export::all()).chain(mount::all());
+    kinds.chain([migration::logical_cluster_migration()]).map(Arc::new).collect()
 });
 
 /// The kind of a ServiceAccount's `token` subresource. It is not a resource of its own.

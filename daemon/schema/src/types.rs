@@ -16,6 +16,7 @@ pub mod events;
 pub mod flow_control;
 pub mod kcp;
 pub mod meta;
+pub mod migration;
 pub mod mount;
 pub mod rbac;
 pub mod shard;

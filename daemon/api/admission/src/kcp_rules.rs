@@ -27,6 +27,7 @@ pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Resul
         ("core.kcp.io", "shards") => of_shard(context, object, old),
         ("core.kcp.io", "logicalclusters") if !old.is_null() => of_logical_cluster(context, object, old),
         (TENANCY, "workspacetypes") => of_type(context, object),
+        ("migration.kcp.io", "logicalclustermigrations") => of_migration(context, object, old),
         _ => Ok(()),
     }
 }
@@ -63,6 +64,14 @@ fn forbidden(context: &Context<'_>, object: &Value, why: impl Into<String>) -> A
 
 fn invalid(context: &Context<'_>, object: &Value, cause: Cause) -> ApiError {
     ApiError::invalid(&context.kind.group, &context.kind.kind, metadata::name(object), vec![cause])
+}
+
+/// A migration moves any workspace, so no role of a tenant may be enough to write one.
+fn of_migration(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
+    let in_root = context.cluster.is_some_and(|cluster| cluster.as_str() == hanse_store::state::ROOT);
+    let is_allowed = if in_root { context.user.is_administrator() } else { !old.is_null() };
+    let why = "only administrators write LogicalClusterMigrations, and only in root: type `hanse ws move`";
+    if is_allowed { Ok(()) } else { Err(forbidden(context, object, why)) }
 }
 
 fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {

@@ -203,6 +203,7 @@ mod tests {
             "apis.kcp.io",
             "cache.kcp.io",
             "core.kcp.io",
+            "migration.kcp.io",
             "mounts.hanse.dev",
             "tenancy.kcp.io",
             "topology.kcp.io",
