@@ -303,6 +303,8 @@ impl Node {
         work.spawn_boxed(runner.clone().run(move || Adopter::new(Arc::clone(&federation), Arc::clone(&clock))));
         let api = Arc::clone(&self.api);
         work.spawn_boxed(runner.clone().run(move || api.move_reconciler()));
+        let api = Arc::clone(&self.api);
+        work.spawn_boxed(runner.clone().run(move || api.migration_reconciler()));
         let publications = Publications {
             federation: Arc::clone(&self.federation),
             directories: self.forwarding.directories().clone(),

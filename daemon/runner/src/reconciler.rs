@@ -34,10 +34,12 @@ pub enum ReconcilerName {
     Adoption,
     /// The workspaces that move to or from another region.
     Moves,
+    /// LogicalClusterMigrations.
+    Migrations,
 }
 
 impl ReconcilerName {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Controllers,
         Self::Exports,
         Self::Mounts,
@@ -45,6 +47,7 @@ impl ReconcilerName {
         Self::SystemObjects,
         Self::Adoption,
         Self::Moves,
+        Self::Migrations,
     ];
 
     pub(crate) fn as_str(self) -> &'static str {
@@ -56,6 +59,7 @@ impl ReconcilerName {
             Self::SystemObjects => "system-objects",
             Self::Adoption => "adoption",
             Self::Moves => "moves",
+            Self::Migrations => "migrations",
         }
     }
 }

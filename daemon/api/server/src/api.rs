@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::FutureExt;
 use hanse_api_mount::reconciler::MountReconciler;
 use hanse_api_workspace::handover::Mover;
+use hanse_api_workspace::handover::migration::Migrator;
 use hanse_base::clock::Clock;
 use hanse_base::id::GroupId;
 use hanse_base::pulse::Pulse;
@@ -513,6 +514,12 @@ impl Api {
     #[must_use]
     pub fn move_reconciler(&self) -> Mover {
         Mover::new(Arc::clone(&self.services))
+    }
+
+    /// The reconciler of LogicalClusterMigrations, for the group's leader to run.
+    #[must_use]
+    pub fn migration_reconciler(&self) -> Migrator {
+        Migrator::new(Arc::clone(&self.services))
     }
 
     /// The reconciler of mounted clusters, for the group's leader to run.

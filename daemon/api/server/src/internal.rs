@@ -21,6 +21,7 @@ pub(super) async fn respond(
         merge::TARGET => Box::pin(merge::respond(home)).await,
         adoption::TARGET => Box::pin(adoption::respond(home, &*services.clock, body)).await,
         handover::TARGET => Box::pin(handover::respond(services, from, body)).await,
+        handover::migration::TARGET => Box::pin(handover::migration::respond(services, from, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,
         _ => return None,

@@ -3,6 +3,7 @@
 //! A move begins with a [`Step::Offer`] at the workspace's home. From then on all work follows from the records in the
 //! two groups' states, so any leader goes on with it. The source pushes: `source` calls `target`.
 
+pub mod migration;
 mod order;
 mod pages;
 pub mod profile;

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use hanse_runner::reconciler::Reconciler;
 use hanse_store::format;
 use hanse_store::txn::Operation;
 use serde_json::{Value, json};
@@ -119,4 +120,31 @@ async fn a_policy_of_the_parent_forbids_a_region_from_another_one() {
     synchronize(&all);
     assert!(order(eu, "alice", SHOP, "eu").await.failure(422).contains("not there"));
     assert_eq!(eu.get(&format!("{SHOP}/move")).await.expect(200)["phase"], "Settled");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_administrators_migration_begins_a_move_and_its_deletion_cancels_it() {
+    const MIGRATIONS: &str = "/apis/migration.kcp.io/v1alpha1/logicalclustermigrations";
+    let all = upgraded().await;
+    let (eu, mut migrator) = (&all[0], all[0].api.migration_reconciler());
+    let id = eu.id(SHOP).await;
+    let migration =
+        |to: &str| json!({"metadata": {"name": to}, "spec": {"logicalCluster": id, "destinationShard": to}});
+    eu.grant("/clusters/root", "bob", "cluster-admin").await;
+    for (user, cluster) in [("alice", ACME), ("bob", "/clusters/root")] {
+        let refused = eu.by(user, &format!("POST {cluster}{MIGRATIONS}"), &migration("eu")).await;
+        assert!(refused.failure(403).contains("only administrators"));
+    }
+    for (to, phase) in [("mars", "Failed"), ("eu", "Migrating")] {
+        eu.post(MIGRATIONS, &migration(to)).await.expect(201);
+        for _ in 0..2 {
+            drop(migrator.reconcile().await.unwrap());
+        }
+        assert_eq!(eu.get(&format!("{MIGRATIONS}/{to}")).await.expect(200)["status"]["phase"], phase);
+    }
+    assert_eq!(eu.get(&format!("{SHOP}/move")).await.expect(200)["phase"], "Copying");
+    eu.delete(&format!("{MIGRATIONS}/eu")).await.expect(200);
+    drop(migrator.reconcile().await.unwrap());
+    eu.get(&format!("{MIGRATIONS}/eu")).await.expect(404);
+    assert_eq!(eu.get(&format!("{SHOP}/move")).await.expect(200)["phase"], "Withdrawn");
 }
