@@ -192,7 +192,7 @@ impl Steps<'_> {
                 let synced = if page.is_synced { page.revision } else { synced };
                 Some(match page.total {
                     None => Phase::Receiving { history, synced },
-                    Some(total) if total == self.state.moving_objects(id) => self.expect_parcel(id, *epoch)?,
+                    Some(total) if total == self.state.moving_objects(id) => self.expect_parcel(id, *epoch, peer)?,
                     // A source that has lost its leader in between does not know what was deleted meanwhile.
                     Some(_) => Phase::Discarding,
                 })

@@ -82,10 +82,15 @@ impl Steps<'_> {
     }
 
     /// Checks that the objects are a parcel for this group from this epoch, so that [`Steps::open`] cannot fail.
-    pub(super) fn expect_parcel(&self, id: &ClusterId, epoch: Epoch) -> Result<Phase, Refusal> {
+    pub(super) fn expect_parcel(&self, id: &ClusterId, epoch: Epoch, from: &GroupId) -> Result<Phase, Refusal> {
         let (row, _) = self.label(id)?;
-        let is_whole = row.epoch == epoch && row.heir() == Some(&self.state.group);
-        if is_whole { Ok(Phase::Received) } else { Err(malformed("the parcel is for another group or epoch")) }
+        let fits = arrived(&row, Epoch(u64::MAX), Some(from), u64::MAX).encode().is_ok();
+        let is_whole = row.epoch == epoch && row.heir() == Some(&self.state.group) && fits;
+        if is_whole {
+            Ok(Phase::Received)
+        } else {
+            Err(malformed("the parcel is for another group or epoch, or its row is too large"))
+        }
     }
 
     fn label(&self, id: &ClusterId) -> Result<(Row, Label), Refusal> {
