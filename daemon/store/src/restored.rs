@@ -237,7 +237,9 @@ impl State {
     /// ones.
     fn keep(&mut self, rows: Vec<Row>, (restored_ms, time_ms): (u64, u64)) -> Result<(Vec<Row>, u64), Refusal> {
         let mut count = 0;
-        let mut steps = Steps { state: self, time_ms, rows: Vec::new() };
+        // A row with custody can be refused after earlier ones have changed the state.
+        let mut next = self.clone();
+        let mut steps = Steps { state: &mut next, time_ms, rows: Vec::new() };
         for row in rows {
             if steps.state.format >= format::WITH_MOVES && steps.keep_custody(&row, restored_ms)? {
                 continue;
@@ -264,7 +266,9 @@ impl State {
             steps.write(row)?;
             count += 1;
         }
-        Ok((steps.rows, count))
+        let rows = steps.rows;
+        *self = next;
+        Ok((rows, count))
     }
 
     /// Restarts the group's documents if a copy has changes of their current generations or of later ones.
