@@ -41,7 +41,7 @@ impl Steps<'_> {
                 // A copy is no proof. Only a move that this group has offered itself sends the objects anywhere.
                 let is_offered = self.state.transit(id).is_some_and(|transit| {
                     (transit.epoch, &transit.peer) == (row.epoch, heir)
-                        && matches!(transit.phase, Phase::Offered { .. })
+                        && matches!(transit.phase, Phase::Offered { .. } | Phase::Withdrawn(_))
                 });
                 let phase = if is_offered { Phase::Left } else { Phase::Kept };
                 self.pack(merged)?;
