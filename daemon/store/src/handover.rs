@@ -206,7 +206,7 @@ impl Steps<'_> {
             }
             (Step::Return, Some(Phase::Left | Phase::Kept)) if self.state.is_removed(peer) && !is_superseded => {
                 // Clients may have seen revisions of the target, which nobody knows any more.
-                self.state.history.jump(Revision(begun_above(self.state.revision().0, self.time_ms)));
+                self.state.history.jump(Revision(begun_above(self.state.revision().0, self.time_ms).min(1 << 62)));
                 self.open(id, next_epoch(2), None).map(|()| None)?
             }
             (Step::Drop, Some(Phase::Receiving { .. } | Phase::Kept)) | (Step::Discard, Some(Phase::Discarding)) => {
