@@ -371,7 +371,10 @@ impl Loading {
         let homes = state.clusters.keys().filter(|id| id.as_str() != ROOT);
         let mut living: Vec<_> = living.collect();
         living.sort();
-        if !living.iter().eq(homes) {
+        let has_left = |id: &ClusterId| {
+            !state.counts(&state.group, id) || state.own.get(id).is_some_and(|row| row.deleted || row.heir().is_some())
+        };
+        if !living.iter().eq(homes) || state.clusters.keys().any(|id| id.as_str() == ROOT && has_left(id)) {
             return Err(SnapshotError::Damaged("the logical clusters are not those of the group's rows"));
         }
         let places: Vec<_> =
