@@ -166,6 +166,7 @@ impl Move<'_> {
         let (is_removed, is_superseded) = (state.is_removed(peer), state.epoch(self.id) > *epoch);
         // A target that has lost the objects must not make the source drop its own. Any parcel has one, its label.
         let is_lost = is_superseded && state.is_content_lost(self.id) && state.moving_objects(self.id) > 1;
+        let is_late = is_superseded && !Mutant::ArrivesInAnyEpoch.lives();
         drop(state);
         match phase {
             Phase::Offered { .. } if is_removed => Err(Halt::Refused(format!("region {peer} was removed"))),
@@ -179,7 +180,8 @@ impl Move<'_> {
                 self.idle(Step::Forget).await
             }
             Phase::Left if is_lost => self.submit(Step::Keep).await,
-            Phase::Left | Phase::Received if is_superseded => self.submit(Step::Drop).await,
+            Phase::Left if is_superseded => self.submit(Step::Drop).await,
+            Phase::Received if is_late => self.submit(Step::Drop).await,
             Phase::Left if is_removed => {
                 // The workspace may have moved on from there.
                 Box::pin(crate::merge::caught_up(&*self.services.federation)).await;
@@ -191,7 +193,7 @@ impl Move<'_> {
                 self.changed(IDLE_MAX).await;
                 Ok(())
             }
-            Phase::Receiving { .. } if is_removed || is_superseded => self.submit(Step::Drop).await,
+            Phase::Receiving { .. } if is_removed || is_late => self.submit(Step::Drop).await,
             Phase::Receiving { .. } => self.idle(Step::Drop).await,
             Phase::Received => {
                 if !Mutant::OpensUnsettled.lives() {
