@@ -263,6 +263,28 @@ mod tests {
     }
 
     #[test]
+    fn a_jump_keeps_the_window_and_a_watch_resumes_on_either_side_of_it() {
+        let limits = HistoryLimits { history_events_max: 5, history_bytes_max: usize::MAX, retained_bytes_max: 0 };
+        let (mut history, mut all) = (History::new(Revision(1), limits), Vec::new());
+        for (to, events) in [(0, 2), (10, 0), (20, 3), (21, 1), (40, 1), (50, 7)] {
+            let before = history.newest();
+            history.jump(Revision(to));
+            assert_eq!(history.newest(), before.max(Revision(to)));
+            for _event in 0..events {
+                all.push(history.newest().next().0);
+                history.push(event(history.newest().next().0));
+            }
+            history.check();
+            let oldest = all.iter().rev().nth(5).copied().unwrap_or(1);
+            for after in 0..60 {
+                let later = all.iter().copied().filter(|revision| *revision > after).collect();
+                let expected = if after < oldest { Err(Compacted { oldest: Revision(oldest) }) } else { Ok(later) };
+                assert_eq!(revisions(&history, after), expected, "after {after}, with a jump to {to}");
+            }
+        }
+    }
+
+    #[test]
     fn watchers_share_the_line_of_a_large_object() {
         let object =
             |revision| format!(r#"{{"metadata":{{"resourceVersion":"{revision}"}},"data":"{}"}}"#, "x".repeat(20_000));

@@ -9,6 +9,7 @@ mod determinism;
 mod format;
 mod golden;
 mod growth;
+mod handover;
 mod members;
 mod operations;
 mod ownership;

@@ -22,10 +22,10 @@ use crate::rig::{
 };
 
 /// Thirty years after 1970.
-const NOW_MS: u64 = 946_684_800_000;
+pub(crate) const NOW_MS: u64 = 946_684_800_000;
 
 /// The group again, from the bytes of its state, as `hansed restore` does it.
-fn revived(name: &str, backup: &[u8], at_ms: u64) -> Machine {
+pub(crate) fn revived(name: &str, backup: &[u8], at_ms: u64) -> Machine {
     let mut state = restore(&mut &*backup, &group(name), HistoryLimits::default()).unwrap();
     state.revive(at_ms, Revision(0), member(9, MemberRole::Voter));
     state.check();
@@ -55,7 +55,7 @@ fn parts(from: &Machine, of: &Machine) -> Vec<Learned> {
 }
 
 /// The restored group learns from the other's copy; then the two exchange their changes.
-fn learn(restored: &mut Machine, other: &mut Machine) {
+pub(crate) fn learn(restored: &mut Machine, other: &mut Machine) {
     let group = other.state().group().clone();
     assert!(restored.state().must_learn_from(&group));
     for part in parts(other, restored) {
