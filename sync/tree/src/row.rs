@@ -259,11 +259,13 @@ const WITH_CUSTODY: u8 = 2;
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use bytes::Bytes;
-    use hanse_base::id::{ClusterId, Epoch, GroupId};
+    use hanse_base::id::{ClusterId, Epoch, GroupId, Revision};
     use proptest::prelude::{any, proptest};
 
-    use super::{PLACEMENTS_MAX, Placement, ROW_BYTES_MAX, Row, RowError};
+    use super::{Custody, FORMER_MAX, PLACEMENTS_MAX, Placement, ROW_BYTES_MAX, Row, RowError};
 
     fn placement(lamport: u64, parent: &str, name: &str) -> Placement {
         Placement {
@@ -296,6 +298,25 @@ mod tests {
     }
 
     #[test]
+    fn the_stored_form_of_a_row_with_custody_does_not_change() {
+        let [eu, us, ap] = ["eu", "us", "ap"].map(|name| GroupId::new(name).unwrap());
+        let custody = Custody {
+            heir: Some(ap),
+            arrived: Revision(300),
+            previous: Some(us.clone()),
+            former: vec![eu.clone(), us],
+        };
+        let moved = Row { custody: Some(Arc::new(custody)), ..row() };
+        let golden: &[u8] = b"\x02\x102a3xe0w4ccbkyd01\x03\xac\x02\x02\x07\x02eu\x04root\x03org\x01\
+            \x09\x02eu\x01b\x01c\x01\x00\x02{}\x01\x02ap\xac\x02\x01\x02us\x02\x02eu\x02us";
+        assert_eq!(moved.encode().unwrap(), golden);
+        assert_eq!(Row::decode(golden).unwrap(), moved);
+        assert!((0..golden.len()).all(|end| Row::decode(&golden[..end]).is_err()));
+        let many = Custody { former: vec![eu; FORMER_MAX + 1], ..Custody::default() };
+        assert_eq!(Row { custody: Some(Arc::new(many)), ..row() }.encode(), Err(RowError::Malformed));
+    }
+
+    #[test]
     fn a_row_that_breaks_a_limit_is_neither_written_nor_read() {
         let large = Row { content: vec![0; ROW_BYTES_MAX].into(), ..row() };
         assert!(matches!(large.encode(), Err(RowError::TooLarge(_))));
@@ -308,8 +329,8 @@ mod tests {
         let mut bytes = row().encode().unwrap();
         bytes.push(0);
         assert_eq!(Row::decode(&bytes), Err(RowError::Malformed));
-        bytes[0] = 2;
-        assert_eq!(Row::decode(&bytes), Err(RowError::Version(2)));
+        bytes[0] = 3;
+        assert_eq!(Row::decode(&bytes), Err(RowError::Version(3)));
         assert_eq!(Row::decode(&[]), Err(RowError::Malformed));
     }
 
