@@ -27,6 +27,7 @@ mod api;
 mod api_decoders;
 mod custom;
 mod daemon;
+mod handover;
 mod raft;
 mod schema;
 mod store;

@@ -22,24 +22,25 @@ use hanse_store::state::State;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Precondition, Region, Txn};
 use hanse_tree::document::DocumentId;
 
+use crate::handover::there_and_back;
 use crate::input;
 use crate::names::{group, id};
 use crate::target::Target;
 
 pub(crate) const TARGETS: &[Target] = &[
-    Target { name: "store-command", run: command, seeds: || txns().iter().map(|txn| txn.encode().to_vec()).collect() },
+    Target { name: "store-command", run: command, seeds: commands },
     Target { name: "store-outcome", run: outcome, seeds: outcomes },
-    Target { name: "store-apply", run: apply, seeds: || vec![input::framed(txns().iter().map(Txn::encode))] },
+    Target { name: "store-apply", run: apply, seeds: logs },
     Target { name: "store-snapshot", run: snapshot, seeds: snapshots },
     Target { name: "store-backup", run: backup, seeds: backups },
     Target { name: "backup-file", run: backup_file, seeds: backup_files },
 ];
 
-fn key(resource: &str, cluster: &str, namespace: &str, name: &str) -> Key {
+pub(crate) fn key(resource: &str, cluster: &str, namespace: &str, name: &str) -> Key {
     Key::new(resource, &id(cluster), namespace, name).expect("it is a key")
 }
 
-fn draft(data: &str) -> Draft {
+pub(crate) fn draft(data: &str) -> Draft {
     let start = r#"{"metadata":{"uid":"u","resourceVersion":""#;
     let bytes = Bytes::from(format!(r#"{start}"}},"data":"{data}"}}"#));
     Draft { bytes, revision_at: u32::try_from(start.len()).expect("it is short"), ..Draft::default() }
@@ -49,7 +50,7 @@ fn region() -> RegionName {
     RegionName::new("eu").expect("it is a name")
 }
 
-fn workspace(own: &str, parent: &str, name: &str) -> NewWorkspace {
+pub(crate) fn workspace(own: &str, parent: &str, name: &str) -> NewWorkspace {
     NewWorkspace {
         id: id(own),
         parent: id(parent),
@@ -124,6 +125,14 @@ fn txns() -> Vec<Txn> {
     txns
 }
 
+fn commands() -> Vec<Vec<u8>> {
+    txns().iter().chain(&there_and_back()).map(|txn| txn.encode().to_vec()).collect()
+}
+
+fn logs() -> Vec<Vec<u8>> {
+    [txns(), there_and_back()].iter().map(|txns| input::framed(txns.iter().map(Txn::encode))).collect()
+}
+
 /// Input: a log command. Checks the round trip.
 fn command(bytes: &[u8]) -> bool {
     let Ok(txn) = Txn::decode(bytes) else { return false };
@@ -161,7 +170,7 @@ fn apply(bytes: &[u8]) -> bool {
     one.state().revision() > Machine::new(group("eu")).state().revision()
 }
 
-fn written(state: &State) -> Vec<u8> {
+pub(crate) fn written(state: &State) -> Vec<u8> {
     let mut bytes = Vec::new();
     state.write(&mut bytes).expect("memory takes everything");
     bytes
@@ -189,7 +198,15 @@ fn snapshot(bytes: &[u8]) -> bool {
 }
 
 fn snapshots() -> Vec<Vec<u8>> {
-    vec![written(grown().state()), written(Machine::new(group("eu")).state())]
+    let mut machine = Machine::new(group("eu"));
+    let mut snapshots = vec![written(grown().state()), written(machine.state())];
+    for txn in there_and_back() {
+        let _outcomes = machine.apply_batch(&[txn.encode()]);
+        if matches!(txn.operations[..], [Operation::Handover(_)]) {
+            snapshots.push(written(machine.state()));
+        }
+    }
+    snapshots
 }
 
 /// Input: a workspace backup. Each object must belong to the workspace that precedes it.

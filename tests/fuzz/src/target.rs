@@ -23,6 +23,7 @@ pub fn all() -> impl Iterator<Item = &'static Target> {
         crate::sync::TARGETS,
         crate::tree::TARGETS,
         crate::store::TARGETS,
+        crate::handover::TARGETS,
         crate::schema::TARGETS,
         crate::custom::TARGETS,
         crate::api::TARGETS,

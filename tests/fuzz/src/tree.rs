@@ -1,11 +1,11 @@
 //! Targets for the workspace tree: rows, changes, saved documents, and the batches that are sent.
 
 use bytes::Bytes;
-use hanse_base::id::{Epoch, GroupId};
+use hanse_base::id::{Epoch, GroupId, Revision};
 use hanse_tree::batch::{Batch, Cursor};
 use hanse_tree::document::DocumentId;
 use hanse_tree::documents::{Documents, SavedDocument};
-use hanse_tree::row::{Placement, Row};
+use hanse_tree::row::{Custody, Placement, Row};
 use hanse_tree::tree::Tree;
 
 use crate::input;
@@ -43,7 +43,14 @@ fn rows() -> Vec<Row> {
         deleted: own == "w3",
         content: Bytes::from_static(b"{}"),
     };
-    vec![row("root", &[]), row("w1", &["root"]), row("w2", &["w1", "root"]), row("w3", &["w2"])]
+    let custody = Custody {
+        heir: Some(group("us")),
+        arrived: Revision(9),
+        previous: Some(group("ap")),
+        former: vec![group("ap")],
+    };
+    let moved = Row { epoch: Epoch(2), custody: Some(custody.into()), ..row("w4", &["w1"]) };
+    vec![row("root", &[]), row("w1", &["root"]), row("w2", &["w1", "root"]), row("w3", &["w2"]), moved]
 }
 
 /// Input: a row. Checks the round trip.
