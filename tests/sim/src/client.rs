@@ -11,6 +11,7 @@ use crate::wire::{End, Lost, Wire};
 use crate::world::World;
 
 pub mod exports;
+pub mod moves;
 pub mod objects;
 pub mod store;
 pub mod watcher;

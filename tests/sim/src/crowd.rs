@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::client::store::{Sent, Told};
 use crate::client::watcher::Stretch;
 use crate::client::workspaces::Made;
-use crate::client::{Seat, exports, objects, store, watcher, workspaces};
+use crate::client::{Seat, exports, moves, objects, store, watcher, workspaces};
 use crate::dice::Dice;
 use crate::history::{Did, History, Operation};
 use crate::invariants::published::Published;
@@ -48,6 +48,13 @@ impl Crowd {
                 Seat::new(world, region, number, dice.fork("client"), stop.subscribe())
             });
         }
+        if world.plan.moves {
+            let mut dice = Dice::new(world.plan.seed).fork("clients that move");
+            for region in 0..world.plan.regions.len() {
+                let permit = Seat::new(world, region, number + 1 + region, dice.fork("client"), stop.subscribe());
+                world.client(moves::Client { permit, regions: world.plan.regions.len() }.run());
+            }
+        }
         crowd
     }
 
@@ -59,7 +66,7 @@ impl Crowd {
             world.client(store::Client { permit: permit(), objects: plan.objects, history, sent }.run());
         }
         if plan.writers > 0 {
-            world.client(settle(permit(), region));
+            world.client(settle(permit(), region, plan.moves));
         }
         for client in 0..plan.writers {
             // Some clients write to a logical cluster of their own region, some to another region's.
@@ -126,7 +133,8 @@ impl Crowd {
     /// An invariant is violated.
     pub fn check(&self, world: &World) -> Result<(), Broken> {
         for history in self.stores.iter().chain(&self.objects) {
-            linearizable::check(&history.operations())?;
+            let operations = history.operations();
+            linearizable::check(&if world.plan.moves { linearizable::without_moves(operations) } else { operations })?;
         }
         for (history, seen) in self.objects.iter().zip(&self.stretches) {
             watched::check(&seen.lock().unwrap_or_else(PoisonError::into_inner), &history.operations())?;
@@ -162,12 +170,12 @@ pub fn cluster_of(region: usize) -> String {
     format!("root:w{region}")
 }
 
-/// Creates the region's logical cluster, retrying until it exists or the run stops.
-async fn settle(mut permit: Seat, region: usize) {
+/// Creates the region's logical cluster, retrying until it exists or the run stops. One that moves has no selector.
+async fn settle(mut permit: Seat, region: usize, moves: bool) {
     let labels = json!({"region": region_name(region).to_string()});
     let workspace = json!({
         "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace", "metadata": {"name": format!("w{region}")},
-        "spec": {"location": {"selector": {"matchLabels": labels}}},
+        "spec": if moves { json!({}) } else { json!({"location": {"selector": {"matchLabels": labels}}}) },
     });
     let target = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces".to_owned();
     while !permit.is_over() {

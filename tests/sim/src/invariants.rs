@@ -7,6 +7,7 @@ pub mod kept;
 pub mod linearizable;
 pub mod live;
 pub mod one_leader;
+pub mod owner;
 pub mod published;
 pub mod refused;
 pub mod same_log;

@@ -35,8 +35,11 @@
 //! With `--sites`, the first region stands at several [`sites`]: it is stretched and loses whole sites besides the other
 //! faults, or it has a standby that takes it over ([`takeover`]).
 //!
+//! With `--moves`, and in some of the seeds from 13 on, workspaces also move between regions. With a standby, the scenario
+//! is then [`handover`]: late steps, and a takeover of the source or the target.
+//!
 //! Reading order: [`run`], [`plan`], [`world`], [`machine`], [`process`]; then [`wire`], [`disk`], [`clock`], [`dice`];
-//! [`fault`], [`chaos`], [`client`], [`tenants`], [`sites`], [`takeover`]; [`observer`], [`invariants`].
+//! [`fault`], [`chaos`], [`client`], [`tenants`], [`sites`], [`takeover`], [`handover`]; [`observer`], [`invariants`].
 
 pub mod run;
 
@@ -59,6 +62,7 @@ pub mod chaos;
 pub mod client;
 pub mod crowd;
 pub mod fault;
+pub mod handover;
 pub mod history;
 pub mod sites;
 pub mod takeover;

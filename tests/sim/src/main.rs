@@ -25,6 +25,17 @@ const OF_THE_FENCE: [Mutant; 6] = [
     Mutant::NoticeNotPassedOn,
 ];
 
+/// The deliberate bugs that only a move between regions shows.
+const OF_MOVES: [Mutant; 7] = [
+    Mutant::LastPageUnsettled,
+    Mutant::WithdrawsAfterLeaving,
+    Mutant::ArrivesEarly,
+    Mutant::ArrivesInAnyEpoch,
+    Mutant::OpensUnsettled,
+    Mutant::DropsInAnyEpoch,
+    Mutant::HeirNeverBelieved,
+];
+
 /// A whole federation in one process, in virtual time, from one seed
 ///
 /// `hanse-sim run --seeds 1000` runs seeds and stops at the first that breaks a promise; it then prints the line that runs
@@ -69,6 +80,9 @@ struct RunArguments {
     /// Whether seeds run the life of tenants, in place of the other clients; the seed decides when not given
     #[arg(long)]
     tenants: Option<bool>,
+    /// Whether workspaces move between regions; from 13 on, the seed decides when not given
+    #[arg(long)]
+    moves: Option<bool>,
     /// Let the first region stand at several sites; overrides --regions and --tenants
     #[arg(long)]
     sites: Option<Layout>,
@@ -95,6 +109,7 @@ impl RunArguments {
             regions: self.regions,
             daemons: self.daemons,
             tenants: self.tenants,
+            moves: self.moves,
             layout: self.sites,
             chaos: std::time::Duration::from_secs(self.chaos),
         }
@@ -108,6 +123,7 @@ impl RunArguments {
             ("regions", number(self.regions)),
             ("daemons", number(self.daemons)),
             ("tenants", self.tenants.map(|tenants| tenants.to_string())),
+            ("moves", self.moves.map(|moves| moves.to_string())),
             ("sites", self.sites.and_then(|sites| sites.to_possible_value()).map(|value| value.get_name().to_owned())),
         ];
         options.into_iter().filter_map(|(name, value)| Some([format!("--{name}"), value?])).flatten().collect()
@@ -213,8 +229,12 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
         let mut child = std::process::Command::new(std::env::current_exe()?);
         child.env("HANSE_MUTANT", name).args(["run", "--seeds", &arguments.seeds.to_string()]);
         child.args(["--from", &arguments.from.to_string()]).args(arguments.options());
-        if arguments.sites.is_none() && OF_THE_FENCE.iter().any(|mutant| format!("{mutant:?}") == *name) {
+        let is_among = |mutants: &[Mutant]| mutants.iter().any(|mutant| format!("{mutant:?}") == *name);
+        if arguments.sites.is_none() && (is_among(&OF_THE_FENCE) || is_among(&OF_MOVES)) {
             child.args(["--sites", "standby"]);
+        }
+        if arguments.moves.is_none() {
+            child.args(["--moves", &is_among(&OF_MOVES).to_string()]);
         }
         let output = child.output().context("run a bug in a process of its own")?;
         let text = String::from_utf8_lossy(&output.stdout);

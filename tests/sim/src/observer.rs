@@ -9,6 +9,7 @@ use bytes::Bytes;
 use hanse_base::id::{DaemonId, GroupId, LogIndex};
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
 use hanse_raft::status::Leadership;
+use hanse_store::state::State;
 use hansed::embed::has_notice;
 use hansed::replica::home::StoreMachine;
 
@@ -16,6 +17,7 @@ use crate::dice::{hash, mix};
 use crate::invariants::Broken;
 use crate::invariants::fence::Takeover;
 use crate::invariants::one_leader::Leaders;
+use crate::invariants::owner::Owners;
 use crate::invariants::same_log::SameLog;
 use crate::invariants::same_state::SameState;
 use crate::machine::Spec;
@@ -33,6 +35,9 @@ struct Seen {
     takeover: Option<Takeover>,
     /// The daemons whose published state has the notice of the takeover.
     informed: BTreeSet<DaemonId>,
+    /// Stays empty in a run without moves between regions.
+    owners: Owners,
+    has_moves: bool,
 }
 
 #[derive(Default)]
@@ -43,6 +48,26 @@ struct Group {
 }
 
 impl Observer {
+    /// Creates the observer of a run, with or without moves between regions.
+    #[must_use]
+    pub fn new(has_moves: bool) -> Self {
+        Self(Arc::new(Mutex::new(Seen { has_moves, ..Seen::default() })))
+    }
+
+    /// Looks at the newest lineages. `look` must not call the observer.
+    pub fn owners<T>(&self, look: impl FnOnce(&Owners) -> T) -> T {
+        look(&self.seen().owners)
+    }
+
+    /// Records the first state of a lineage after a restore or a takeover.
+    pub fn note_lineage(&self, lineage: &GroupId, state: &State) {
+        let mut seen = self.seen();
+        let owners = if seen.has_moves { seen.owners.begins(lineage, state) } else { Ok(()) };
+        if let Err(broken) = owners {
+            seen.broken.get_or_insert(broken);
+        }
+    }
+
     fn seen(&self) -> MutexGuard<'_, Seen> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -175,7 +200,11 @@ impl Machine for WatchedMachine {
         let group = seen.group(&self.group);
         let log = group.log.applied(self.daemon, (self.last, index.0), commands, &outcomes);
         let state = state.map_or(Ok(()), |state| group.state.is(self.daemon, index.0, state));
-        if let Err(broken) = log.and(state) {
+        let owners = match seen.has_moves {
+            true => seen.owners.applied((&self.group, index.0), self.inner.0.state(), (commands, &outcomes)),
+            false => Ok(()),
+        };
+        if let Err(broken) = log.and(state).and(owners) {
             seen.broken.get_or_insert(broken);
         }
         drop(seen);

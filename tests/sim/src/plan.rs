@@ -13,6 +13,9 @@ use crate::wire::{End, Weather};
 /// The time for which a copy stays authoritative while its home is unreachable, in the tenant scenario.
 pub const COPY_AGE_MAX: Duration = Duration::from_secs(12);
 
+/// The first seed that may draw moves between regions. Tests rely on what the seeds below it do.
+const MOVES_FROM: u64 = 13;
+
 /// The limits of the tenant scenario, low enough that a run reaches them.
 #[must_use]
 pub fn tenant_limits() -> WorkspaceLimits {
@@ -28,6 +31,8 @@ pub struct Plan {
     pub regions: Vec<usize>,
     /// Whether the run is the tenant scenario ([`crate::tenants`]) instead of the other clients.
     pub tenants: bool,
+    /// Whether workspaces move between regions.
+    pub moves: bool,
     /// The sites of the first region, if it has several.
     pub layout: Option<Layout>,
     /// The duration of the fault phase.
@@ -76,7 +81,9 @@ impl Plan {
     pub fn new(seed: u64, shape: &Shape) -> Self {
         let mut dice = Dice::new(seed).fork("plan");
         let tenants = shape.tenants.unwrap_or_else(|| Dice::new(seed).fork("tenants").happens(250_000));
-        let count = shape.regions.unwrap_or_else(|| *dice.pick(if tenants { &[2, 3][..] } else { &[1, 1, 1, 2, 3] }));
+        let moves = shape.moves.unwrap_or_else(|| seed >= MOVES_FROM && Dice::new(seed).fork("moves").happens(300_000));
+        let counts = if tenants || moves { &[2, 3][..] } else { &[1, 1, 1, 2, 3] };
+        let count = shape.regions.unwrap_or_else(|| *dice.pick(counts));
         let daemons = |dice: &mut Dice| if count > 1 { *dice.pick(&[1, 3]) } else { *dice.pick(&[3, 3, 3, 5, 1]) };
         let regions: Vec<usize> = (0..count).map(|_| shape.daemons.unwrap_or_else(|| daemons(&mut dice))).collect();
         let has_api = count > 1 || dice.happens(500_000);
@@ -88,6 +95,7 @@ impl Plan {
             seed,
             regions,
             tenants,
+            moves,
             layout: None,
             chaos: shape.chaos,
             // Long enough for a client that repeatedly calls a daemon that is gone for good.
@@ -110,10 +118,16 @@ impl Plan {
             exports: has_api && dice.happens(700_000),
             older_per_million: *dice.pick(&[0, 300_000, 700_000]),
         };
-        match shape.layout {
+        let mut plan = match shape.layout {
             Some(layout) => sites::spread(plan, layout, shape.daemons),
             None => plan,
+        };
+        plan.moves &= plan.regions.len() > 1;
+        if plan.moves {
+            // The previous release knows no moves.
+            plan.older_per_million = 0;
         }
+        plan
     }
 
     /// The machine of the first region that has no vote.
@@ -142,6 +156,8 @@ pub struct Shape {
     pub daemons: Option<usize>,
     /// Whether the run is the tenant scenario; drawn when it is left open.
     pub tenants: Option<bool>,
+    /// Whether workspaces move between regions; drawn when it is left open.
+    pub moves: Option<bool>,
     /// The sites of the first region; one when it is left open. A layout overrides `regions` and `tenants`.
     pub layout: Option<Layout>,
     /// The duration of the fault phase.
@@ -150,7 +166,7 @@ pub struct Shape {
 
 impl Default for Shape {
     fn default() -> Self {
-        Self { regions: None, daemons: None, tenants: None, layout: None, chaos: Duration::from_secs(20) }
+        Self { regions: None, daemons: None, tenants: None, moves: None, layout: None, chaos: Duration::from_secs(20) }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use hanse_store::handover::Step;
 use tokio::sync::watch;
 
 use crate::chaos::Chaos;
@@ -10,13 +11,14 @@ use crate::client::workspaces::Made;
 use crate::crowd::Crowd;
 use crate::dice::Dice;
 use crate::fault::Kind;
+use crate::invariants::owner::Owners;
 use crate::invariants::{Broken, live, tree};
 use crate::message::Forest;
 use crate::plan::{Plan, Shape};
 use crate::process::daemon_at;
 use crate::wire::End;
 use crate::world::World;
-use crate::{takeover, tenants};
+use crate::{handover, takeover, tenants};
 
 /// The result of a run.
 #[derive(Debug, Clone)]
@@ -58,15 +60,25 @@ pub struct Report {
 pub fn run(seed: u64, shape: &Shape, lines_max: usize) -> anyhow::Result<Report> {
     let began = Instant::now();
     let mut simulation = Simulation::new(seed, shape, lines_max)?;
-    let (broken, verbs) = if simulation.world.plan.tenants {
+    let (broken, mut verbs) = if simulation.world.plan.tenants {
         tenants::run(&mut simulation.world, &mut simulation.chaos)?
     } else if let Some(standby) = simulation.world.plan.standby() {
-        takeover::run(&mut simulation.world, standby)?
+        let scenario = if simulation.world.plan.moves { handover::run } else { takeover::run };
+        scenario(&mut simulation.world, standby)?
     } else {
         let broken = simulation.all()?.err();
         let lost = simulation.chaos.sites_lost;
         (broken, (lost > 0).then_some(("lose a site", lost)).into_iter().collect())
     };
+    for (_, handover) in simulation.world.observer.owners(|owners| owners.steps.clone()) {
+        let verb = match handover.step {
+            Step::Open if handover.id.as_str() == "root" => "move root to another region",
+            Step::Open => "move to another region",
+            Step::Withdraw(_) => "withdraw a move",
+            _ => continue,
+        };
+        *verbs.entry(verb).or_default() += 1;
+    }
     let (trace, events, lines) = simulation.world.wire.traced();
     let (operations, made) = (simulation.crowd.operations(), simulation.crowd.made());
     Ok(Report {
@@ -165,6 +177,7 @@ impl Simulation {
         let mut converged = Ok(());
         for _try in 0..CONVERGENCE_TRIES {
             converged = trees(&self.world.forests()?, &made).and_then(|()| self.crowd.published().check());
+            converged = self.world.observer.owners(Owners::at_rest).and(converged);
             if converged.is_ok() {
                 break;
             }

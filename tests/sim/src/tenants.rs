@@ -10,6 +10,7 @@
 pub mod actor;
 pub mod model;
 
+mod moves;
 mod operator;
 mod probe;
 
@@ -66,7 +67,9 @@ pub fn run(world: &mut World, chaos: &mut Chaos) -> anyhow::Result<(Option<Broke
     let (mut dice, stop) = (Dice::new(world.plan.seed).fork("life of tenants"), watch::Sender::new(false));
     let permit = |region| Seat::new(world, region, region, dice.fork("client"), stop.subscribe());
     let (concurrency, shared) = ((0..world.plan.regions.len()).map(permit).collect(), Shared::default());
-    world.client(Actor::new(concurrency, dice.fork("actor"), shared.clone(), world.observer.clone()).run());
+    let mut actor = Actor::new(concurrency, dice.fork("actor"), shared.clone(), world.observer.clone());
+    actor.moves = world.plan.moves.then(|| Dice::new(world.plan.seed).fork("tenants that move"));
+    world.client(actor.run());
     let mut run = Run { world, chaos, shared, dice };
     let broken = run.all(&stop)?;
     Ok((broken, std::mem::take(&mut run.shared.notes().counts)))
@@ -102,8 +105,12 @@ impl Run<'_> {
         let stopped = self.world.now();
         loop {
             let (waited, is_done) = (self.world.now().saturating_sub(stopped), self.shared.notes().is_done);
-            let responses =
-                live::responses("deletions do not end, or trees differ", waited, self.world.plan.heal, is_done);
+            let responses = live::responses(
+                "deletions or moves do not end, or trees differ",
+                waited,
+                self.world.plan.heal,
+                is_done,
+            );
             let broken = self.pass(Duration::from_millis(100), false)?.or(responses.err());
             if is_done || broken.is_some() {
                 return Ok(broken);

@@ -85,9 +85,9 @@ impl World {
         let clients = runtime(dice.number())?;
         let clients_start = clients.block_on(async { Instant::now() });
         let mut world = Self {
+            observer: Observer::new(plan.moves),
             plan: Arc::new(plan),
             wire,
-            observer: Observer::default(),
             machines,
             regions: named,
             damaged: BTreeSet::new(),

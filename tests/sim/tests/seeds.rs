@@ -100,6 +100,33 @@ fn no_takeover_breaks_a_promise_and_it_repeats() {
     assert_eq!(trace(), trace());
 }
 
+/// Runs a seed with moves between regions, and returns what happened in it.
+fn move_in(seed: u64, tenants: bool, layout: Option<Layout>) -> BTreeSet<&'static str> {
+    let shape = Shape { moves: Some(true), tenants: Some(tenants), daemons: Some(1), layout, ..shape() };
+    let report = run(seed, &shape, 0).expect("the simulation starts");
+    let sites = if layout.is_some() { " --sites standby" } else { "" };
+    let options = format!("--seed {seed} --chaos 6 --daemons 1 --moves true --tenants {tenants}{sites}");
+    assert_eq!(report.broken, None, "again: cargo run --release -p hanse-sim -- run {options}");
+    let verbs: BTreeSet<_> = report.verbs.into_keys().collect();
+    assert!(verbs.iter().any(|verb| verb.ends_with("to another region")), "nothing moves: {options}");
+    verbs
+}
+
+#[test]
+fn a_workspace_moves_through_late_steps_and_a_takeover_of_its_source() {
+    assert!(move_in(1, false, Some(Layout::Standby)).contains("take over a move's source"));
+}
+
+#[test]
+#[ignore = "slow: four runs"]
+fn moves_break_no_promise_beside_clients_tenants_and_a_takeover_of_the_target() {
+    move_in(1, false, None);
+    move_in(2, true, None);
+    for seed in [2, 4] {
+        assert!(move_in(seed, false, Some(Layout::Standby)).contains("take over a move's target"));
+    }
+}
+
 /// With the deliberate bugs compiled in, each is found.
 #[cfg(feature = "mutants")]
 #[test]

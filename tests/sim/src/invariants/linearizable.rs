@@ -5,7 +5,7 @@
 //! Revisions order all operations, so no search is needed. It suffices that the responses fit that order, and that the
 //! order fits the operations' start and end times.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Broken, broken};
 use crate::history::{Did, Guard, Operation};
@@ -62,6 +62,48 @@ pub fn check(operations: &[Operation]) -> Result<(), Broken> {
         }
     }
     Ok(())
+}
+
+/// A move to another region gives each object a new revision, at least this far above its last one.
+const MOVE_GAP: u64 = 1 << 14;
+
+/// Replaces each revision that an object got by a move with that of the write which it holds. No two writes have the same
+/// value, and a value that returns sooner than [`MOVE_GAP`] is still found.
+#[must_use]
+pub fn without_moves(mut operations: Vec<Operation>) -> Vec<Operation> {
+    let mut revisions: BTreeMap<(u64, u64), BTreeSet<u64>> = BTreeMap::new();
+    for operation in &operations {
+        let seen = match &operation.did {
+            Did::Wrote { object, value, revision, .. } => vec![(*object, value.map(|value| (*revision, value)))],
+            Did::Read { objects, .. } => objects.clone(),
+            _ => Vec::new(),
+        };
+        for (object, (revision, value)) in seen.into_iter().filter_map(|(object, found)| Some((object, found?))) {
+            revisions.entry((object, value)).or_default().insert(revision);
+        }
+    }
+    let mut originals = BTreeMap::new();
+    for ((object, _), seen) in &revisions {
+        let first = seen.first().copied().unwrap_or(0);
+        originals.extend(seen.range(first + MOVE_GAP..).map(|copy| ((*object, *copy), first)));
+    }
+    let original = |object: u64, at: &mut u64| *at = originals.get(&(object, *at)).copied().unwrap_or(*at);
+    for operation in &mut operations {
+        match &mut operation.did {
+            Did::Wrote { object, guard: Guard::At(at), .. }
+            | Did::Perhaps { object, guard: Guard::At(at), .. }
+            | Did::Deleted { object, at } => original(*object, at),
+            Did::Read { objects, .. } => {
+                for (object, found) in objects {
+                    if let Some((at, _)) = found {
+                        original(*object, at);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    operations
 }
 
 /// Checks that no read that starts after a deletion sees the deleted version.
@@ -185,8 +227,24 @@ impl Writes {
 
 #[cfg(test)]
 mod tests {
-    use super::check;
+    use super::{MOVE_GAP, check, without_moves};
     use crate::history::{Did, Guard, Operation};
+
+    #[test]
+    fn a_move_may_raise_the_revision_of_the_last_write_only() {
+        let far = 2 * MOVE_GAP;
+        for (at, value, holds) in [(far, 2, true), (far, 1, false), (9, 2, false)] {
+            let dids = [
+                Did::Wrote { object: 0, value: Some(1), revision: 5, guard: Guard::Absent },
+                Did::Wrote { object: 0, value: Some(2), revision: 6, guard: Guard::At(5) },
+                Did::Read { revision: far + 1, objects: vec![(0, Some((at, value)))] },
+                Did::Wrote { object: 0, value: Some(3), revision: far + 2, guard: Guard::At(at) },
+            ];
+            let timed =
+                (0_u64..).zip(dids).map(|(n, did)| Operation { client: 0, begun: 2 * n, ended: 2 * n + 1, did });
+            assert_eq!(check(&without_moves(timed.collect())).is_ok(), holds, "{value} at {at}");
+        }
+    }
 
     fn operation(begun: u64, ended: u64, did: Did) -> Operation {
         Operation { client: 0, begun, ended, did }

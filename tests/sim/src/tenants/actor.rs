@@ -40,7 +40,9 @@ pub struct Actor {
     pub(super) formats: Vec<u8>,
     /// Users who lost access to a workspace, with the time. Each tries again as soon as the denial must be in effect.
     pub(super) shut_out: VecDeque<(Duration, &'static str, Id)>,
-    observer: Observer,
+    pub(super) observer: Observer,
+    /// Decides about moves between regions, in a run that has them.
+    pub(super) moves: Option<Dice>,
     /// The types in `root`, each with the provider that its path named.
     types: Vec<(String, Id)>,
     /// Paths that a move of unknown outcome named. That move could still hit a workspace that takes such a path.
@@ -72,6 +74,7 @@ impl Actor {
             formats,
             shut_out,
             observer,
+            moves: None,
             types,
             unsure_places,
             bulky,
@@ -84,6 +87,9 @@ impl Actor {
         while !self.concurrency[0].is_over() {
             tokio::time::sleep(Duration::from_millis(self.dice.between(1, 30))).await;
             self.act().await;
+            if self.draws_move(60_000) {
+                self.move_to_region().await;
+            }
             self.try_again().await;
         }
         while !self.is_at_rest().await {
@@ -124,14 +130,19 @@ impl Actor {
         let ((parent, name), region) = (self.free_place(usize::MAX)?, self.region());
         let of_type =
             (!self.types.is_empty() && self.dice.happens(400_000)).then(|| self.dice.pick(&self.types).clone());
-        let spec = json!({
+        let mut spec = json!({
             "location": {"selector": {"matchLabels": {"region": region_name(region).to_string()}}},
             "type": {"path": "root", "name": of_type.as_ref().map_or("universal", |(name, _)| name)},
         });
+        let may_move = self.draws_move(600_000);
+        if may_move {
+            spec = json!({"type": spec["type"]});
+        }
         let made = self.done("POST", (&parent, WORKSPACES), json!({"metadata": {"name": name}, "spec": spec})).await?;
         let id = made["spec"]["cluster"].as_str()?.to_owned();
         let chosen = of_type.into_iter().map(|(_, provider)| provider).collect();
-        self.add(&id, Workspace { region, parent, name, chosen, ..Workspace::default() });
+        let region = if may_move { self.region_of(&id).await? } else { region };
+        self.add(&id, Workspace { region, parent, name, chosen, may_move, ..Workspace::default() });
         self.done("POST", (&id, "api/v1/namespaces/default/secrets"), json!({"metadata": {"name": "s"}})).await?;
         self.workspace(&id)?.secrets.insert("s".to_owned());
         if self.dice.happens(600_000) {
@@ -350,7 +361,7 @@ impl Actor {
     }
 
     /// Sends an administrator's request through any region, and returns the response if it succeeded.
-    async fn done(&mut self, method: &'static str, place: (&str, &str), body: Value) -> Option<Value> {
+    pub(super) async fn done(&mut self, method: &'static str, place: (&str, &str), body: Value) -> Option<Value> {
         let region = self.region();
         self.done_in(region, method, place, body).await
     }
@@ -365,7 +376,7 @@ impl Actor {
         if let Outcome::Done(object) = self.send_in(region, method, place, body).await { Some(object) } else { None }
     }
 
-    async fn send(&mut self, method: &'static str, place: (&str, &str), body: Value) -> Outcome {
+    pub(super) async fn send(&mut self, method: &'static str, place: (&str, &str), body: Value) -> Outcome {
         let region = self.region();
         self.send_in(region, method, place, body).await
     }

@@ -24,6 +24,8 @@ pub struct Model {
 pub struct Workspace {
     /// Its home.
     pub region: usize,
+    /// Whether it may move to another region: it has no selector, and has not moved. So a late request moves nothing.
+    pub may_move: bool,
     /// Its position in the order of creation. It moves only under older workspaces, so that no two moves close a cycle.
     pub rank: usize,
     /// Its parent after the last acknowledged creation or move.

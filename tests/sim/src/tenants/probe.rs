@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::client::objects::json_of;
+use crate::invariants::owner::Owners;
 use crate::invariants::refused;
 use crate::tenants::USERS;
 use crate::tenants::actor::Actor;
@@ -54,9 +55,10 @@ impl Actor {
         }
         let digest = states[0].tree_digest();
         !self.model.lost_regions.is_empty()
-            || states.iter().all(|state| {
-                state.ending_clusters().chain(state.doomed()).next().is_none() && state.tree_digest() == digest
-            })
+            || (self.observer.owners(Owners::at_rest).is_ok()
+                && states.iter().all(|state| {
+                    state.ending_clusters().chain(state.doomed()).next().is_none() && state.tree_digest() == digest
+                }))
     }
 
     /// Picks a user and a workspace, usually one in which the user has or had a grant.

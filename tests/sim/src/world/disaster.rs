@@ -102,6 +102,7 @@ impl World {
         dice: &mut Dice,
     ) -> anyhow::Result<()> {
         let machine = &mut self.machines[end];
+        self.observer.note_lineage(&machine.spec.lineage, &state);
         machine.disk = SimDisk::new(dice.fork("disk"), self.plan.disk.clone());
         let config = process::config(&machine.spec, &self.plan, [machine.spec.daemon].into());
         let origin = Origin { term, index, salt: 1 };

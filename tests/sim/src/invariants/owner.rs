@@ -1,0 +1,132 @@
+//! A workspace that moves between regions has one owner. Among the newest lineages at most one group serves it, and some
+//! group holds it. No group's epoch of it falls. When the faults are over, its move ends and all groups agree.
+//!
+//! The check takes the latest state that any replica of each group has applied. No group knows more of another than that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use hanse_base::id::{ClusterId, GroupId};
+use hanse_store::handover::Handover;
+use hanse_store::state::State;
+use hanse_store::transit::Phase;
+use hanse_store::txn::{Operation, Outcome, Txn};
+
+use super::{Broken, broken};
+
+/// The newest lineage of each group.
+#[derive(Debug, Default)]
+pub struct Owners {
+    groups: BTreeMap<GroupId, Lineage>,
+    /// The workspaces whose move has ever begun.
+    moved: BTreeSet<ClusterId>,
+    /// The steps of moves that groups have taken, in order.
+    pub steps: Vec<(GroupId, Handover)>,
+}
+
+#[derive(Debug)]
+struct Lineage {
+    name: GroupId,
+    /// The last entry that a replica has applied, and the state after it.
+    index: u64,
+    state: State,
+}
+
+impl Owners {
+    /// The latest state of a group.
+    #[must_use]
+    pub fn state(&self, group: &GroupId) -> Option<&State> {
+        self.groups.get(group).map(|lineage| &lineage.state)
+    }
+
+    fn states(&self) -> impl Iterator<Item = &State> {
+        self.groups.values().map(|lineage| &lineage.state)
+    }
+
+    /// Records the first state of a group's new lineage.
+    ///
+    /// # Errors
+    /// A workspace now has two owners, or is nowhere.
+    pub fn begins(&mut self, lineage: &GroupId, state: &State) -> Result<(), Broken> {
+        self.groups.insert(state.group().clone(), Lineage { name: lineage.clone(), index: 0, state: state.clone() });
+        self.check()
+    }
+
+    /// Records an entry that a replica has applied, with its commands and their outcomes.
+    ///
+    /// # Errors
+    /// A workspace now has two owners, is nowhere, or has a lower epoch.
+    pub fn applied(
+        &mut self,
+        (lineage, index): (&GroupId, u64),
+        state: &State,
+        (commands, outcomes): (&[Bytes], &[Bytes]),
+    ) -> Result<(), Broken> {
+        let group = state.group();
+        if let Some(before) = self.groups.get(group) {
+            if before.name != *lineage || before.index >= index {
+                return Ok(());
+            }
+            if let Some(id) = self.moved.iter().find(|id| state.epoch(id) < before.state.epoch(id)) {
+                return broken("owner", format!("the epoch of {id} falls to {} in {group}", state.epoch(id)));
+            }
+        }
+        self.groups.insert(group.clone(), Lineage { name: lineage.clone(), index, state: state.clone() });
+        for (command, outcome) in commands.iter().zip(outcomes) {
+            if let Ok(Some(Operation::Handover(step))) = Txn::decode(command).map(|mut txn| txn.operations.pop())
+                && matches!(Outcome::decode(outcome), Ok(Outcome::Done { .. }))
+            {
+                self.moved.insert(step.id.clone());
+                self.steps.push((group.clone(), step));
+            }
+        }
+        self.check()
+    }
+
+    fn serving(&self, id: &ClusterId) -> Vec<&GroupId> {
+        self.states().filter(|state| state.cluster(id).is_some()).map(State::group).collect()
+    }
+
+    fn check(&self) -> Result<(), Broken> {
+        for id in &self.moved {
+            let serving = self.serving(id);
+            if serving.len() > 1 {
+                return broken("owner", format!("{id} is served by {serving:?}"));
+            }
+            let holds = |state: &State| {
+                (state.cluster(id).is_some() && !state.is_content_lost(id))
+                    || state.tree().get(id).is_some_and(|node| node.row.deleted)
+                    || state
+                        .transit(id)
+                        .is_some_and(|it| matches!(it.phase, Phase::Left | Phase::Kept | Phase::Received))
+            };
+            if !self.states().any(holds) {
+                return broken("owner", format!("no region holds {id}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that all moves have ended. Of a move that was given up, the source may still have the reason and the target
+    /// some pages: both wait for minutes.
+    ///
+    /// # Errors
+    /// A move is under way, or a group does not know the owner.
+    pub fn at_rest(&self) -> Result<(), Broken> {
+        for id in &self.moved {
+            let serving = self.serving(id).first().copied();
+            let epoch = self.states().map(|state| state.epoch(id)).max();
+            for state in self.states() {
+                let (group, phase) = (state.group(), state.transit(id).map(|transit| transit.phase));
+                if !matches!(phase, None | Some(Phase::Withdrawn(_) | Phase::Receiving { .. })) {
+                    return broken("owner", format!("the move of {id} does not end: {group} is at {phase:?}"));
+                }
+                if (state.home_of(id), Some(state.epoch(id))) != (serving, epoch) {
+                    let believed = format!("{:?} at epoch {}", state.home_of(id), state.epoch(id));
+                    return broken("owner", format!("{serving:?} serves {id}, and {group} believes {believed}"));
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,55 @@
+//! Moves of tenants' workspaces between regions. Grants, bindings and Secrets must be the same afterwards.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::client::moves::order;
+use crate::invariants::broken;
+use crate::tenants::actor::{Actor, Outcome};
+use crate::tenants::model::Workspace;
+use crate::world::region_name;
+
+/// A move that is asked for again and again ends within this time of the last fault.
+const MOVE_MAX: Duration = Duration::from_secs(45);
+
+impl Actor {
+    /// Always false in a run without moves.
+    pub(super) fn draws_move(&mut self, per_million: u64) -> bool {
+        self.moves.as_mut().is_some_and(|dice| dice.happens(per_million))
+    }
+
+    /// Asks for the home of a workspace.
+    pub(super) async fn region_of(&mut self, id: &str) -> Option<usize> {
+        let standing = self.done("GET", (id, "move"), Value::Null).await?;
+        (0..self.concurrency.len()).find(|region| standing["region"] == region_name(*region).as_str())
+    }
+
+    /// Moves a workspace, and waits through all faults until it has arrived. So the model always knows its home.
+    pub(super) async fn move_to_region(&mut self) -> Option<()> {
+        self.model.lost_regions.is_empty().then_some(())?;
+        let is_active = |one: &Workspace| one.inactive_since.is_none() && !one.activity_is_unsure;
+        let (id, one) = self.pick(|one| one.may_move && !one.is_ordered && !one.is_lost && is_active(one))?;
+        let to = Some(self.region()).filter(|to| *to != one.region)?;
+        self.done("POST", (&id, "move?dryRun=All"), order(to)).await?;
+        // The model does not know what a restore from before a move leaves to the operator.
+        (self.backups[one.region], self.backups[to]) = (None, None);
+        let begun = self.now();
+        loop {
+            if let Outcome::Done(standing) = self.send("POST", (&id, "move"), order(to)).await
+                && standing["phase"] == "Settled"
+                && standing["region"] == region_name(to).as_str()
+            {
+                break;
+            }
+            if self.moment(begun).calm_from.is_some_and(|calm| self.now() > calm.max(begun) + MOVE_MAX) {
+                self.check(broken("live", format!("workspace {id} does not arrive in region {to}")));
+                return None;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        let moved = self.model.workspaces.get_mut(&id)?;
+        (moved.region, moved.may_move) = (to, false);
+        Some(())
+    }
+}
