@@ -23,6 +23,11 @@ impl Steps<'_> {
             self.keep_at_home(row, epoch)?;
         } else if row.epoch > epoch {
             self.keep_arrival(row, restored_ms)?;
+        } else if owner == group && row.epoch == epoch && row.deleted && row.heir().is_some() {
+            // The heir of the tombstone may have restored the workspace.
+            if self.state.custody(id).is_none_or(|custody| custody.heir.is_none()) {
+                self.own(row.clone())?;
+            }
         } else if owner != group && self.state.own.get(id).is_none_or(|own| own.epoch < row.epoch) {
             // Others may still follow the chain of heirs through this row.
             self.state.ignored.insert((group, id.clone()));
