@@ -132,6 +132,7 @@ impl Steps<'_> {
                 Ok(())
             }
             Operation::CreateStaged(workspaces) => self.create_staged(workspaces),
+            Operation::Revival(revival) => self.revive(revival),
             Operation::Learn(_) | Operation::Salvage(_) => {
                 Err(malformed("what is learned stands alone in its transaction"))
             }

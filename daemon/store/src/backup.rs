@@ -14,6 +14,7 @@ use hanse_base::id::ClusterId;
 use crate::key::Key;
 use crate::snapshot::SnapshotError;
 use crate::state::State;
+use crate::transit::{DOORS, PARCEL_PREFIX};
 use crate::txn::TXN_BYTES_MAX;
 use crate::workspace::WORKSPACES;
 
@@ -111,22 +112,22 @@ impl State {
     /// Writes the logical clusters, whose order must be that of [`State::clusters_from`].
     ///
     /// # Errors
-    /// The write fails, or a logical cluster is not at home here or is `root`, which is not a workspace.
+    /// The write fails, or a logical cluster is neither at home here nor a parcel, or is `root`, which is not a workspace.
     pub fn write_clusters(&self, clusters: &[ClusterId], output: &mut dyn Write) -> io::Result<()> {
         output.write_all(MAGIC)?;
         output.write_all(&[v1::VERSION])?;
         let mut records = Records { output, buffer: Vec::new() };
         let mut objects = 0;
         for id in clusters {
-            let node = self.tree.get(id).filter(|_| self.clusters.contains_key(id));
-            let Some((node, parent)) = node.and_then(|node| Some((node, node.parent.as_ref()?))) else {
+            let Some(saved) = self.saved_cluster(id) else {
                 return Err(io::Error::new(io::ErrorKind::NotFound, format!("{id} is not a workspace of this group")));
             };
-            let (id, parent, name, content) = (id.as_str(), parent.as_str(), &*node.name, &*node.row.content);
-            records.write(&v1::Record::Cluster { id, parent, name, content })?;
-            for key in self.saved_keys(&node.row.id) {
+            let (parent, name, content) = (saved.parent.as_str(), saved.name.as_str(), &*saved.content);
+            records.write(&v1::Record::Cluster { id: id.as_str(), parent, name, content })?;
+            for key in self.saved_keys(id) {
                 let Some(object) = self.objects.get(key) else { continue };
                 let [resource, _, namespace, name] = key.parts();
+                let resource = resource.strip_prefix(PARCEL_PREFIX).unwrap_or(resource);
                 records.write(&v1::Record::Object { resource, namespace, name, bytes: &object.bytes() })?;
                 objects += 1;
             }
@@ -134,8 +135,24 @@ impl State {
         records.write(&v1::Record::End { clusters: clusters.len() as u64, objects })
     }
 
+    /// The record of a workspace that is at home here, or of a parcel.
+    fn saved_cluster(&self, id: &ClusterId) -> Option<SavedCluster> {
+        let (parent, name, content) = if self.clusters.contains_key(id) {
+            let node = self.tree.get(id)?;
+            (node.parent.clone()?, node.name.to_string(), node.row.content.clone())
+        } else {
+            let mut row = self.parcel_row(id)?;
+            let placement = row.placements.pop()?;
+            (placement.parent, placement.name.to_string(), row.content)
+        };
+        Some(SavedCluster { id: id.clone(), parent, name, content })
+    }
+
     fn saved_keys<'a>(&'a self, cluster: &'a ClusterId) -> impl Iterator<Item = &'a Key> {
-        self.cluster_content(cluster, None).filter(|key| key.resource() != WORKSPACES)
+        self.cluster_content(cluster, None).filter(|key| match key.resource().strip_prefix(PARCEL_PREFIX) {
+            Some(resource) => DOORS.contains(&resource),
+            None => key.resource() != WORKSPACES,
+        })
     }
 }
 

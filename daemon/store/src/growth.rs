@@ -4,6 +4,7 @@
 //! and controllers can free space. Neither do small objects in the copies of other regions' publications: a new one can
 //! be a revocation. Small records are exempt for the same reason: one can fence a region.
 
+use crate::handover::revival::Revival;
 use crate::record;
 use crate::state::State;
 use crate::txn::{Operation, Txn};
@@ -31,6 +32,7 @@ impl Txn {
                 present.is_none_or(|bytes| draft.bytes.len() > bytes + SLACK_BYTES)
             }
             Operation::CreateWorkspace(_) | Operation::Stage(_) | Operation::CreateStaged(_) => true,
+            Operation::Revival(revival) => matches!(revival, Revival::Restore { .. }),
             Operation::UpdateWorkspace { deleting, .. } => !deleting,
             Operation::Delete(_)
             | Operation::MoveWorkspace { .. }

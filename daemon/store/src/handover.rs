@@ -10,10 +10,11 @@
 //! the target will not lose the logical cluster in a takeover, and the source may drop its parcel. Every step names the
 //! epoch of its move, so a late or repeated one does no harm. `tests/model` checks the protocol.
 //!
-//! Reading order: [`crate::transit`], this file, `parcel`, `recovery`.
+//! Reading order: [`crate::transit`], this file, `parcel`, `recovery`, [`revival`].
 
 mod parcel;
 mod recovery;
+pub mod revival;
 
 use std::sync::Arc;
 

@@ -108,7 +108,7 @@ impl Steps<'_> {
     }
 
     /// Checks that the parent can take a new child: it is `root`, or a live workspace that is not being deleted.
-    fn expect_parent(&self, parent: &ClusterId) -> Result<(), Refusal> {
+    pub(crate) fn expect_parent(&self, parent: &ClusterId) -> Result<(), Refusal> {
         if parent.as_str() == ROOT {
             return Ok(());
         }
@@ -120,7 +120,7 @@ impl Steps<'_> {
     }
 
     /// Checks that no other workspace has or has reserved the name below the parent.
-    fn expect_free(&self, parent: &ClusterId, name: &str, id: &ClusterId) -> Result<(), Refusal> {
+    pub(crate) fn expect_free(&self, parent: &ClusterId, name: &str, id: &ClusterId) -> Result<(), Refusal> {
         if !is_segment(name) {
             return Err(malformed("a workspace's name is not a segment of a path"));
         }
@@ -133,7 +133,7 @@ impl Steps<'_> {
     }
 
     /// A new placement by this group. The parent's home needs no reservation to assign a name.
-    fn placement(&self, parent: &ClusterId, name: &str, reserved: bool) -> Placement {
+    pub(crate) fn placement(&self, parent: &ClusterId, name: &str, reserved: bool) -> Placement {
         Placement {
             lamport: self.state.tree.next_lamport(),
             group: self.state.group.clone(),

@@ -16,6 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::adoption::Adoption;
 use crate::format::{self, TooNew};
 use crate::handover::Handover;
+use crate::handover::revival::Revival;
 use crate::key::Key;
 use crate::object::Draft;
 use crate::restored::Learned;
@@ -74,7 +75,7 @@ impl Txn {
             Operation::RaiseFormat { to, .. } => (*to).max(WITH_RAISING),
             Operation::Salvage(_) => format::WITH_SALVAGE,
             Operation::Adopt(_) | Operation::AcceptAdoption(_) => format::WITH_ADOPTION,
-            Operation::Handover(_) => format::WITH_MOVES,
+            Operation::Handover(_) | Operation::Revival(_) => format::WITH_MOVES,
             _ => format::FIRST,
         };
         self.operations.iter().map(of).max().unwrap_or(format::FIRST)
@@ -240,6 +241,8 @@ pub enum Operation {
     /// One step of a workspace's move to another group. Must be the only operation of its transaction. Since
     /// [`format::WITH_MOVES`].
     Handover(Handover),
+    /// Restores workspaces under their own ids, or lets another group do so. Since [`format::WITH_MOVES`].
+    Revival(Revival),
 }
 
 /// A workspace to create.

@@ -14,7 +14,7 @@ use crate::key::Key;
 use crate::record;
 use crate::reservation::Reservation;
 use crate::restored::cluster_of;
-use crate::state::ROOT;
+use crate::state::{ROOT, State};
 use crate::transit::{DOORS, PARCEL_PREFIX, Phase, scope};
 use crate::txn::{Operation, Refusal};
 
@@ -29,6 +29,14 @@ struct Label {
 
 fn label_key(id: &ClusterId) -> Key {
     Key::new(&format!("{PARCEL_PREFIX}labels"), id, "", "label").expect("constants that follow the grammar")
+}
+
+impl State {
+    /// The last row of a logical cluster of which this group has a whole parcel.
+    pub(crate) fn parcel_row(&self, id: &ClusterId) -> Option<Row> {
+        let label: Label = record::decode(self.get(&label_key(id))?)?;
+        Row::decode(&STANDARD.decode(label.row).ok()?).ok()
+    }
 }
 
 impl Steps<'_> {

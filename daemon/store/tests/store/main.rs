@@ -15,6 +15,7 @@ mod operations;
 mod ownership;
 mod past;
 mod restored;
+mod revival;
 mod rig;
 mod snapshot;
 mod staged;

@@ -62,7 +62,7 @@ pub fn home_name(user: &str) -> String {
     std::iter::repeat_n('0', number.leading_zeros() as usize / 8).chain(digits.into_iter().rev()).collect()
 }
 
-/// The first of `name`, `name-2`, `name-3` … that no deleted workspace has had: an id is never used twice.
+/// The first of `name`, `name-2`, `name-3` … that is not the id of a deleted workspace. Only a restore uses such an id again.
 ///
 /// # Panics
 /// `name` is not a valid id, or the suffix makes it too long. Callers pass a short segment.
