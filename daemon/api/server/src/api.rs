@@ -57,6 +57,7 @@ use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::lag::Lags;
 use hanse_api_publication::region_keys::RegionKeys;
 use hanse_api_workspace::arrival;
+use hanse_api_workspace::restore::signer::Signer;
 
 /// Marks a request whose connection is one of those reserved for health probes and administrators.
 #[derive(Clone, Copy)]
@@ -496,6 +497,12 @@ impl Api {
     /// They deny the workspace, or cannot be run.
     pub async fn admit_restored(&self, new: &NewWorkspace) -> Result<bytes::Bytes, ApiError> {
         Box::pin(arrival::admit_restored(&self.services, &self.admission, new)).await
+    }
+
+    /// Signs the token Secrets of a workspace that is restored as a copy.
+    #[must_use]
+    pub fn restore_signer(&self) -> Signer {
+        Signer::of(&self.services)
     }
 
     /// The reconciler of exports and bindings, for the group's leader to run.

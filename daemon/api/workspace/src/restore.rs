@@ -1,18 +1,25 @@
-//! Restores a backed-up workspace as a new one: rewrites its objects so that they mean the same in the new logical
-//! cluster as in the old.
+//! Rewrites the objects of a backup for a restore. A workspace that keeps its id keeps its objects as they are. In a
+//! *copy*, whatever named or opened the original names or opens the copy.
 //!
-//! The rewrite is a pure function of the backup and the new logical cluster's id, so a retry after a crash produces the
-//! same objects.
+//! The rewrite depends only on the backup and the [`Target`], so a retry after a crash produces the same objects. Only
+//! the tokens that it signs differ.
 //!
 //! The objects inside the workspace do not pass admission again. Their logical cluster has no policies before the
 //! commit, and a rule that is newer than an object must not make a backup unrestorable.
+
+pub mod grants;
+pub mod identities;
+pub mod signer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
+use hanse_schema::default::account_token::is_account_token;
+use hanse_schema::export::BINDINGS;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
+use hanse_schema::value::text;
 use hanse_store::backup::SavedCluster;
 use hanse_store::key::Key;
 use hanse_store::object::{Draft, take_over};
@@ -23,11 +30,18 @@ use sha2::{Digest, Sha256};
 use super::content;
 use hanse_api_kinds::logical_cluster;
 use hanse_api_kinds::stored_object;
+use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
+use hanse_api_publication::excerpt::AGENTS;
+use signer::Signer;
+
+/// The names of users and groups in which the id of a logical cluster follows.
+const BEFORE_ID: [&str; 4] =
+    ["system:kcp:serviceaccount:", "system:cluster:", "system:kcp:initializer:", "system:kcp:terminator:"];
 
 /// The destination of a restore.
 #[derive(Debug, Clone)]
 pub struct Target {
-    /// The new logical cluster.
+    /// The id of the copy. The ids and uids of all else that is copied derive from it.
     pub id: ClusterId,
     /// The new parent.
     pub parent: ClusterId,
@@ -76,71 +90,142 @@ pub enum PlanError {
     Tree,
 }
 
+/// The choices of a restore besides its destination.
+#[derive(Debug, Default)]
+pub struct Renewal {
+    /// The logical clusters that keep their ids. All others become copies.
+    pub kept: BTreeSet<ClusterId>,
+    /// Identifies the backup in the Workspaces that keep their ids.
+    pub mark: String,
+    /// The result of [`identities::Identities::renewed`].
+    pub identities: BTreeMap<String, String>,
+    /// Signs the token Secrets of copies.
+    pub signer: Signer,
+}
+
+/// The place of a restored logical cluster.
+#[derive(Debug)]
+struct Place {
+    id: ClusterId,
+    parent: ClusterId,
+    name: String,
+    path: String,
+}
+
 /// Maps the objects of a backup to new logical clusters.
 #[derive(Debug)]
 pub struct Plan {
     target: Target,
     clusters: Vec<SavedCluster>,
-    /// The new logical cluster of each old one, with its path.
-    new: BTreeMap<ClusterId, (ClusterId, String)>,
+    /// The places, by the ids in the backup.
+    new: BTreeMap<ClusterId, Place>,
     uids: BTreeSet<Box<str>>,
+    renewal: Renewal,
 }
 
 impl Plan {
-    /// Creates a plan from the logical clusters of a backup, parents before children, and the uids of all its objects.
+    /// Plans copies of the logical clusters of a backup, parents before children. `uids` are those of all its objects.
     ///
     /// # Errors
     /// The logical clusters do not form one tree.
-    pub fn new(target: Target, clusters: Vec<SavedCluster>, mut uids: BTreeSet<Box<str>>) -> Result<Self, PlanError> {
-        let mut new: BTreeMap<ClusterId, (ClusterId, String)> = BTreeMap::new();
+    pub fn new(target: Target, clusters: Vec<SavedCluster>, uids: BTreeSet<Box<str>>) -> Result<Self, PlanError> {
+        Self::with(target, clusters, uids, Renewal::default())
+    }
+
+    /// Like [`Plan::new`], with further choices. `uids` are those of the objects of the copies.
+    ///
+    /// # Errors
+    /// The logical clusters do not form one tree.
+    pub fn with(
+        target: Target,
+        clusters: Vec<SavedCluster>,
+        mut uids: BTreeSet<Box<str>>,
+        renewal: Renewal,
+    ) -> Result<Self, PlanError> {
+        let mut new: BTreeMap<ClusterId, Place> = BTreeMap::new();
         for cluster in &clusters {
-            let place = if new.is_empty() {
-                (target.id.clone(), format!("{}:{}", target.parent_path, target.name))
+            let (id, parent, above, name) = if new.is_empty() {
+                (target.id.clone(), &target.parent, &target.parent_path, &target.name)
             } else {
-                let (_, above) = new.get(&cluster.parent).ok_or(PlanError::Tree)?;
-                let path = format!("{above}:{}", cluster.name);
-                (derived_id(&[b"cluster", target.id.as_str().as_bytes(), cluster.id.as_str().as_bytes()]), path)
+                let above = new.get(&cluster.parent).ok_or(PlanError::Tree)?;
+                let id = derived_id(&[b"cluster", target.id.as_str().as_bytes(), cluster.id.as_str().as_bytes()]);
+                (id, &above.id, &above.path, &cluster.name)
             };
+            let is_kept = renewal.kept.contains(&cluster.id);
+            let id = if is_kept { cluster.id.clone() } else { id };
+            let place = Place { id, parent: parent.clone(), name: name.clone(), path: format!("{above}:{name}") };
             if new.insert(cluster.id.clone(), place).is_some() {
                 return Err(PlanError::Tree);
             }
-            uids.extend(uid_of(&cluster.content));
+            uids.extend(uid_of(&cluster.content).filter(|_| !is_kept));
         }
         if new.is_empty() {
             return Err(PlanError::Tree);
         }
-        Ok(Self { target, clusters, new, uids })
+        Ok(Self { target, clusters, new, uids, renewal })
     }
 
-    /// Rewrites an object for its new logical cluster. Replaces every string value that is a uid or a logical cluster
-    /// id from the backup. Keeps everything else, including finalizers, deletion state and managed fields.
+    /// Rewrites an object for its new logical cluster. In a copy, replaces the uids, ids, identities and credentials
+    /// of the backup. Keeps everything else, including finalizers, deletion state and managed fields.
     ///
     /// # Errors
     /// The bytes are not an object that can be stored.
     pub fn object(&self, key: &Key, bytes: &[u8]) -> Result<(Key, Draft), PlanError> {
         let wrong = || PlanError::Object(format!("{key:?}"));
         let mut object: Value = hanse_schema::json::parse(bytes).ok().ok_or_else(wrong)?;
-        let (id, path) = self.new.get(key.cluster_str()).ok_or_else(wrong)?;
+        let place = self.new.get(key.cluster_str()).ok_or_else(wrong)?;
         if !object["metadata"].is_object() {
             return Err(wrong());
         }
-        self.renew(&mut object);
-        stored_object::annotate_cluster(&mut object, id);
-        if *key == logical_cluster::key(&key.cluster()).ok_or_else(wrong)? {
-            self.renew_cluster(&mut object, id, path);
+        let (is_kept, mut resource) = (self.renewal.kept.contains(key.cluster_str()), key.resource().to_owned());
+        let mut names = [key.namespace(), key.name()].map(Value::from);
+        if !is_kept {
+            // A name can have an id in it, and must stay that of the object's metadata.
+            names.iter_mut().for_each(|name| self.renew(name));
+            self.detach(key.resource(), &mut object, &place.id);
+            // The storage name of a bound resource has its export's identity, and its provider's id.
+            if let [name, identity, provider] = key.resource().split(':').collect::<Vec<_>>()[..] {
+                let identity = self.renewal.identities.get(identity).map_or(identity, String::as_str);
+                let provider = self.new.get(provider).map_or(provider, |place| place.id.as_str());
+                resource = format!("{name}:{identity}:{provider}");
+            }
         }
-        // A provider restored from the same backup has a new id, which is part of the storage name of its consumers'
-        // objects.
-        let moved = key
-            .resource()
-            .rsplit_once(':')
-            .and_then(|(rest, provider)| Some(format!("{rest}:{}", self.new.get(provider)?.0)));
-        let place = Key::new(moved.as_deref().unwrap_or(key.resource()), id, key.namespace(), key.name())
-            .ok()
-            .ok_or_else(wrong)?;
+        stored_object::annotate_cluster(&mut object, &place.id);
+        if *key == logical_cluster::key(&key.cluster()).ok_or_else(wrong)? {
+            self.renew_cluster(&mut object, place, is_kept);
+        }
+        let key = Key::new(&resource, &place.id, text(&names[0]), text(&names[1])).ok().ok_or_else(wrong)?;
         // CRDs are restored first, so an instance gets a newer revision even if it follows an earlier schema.
         take_over(&mut object);
-        Ok((place, Draft::of(&object).ok_or_else(wrong)?))
+        Ok((key, Draft::of(&object).ok_or_else(wrong)?))
+    }
+
+    /// Makes an object of the copy `id` independent of the original.
+    fn detach(&self, resource: &str, object: &mut Value, id: &ClusterId) {
+        if resource == BINDINGS {
+            let provider = text(&object["status"]["apiExportClusterName"]).to_owned();
+            self.repath(object.pointer_mut("/spec/reference/export/path"), &provider);
+        }
+        self.renew(object);
+        if resource == "secrets" && is_account_token(object) {
+            self.renewal.signer.fill(object, id);
+        }
+        // Neither the original's agent nor its invitation is the copy's.
+        if resource == AGENTS {
+            if let Some(status) = object.get_mut("status").and_then(Value::as_object_mut) {
+                status.clear();
+            }
+            if let Some(expires) = object.pointer_mut("/spec/tokenExpires") {
+                *expires = Moment::from_unix_ms(0).format(Precision::Seconds).into();
+            }
+        }
+    }
+
+    /// Sets a path that has led to the logical cluster `old`, if that is in the backup.
+    fn repath(&self, path: Option<&mut Value>, old: &str) {
+        if let Some((path, place)) = path.filter(|path| !text(path).is_empty()).zip(self.new.get(old)) {
+            *path = place.path.as_str().into();
+        }
     }
 
     /// The workspaces, without their objects. The first is the requested one, whose name is not reserved yet.
@@ -148,15 +233,13 @@ impl Plan {
     pub fn workspaces(&self, now_ms: u64) -> Vec<NewWorkspace> {
         let now = Moment::from_unix_ms(now_ms).format(Precision::Seconds);
         let workspace = |(position, cluster): (usize, &SavedCluster)| {
-            let (id, _) = self.new.get(&cluster.id)?;
-            let first = position == 0;
-            let above = self.new.get(&cluster.parent).filter(|_| !first).map(|(id, _)| id.clone());
+            let place = self.new.get(&cluster.id)?;
             Some(NewWorkspace {
-                id: id.clone(),
-                parent: above.unwrap_or_else(|| self.target.parent.clone()),
-                name: if first { self.target.name.clone() } else { cluster.name.clone() },
-                reserved: !first,
-                content: self.content(cluster, id, &now),
+                id: place.id.clone(),
+                parent: place.parent.clone(),
+                name: place.name.clone(),
+                reserved: position > 0,
+                content: self.content(cluster, &place.id, &now),
                 objects: Vec::new(),
             })
         };
@@ -169,30 +252,42 @@ impl Plan {
         if !object.is_object() {
             object = json!({});
         }
-        self.renew(&mut object);
+        let (is_kept, mut from) = (*id == cluster.id, format!("{} {}", cluster.id, cluster.name));
+        if is_kept {
+            from = format!("{from} {}", self.renewal.mark);
+        } else {
+            let of_type = metadata::annotation(&object, TYPE_CLUSTER).unwrap_or_default().to_owned();
+            self.repath(object.pointer_mut("/spec/type/path"), &of_type);
+            self.renew(&mut object);
+        }
         let uid = uid_of(&cluster.content).unwrap_or_else(|| cluster.id.as_str().into());
         if let Some(metadata) = metadata::of_mut(&mut object) {
             for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "finalizers"] {
                 metadata.shift_remove(field);
             }
-            metadata::set_field(metadata, "uid", Value::from(self.uid(&uid)));
-            metadata::set_field(metadata, "creationTimestamp", Value::from(now));
+            if !is_kept {
+                metadata::set_field(metadata, "uid", Value::from(self.uid(&uid)));
+                metadata::set_field(metadata, "creationTimestamp", Value::from(now));
+            }
         }
-        content::restored(&mut object, id, &format!("{} {}", cluster.id, cluster.name));
+        content::restored(&mut object, id, &from);
         content::of_row(&object)
     }
 
     /// Rewrites the LogicalCluster object.
-    fn renew_cluster(&self, object: &mut Value, id: &ClusterId, path: &str) {
-        stored_object::set_annotation(object, logical_cluster::PATH_ANNOTATION, path);
+    fn renew_cluster(&self, object: &mut Value, Place { id, parent, name, path }: &Place, is_kept: bool) {
+        let was = metadata::annotation(object, logical_cluster::PATH_ANNOTATION).unwrap_or_default();
+        if !(is_kept && was.starts_with("user:")) {
+            stored_object::set_annotation(object, logical_cluster::PATH_ANNOTATION, path);
+        }
         if let Some(metadata) = metadata::of_mut(object) {
             for field in ["deletionTimestamp", "deletionGracePeriodSeconds"] {
                 metadata.shift_remove(field);
             }
         }
-        if *id == self.target.id && object["spec"]["owner"].is_object() {
-            object["spec"]["owner"]["cluster"] = self.target.parent.as_str().into();
-            object["spec"]["owner"]["name"] = self.target.name.as_str().into();
+        if object["spec"]["owner"].is_object() {
+            object["spec"]["owner"]["cluster"] = parent.as_str().into();
+            object["spec"]["owner"]["name"] = name.as_str().into();
         }
         if object["status"].is_object() {
             logical_cluster::compute_status(object);
@@ -200,20 +295,38 @@ impl Plan {
         }
     }
 
-    /// Replaces old uids and ids with new ones.
+    /// Replaces old uids, ids and identities with new ones.
     fn renew(&self, value: &mut Value) {
         match value {
             Value::String(text) => {
                 if self.uids.contains(text.as_str()) {
                     *text = self.uid(text);
-                } else if let Some((id, _)) = self.new.get(text.as_str()) {
-                    *text = id.as_str().to_owned();
+                } else if let Some(place) = self.new.get(text.as_str()) {
+                    *text = place.id.as_str().to_owned();
+                } else if let Some(new) = self.renewal.identities.get(text.as_str()) {
+                    text.clone_from(new);
+                } else if text.contains("identityHash") {
+                    // Annotations repeat claims as JSON.
+                    for (old, new) in &self.renewal.identities {
+                        *text = text.replace(old.as_str(), new);
+                    }
+                } else if text.contains(':') && !text.contains(char::is_whitespace) {
+                    let renewed: String = text.split_inclusive([',', ';']).map(|name| self.renew_name(name)).collect();
+                    *text = renewed;
                 }
             }
             Value::Array(items) => items.iter_mut().for_each(|item| self.renew(item)),
             Value::Object(map) => map.values_mut().for_each(|value| self.renew(value)),
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
+    }
+
+    /// Replaces the id in a name that has one: a user, a group, an initializer, a terminator, or a path.
+    fn renew_name(&self, name: &str) -> String {
+        let after = |prefix: &&str| Some(name.find(*prefix)? + prefix.len());
+        let (before, rest) = name.split_at(BEFORE_ID.iter().find_map(after).unwrap_or_default());
+        let (id, rest) = rest.split_at(rest.find([':', ',', ';']).unwrap_or(rest.len()));
+        format!("{before}{}{rest}", self.new.get(id).map_or(id, |place| place.id.as_str()))
     }
 
     fn uid(&self, old: &str) -> String {
@@ -265,6 +378,7 @@ mod tests {
     use hanse_store::object::Object;
     use serde_json::{Value, json};
 
+    use super::identities::Identities;
     use super::{Plan, PlanError, Rank, Target, derived_id};
 
     const UID: &str = "11111111-1111-4111-8111-111111111111";
@@ -333,6 +447,51 @@ mod tests {
         // The owner itself gets the uid that its dependents name.
         let (_, after) = object(&plan, &key, &json!({"metadata": {"name": "o", "uid": OWNER}}));
         assert_eq!(after["metadata"]["uid"], owner);
+    }
+
+    #[test]
+    fn nothing_in_a_copy_names_or_opens_the_original() {
+        let copied = |resource: &str, value: Value| {
+            object(&plan(), &Key::new(resource, &id("oldcluster"), "", "a").unwrap(), &value).1
+        };
+        let names = |id: &str| {
+            let groups = format!("a,system:cluster:{id};b");
+            json!([format!("system:kcp:serviceaccount:{id}:default:ci"), groups, format!("{id}:project")])
+        };
+        let after = copied("things", json!({"metadata": {}, "names": names("oldcluster"), "path": "root:oldcluster"}));
+        assert_eq!((&after["names"], &after["path"]), (&names("newcluster"), &json!("root:oldcluster")));
+        let secret = json!({"metadata": {}, "type": "kubernetes.io/service-account-token", "data": {"token": "b2xk"}});
+        assert!(copied("secrets", secret)["data"]["token"].is_null());
+        let agent = json!({"metadata": {}, "status": {"keyHash": "old"}});
+        assert_eq!(copied("clusteragents.mounts.hanse.dev", agent)["status"], json!({}));
+        let binding = json!({"metadata": {}, "spec": {"reference": {"export": {"path": "root:org:team"}}},
+            "status": {"apiExportClusterName": "oldchild"}});
+        let binding = copied("apibindings.apis.kcp.io", binding);
+        assert_eq!(binding["spec"]["reference"]["export"]["path"], "root:x:copy:team");
+    }
+
+    #[test]
+    fn the_export_of_a_copy_has_a_key_of_its_own_unless_another_provider_shares_it() {
+        use base64::Engine;
+        use hanse_api_kinds::permission_claim::identity_hash;
+
+        let key = |resource: &str, namespace: &str| Key::new(resource, &id("oldcluster"), namespace, "a").unwrap();
+        let (hash, mut identities, mut plan) = (identity_hash(b"old"), Identities::default(), plan());
+        let export = json!({"metadata": {}, "status": {"identityHash": hash}});
+        let secret = json!({"metadata": {}, "data": {"key": "b2xk"}});
+        let objects = [(key("apiexports.apis.kcp.io", ""), export), (key("secrets", "kcp-system"), secret)];
+        objects.iter().for_each(|(key, value)| identities.note(key, value.to_string().as_bytes()));
+        plan.renewal.identities = identities.renewed(&id("newcluster"), &BTreeSet::new());
+        let [export, secret] = objects.map(|(key, value)| object(&plan, &key, &value).1);
+        let new = base64::engine::general_purpose::STANDARD.decode(secret["data"]["key"].as_str().unwrap()).unwrap();
+        let new = identity_hash(&new);
+        assert!(new != hash && export["status"]["identityHash"] == new);
+        let (place, _) = object(&plan, &key(&format!("boats.x:{hash}:oldcluster"), ""), &json!({"metadata": {}}));
+        assert_eq!(place.resource(), format!("boats.x:{new}:newcluster"));
+        let bound = json!([{"schema": {"identityHash": hash}}]);
+        let binding = json!({"status": {"apiExportClusterName": "other", "boundResources": bound}});
+        identities.note(&key("apibindings.apis.kcp.io", ""), binding.to_string().as_bytes());
+        assert!(identities.renewed(&id("newcluster"), &BTreeSet::new()).is_empty());
     }
 
     #[test]
