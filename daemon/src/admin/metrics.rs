@@ -111,7 +111,9 @@ impl Sources {
         let group = self.home.group().as_str();
         out.sample(&REVISION, &[group], view.revision().0);
         out.sample(&DIFFERING, &[group], self.agreement.last().map_or(0, |last| last.differing.len()) as u64);
-        out.sample(&OBJECTS, &[group], view.object_count() as u64);
+        let away = view.transits().into_iter().filter(|(id, _)| view.cluster(id).is_none());
+        let in_transit: u64 = away.map(|(id, _)| view.moving_objects(&id)).sum();
+        out.sample(&OBJECTS, &[group], view.objects() - in_transit);
         out.sample(&CLUSTERS, &[group], view.cluster_count() as u64);
         out.sample(&WINDOW_EVENTS, &[group], view.revision().0.saturating_sub(view.oldest().0));
         out.sample(&WINDOW_BYTES, &[group], view.history().bytes() as u64);

@@ -16,6 +16,7 @@ use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::record;
 use hanse_store::state::State;
+use hanse_store::transit::PARCEL_PREFIX;
 use hanse_store::workspace::WORKSPACES;
 
 use crate::replica::home::StoreMachine;
@@ -91,7 +92,8 @@ impl Trail {
     }
 }
 
-/// Whether an object is the region's own data: no record, no bound CRD, and nothing that stands for another region's.
+/// Whether an object is the region's own data: no record, no bound CRD, nothing in transit, and nothing that stands for
+/// another region's.
 pub(super) fn is_own(state: &State, key: &Key, object: &Object) -> bool {
     match key.resource() {
         WORKSPACES => {
@@ -103,8 +105,16 @@ pub(super) fn is_own(state: &State, key: &Key, object: &Object) -> bool {
             !resource.starts_with(COPY_PREFIX)
                 && !resource.starts_with(record::PREFIX)
                 && key.cluster_str() != BOUND_CLUSTER
+                && !resource.starts_with(PARCEL_PREFIX)
+                && !is_elsewhere(state, &key.cluster())
         }
     }
+}
+
+/// Whether a logical cluster has left, or has not arrived yet. The events of a move are no losses.
+fn is_elsewhere(state: &State, id: &ClusterId) -> bool {
+    let lives_elsewhere = state.home_of(id).is_some_and(|home| home != state.group());
+    state.cluster(id).is_none() && (lives_elsewhere || state.transit(id).is_some())
 }
 
 /// The logical cluster of a Workspace; `None` for other objects.
