@@ -55,6 +55,23 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         region: Option<String>,
     },
+    /// Save or drop a parcel: the objects that a region has kept of a workspace that has moved away
+    ///
+    /// `hanse status` names such parcels. The file is the backup of a workspace.
+    #[command(after_help = "Examples:\n  hanse backup parcel 1ok09nmtzmkru06x --region eu --to shop.backup --drop")]
+    Parcel {
+        /// The id of the workspace
+        id: String,
+        /// The file to write; it must not be there yet
+        #[arg(long, value_name = "FILE", required_unless_present = "drop")]
+        to: Option<PathBuf>,
+        /// Delete the parcel, after the file is written
+        #[arg(long)]
+        drop: bool,
+        /// The region that keeps it, where daemons of several answer in the data directory
+        #[arg(long)]
+        region: Option<String>,
+    },
     /// Show what is in a backup, after reading all of it and finding it whole. Asks no daemon
     #[command(
         after_help = "Examples:\n  hanse backup show eu.backup\n  hanse backup show -o json eu.backup | jq .revision"
@@ -82,6 +99,22 @@ impl BackupCommand {
             Self::Workspace { path, to, recursive, region } => {
                 (to, region, json!({"request": "backup", "workspace": path, "recursive": recursive}))
             }
+            Self::Parcel { id, to, drop: drops, region } => {
+                let (client, mut output) = (client.of_region(region.as_deref())?, None);
+                if let Some(file) = to {
+                    let (checked, _) = fetch(&client, &json!({"request": "backup", "parcel": id}), file, form)?;
+                    output = Some(told(file, checked, &format!("wrote {}\n\n", file.display())));
+                }
+                if *drops {
+                    let answer = client.ask(&json!({"request": "drop-parcel", "id": id}))?;
+                    output = match form {
+                        None => None,
+                        Some(form) if form.is_data() => output.or_else(|| Some(pretty(&answer))),
+                        Some(_) => Some(format!("{}the parcel of {id} is dropped\n", output.unwrap_or_default())),
+                    };
+                }
+                return Ok(output.unwrap_or_default());
+            }
             Self::Show { file } => return Ok(told(file, check(file)?, "")),
         };
         let client = &match (client.of_region(region.as_deref()), self) {
@@ -90,11 +123,15 @@ impl BackupCommand {
             }
             (chosen, _) => chosen?,
         };
-        let (head, whole) = fetch(client, &request, file, form)?;
+        let ((head, whole), answer) = fetch(client, &request, file, form)?;
         if let Self::Workspace { path, recursive: true, .. } = self {
-            let told = match Tree::fetch(client, path) {
-                Ok(tree) => left_out(&tree.elsewhere(&head.region)),
-                Err(why) => format!("workspaces of other regions are not in the backup, and cannot be listed: {why}\n"),
+            // The tree may have changed since the backup. Only an older daemon does not tell what it has left out.
+            let told = match answer["left_out"].as_array() {
+                Some(paths) => left_out(&paths.iter().filter_map(Value::as_str).collect::<Vec<_>>()),
+                None => Tree::fetch(client, path).map_or_else(
+                    |why| format!("workspaces of other regions are not in the backup, and cannot be listed: {why}\n"),
+                    |tree| left_out(&tree.elsewhere(&head.region)),
+                ),
             };
             // A failed write to stderr cannot be reported.
             drop(io::stderr().write_all(printable(&told).as_bytes()));
@@ -134,8 +171,13 @@ pub(crate) fn check(path: &Path) -> Result<(Head, Whole), ClientError> {
         .map_err(|source| ClientError::Backup { path: path.to_owned(), source })
 }
 
-/// Requests a backup from a daemon, and writes it to the file.
-fn fetch(client: &Client, request: &Value, to: &Path, form: Option<Form>) -> Result<(Head, Whole), ClientError> {
+/// Requests a backup from a daemon, and writes it to the file. Also returns the daemon's first response.
+fn fetch(
+    client: &Client,
+    request: &Value,
+    to: &Path,
+    form: Option<Form>,
+) -> Result<((Head, Whole), Value), ClientError> {
     let wrong = |source| ClientError::File { path: to.to_owned(), source };
     if to == Path::new("-") {
         return Err(ClientError::Refused(
@@ -165,7 +207,7 @@ fn fetch(client: &Client, request: &Value, to: &Path, form: Option<Form>) -> Res
     part.file.sync_all().map_err(wrong)?;
     let checked = check(&part.path)?;
     part.keep(to).map_err(wrong)?;
-    Ok(checked)
+    Ok((checked, answer))
 }
 
 /// Reads the length of the next chunk.

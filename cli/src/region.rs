@@ -166,7 +166,7 @@ fn removed(name: &str, answer: &Value) -> String {
         None => {
             let lost = number("lost");
             let next = "they keep their paths, with the condition ContentLost: `hanse tree` shows them as Unavailable\n\
-                        delete each with `kubectl delete workspace NAME` in its parent; then create it again, or type\n\
+                        delete each with `kubectl delete workspace NAME` in its parent, or bring it back with\n\
                         `hanse restore workspace --from FILE --to PATH`\n";
             let next = if lost == 0 { "" } else { next };
             format!("region {name} has left the federation; {lost} workspaces were lost with it\n{next}")

@@ -1,8 +1,9 @@
 //! `hanse restore`: restores a workspace from a backup.
 
 use std::fs::File;
-use std::io::{Read, Write};
-use std::path::PathBuf;
+use std::io::{BufReader, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use hanse_backup::head::Subject;
@@ -10,17 +11,18 @@ use serde_json::{Value, json};
 
 use crate::backup::{Progress, check};
 use crate::client::{Client, ClientError};
+use crate::output::one_line;
 
 /// What to restore.
 #[derive(Debug, Subcommand)]
 pub(crate) enum RestoreCommand {
-    /// Make a new workspace of the backup of one
+    /// Bring a workspace back from its backup
     ///
-    /// The new workspace has an id of its own; its objects have new uids, and owners and
-    /// everything else that names an object of the backup by its uid names the new one. It appears when all of it is there.
+    /// If the original was deleted or has lost its objects, the workspace keeps its id, so that its consumers, grants and
+    /// tokens find it. Otherwise it is a copy with a new id, new uids and new tokens. It appears when all of it is there.
     /// The same command typed again after it was interrupted goes on; typed again after it is done, it changes nothing.
     #[command(
-        after_help = "Examples:\n  hanse restore workspace --from org.backup --to root:org-copy\n  hanse restore workspace --from org.backup --to root:org --region us\n\nThe parent must be there, and the name free. Tokens of service accounts of the old workspace are not good in the new one."
+        after_help = "Examples:\n  hanse restore workspace --from org.backup --to root:org --region us\n  hanse restore workspace --from org.backup --to root:org-copy --copy\n\nThe parent must be there. The name must be free, or be that of the original that has lost its objects."
     )]
     Workspace {
         /// A file that `hanse backup workspace` has written
@@ -33,6 +35,25 @@ pub(crate) enum RestoreCommand {
         /// regions answer there
         #[arg(long)]
         region: Option<String>,
+        /// Make a copy even if the original is gone
+        #[arg(long)]
+        copy: bool,
+    },
+    /// Let another region restore deleted or lost workspaces under their own ids
+    ///
+    /// Type it in the region that holds the ids. `hanse restore workspace` names both, and does this by itself if a daemon
+    /// of that region answers in the data directory.
+    #[command(after_help = "Examples:\n  hanse restore release 1ok09nmtzmkru06x --to us")]
+    Release {
+        /// The ids of the workspaces
+        #[arg(required = true, value_name = "ID")]
+        ids: Vec<String>,
+        /// The region in which they will be restored
+        #[arg(long, value_name = "REGION")]
+        to: String,
+        /// The region that holds them, where daemons of several answer in the data directory
+        #[arg(long)]
+        region: Option<String>,
     },
 }
 
@@ -43,42 +64,89 @@ impl RestoreCommand {
     /// A [`ClientError`]: the file is unreadable or not a complete workspace backup, no daemon of the region responds,
     /// or the daemon refuses or disconnects.
     pub(crate) fn run(&self, client: &Client, as_json: bool) -> Result<String, ClientError> {
-        let Self::Workspace { from, to, region } = self;
-        let (head, _) = check(from)?;
-        if !matches!(head.subject, Subject::Workspace { .. }) {
-            return Err(ClientError::Refused(format!(
-                "{} is the backup of a region, and no single workspace can be restored from it: give a file of `hanse backup workspace`; \
-                 `hansed restore` takes the whole region back to what it was, and is for one whose daemons are all lost",
-                from.display()
-            )));
-        }
-        let client = &client.of_region(region.as_deref())?;
-        let (_ready, mut stream) = client.open(&json!({"request": "restore", "to": to}))?;
-        let wrong = |source| ClientError::File { path: from.clone(), source };
-        let mut file = File::open(from).map_err(wrong)?;
-        let mut progress = Progress::new(&format!("{} objects for {to}", head.objects));
-        let mut piece = vec![0; PIECE_BYTES];
-        loop {
-            let count = file.read(&mut piece).map_err(wrong)?;
-            let length = u32::try_from(count).unwrap_or_default();
-            let socket = stream.get_mut();
-            let sent = socket.write_all(&length.to_le_bytes()).and_then(|()| socket.write_all(&piece[..count]));
-            if let Err(error) = sent {
-                // A daemon that rejects the backup midway sends its reason before it closes.
-                return Err(match crate::client::answer(&mut stream) {
-                    Err(why @ ClientError::Refused(_)) => why,
-                    _ => ClientError::Broken(error),
-                });
+        let (answer, text) = match self {
+            Self::Workspace { from, to, region, copy } => {
+                let answer = restore(client, (from.as_path(), to.as_str()), region.as_deref(), *copy)?;
+                let text = told(&answer);
+                (answer, text)
             }
-            if count == 0 {
-                break;
+            Self::Release { ids, to, region } => {
+                release(&client.of_region(region.as_deref())?, ids, to)?;
+                let text = format!("released to region {to}: type `hanse restore workspace` there\n");
+                (json!({"released": ids, "to": to}), text)
             }
-            progress.add(count);
-        }
-        progress.end();
-        let answer = crate::client::answer(&mut stream)?;
-        Ok(if as_json { format!("{answer:#}\n") } else { told(&answer) })
+        };
+        Ok(if as_json { format!("{answer:#}\n") } else { text })
     }
+}
+
+/// Restores a workspace. First fetches its ids from those of their holders that answer in the data directory.
+fn restore(all: &Client, (from, to): (&Path, &str), region: Option<&str>, copy: bool) -> Result<Value, ClientError> {
+    let (head, _) = check(from)?;
+    if !matches!(head.subject, Subject::Workspace { .. }) {
+        return Err(ClientError::Refused(format!(
+            "{} is the backup of a region, and no single workspace can be restored from it: give a file of `hanse backup workspace`; \
+             `hansed restore` takes the whole region back to what it was, and is for one whose daemons are all lost",
+            from.display()
+        )));
+    }
+    let (client, what) = (all.of_region(region)?, format!("{} objects for {to}", head.objects));
+    let open = |options: Value| client.open(&json!({"request": "restore", "to": to, "options": options}));
+    let (_ready, stream) = match open(json!({"copy": copy, "ask": true})) {
+        // An older daemon knows no options, and always makes a copy.
+        Err(ClientError::Refused(why)) if why.contains("unknown field") => {
+            client.open(&json!({"request": "restore", "to": to}))?
+        }
+        opened => opened?,
+    };
+    let answer = upload(stream, from, &what)?;
+    let Some(held) = answer["held"].as_object() else { return Ok(answer) };
+    let version = client.ask(&json!({"request": "version"}))?;
+    let mut released: Vec<&str> = Vec::new();
+    for (holder, ids) in held {
+        let ids: Vec<String> = crate::client::read(ids)?;
+        let mut outcome: Option<Result<(), ClientError>> = None;
+        // In a region with a standby, only the leader can confirm a release.
+        for daemon in all.all_in_region(holder)? {
+            if !matches!(outcome, Some(Ok(()))) {
+                outcome = Some(release(&daemon, &ids, version["region"].as_str().unwrap_or_default()));
+            }
+        }
+        released.extend(outcome.transpose()?.map(|()| holder.as_str()));
+    }
+    upload(open(json!({ "released": released }))?.1, from, &what)
+}
+
+fn release(client: &Client, ids: &[String], to: &str) -> Result<(), ClientError> {
+    let ask = |ids: &[String]| client.ask(&json!({"request": "release", "ids": ids, "to": to})).map(drop);
+    ids.chunks(RELEASED_AT_ONCE).try_for_each(ask)
+}
+
+/// Sends the file, and returns the daemon's response.
+fn upload(mut stream: BufReader<UnixStream>, from: &Path, what: &str) -> Result<Value, ClientError> {
+    let wrong = |source| ClientError::File { path: from.to_owned(), source };
+    let mut file = File::open(from).map_err(wrong)?;
+    let mut progress = Progress::new(what);
+    let mut piece = vec![0; PIECE_BYTES];
+    loop {
+        let count = file.read(&mut piece).map_err(wrong)?;
+        let length = u32::try_from(count).unwrap_or_default();
+        let socket = stream.get_mut();
+        let sent = socket.write_all(&length.to_le_bytes()).and_then(|()| socket.write_all(&piece[..count]));
+        if let Err(error) = sent {
+            // A daemon that rejects the backup midway sends its reason before it closes.
+            return Err(match crate::client::answer(&mut stream) {
+                Err(why @ ClientError::Refused(_)) => why,
+                _ => ClientError::Broken(error),
+            });
+        }
+        if count == 0 {
+            break;
+        }
+        progress.add(count);
+    }
+    progress.end();
+    crate::client::answer(&mut stream)
 }
 
 fn told(answer: &Value) -> String {
@@ -86,8 +154,15 @@ fn told(answer: &Value) -> String {
     let number = |field: &str| answer.get(field).and_then(Value::as_u64).unwrap_or_default();
     let already = answer.get("already").and_then(Value::as_bool).unwrap_or_default();
     let verb = if already { "was restored before" } else { "is restored" };
+    let kind = match answer["kept"].as_bool().filter(|_| !already) {
+        Some(true) => Some("it has kept its id: its consumers, grants and tokens find it"),
+        Some(false) => Some("it is a copy with a new id: the original's consumers, grants and tokens do not find it"),
+        None => None,
+    };
+    let notes = answer["notes"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let notes: String = kind.into_iter().chain(notes).map(|note| format!("{}\n", one_line(note))).collect();
     format!(
-        "{} {verb}: {} workspaces, {} objects, logical cluster {}\n",
+        "{} {verb}: {} workspaces, {} objects, logical cluster {}\n{notes}",
         text("path"),
         number("workspaces"),
         number("objects"),
@@ -96,6 +171,8 @@ fn told(answer: &Value) -> String {
 }
 
 const PIECE_BYTES: usize = 256 * 1024;
+/// The ids of one request. Each may need a commit of its own.
+const RELEASED_AT_ONCE: usize = 100;
 
 #[cfg(test)]
 mod tests {

@@ -1,11 +1,12 @@
 //! The administrative interface of a daemon: the admin socket and `/metrics`.
 //!
 //! Reading order: [`socket`], [`overview`], [`survival`], [`diagnosis`], [`explain`], [`metrics`], [`site_metrics`],
-//! [`debug`], [`takeover`]; for file transfers [`frames`], [`files`], [`backup`], [`restore_workspace`]. `agreement` compares the
+//! [`debug`], [`takeover`]; for file transfers [`frames`], [`files`], [`backup`], [`restore_workspace`], [`custody`]. `agreement` compares the
 //! states of a region's replicas.
 
 pub(crate) mod agreement;
 pub(crate) mod backup;
+pub(crate) mod custody;
 pub(crate) mod debug;
 pub(crate) mod diagnosis;
 pub(crate) mod explain;

@@ -360,6 +360,7 @@ fn files(
     let restorer = Restorer {
         federation: Arc::clone(federation),
         api: Arc::clone(api),
+        federation_id: config.federation.clone(),
         url: config.api.url.clone(),
         clock: Arc::clone(clock),
     };

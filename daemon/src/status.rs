@@ -276,6 +276,9 @@ pub(crate) struct TreeStatus {
     /// Other groups' copies of this group's documents whose history had diverged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) partings: Vec<Parting>,
+    /// The first few logical clusters of which its region keeps a parcel for the operator.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) parcels: Vec<String>,
 }
 
 /// The copy of one other group's access rules and types.

@@ -18,6 +18,7 @@ use hanse_store::home::Home;
 use hanse_store::state::{ROOT, State};
 use tokio::sync::mpsc;
 
+use crate::admin::custody::kept_parcel;
 use crate::config::Config;
 
 /// The scope of a requested backup.
@@ -32,12 +33,16 @@ pub(crate) enum BackupOptions {
         /// Includes its descendants.
         recursive: bool,
     },
+    /// The kept parcel with this id, as the backup of a workspace.
+    Parcel(String),
 }
 
 /// A backup being streamed.
 pub(crate) struct BackupStream {
     /// The file's header.
     pub(crate) head: Head,
+    /// The paths of the topmost descendants that a recursive backup lacks: they live elsewhere, or are switching.
+    pub(crate) left_out: Vec<String>,
     /// The file's chunks, or the error that ended it early.
     pub(crate) chunks: mpsc::Receiver<io::Result<Bytes>>,
 }
@@ -67,6 +72,12 @@ impl Backups {
         // Read after the state, so that a restored group starts after every entry that the state may contain.
         let raft = self.group.status();
         let (subject, clusters) = subject(&state, options)?;
+        let is_recursive = matches!(subject, Subject::Workspace { recursive: true, .. });
+        let children = clusters.iter().flatten().filter(|_| is_recursive).flat_map(|id| state.tree().children(id));
+        let left_out: Vec<String> = children
+            .filter(|(_, id)| state.cluster(id).is_none())
+            .map(|(_, id)| state.tree().path(id).unwrap_or_else(|| id.to_string()))
+            .collect();
         let head = Head {
             federation: self.config.federation.clone(),
             region: self.config.region.to_string(),
@@ -87,13 +98,24 @@ impl Backups {
         let (written, snapshot) = (head.clone(), Arc::clone(&state));
         // The thread ends when the file is complete or the receiver is dropped.
         drop(tokio::task::spawn_blocking(move || write(&snapshot, &written, clusters.as_deref(), sender)));
-        Ok(BackupStream { head, chunks })
+        Ok(BackupStream { head, left_out, chunks })
     }
 }
 
 /// Resolves the backup's subject and its logical clusters; `None` for a whole region.
 fn subject(state: &State, options: BackupOptions) -> Result<(Subject, Option<Vec<ClusterId>>), String> {
-    let BackupOptions::Workspace { path, recursive } = options else { return Ok((Subject::Region, None)) };
+    let (path, recursive) = match options {
+        BackupOptions::Region => return Ok((Subject::Region, None)),
+        BackupOptions::Workspace { path, recursive } => (path, recursive),
+        BackupOptions::Parcel(id) if id == ROOT => {
+            return Err("root is no workspace of its own: `hanse backup region` holds its parcel".to_owned());
+        }
+        BackupOptions::Parcel(cluster) => {
+            let (id, _) = kept_parcel(state, &cluster)?;
+            let path = state.tree().path(&id).unwrap_or_else(|| cluster.clone());
+            return Ok((Subject::Workspace { path, cluster, recursive: false }, Some(vec![id])));
+        }
+    };
     let unknown = || format!("there is no workspace {path}: look at `hanse tree` for those that are");
     let cluster = state.resolve(&path).ok_or_else(unknown)?;
     if cluster.as_str() == ROOT {
@@ -104,6 +126,9 @@ fn subject(state: &State, options: BackupOptions) -> Result<(Subject, Option<Vec
         );
     }
     if state.cluster(&cluster).is_none() {
+        if let Some(heir) = state.custody(&cluster).and_then(|custody| custody.heir.as_ref()) {
+            return Err(format!("{path} is on its way to region {heir}: back it up there when it has arrived"));
+        }
         let home = state.home_of(&cluster).map_or("another region", |group| group.as_str());
         return Err(format!("{path} is at home in {home}: ask a daemon there, with --region {home} or --socket PATH"));
     }

@@ -25,6 +25,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
         found.formats(region);
         found.states(region);
         found.partings(region);
+        found.parcels(region);
     }
     found.links(regions);
     found.versions(regions);
@@ -183,6 +184,20 @@ impl Findings {
                 format!("daemon {name}"),
                 "its state differs from that of the other replicas".to_owned(),
                 &remedy,
+            );
+        }
+    }
+
+    fn parcels(&mut self, region: &RegionStatus) {
+        let trees = region.daemons.iter().filter_map(|daemon| Some((daemon.applied, daemon.tree.as_ref()?)));
+        let (newest, name) = (trees.max_by_key(|(applied, _)| *applied), &region.region);
+        for id in newest.iter().flat_map(|(_, tree)| &tree.parcels) {
+            self.warning(
+                format!("region {name}"),
+                format!(
+                    "it keeps a parcel of workspace {id}, which has moved away: it may be the only copy of the objects"
+                ),
+                &format!("save and drop it: hanse backup parcel {id} --region {name} --to FILE --drop"),
             );
         }
     }

@@ -5,13 +5,14 @@ use std::io;
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use hanse_base::net::BoxFuture;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Mutex;
 
 use crate::admin::backup::{BackupOptions, BackupStream, Backups};
 use crate::admin::frames;
-use crate::admin::restore_workspace::Restorer;
+use crate::admin::restore_workspace::{RestoreOptions, Restorer};
 
 /// Serves downloads and uploads.
 pub(crate) struct Files {
@@ -36,9 +37,9 @@ impl Files {
     /// The client has disconnected or stopped reading.
     pub(crate) async fn give(&self, options: BackupOptions, output: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         match self.backups.begin(options).await {
-            Ok(BackupStream { head, mut chunks }) => {
+            Ok(BackupStream { head, left_out, mut chunks }) => {
                 let head = serde_json::to_value(head).map_err(io::Error::other)?;
-                line(output, &json!({ "head": head })).await?;
+                line(output, &json!({"head": head, "left_out": left_out})).await?;
                 frames::send(output, &mut chunks).await
             }
             Err(why) => line(output, &json!({ "error": why })).await,
@@ -51,7 +52,8 @@ impl Files {
     /// The client has disconnected.
     pub(crate) async fn take(
         &self,
-        to: &str,
+        (to, options): (&str, &RestoreOptions),
+        unready: BoxFuture<'_, Option<String>>,
         input: &mut (impl AsyncRead + Unpin),
         output: &mut (impl AsyncWrite + Unpin),
     ) -> io::Result<()> {
@@ -68,7 +70,7 @@ impl Files {
         };
         line(output, &json!({"ready": true})).await?;
         let response = match frames::receive(input, &path, FILE_BYTES_MAX).await {
-            Ok(()) => self.restorer.restore(path.clone(), to).await,
+            Ok(()) => self.restorer.restore(path.clone(), to, options, unready).await,
             Err(error) => Err(format!("the file did not arrive: {error}")),
         };
         // A file that cannot be removed now is removed before the next upload.

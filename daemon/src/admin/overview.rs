@@ -24,6 +24,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::admin::agreement::Agreement;
+use crate::admin::custody;
 use crate::admin::debug::debug;
 use crate::admin::explain::{explain, providers};
 use crate::admin::metrics::Sources;
@@ -208,6 +209,7 @@ impl Overview {
                 copies: self.copies(&view),
                 ignored_rows: ignored_rows(&view),
                 partings: self.history.partings(),
+                parcels: custody::kept_parcels(&view),
             }),
             voters: raft.voters.iter().map(|daemon| daemon.0).collect(),
             learners: raft.learners.iter().map(|daemon| daemon.0).collect(),
@@ -456,6 +458,11 @@ impl Overview {
                     json!({"version": VERSION, "commit": hanse_usage::COMMIT.0, "name": own.name, "region": region, "gone": gone}),
                 )
             }
+            Request::Release { ids, to } => {
+                let (regions, now_ms) = (self.federation_status().await.regions, self.clock.wall_ms());
+                return custody::release(&*self.home, &regions, (ids.as_slice(), &to), now_ms).await;
+            }
+            Request::DropParcel { id } => return custody::drop_parcel(&*self.home, &id, self.clock.wall_ms()).await,
             Request::Backup { .. } | Request::Restore { .. } => return Err("this daemon gives no files".to_owned()),
             other => return self.change_members(other).await,
         };
@@ -472,6 +479,10 @@ impl StatusHandler for Overview {
 impl Administration for Overview {
     fn respond(&self, request: Request) -> BoxFuture<'_, Result<Value, String>> {
         Box::pin(async { self.respond(request).await.map_err(|why| self.forwarding.named(&why)) })
+    }
+
+    fn unready(&self) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async { custody::unready(&self.federation_status().await.regions) })
     }
 }
 

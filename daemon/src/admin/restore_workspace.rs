@@ -1,8 +1,9 @@
-//! Restores a workspace from a backup as a new workspace. Its objects are staged in the group's state by bounded
-//! transactions, and one commit creates the workspace with all of them. Repeating the command after a crash resumes the
-//! restore, because the new logical cluster's id is derived from the file, the path and the region.
+//! Restores a workspace from a backup: under its own id if this region holds that ([`Vacancies`]), and otherwise as a
+//! copy. Its objects are staged in the group's state by bounded transactions, and one commit creates the workspace with
+//! all of them. Repeating the command after a crash resumes the restore, because the id of the stage is derived from the
+//! file, the path, the region and the ids that are kept.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
@@ -12,12 +13,17 @@ use std::time::Duration;
 use hanse_api_http::federation::{Federation, NameReservation};
 use hanse_api_server::api::Api;
 use hanse_api_workspace::is_strict;
-use hanse_api_workspace::restore::{Plan, Rank, Target, derived_id};
+use hanse_api_workspace::restore::grants::Grants;
+use hanse_api_workspace::restore::identities::Identities;
+use hanse_api_workspace::restore::{Plan, Rank, Renewal, Target, derived_id};
 use hanse_backup::head::{Head, Subject};
 use hanse_backup::reader::{Reader, verify};
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, is_segment};
+use hanse_base::net::BoxFuture;
 use hanse_store::backup::{ClusterReader, Saved, SavedCluster};
+use hanse_store::format;
+use hanse_store::handover::revival::Revival;
 use hanse_store::home::HomeError;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
@@ -28,12 +34,38 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use crate::admin::custody::Vacancies;
+
+/// The client's wishes about the ids of a backup.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RestoreOptions {
+    /// Keeps no id.
+    copy: bool,
+    /// If other regions hold vacant ids, restores nothing and responds with `held`: the ids by region.
+    ask: bool,
+    /// The regions that have just released theirs. The restore waits until this region holds them.
+    released: Vec<GroupId>,
+}
+
+/// The decision about the ids of a backup.
+#[derive(Default)]
+struct Verdict {
+    vacancies: Vacancies,
+    /// The region of the backup, if it is another one and its keys can count.
+    signer: Option<GroupId>,
+    /// Lines for the operator.
+    notes: Vec<String>,
+}
+
 /// Restores workspaces into the local group.
 pub(crate) struct Restorer {
     /// The local group, and the client for parents whose home is another region.
     pub(crate) federation: Arc<dyn Federation>,
     /// Runs the parent's admission policies and webhooks.
     pub(crate) api: Arc<Api>,
+    /// The federation's id. The ids in another federation's backup mean nothing here.
+    pub(crate) federation_id: String,
     /// The region's API URL for clients.
     pub(crate) url: String,
     /// Supplies the timestamps of transactions.
@@ -45,7 +77,9 @@ struct Contents {
     head: Head,
     digest: [u8; 32],
     clusters: Vec<SavedCluster>,
-    uids: BTreeSet<Box<str>>,
+    uids: BTreeMap<ClusterId, Vec<Box<str>>>,
+    identities: Identities,
+    grants: Grants,
 }
 
 impl Restorer {
@@ -55,39 +89,81 @@ impl Restorer {
     /// # Errors
     /// One line that says what is wrong and what to do. The workspace then does not exist, unless the line says that
     /// the outcome is unknown.
-    pub(crate) async fn restore(&self, file: PathBuf, to: &str) -> Result<Value, String> {
+    pub(crate) async fn restore(
+        &self,
+        file: PathBuf,
+        to: &str,
+        options: &RestoreOptions,
+        unready: BoxFuture<'_, Option<String>>,
+    ) -> Result<Value, String> {
         let path = file.clone();
         let reading = tokio::task::spawn_blocking(move || contents(&path)).await;
-        let Contents { head, digest, clusters, uids } = reading.map_err(|error| error.to_string())??;
-        let home = self.federation.local();
-        let view = home.read_linearizable().await.map_err(|error| unread(&error))?;
+        let Contents { head, digest, mut clusters, uids, identities, grants } =
+            reading.map_err(|error| error.to_string())??;
+        let original = clusters.first().ok_or("the backup holds no workspace")?.id.clone();
+        let view = self.view(&clusters, &options.released).await?;
         let (parent, parent_path, name) = place(&view, to)?;
-        let (id, is_there) = choose(&view, &digest, (&parent, &name));
-        let told = |revision| {
+        let (copy, is_there) = choose(&view, &digest, (&parent, &name));
+        let mark = derived_id(&[b"revival", &digest]).to_string();
+        let told = |id: &ClusterId, already: bool, revision: u64, notes: &[String]| {
             json!({"path": to, "cluster": id.as_str(), "workspaces": head.workspaces, "objects": head.objects,
-                "already": is_there, "revision": revision})
+                "already": already, "revision": revision, "kept": *id == original, "notes": notes})
         };
-        if is_there {
-            return Ok(told(view.revision().0));
+        let present = view.tree().child(&parent, &name);
+        if let Some(id) = present.filter(|id| is_there || (**id == original && is_back(&view, id, &mark))) {
+            return Ok(told(id, true, view.revision().0, &[]));
         }
-        if view.tree().child(&parent, &name).is_some() {
-            return Err(format!("{to} is there already: give another name, or delete that workspace first"));
+        let is_ours = head.federation == self.federation_id;
+        let mut verdict =
+            if is_ours && !options.copy { judge(&view, &head, &clusters, unready).await } else { Verdict::default() };
+        let Vacancies { kept, held } = &verdict.vacancies;
+        let kept: BTreeSet<ClusterId> = kept.keys().cloned().collect();
+        if options.ask && !held.is_empty() && present.is_none_or(|id| *id == original) {
+            let held: BTreeMap<&str, _> = held.iter().map(|(group, ids)| (group.as_str(), ids)).collect();
+            return Ok(json!({ "held": held }));
         }
-        let target = Target { id: id.clone(), parent: parent.clone(), parent_path, name, url: self.url.clone() };
-        let plan = Plan::new(target, clusters, uids).map_err(|error| error.to_string())?;
-        let revision = match self.fill(&plan, &id, file, &view).await {
-            Ok(revision) => revision,
-            Err(why) => {
-                // Staged objects also expire on their own if this transaction is lost.
-                drop(home.submit(self.txn(vec![Operation::Unstage { id: id.clone() }])).await);
-                return Err(why);
+        if present.is_some_and(|id| *id != original || kept.is_empty()) {
+            let why = format!("{to} is there already: give another name, or delete that workspace first");
+            return Err([vec![why], verdict.notes].concat().join("; "));
+        }
+        let id = stage_id(copy, &verdict.vacancies);
+        verdict.notes.extend(avoid_names(&view, &mut clusters, &kept, &id));
+        verdict.notes.push(grants.summary(head.time_ms));
+        verdict.notes.extend(if is_ours { grants.revoked(&view) } else { Vec::new() });
+        let uids = uids.into_iter().filter(|(id, _)| !kept.contains(id)).flat_map(|(_, uids)| uids).collect();
+        let identities = if is_ours { identities.renewed(&id, &kept) } else { BTreeMap::new() };
+        let top = if kept.is_empty() { id.clone() } else { original.clone() };
+        let renewal = Renewal { kept, mark, identities, signer: self.api.restore_signer() };
+        let target = Target { id: id.clone(), parent, parent_path, name, url: self.url.clone() };
+        let plan = Plan::with(target, clusters, uids, renewal).map_err(|error| error.to_string())?;
+        let filled = Box::pin(self.fill((&plan, &verdict), &id, file, &view)).await;
+        if filled.is_err() {
+            // Staged objects also expire on their own if this transaction is lost.
+            drop(self.federation.local().submit(self.txn(vec![Operation::Unstage { id }])).await);
+        }
+        Ok(told(&top, false, filled?, &verdict.notes))
+    }
+
+    /// Reads a state in which none of these regions holds an id of the backup.
+    async fn view(&self, clusters: &[SavedCluster], released: &[GroupId]) -> Result<Arc<State>, String> {
+        for _ in 0..RELEASE_PAUSES {
+            let view = self.federation.local().read_linearizable().await.map_err(|error| unread(&error))?;
+            if Vacancies::of(&view, clusters).held.keys().all(|holder| !released.contains(holder)) {
+                return Ok(view);
             }
-        };
-        Ok(told(revision))
+            sleep(PAUSE).await;
+        }
+        Err(format!("the released ids have not arrived in this region yet: {REPEAT}"))
     }
 
     /// Stages the objects, then creates the workspace.
-    async fn fill(&self, plan: &Plan, id: &ClusterId, file: PathBuf, view: &State) -> Result<u64, String> {
+    async fn fill(
+        &self,
+        (plan, verdict): (&Plan, &Verdict),
+        id: &ClusterId,
+        file: PathBuf,
+        view: &State,
+    ) -> Result<u64, String> {
         let mut workspaces = plan.workspaces(self.clock.wall_ms());
         let first = workspaces.first_mut().ok_or("the backup holds no workspace")?;
         first.content = self.api.admit_restored(first).await.map_err(|failure| {
@@ -118,7 +194,12 @@ impl Restorer {
         // The staged objects may have been dropped meanwhile, for example by another attempt that failed.
         let mut preconditions = vec![Precondition::Staged(id.clone(), position)];
         preconditions.extend(here.then(|| Precondition::ClusterLive(first.parent.clone())));
-        let operations = vec![Operation::CreateStaged(workspaces)];
+        let kept: Vec<_> = verdict.vacancies.kept.clone().into_iter().collect();
+        let operations = vec![if kept.is_empty() {
+            Operation::CreateStaged(workspaces)
+        } else {
+            Operation::Revival(Revival::Restore { stage: id.clone(), workspaces, kept, signer: verdict.signer.clone() })
+        }];
         self.make(Txn { preconditions, ..self.txn(operations) }, first).await
     }
 
@@ -169,7 +250,7 @@ impl Restorer {
                 Ok(Outcome::Refused(refusal)) => {
                     // An earlier attempt may have created it.
                     let view = home.read_linearizable().await.map_err(|error| unread(&error))?;
-                    let made = attempts > 0 && view.cluster(&new.id).is_some();
+                    let made = attempts > 0 && view.cluster(&new.id).is_some() && !view.is_content_lost(&new.id);
                     let why = match refusal {
                         Refusal::Missing { what } => format!("{what} is missing"),
                         other => other.to_string(),
@@ -215,6 +296,66 @@ impl Restorer {
     }
 }
 
+/// Decides which ids are kept. Asks for the other regions' formats only if a row would record a change of home.
+async fn judge(
+    view: &State,
+    head: &Head,
+    clusters: &[SavedCluster],
+    unready: BoxFuture<'_, Option<String>>,
+) -> Verdict {
+    let (mut vacancies, own) = (Vacancies::of(view, clusters), view.group());
+    if vacancies.kept.is_empty() && vacancies.held.is_empty() {
+        return Verdict::default();
+    }
+    if view.format() < format::WITH_MOVES {
+        let note = format!("no id is kept, because the upgrade of region {own} is not finalized");
+        return Verdict { notes: vec![note], ..Verdict::default() };
+    }
+    let mut signer = GroupId::new(&head.group).ok().filter(|group| group != own);
+    let mut notes = vacancies.advice(own);
+    if (signer.is_some() || !vacancies.held.is_empty())
+        && let Some(why) = unready.await
+    {
+        let held = std::mem::take(&mut vacancies.held).into_keys();
+        notes =
+            held.map(|holder| format!("the ids that region {holder} holds can be kept only there: {why}")).collect();
+        let void = signer.take().filter(|_| !vacancies.kept.is_empty());
+        notes.extend(void.map(|region| format!("tokens that region {region} has signed may be void: {why}")));
+    }
+    Verdict { vacancies, signer, notes }
+}
+
+/// Whether a workspace has been restored under its own id, from the backup with this mark.
+fn is_back(view: &State, id: &ClusterId, mark: &str) -> bool {
+    let has_mark = view.tree().get(id).is_some_and(|node| String::from_utf8_lossy(&node.row.content).contains(mark));
+    has_mark && !view.is_content_lost(id)
+}
+
+/// The id of the stage. A restore that keeps other ids, or keeps them once more, has other objects and other copies.
+fn stage_id(copy: ClusterId, vacancies: &Vacancies) -> ClusterId {
+    vacancies.kept.iter().fold(copy, |seed, (id, epoch)| {
+        derived_id(&[seed.as_str().as_bytes(), id.as_str().as_bytes(), &epoch.0.to_le_bytes()])
+    })
+}
+
+/// Renames the descendants whose names are taken below a parent that keeps its id. Returns a line for each.
+fn avoid_names(
+    view: &State,
+    clusters: &mut [SavedCluster],
+    kept: &BTreeSet<ClusterId>,
+    seed: &ClusterId,
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    for SavedCluster { id, parent, name, .. } in clusters.iter_mut().skip(1).filter(|it| kept.contains(&it.parent)) {
+        if view.tree().child(parent, name).is_some_and(|holder| *holder != *id || !kept.contains(holder)) {
+            let other = format!("{name:.57}-{:.5}", seed.as_str());
+            notes.push(format!("{parent}:{name} is there already: the backup's is restored beside it, as {other}"));
+            *name = other;
+        }
+    }
+    notes
+}
+
 /// Splits a path into the parent's id, the parent's path and the last segment.
 fn place(view: &State, to: &str) -> Result<(ClusterId, String, String), String> {
     let split = to.rsplit_once(':').filter(|(_, name)| is_segment(name));
@@ -254,7 +395,8 @@ fn contents(path: &Path) -> Result<Contents, String> {
     if !matches!(head.subject, Subject::Workspace { .. }) {
         return Err("this is the backup of a region: give a file that `hanse backup workspace` has written".to_owned());
     }
-    let (mut clusters, mut uids) = (Vec::new(), BTreeSet::new());
+    let (mut clusters, mut identities, mut grants) = (Vec::new(), Identities::default(), Grants::default());
+    let mut uids: BTreeMap<ClusterId, Vec<Box<str>>> = BTreeMap::new();
     let (reader, _) = Reader::new(open()?).map_err(|error| error.to_string())?;
     let mut reader = ClusterReader::new(reader).map_err(|error| error.to_string())?;
     let mut content_bytes = 0;
@@ -264,9 +406,12 @@ fn contents(path: &Path) -> Result<Contents, String> {
                 content_bytes += cluster.content.len();
                 clusters.push(cluster);
             }
-            Saved::Object { bytes, .. } => {
+            Saved::Object { key, bytes } => {
                 let object: Uid = serde_json::from_slice(&bytes).map_err(|error| format!("an object: {error}"))?;
-                uids.extend(object.metadata.uid.filter(|uid| !uid.is_empty()).map(String::into_boxed_str));
+                let uid = object.metadata.uid.filter(|uid| !uid.is_empty());
+                uids.entry(key.cluster()).or_default().extend(uid.map(String::into_boxed_str));
+                identities.note(&key, &bytes);
+                grants.note(&key, &bytes);
             }
         }
         if clusters.len() > WORKSPACES_MAX || content_bytes > CONTENT_BYTES_MAX {
@@ -276,7 +421,7 @@ fn contents(path: &Path) -> Result<Contents, String> {
             ));
         }
     }
-    Ok(Contents { head, digest: whole.sha256, clusters, uids })
+    Ok(Contents { head, digest: whole.sha256, clusters, uids, identities, grants })
 }
 
 /// Deserializes only the uid of an object.
@@ -339,6 +484,8 @@ const WORKSPACES_MAX: usize = 4_096;
 const CONTENT_BYTES_MAX: usize = 4 << 20;
 /// Retries of a transaction and the pause between them. A leader change takes about a second.
 const ATTEMPTS_MAX: u32 = 20;
+/// The pauses for which a restore waits for ids that other regions have released.
+const RELEASE_PAUSES: u32 = 60;
 const PAUSE: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
@@ -375,15 +522,61 @@ mod tests {
     use serde_json::json;
     use tokio::time::timeout;
 
-    use super::Restorer;
+    use super::{RestoreOptions, Restorer};
     use crate::testing::{cluster, create, group, txn};
+
+    impl Restorer {
+        async fn plainly(&self, file: PathBuf, to: &str) -> Result<serde_json::Value, String> {
+            Box::pin(self.restore(file, to, &RestoreOptions::default(), Box::pin(std::future::ready(None)))).await
+        }
+    }
+
+    #[tokio::test]
+    async fn a_deleted_workspace_comes_back_as_itself_once_unless_a_copy_is_asked_for() {
+        let directory = tempfile::tempdir().unwrap();
+        let (file, home, old) = (backup(directory.path(), 3), group("eu"), cluster("old"));
+        create(&home, "root", "old", "old");
+        let content = Bytes::from_static(b"{}");
+        let deletion = Operation::UpdateWorkspace { id: old.clone(), version: 1, content, deleting: true };
+        let raising = Operation::RaiseFormat { to: hanse_store::format::NEWEST, roster: 0 };
+        home.apply(&[raising, deletion, Operation::FinishWorkspace { id: old.clone() }].map(txn));
+        let restorer = restorer(Arc::<MemoryHome>::clone(&home));
+        let copy = RestoreOptions { copy: true, ..RestoreOptions::default() };
+        let copying = restorer.restore(file.clone(), "root:copy", &copy, Box::pin(std::future::ready(None)));
+        assert_eq!(Box::pin(copying).await.unwrap()["kept"], false);
+        for already in [false, true] {
+            let told = restorer.plainly(file.clone(), "root:old").await.unwrap();
+            assert!(told["cluster"] == "old" && told["already"] == already, "{told}");
+        }
+        let state = home.read_local();
+        let first = state.get(&Key::new("configmaps", &old, "default", "m0").unwrap()).unwrap();
+        assert_eq!((first.uid().as_deref(), state.epoch(&old).0), (Some("uid-0"), 2));
+        state.check();
+        assert_eq!(restorer.plainly(file, "root:beside").await.unwrap()["kept"], false);
+    }
+
+    #[test]
+    fn a_grant_that_the_original_has_lost_is_named() {
+        let home = group("eu");
+        create(&home, "root", "old", "old");
+        let resource = "clusterrolebindings.rbac.authorization.k8s.io";
+        let mut grants = hanse_api_workspace::restore::grants::Grants::default();
+        for (name, now) in [("narrowed", json!(["a"])), ("widened", json!(["a", "b", "c"]))] {
+            let key = Key::new(resource, &cluster("old"), "", name).unwrap();
+            grants.note(&key, br#"{"subjects": ["a", "b"]}"#);
+            home.apply(&[txn(Operation::Put(key, Draft::of(&json!({"metadata": {}, "subjects": now})).unwrap()))]);
+        }
+        assert!(grants.summary(0).contains("1970-01-01T00:00:00Z (2 ClusterRoleBindings)"));
+        let told = grants.revoked(&home.read_local());
+        assert_eq!(told, ["revoked in root:old since, and back in its copy: ClusterRoleBinding narrowed"]);
+    }
 
     #[tokio::test]
     async fn what_was_done_without_an_answer_is_not_done_twice_and_told_as_done() {
         let directory = tempfile::tempdir().unwrap();
         let file = backup(directory.path(), 1_500);
         let home = group("eu");
-        let told = restorer(mumbling(&home)).restore(file, "root:new").await.unwrap();
+        let told = restorer(mumbling(&home)).plainly(file, "root:new").await.unwrap();
         let id = home.read_local().resolve("root:new").unwrap();
         assert_eq!((told["already"].as_bool(), told["cluster"].as_str()), (Some(false), Some(id.as_str())));
         assert_eq!(home.read_local().count(&maps(&id)), 1_500);
@@ -395,7 +588,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = backup(directory.path(), 3);
         let home = group("us");
-        restorer(Arc::<MemoryHome>::clone(&home)).restore(file, "root:new").await.unwrap();
+        restorer(Arc::<MemoryHome>::clone(&home)).plainly(file, "root:new").await.unwrap();
         let state = home.read_local();
         let id = state.resolve("root:new").unwrap();
         assert_eq!(state.count(&maps(&id)), 3);
@@ -529,7 +722,7 @@ mod tests {
             checks: Vec::new(),
         };
         let api = Api::new(config, Arc::clone(&federation), Arc::clone(&clock), Arc::new(SystemRandom));
-        Restorer { federation, api, url, clock }
+        Restorer { federation, api, federation_id: "f".to_owned(), url, clock }
     }
 
     fn maps(cluster: &ClusterId) -> Scope {
@@ -575,14 +768,14 @@ mod tests {
         for steps in 0..5 {
             let home = group("eu");
             let dying = restorer(mortal(&home, steps));
-            let broken = timeout(Duration::from_secs(2), dying.restore(file.clone(), "root:new")).await;
+            let broken = timeout(Duration::from_secs(2), dying.plainly(file.clone(), "root:new")).await;
             if let Ok(told) = broken {
                 assert!(steps == 4 && told.unwrap()["already"] == false, "{steps} steps are all");
             } else {
                 assert!(home.read_local().resolve("root:new").is_none(), "{steps}: there is nothing to be seen");
             }
             let whole = restorer(Arc::<MemoryHome>::clone(&home));
-            let told = whole.restore(file.clone(), "root:new").await.unwrap();
+            let told = whole.plainly(file.clone(), "root:new").await.unwrap();
             assert_eq!(told["already"], steps == 4);
             let id = home.read_local().resolve("root:new").unwrap();
             assert_eq!(told["cluster"], id.as_str());
@@ -604,10 +797,10 @@ mod tests {
             Box::pin(async move { home.submit(txn).await })
         };
         let disturbed = restorer(Arc::new(Between { home: Arc::clone(&home), submit }));
-        let says = disturbed.restore(file.clone(), "root:new").await.unwrap_err();
+        let says = disturbed.plainly(file.clone(), "root:new").await.unwrap_err();
         assert!(says.contains("(0 of 3 objects wait) is missing: type the same command again"), "{says}");
         assert!(home.read_local().resolve("root:new").is_none());
-        restorer(Arc::<MemoryHome>::clone(&home)).restore(file, "root:new").await.unwrap();
+        restorer(Arc::<MemoryHome>::clone(&home)).plainly(file, "root:new").await.unwrap();
         assert_eq!(home.read_local().count(&maps(&home.read_local().resolve("root:new").unwrap())), 3);
     }
 
@@ -624,16 +817,16 @@ mod tests {
             ("root:A", "not a path"),
             ("root:nobody:new", "no workspace root:nobody"),
         ] {
-            let says = restorer.restore(file.clone(), to).await.unwrap_err();
+            let says = restorer.plainly(file.clone(), to).await.unwrap_err();
             assert!(says.contains(why), "{to}: {says}");
         }
         let mut bytes = std::fs::read(&file).unwrap();
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
         std::fs::write(&file, &bytes).unwrap();
-        assert!(restorer.restore(file.clone(), "root:new").await.unwrap_err().contains("damaged"));
+        assert!(restorer.plainly(file.clone(), "root:new").await.unwrap_err().contains("damaged"));
         std::fs::write(&file, Bytes::from_static(b"junk")).unwrap();
-        assert!(restorer.restore(file, "root:new").await.unwrap_err().contains("not a backup"));
+        assert!(restorer.plainly(file, "root:new").await.unwrap_err().contains("not a backup"));
         assert_eq!(home.read_local().clusters().count(), 2);
     }
 }

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_base::id::RegionName;
+use hanse_base::id::{ClusterId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -28,6 +28,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::admin::backup::BackupOptions;
 use crate::admin::files::Files;
+use crate::admin::restore_workspace::RestoreOptions;
 use crate::members::order::{Force, Role};
 
 /// An administrator's request.
@@ -136,11 +137,30 @@ pub(crate) enum Request {
         /// Includes the workspace's descendants.
         #[serde(default)]
         recursive: bool,
+        /// The id of a kept parcel, in place of a workspace.
+        #[serde(default)]
+        parcel: Option<String>,
     },
-    /// Uploads the backup of a workspace and restores it as a new workspace.
+    /// Uploads the backup of a workspace and restores it.
     Restore {
-        /// The new workspace's path.
+        /// The workspace's path.
         to: String,
+        /// What becomes of the ids.
+        #[serde(default)]
+        options: RestoreOptions,
+    },
+    /// Lets another region restore deleted or lost workspaces under their own ids.
+    Release {
+        /// The workspaces.
+        ids: Vec<ClusterId>,
+        /// The region.
+        to: GroupId,
+    },
+    /// Deletes a kept parcel.
+    #[serde(rename = "drop-parcel")]
+    DropParcel {
+        /// Its logical cluster.
+        id: String,
     },
 }
 
@@ -148,6 +168,11 @@ pub(crate) enum Request {
 pub(crate) trait Administration: Send + Sync + 'static {
     /// Returns the response, or one line that says what is wrong and what to do.
     fn respond(&self, request: Request) -> BoxFuture<'_, Result<Value, String>>;
+
+    /// The reason why some region may not understand a change of home, if there is one.
+    fn unready(&self) -> BoxFuture<'_, Option<String>> {
+        Box::pin(std::future::ready(Some("the regions cannot be asked".to_owned())))
+    }
 }
 
 /// Creates the socket.
@@ -240,13 +265,13 @@ async fn converse(
     let mut reader = BufReader::new(reader);
     timeout(TIMEOUT, (&mut reader).take(REQUEST_BYTES_MAX).read_line(&mut line)).await??;
     match (parse(&line), files) {
-        (Ok(Request::Backup { workspace, recursive }), Some(files)) => {
+        (Ok(Request::Backup { workspace, recursive, parcel }), Some(files)) => {
             let options = workspace.map_or(BackupOptions::Region, |path| BackupOptions::Workspace { path, recursive });
-            files.give(options, &mut writer).await?;
+            files.give(parcel.map_or(options, BackupOptions::Parcel), &mut writer).await?;
             writer.shutdown().await
         }
-        (Ok(Request::Restore { to }), Some(files)) => {
-            files.take(&to, &mut reader, &mut writer).await?;
+        (Ok(Request::Restore { to, options }), Some(files)) => {
+            Box::pin(files.take((to.as_str(), &options), administration.unready(), &mut reader, &mut writer)).await?;
             writer.shutdown().await
         }
         (parsed, _) => {

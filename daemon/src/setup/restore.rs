@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use hanse_api_workspace::restore::grants::Grants;
 use hanse_backup::head::Head;
 use hanse_base::clock::SystemClock;
 use hanse_base::id::{DaemonId, LogIndex, RegionName, Revision, Term, is_segment};
@@ -171,13 +172,14 @@ async fn write_data(
     }
     let (term, index) = head.as_ref().map_or((0, 0), |head| (head.term, head.index));
     let end = End { term: Term(term), index: LogIndex(index.max(1)), above: Revision(args.above), newest };
+    let access = head.as_ref().map(|head| Grants::of(&state).summary(head.time_ms)).unwrap_or_default();
     let clock = SystemClock::default();
     let begun = Box::pin(data::restore(config, state, end, &clock, &SystemRandom)).await?;
     let region = &config.region;
     Ok(match head {
         Some(Head { revision, workspaces, objects, .. }) => format!(
             "restored region {region} at revision {revision}: {workspaces} workspaces, {objects} objects\n\
-             it goes on at revision {begun}; what came after the backup is lost"
+             it goes on at revision {begun}; what came after the backup is lost\n{access}"
         ),
         None => format!(
             "region {region} begins empty at revision {begun}\n\
