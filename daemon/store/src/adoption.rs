@@ -12,6 +12,9 @@
 //!
 //! The founder may lack rows that another group has. So an [`Adoption`] carries the rows, and any group can supply one.
 //! For an id that the founder knows, its own copy counts.
+//!
+//! An heir writes the next epoch, too. So only the heir supplies a row that names one. It does so once it has recorded
+//! the removal and is not receiving the workspace: from then on it can neither open nor restore it.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +28,7 @@ use crate::apply::malformed;
 use crate::format;
 use crate::restored::cluster_of;
 use crate::state::{ROOT, State};
+use crate::transit::Phase;
 use crate::txn::{DecodeError, Refusal, decoded, encoded};
 use crate::workspace::lost_with_region;
 
@@ -44,7 +48,8 @@ pub struct Adoption {
 }
 
 impl Adoption {
-    /// Takes as many ids from the end of `ids` as fit in one transaction, and collects their rows.
+    /// Takes as many ids from the end of `ids` as fit in one transaction, and collects their rows, except those that
+    /// an heir may still take.
     #[must_use]
     pub fn take(state: &State, group: &GroupId, ids: &mut Vec<ClusterId>) -> Self {
         let (mut rows, mut bytes) = (Vec::new(), 0);
@@ -52,7 +57,9 @@ impl Adoption {
             && bytes < BYTES_MAX
             && let Some(id) = ids.pop()
         {
-            if let Some(row) = state.tree.get(&id).and_then(|node| node.row.encode().ok()) {
+            if let Some(row) =
+                state.tree.get(&id).filter(|_| !state.awaits_heir(&id)).and_then(|node| node.row.encode().ok())
+            {
                 bytes += row.len();
                 rows.push(Bytes::from(row));
             }
@@ -60,9 +67,11 @@ impl Adoption {
         Self { group: group.clone(), rows }
     }
 
-    /// Drops the rows whose ids are in the state's tree, and those that cannot be decoded.
-    pub fn retain_unknown(&mut self, state: &State) {
-        let is_news = |row: Row| state.tree.get(&row.id).is_none_or(|node| node.row.heir() == Some(&self.group));
+    /// Drops the rows that cannot be decoded, and those whose ids are in the state's tree, unless their heir there is
+    /// the removed group or the sender.
+    pub fn retain_unknown(&mut self, state: &State, sender: &GroupId) {
+        let is_meant = |heir: &GroupId| *heir == self.group || heir == sender;
+        let is_news = |row: Row| state.tree.get(&row.id).is_none_or(|node| node.row.heir().is_some_and(is_meant));
         self.rows.retain(|row| Row::decode(row).is_ok_and(is_news));
     }
 
@@ -107,6 +116,13 @@ impl State {
         self.format < format::WITH_MOVES
             && self.tree.get(id).is_some_and(|node| self.is_removed(&node.owner))
             && self.region().is_some_and(|region| !self.counts(&region.founder, id))
+    }
+
+    /// Whether an heir may still write the next epoch of a stranded id.
+    fn awaits_heir(&self, id: &ClusterId) -> bool {
+        let heir = self.tree.get(id).and_then(|node| node.row.heir());
+        heir.is_some_and(|heir| *heir != self.group && !self.is_removed(heir))
+            || self.transit(id).is_some_and(|it| matches!(it.phase, Phase::Receiving { .. } | Phase::Received))
     }
 
     /// Adopts the rows that are stranded or unknown here, and skips all others. A refusal changes nothing.

@@ -19,7 +19,7 @@ pub(super) async fn respond(
     Some(match forwarded.target.as_str() {
         message::TARGET => Box::pin(source::respond(home, &services.crds, body, services.closing.subscribe())).await,
         merge::TARGET => Box::pin(merge::respond(home)).await,
-        adoption::TARGET => Box::pin(adoption::respond(home, &*services.clock, body)).await,
+        adoption::TARGET => Box::pin(adoption::respond(home, &*services.clock, from, body)).await,
         handover::TARGET => Box::pin(handover::respond(services, from, body)).await,
         handover::migration::TARGET => Box::pin(handover::migration::respond(services, from, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),

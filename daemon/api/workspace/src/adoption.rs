@@ -114,23 +114,23 @@ impl Reconciler for Adopter {
 }
 
 /// The response at [`TARGET`].
-pub async fn respond(home: &dyn Home, clock: &dyn Clock, body: &[u8]) -> ForwardedResponse {
-    let (status, body) = match take_offer(home, clock, body).await {
+pub async fn respond(home: &dyn Home, clock: &dyn Clock, from: &GroupId, body: &[u8]) -> ForwardedResponse {
+    let (status, body) = match take_offer(home, clock, from, body).await {
         Ok(()) => (200, Bytes::new()),
         Err(failure) => (failure.code(), failure.to_bytes()),
     };
     ForwardedResponse { status, headers: Vec::new(), body: Body::whole(body) }
 }
 
-/// Adopts the offered rows that this group lacks. Its own [`Adopter`] finds the others.
-async fn take_offer(home: &dyn Home, clock: &dyn Clock, body: &[u8]) -> Result<(), ApiError> {
+/// Adopts the offered rows that this group lacks, or whose heir offers them. Its own [`Adopter`] finds the others.
+async fn take_offer(home: &dyn Home, clock: &dyn Clock, from: &GroupId, body: &[u8]) -> Result<(), ApiError> {
     let mut adoption = Adoption::decode(body).map_err(|error| ApiError::BadRequest(error.to_string()))?;
     let state = home.read_local();
     // A member that reads only an older format would stop at the command.
     if state.format() < format::WITH_ADOPTION || !state.is_removed(&adoption.group) {
         return Err(ApiError::Unavailable("the region is not removed here, or an upgrade is not finalized".to_owned()));
     }
-    adoption.retain_unknown(&state);
+    adoption.retain_unknown(&state, from);
     if adoption.rows.is_empty() {
         return Ok(());
     }

@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hanse_base::id::{ClusterId, Epoch, Revision};
 use hanse_store::adoption::Adoption;
+use hanse_store::handover::revival::Revival;
 use hanse_store::handover::{Handover, Page, Step};
 use hanse_store::key::Key;
 use hanse_store::machine::Machine;
@@ -14,7 +15,7 @@ use hanse_store::object::Draft;
 use hanse_store::roster::{MembershipChange, Roster};
 use hanse_store::state::State;
 use hanse_store::transit::{DOORS, Phase, scope};
-use hanse_store::txn::{Operation, Refusal, Txn};
+use hanse_store::txn::{NewWorkspace, Operation, Refusal, Txn};
 use hanse_tree::documents::Documents;
 use hanse_tree::row::{Custody, ROW_BYTES_MAX, Row};
 use serde_json::json;
@@ -22,8 +23,8 @@ use serde_json::json;
 use crate::members::region;
 use crate::restored::{NOW_MS, learn, revived};
 use crate::rig::{
-    apply, configmap, create, data, deliver, done, draft, group, id, key, machine, put, raised, refused, reloaded,
-    revision, snapshot, txn, update,
+    apply, configmap, content, create, data, deliver, done, draft, group, id, key, machine, put, raised, refused,
+    reloaded, revision, snapshot, txn, update,
 };
 
 const NAMES: [&str; 3] = ["eu", "us", "ap"];
@@ -180,6 +181,15 @@ impl Regions {
     fn adopt(&mut self) {
         for (group, mut ids) in self.state(EU).stranded() {
             let adoption = Adoption::take(self.state(EU), &group, &mut ids);
+            done(&mut self.all[EU], txn(vec![Operation::Adopt(adoption)]));
+        }
+    }
+
+    /// `eu` adopts what another group offers.
+    fn offer(&mut self, from: usize) {
+        for (removed, mut ids) in self.state(from).stranded() {
+            let mut adoption = Adoption::take(self.state(from), &removed, &mut ids);
+            adoption.retain_unknown(self.state(EU), &group(NAMES[from]));
             done(&mut self.all[EU], txn(vec![Operation::Adopt(adoption)]));
         }
     }
@@ -501,6 +511,56 @@ fn after_the_removal_of_the_source_the_target_serves_if_it_has_the_whole_parcel(
         regions.deliver(EU, AP);
         regions.assert_agree(&[EU, AP], if stage < RECEIVED { EU } else { AP }, 2);
         assert_eq!((regions.phase(AP), regions.read(AP).is_some()), (None, stage >= RECEIVED), "stage {stage}");
+    }
+}
+
+#[test]
+fn a_workspace_that_has_left_a_removed_source_is_adopted_only_when_its_target_gives_it_up() {
+    for stage in [LEFT, RECEIVED] {
+        let mut regions = Regions::at(stage);
+        regions.deliver(US, EU);
+        regions.remove(EU, US);
+        regions.remove(AP, US);
+        regions.adopt();
+        regions.offer(AP);
+        assert!(regions.serving().is_empty(), "stage {stage}");
+        regions.take(AP, if stage == LEFT { Step::Drop } else { Step::Open });
+        regions.offer(AP);
+        regions.deliver(AP, EU);
+        regions.deliver(EU, AP);
+        regions.assert_agree(&[EU, AP], if stage == LEFT { EU } else { AP }, 2);
+    }
+}
+
+#[test]
+fn a_tombstone_of_a_removed_region_is_adopted_only_when_its_heir_gives_it_up() {
+    for is_restored in [false, true] {
+        let (mut regions, shop) = (Regions::new("shop"), id("shop"));
+        let mut ending = vec![update("shop", 1, "x", true)];
+        ending.extend(regions.state(US).cluster_content(&shop, None).cloned().map(Operation::Delete));
+        ending.push(Operation::FinishWorkspace { id: shop.clone() });
+        ending.push(Operation::Revival(Revival::Bequeath { ids: vec![shop.clone()], heir: group("ap") }));
+        done(&mut regions.all[US], txn(ending));
+        regions.exchange();
+        regions.remove(EU, US);
+        regions.adopt();
+        if is_restored {
+            let (name, content) = ("back".to_owned(), content("restored", false));
+            let new =
+                NewWorkspace { id: shop.clone(), parent: id("root"), name, reserved: true, content, objects: vec![] };
+            let (workspaces, kept) = (vec![new], vec![(shop.clone(), Epoch(1))]);
+            let restore = Revival::Restore { stage: id("stage"), workspaces, kept, signer: None };
+            done(&mut regions.all[AP], txn(vec![Operation::Revival(restore)]));
+        }
+        regions.remove(AP, US);
+        regions.offer(AP);
+        regions.deliver(AP, EU);
+        regions.deliver(EU, AP);
+        for at in [EU, AP] {
+            let node = regions.state(at).tree().get(&shop).unwrap();
+            let owner = if is_restored { "ap" } else { "eu" };
+            assert_eq!((node.owner.as_str(), node.row.epoch, node.row.deleted), (owner, Epoch(2), !is_restored));
+        }
     }
 }
 
