@@ -1,15 +1,17 @@
-//! Targets for a workspace's move: the requests of a source, and the label of its parcel.
+//! Targets for a workspace's move: the requests of a source, and the label of its parcel. And for its restore under its
+//! own id.
 
 use std::sync::LazyLock;
 
+use bytes::Bytes;
 use hanse_base::id::{Epoch, RegionName, Revision};
 use hanse_store::format;
+use hanse_store::handover::revival::Revival;
 use hanse_store::handover::{Handover, HandoverRequest, Page, Step};
-use hanse_store::history::HistoryLimits;
 use hanse_store::key::Key;
 use hanse_store::machine::Machine;
 use hanse_store::object::Draft;
-use hanse_store::snapshot::restore;
+use hanse_store::staged::Stage;
 use hanse_store::state::State;
 use hanse_store::transit::{DOORS, Phase, scope};
 use hanse_store::txn::{Operation, Outcome, Region, Txn};
@@ -22,6 +24,7 @@ use crate::target::Target;
 pub(crate) const TARGETS: &[Target] = &[
     Target { name: "store-handover", run: request, seeds: requests },
     Target { name: "store-parcel-label", run: label, seeds: labels },
+    Target { name: "store-revival", run: revival, seeds: revivals },
 ];
 
 const TIME_MS: u64 = 1_000_000;
@@ -42,7 +45,10 @@ impl Side {
     }
 
     fn apply(&mut self, operation: Operation) {
-        let txn = Txn { time_ms: TIME_MS, preconditions: Vec::new(), operations: vec![operation] };
+        self.commit(txn_of(vec![operation]));
+    }
+
+    fn commit(&mut self, txn: Txn) {
         let outcome = Outcome::decode(&self.machine.apply_batch(&[txn.encode()])[0]);
         assert!(matches!(outcome, Ok(Outcome::Done { .. })), "{txn:?}: {outcome:?}");
         self.log.push(txn);
@@ -74,6 +80,17 @@ impl Side {
         Page { revision: state.revision(), objects, is_synced: true, total: Some(state.moving_objects(&moving)) }
     }
 
+    /// Creates a workspace, and deletes it.
+    fn bury(&mut self, own: &str) {
+        let content = Bytes::from_static(br#"{"metadata":{"deletionTimestamp":"2026-01-02T00:00:00Z"}}"#);
+        self.commit(txn_of(vec![
+            Operation::CreateWorkspace(workspace(own, "root", own)),
+            Operation::UpdateWorkspace { id: id(own), version: 1, content, deleting: true },
+            Operation::Delete(key("namespaces", own, "", "default")),
+            Operation::FinishWorkspace { id: id(own) },
+        ]));
+    }
+
     fn give(&mut self, target: &mut Self, epoch: u64) {
         let page = self.leave(target, epoch);
         target.step(self, epoch, Step::Receive(page));
@@ -82,6 +99,10 @@ impl Side {
         self.step(target, epoch, Step::Drop);
         self.step(target, epoch, Step::Discard);
     }
+}
+
+fn txn_of(operations: Vec<Operation>) -> Txn {
+    Txn { time_ms: TIME_MS, preconditions: Vec::new(), operations }
 }
 
 /// `eu`, and `us` with the workspace `w1`.
@@ -108,18 +129,25 @@ static EXPECTING: LazyLock<(State, Page)> = LazyLock::new(|| {
     (eu.machine.snapshot(), page)
 });
 
-/// Applies a step of `us` at `eu`. A whole parcel must open, and the state must survive a snapshot. Returns whether the
-/// step was taken.
+fn replica(state: &State) -> Machine {
+    let mut machine = Machine::new(state.group().clone());
+    machine.restore(&mut &written(state)[..]).expect("what was written is read");
+    machine
+}
+
+/// Returns whether a transaction is done. The state must keep its invariants, and survive a snapshot.
+fn applies(machine: &mut Machine, txn: &Txn) -> bool {
+    let outcome = Outcome::decode(&machine.apply_batch(&[txn.encode()])[0]);
+    machine.state().check();
+    assert!(written(replica(machine.state()).state()) == written(machine.state()));
+    matches!(outcome, Ok(Outcome::Done { .. }))
+}
+
+/// Applies a step of `us` at `eu`. A whole parcel must open. Returns whether the step was taken.
 fn take(handover: &Handover) -> bool {
-    let read = |bytes: &[u8]| restore(&mut &*bytes, &group("eu"), HistoryLimits::default());
-    let mut machine = Machine::new(group("eu"));
-    machine.restore(&mut &written(&EXPECTING.0)[..]).expect("what was written is read");
+    let mut machine = replica(&EXPECTING.0);
     let mut apply = |handover: Handover| {
-        let outcome = Outcome::decode(&machine.apply_batch(&[handover.txn(TIME_MS).encode()])[0]);
-        machine.state().check();
-        let once = written(machine.state());
-        assert!(written(&read(&once).expect("what was written is read")) == once);
-        (matches!(outcome, Ok(Outcome::Done { .. })), machine.state().transit(&id("w1")).map(|transit| transit.phase))
+        (applies(&mut machine, &handover.txn(TIME_MS)), machine.state().transit(&id("w1")).map(|transit| transit.phase))
     };
     let (is_taken, phase) = apply(handover.clone());
     if phase == Some(Phase::Received) {
@@ -160,4 +188,64 @@ fn labels() -> Vec<Vec<u8>> {
     let drafts = EXPECTING.1.objects.iter().filter(|(key, _)| *key == label_key()).flat_map(|(_, draft)| draft);
     let objects = drafts.map(|draft| serde_json::from_slice::<Value>(&draft.bytes).expect("a draft is JSON"));
     objects.map(|object| object["spec"].to_string().into_bytes()).collect()
+}
+
+/// `eu` holds its own tombstone `t1`, and `t2` as the heir of `us`. It serves `w3`. `us` holds `t3`, and serves `w1`.
+fn heir() -> Side {
+    let [mut eu, mut us] = sides();
+    eu.apply(Operation::CreateWorkspace(workspace("w3", "root", "live")));
+    eu.bury("t1");
+    us.bury("t2");
+    us.bury("t3");
+    us.commit(bequest("t2", "eu"));
+    eu.merge(&us);
+    eu
+}
+
+static HEIR: LazyLock<State> = LazyLock::new(|| heir().machine.snapshot());
+
+fn bequest(own: &str, to: &str) -> Txn {
+    txn_of(vec![Operation::Revival(Revival::Bequeath { ids: vec![id(own)], heir: group(to) })])
+}
+
+/// Restores a workspace under its own id, with a copy below it.
+fn restoration(own: &str) -> Txn {
+    let mut workspaces = vec![workspace(own, "root", "back"), workspace("w4", own, "copy")];
+    let objects = workspaces.iter_mut().flat_map(|new| std::mem::take(&mut new.objects)).collect();
+    let (kept, signer) = (vec![(id(own), Epoch(1))], Some(group("us")));
+    txn_of(vec![
+        Operation::Stage(Stage { id: id("stage"), position: 0, objects }),
+        Operation::Revival(Revival::Restore { stage: id("stage"), workspaces, kept, signer }),
+    ])
+}
+
+/// The log of `eu`, which passes one tombstone on, and restores another as its heir.
+pub(crate) fn revived() -> Vec<Txn> {
+    let mut eu = heir();
+    eu.commit(bequest("t1", "us"));
+    eu.commit(restoration("t2"));
+    eu.log
+}
+
+/// Input: a command that restores or bequeaths. Only the ids that the group holds may change, and they are served again
+/// only at a higher epoch.
+fn revival(bytes: &[u8]) -> bool {
+    let is_meant = |operation: &Operation| matches!(operation, Operation::Stage(_) | Operation::Revival(_));
+    let Some(txn) = Txn::decode(bytes).ok().filter(|txn| txn.operations.iter().all(is_meant)) else { return false };
+    let mut machine = replica(&HEIR);
+    let is_done = applies(&mut machine, &txn);
+    let state = machine.state();
+    for other in ["t3", "w1", "w3"].map(id) {
+        let [before, now] = [&*HEIR, state].map(|it| it.tree().get(&other).map(|node| (&node.owner, &node.row)));
+        assert_eq!(before, now);
+    }
+    for held in ["t1", "t2"].map(id) {
+        assert!(state.cluster(&held).is_none_or(|cluster| cluster.epoch > Epoch(1)));
+    }
+    is_done
+}
+
+fn revivals() -> Vec<Vec<u8>> {
+    let txns = ["t1", "t2", "t3", "w3"].into_iter().flat_map(|own| [restoration(own), bequest(own, "ap")]);
+    txns.map(|txn| txn.encode().to_vec()).collect()
 }

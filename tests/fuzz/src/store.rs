@@ -22,7 +22,7 @@ use hanse_store::state::State;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Precondition, Region, Txn};
 use hanse_tree::document::DocumentId;
 
-use crate::handover::there_and_back;
+use crate::handover::{revived, there_and_back};
 use crate::input;
 use crate::names::{group, id};
 use crate::target::Target;
@@ -126,11 +126,11 @@ fn txns() -> Vec<Txn> {
 }
 
 fn commands() -> Vec<Vec<u8>> {
-    txns().iter().chain(&there_and_back()).map(|txn| txn.encode().to_vec()).collect()
+    [txns(), there_and_back(), revived()].iter().flatten().map(|txn| txn.encode().to_vec()).collect()
 }
 
 fn logs() -> Vec<Vec<u8>> {
-    [txns(), there_and_back()].iter().map(|txns| input::framed(txns.iter().map(Txn::encode))).collect()
+    [txns(), there_and_back(), revived()].iter().map(|txns| input::framed(txns.iter().map(Txn::encode))).collect()
 }
 
 /// Input: a log command. Checks the round trip.
@@ -206,6 +206,9 @@ fn snapshots() -> Vec<Vec<u8>> {
             snapshots.push(written(machine.state()));
         }
     }
+    let mut heir = Machine::new(group("eu"));
+    let _outcomes = heir.apply_batch(&revived().iter().map(Txn::encode).collect::<Vec<_>>());
+    snapshots.push(written(heir.state()));
     snapshots
 }
 
