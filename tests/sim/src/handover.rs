@@ -8,6 +8,16 @@
 //! the workspace throughout, through all regions. [`crate::invariants::owner`] judges every state, and at the end the
 //! owner must have the acknowledged objects. Consecutive seeds take over the source and the target, at the departure and
 //! at the arrival. In some seeds the workspace is `root`.
+//!
+//! | Deliberate bug | What shows it |
+//! |---|---|
+//! | `ArrivesEarly` | any move: two regions serve |
+//! | `HeirNeverBelieved` | any move: it does not end |
+//! | `WithdrawsAfterLeaving` | the late withdrawal: two regions serve |
+//! | `DropsInAnyEpoch` | the late drop of an earlier move: no region holds the workspace |
+//! | `ArrivesInAnyEpoch` | the repeated steps of a former target: two regions serve |
+//! | `LastPageUnsettled` | the takeover of the source at the departure (seeds 1, 5, ...): two regions serve |
+//! | `OpensUnsettled` | the takeover of the target at the departure (seeds 4, 8, ...): no region holds the workspace |
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -35,8 +35,9 @@
 //! With `--sites`, the first region stands at several [`sites`]: it is stretched and loses whole sites besides the other
 //! faults, or it has a standby that takes it over ([`takeover`]).
 //!
-//! With `--moves`, and in some of the seeds from 13 on, workspaces also move between regions. With a standby, the scenario
-//! is then [`handover`]: late steps, and a takeover of the source or the target.
+//! With `--moves`, and in some of the seeds from 13 on, workspaces also move between regions, and tenants' deleted
+//! workspaces are restored under their own ids. With a standby, the scenario is then [`handover`]: late steps, and a
+//! takeover of the source or the target.
 //!
 //! Reading order: [`run`], [`plan`], [`world`], [`machine`], [`process`]; then [`wire`], [`disk`], [`clock`], [`dice`];
 //! [`fault`], [`chaos`], [`client`], [`tenants`], [`sites`], [`takeover`], [`handover`]; [`observer`], [`invariants`].

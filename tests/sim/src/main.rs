@@ -80,7 +80,7 @@ struct RunArguments {
     /// Whether seeds run the life of tenants, in place of the other clients; the seed decides when not given
     #[arg(long)]
     tenants: Option<bool>,
-    /// Whether workspaces move between regions; from 13 on, the seed decides when not given
+    /// Whether workspaces move between regions, and are restored under their own ids; from 13 on, the seed decides when not given
     #[arg(long)]
     moves: Option<bool>,
     /// Let the first region stand at several sites; overrides --regions and --tenants

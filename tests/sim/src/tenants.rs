@@ -13,6 +13,7 @@ pub mod model;
 mod moves;
 mod operator;
 mod probe;
+mod revival;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

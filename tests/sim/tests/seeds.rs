@@ -118,10 +118,18 @@ fn a_workspace_moves_through_late_steps_and_a_takeover_of_its_source() {
 }
 
 #[test]
-#[ignore = "slow: four runs"]
-fn moves_break_no_promise_beside_clients_tenants_and_a_takeover_of_the_target() {
+#[ignore = "slow: three runs"]
+fn tenants_move_and_are_restored_under_their_own_ids() {
+    let verbs: BTreeSet<_> = (1..=3).flat_map(|seed| move_in(seed, true, None)).collect();
+    for verb in ["restore under its own id", "bequeath a tombstone"] {
+        assert!(verbs.contains(verb), "no seed does this: {verb}");
+    }
+}
+
+#[test]
+#[ignore = "slow: three runs"]
+fn moves_break_no_promise_beside_clients_and_a_takeover_of_the_target() {
     move_in(1, false, None);
-    move_in(2, true, None);
     for seed in [2, 4] {
         assert!(move_in(seed, false, Some(Layout::Standby)).contains("take over a move's target"));
     }

@@ -13,7 +13,7 @@ use crate::tenants::model::Model;
 /// The tree marks a workspace as deleted that must exist.
 pub fn in_tree(model: &Model, forest: &Forest) -> Result<(), Broken> {
     let is_deleted = |id: &String| forest.nodes.iter().any(|(node, .., is_deleted)| node == id && *is_deleted);
-    match model.whole().find(|(id, _)| is_deleted(id)) {
+    match model.whole().find(|(id, one)| is_deleted(id) && !one.is_revived) {
         Some((id, one)) => {
             broken("kept", format!("workspace {id} ({}) has a tombstone, and no order named it", one.name))
         }

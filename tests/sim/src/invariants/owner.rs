@@ -1,5 +1,6 @@
-//! A workspace that moves between regions has one owner. Among the newest lineages at most one group serves it, and some
-//! group holds it. No group's epoch of it falls. When the faults are over, its move ends and all groups agree.
+//! A workspace that moves between regions, or is restored under its own id, has one owner. Among the newest lineages at
+//! most one group serves it, and some group holds it. No group's epoch of it falls. When the faults are over, its move
+//! ends and all groups agree.
 //!
 //! The check takes the latest state that any replica of each group has applied. No group knows more of another than that.
 
@@ -8,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::handover::Handover;
+use hanse_store::handover::revival::Revival;
 use hanse_store::state::State;
 use hanse_store::transit::Phase;
 use hanse_store::txn::{Operation, Outcome, Txn};
@@ -18,7 +20,7 @@ use super::{Broken, broken};
 #[derive(Debug, Default)]
 pub struct Owners {
     groups: BTreeMap<GroupId, Lineage>,
-    /// The workspaces whose move has ever begun.
+    /// The workspaces whose move has ever begun, or whose tombstone was passed on or restored over.
     moved: BTreeSet<ClusterId>,
     /// The steps of moves that groups have taken, in order.
     pub steps: Vec<(GroupId, Handover)>,
@@ -73,11 +75,17 @@ impl Owners {
         }
         self.groups.insert(group.clone(), Lineage { name: lineage.clone(), index, state: state.clone() });
         for (command, outcome) in commands.iter().zip(outcomes) {
-            if let Ok(Some(Operation::Handover(step))) = Txn::decode(command).map(|mut txn| txn.operations.pop())
-                && matches!(Outcome::decode(outcome), Ok(Outcome::Done { .. }))
-            {
-                self.moved.insert(step.id.clone());
-                self.steps.push((group.clone(), step));
+            let is_done = matches!(Outcome::decode(outcome), Ok(Outcome::Done { .. }));
+            match Txn::decode(command).ok().filter(|_| is_done).and_then(|mut txn| txn.operations.pop()) {
+                Some(Operation::Handover(step)) => {
+                    self.moved.insert(step.id.clone());
+                    self.steps.push((group.clone(), step));
+                }
+                Some(Operation::Revival(Revival::Bequeath { ids, .. })) => self.moved.extend(ids),
+                Some(Operation::Revival(Revival::Restore { kept, .. })) => {
+                    self.moved.extend(kept.into_iter().map(|(id, _)| id));
+                }
+                _ => {}
             }
         }
         self.check()

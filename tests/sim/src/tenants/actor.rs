@@ -1,6 +1,6 @@
 //! The actions of administrators and tenants through the API, performed one at a time.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use hanse_store::format;
@@ -41,8 +41,10 @@ pub struct Actor {
     /// Users who lost access to a workspace, with the time. Each tries again as soon as the denial must be in effect.
     pub(super) shut_out: VecDeque<(Duration, &'static str, Id)>,
     pub(super) observer: Observer,
-    /// Decides about moves between regions, in a run that has them.
+    /// Decides about moves between regions and restores under the own id, in a run that has them.
     pub(super) moves: Option<Dice>,
+    /// The last backup of each workspace in such a run, with its model of that moment.
+    pub(super) archives: BTreeMap<Id, (State, Workspace)>,
     /// The types in `root`, each with the provider that its path named.
     types: Vec<(String, Id)>,
     /// Paths that a move of unknown outcome named. That move could still hit a workspace that takes such a path.
@@ -75,6 +77,7 @@ impl Actor {
             shut_out,
             observer,
             moves: None,
+            archives: BTreeMap::new(),
             types,
             unsure_places,
             bulky,
@@ -89,6 +92,12 @@ impl Actor {
             self.act().await;
             if self.draws_move(60_000) {
                 self.move_to_region().await;
+            }
+            if self.draws_move(200_000) {
+                self.archive();
+            }
+            if self.draws_move(80_000) {
+                self.revive().await;
             }
             self.try_again().await;
         }
@@ -121,8 +130,12 @@ impl Actor {
             _ => self.read_as_provider().await,
         };
         self.model.extend_open_orders();
-        *self.shared.notes().counts.entry(verb?).or_default() += 1;
+        self.count(verb?);
         Some(())
+    }
+
+    pub(super) fn count(&self, verb: &'static str) {
+        *self.shared.notes().counts.entry(verb).or_default() += 1;
     }
 
     async fn create(&mut self) -> Option<()> {

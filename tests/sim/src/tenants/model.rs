@@ -42,6 +42,8 @@ pub struct Workspace {
     pub order_is_open: bool,
     /// Whether its region was restored from a backup that is older than it.
     pub is_lost: bool,
+    /// Whether it was restored under its own id. A stale replica then has its tombstone.
+    pub is_revived: bool,
     /// Whether it has an export that claims Secrets.
     pub provides: bool,
     /// Its Secrets.
@@ -72,6 +74,14 @@ impl Workspace {
     #[must_use]
     pub fn surely_inactive_since(&self) -> Option<Duration> {
         self.inactive_since.filter(|_| !self.activity_is_unsure)
+    }
+
+    /// Brings back the grants of a backup, and revokes those that it lacks.
+    fn restore_grants(&mut self, saved: Option<&Self>, now: Duration) {
+        for (name, grant) in &mut self.grants {
+            let is_back = saved.and_then(|saved| saved.grants.get(name)).is_some_and(|old| old.revoked.is_none());
+            grant.revoked = if is_back { None } else { grant.revoked.or(Some(now)) };
+        }
     }
 
     fn parents(&self) -> impl Iterator<Item = &Id> {
@@ -115,16 +125,26 @@ impl Model {
         open.collect::<Vec<_>>().iter().for_each(|id| self.order(id, true));
     }
 
+    /// Records the restore of a deleted workspace under its own id, at a parent and name. Unless that is sure, the
+    /// workspace may exist or not from now on.
+    pub fn revive(&mut self, id: &str, saved: &Workspace, place: (Id, String), now: Duration, is_sure: bool) {
+        let Some(one) = self.workspaces.get_mut(id) else { return };
+        one.restore_grants(Some(saved), now);
+        (one.parent, one.name) = place;
+        one.former_parents.insert(one.parent.clone());
+        one.unsure_parents.clear();
+        (one.secrets, one.provides) = (saved.secrets.clone(), saved.provides);
+        one.inactive_since = saved.inactive_since.map(|_| now);
+        (one.is_ordered, one.order_is_open, one.is_lost, one.is_revived) = (!is_sure, !is_sure, false, true);
+        self.extend_open_orders();
+    }
+
     /// Records a region's restore from a backup taken when the model was `then`. Changes only what
     /// `docs/operate/backup.md` documents.
     pub fn restore(&mut self, region: usize, then: &Self, now: Duration) {
         for (id, one) in self.workspaces.iter_mut().filter(|(_, one)| one.region == region) {
             let before = then.workspaces.get(id).filter(|before| !before.is_lost);
-            for (name, grant) in &mut one.grants {
-                let is_back =
-                    before.and_then(|before| before.grants.get(name)).is_some_and(|old| old.revoked.is_none());
-                grant.revoked = if is_back { None } else { grant.revoked.or(Some(now)) };
-            }
+            one.restore_grants(before, now);
             let Some(before) = before else {
                 // Its row comes from some region's copy, so any former parent is possible.
                 one.unsure_parents.extend(one.former_parents.iter().cloned());

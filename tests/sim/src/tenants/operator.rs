@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hanse_api_workspace::restore::{Plan, Target, derived_id};
+use hanse_api_workspace::restore::{Plan, Renewal, Target, derived_id};
 use hanse_base::id::{ClusterId, Epoch, GroupId};
 use hanse_store::backup::{ClusterReader, Saved};
 use hanse_store::format;
@@ -12,7 +12,7 @@ use hanse_store::history::HistoryLimits;
 use hanse_store::snapshot;
 use hanse_store::staged::Stage;
 use hanse_store::state::State;
-use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_store::txn::{NewWorkspace, Operation, Outcome, Txn};
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 use hanse_tree::row::Row;
 
@@ -63,14 +63,9 @@ impl Actor {
         let saved: Vec<_> = then.whole().filter(|(_, one)| one.region == from).collect();
         let (old, one) = (!saved.is_empty()).then(|| *self.dice.pick(&saved))?;
         let ((parent, name), id) = (self.free_place(usize::MAX)?, derived_id(&[self.new_name("copy").as_bytes()]));
-        let target = Target {
-            id: id.clone(),
-            parent: ClusterId::new(&parent).ok()?,
-            parent_path: parent.clone(),
-            name: name.clone(),
-            url: "https://sim.example".to_owned(),
-        };
-        self.submit(region, restoration(&state, &ClusterId::new(old).ok()?, target)?).await?;
+        let (staging, workspaces) =
+            restoration(&state, &ClusterId::new(old).ok()?, target(&id, &parent, &name)?, Renewal::default())?;
+        self.submit(region, vec![staging, Operation::CreateStaged(workspaces)]).await?;
         let (id, now) = (id.to_string(), self.now());
         // References to the logical cluster itself now name the new one. Its type still names the old one.
         let chosen = one.chosen.iter().cloned().chain(one.chosen.contains(old).then(|| id.clone())).collect();
@@ -136,7 +131,7 @@ impl Actor {
         self.concurrency[region].daemons.truncate(1);
     }
 
-    async fn submit(&mut self, region: usize, operations: Vec<Operation>) -> Option<()> {
+    pub(super) async fn submit(&mut self, region: usize, operations: Vec<Operation>) -> Option<()> {
         let time_ms = WALL_START_MS + u64::try_from(self.now().as_millis()).ok()?;
         let txn = Txn { time_ms, preconditions: Vec::new(), operations };
         let response = self.concurrency[region].call(Call::Submit(Box::new(txn))).await;
@@ -144,8 +139,24 @@ impl Actor {
     }
 }
 
-/// The operations that restore one workspace of a state.
-fn restoration(state: &State, cluster: &ClusterId, target: Target) -> Option<Vec<Operation>> {
+/// The destination of a restore whose stage has the id.
+pub(super) fn target(id: &ClusterId, parent: &str, name: &str) -> Option<Target> {
+    Some(Target {
+        id: id.clone(),
+        parent: ClusterId::new(parent).ok()?,
+        parent_path: parent.to_owned(),
+        name: name.to_owned(),
+        url: "https://sim.example".to_owned(),
+    })
+}
+
+/// The operation that stages the objects of one workspace of a state, and the workspace to create with them.
+pub(super) fn restoration(
+    state: &State,
+    cluster: &ClusterId,
+    target: Target,
+    renewal: Renewal,
+) -> Option<(Operation, Vec<NewWorkspace>)> {
     let mut bytes = Vec::new();
     state.write_clusters(&state.clusters_from(cluster, false), &mut bytes).ok()?;
     let (mut reader, mut clusters, mut objects) = (ClusterReader::new(&bytes[..]).ok()?, Vec::new(), Vec::new());
@@ -155,10 +166,7 @@ fn restoration(state: &State, cluster: &ClusterId, target: Target) -> Option<Vec
             Saved::Object { key, bytes } => objects.push((key, bytes)),
         }
     }
-    let (id, plan) = (target.id.clone(), Plan::new(target, clusters, [].into()).ok()?);
+    let (id, plan) = (target.id.clone(), Plan::with(target, clusters, [].into(), renewal).ok()?);
     let objects = objects.iter().map(|(key, bytes)| plan.object(key, bytes).ok()).collect::<Option<_>>()?;
-    Some(vec![
-        Operation::Stage(Stage { id, position: 0, objects }),
-        Operation::CreateStaged(plan.workspaces(WALL_START_MS)),
-    ])
+    Some((Operation::Stage(Stage { id, position: 0, objects }), plan.workspaces(WALL_START_MS)))
 }
