@@ -98,6 +98,16 @@ impl Body {
         }
     }
 
+    /// Ends a stream cleanly in place of the first chunk after whose making `holds` is false.
+    pub fn as_long_as(self, holds: impl Fn() -> bool + Send + 'static) -> Self {
+        match self.0 {
+            Inner::Stream(stream) => {
+                Self::stream(futures_util::StreamExt::take_while(stream, move |_| std::future::ready(holds())))
+            }
+            _ => self,
+        }
+    }
+
     /// Any other body, for example one that arrives from another daemon.
     #[must_use]
     pub fn boxed<B>(body: B) -> Self

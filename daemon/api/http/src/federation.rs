@@ -4,6 +4,7 @@
 pub mod envelope;
 pub(crate) mod forwarded;
 pub mod locate;
+pub mod moving;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -82,7 +83,7 @@ pub struct ForwardedRequest {
     /// Path and query, with the logical cluster's id in place of its path.
     pub target: String,
     /// The forwarded headers, with names in lower case: accept, content-type, user-agent, audit-id, if-none-match, and
-    /// those for impersonation and deep reviews. For a mounted cluster: all.
+    /// those for impersonation, deep reviews and further hops. For a mounted cluster: all.
     pub headers: Vec<(String, String)>,
     /// The client's whole body. Sent in a separate frame.
     pub body: Bytes,

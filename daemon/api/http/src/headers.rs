@@ -7,6 +7,9 @@ pub const AUDIT_ID: HeaderName = HeaderName::from_static("audit-id");
 /// Reports the current version of a workspace's row from the home to the daemon that forwarded a write. Never sent to
 /// clients.
 pub const ROW_VERSION: HeaderName = HeaderName::from_static("hanse-row-version");
+/// The regions that a request has come through before its sender, if that is a former home. An earlier version ignores
+/// it.
+pub const VIA: HeaderName = HeaderName::from_static("hanse-via");
 /// The prefix of impersonation headers.
 pub const IMPERSONATE: &str = "impersonate-";
 /// With `true`, a SubjectAccessReview from `system:masters` checks only RBAC, without kcp's layers.

@@ -113,6 +113,12 @@ pub const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 pub const REVISION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for waiting until the local region has merged a write that this daemon forwarded.
 pub const MERGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time that a request waits for a moving workspace to arrive. After it: 503.
+pub const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most requests that wait for moving workspaces at a time. Beyond it: 503.
+pub const HELD_MAX: usize = 4_096;
+/// The most times that a request is forwarded while it follows a moving workspace. After it: 503.
+pub const HOPS_MAX: usize = 6;
 /// The time that shutdown waits for requests in flight before it aborts them.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between HTTP/2 pings on a connection.

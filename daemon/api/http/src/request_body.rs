@@ -25,7 +25,7 @@ impl RequestBody {
         }
     }
 
-    /// Reads the whole body.
+    /// Reads the whole body, and keeps it for a request that is routed again.
     ///
     /// # Errors
     /// 413 above [`REQUEST_BYTES_MAX`], 400 if the transfer fails.
@@ -35,11 +35,16 @@ impl RequestBody {
             return Err(too_large());
         }
         let incoming = match self {
-            Self::Whole(bytes) => return Ok(std::mem::take(bytes)),
+            Self::Whole(bytes) => return Ok(bytes.clone()),
             Self::Incoming(incoming) => incoming,
         };
-        match Limited::new(incoming, REQUEST_BYTES_MAX).collect().await {
-            Ok(collected) => Ok(collected.to_bytes()),
+        let collected = Limited::new(incoming, REQUEST_BYTES_MAX).collect().await;
+        match collected {
+            Ok(collected) => {
+                let bytes = collected.to_bytes();
+                *self = Self::Whole(bytes.clone());
+                Ok(bytes)
+            }
             Err(error) if error.is::<LengthLimitError>() => Err(too_large()),
             Err(error) => Err(ApiError::BadRequest(format!("the body of the request broke off: {error}"))),
         }

@@ -7,7 +7,7 @@ use http::{HeaderMap, StatusCode};
 
 use crate::body::Response;
 use crate::federation::ForwardedResponse;
-use crate::headers::{AUDIT_ID, DEEP_REVIEW, IMPERSONATE, ROW_VERSION};
+use crate::headers::{AUDIT_ID, DEEP_REVIEW, IMPERSONATE, ROW_VERSION, VIA};
 use crate::request::Request;
 
 /// The headers that are forwarded with a request.
@@ -51,10 +51,10 @@ fn sent((name, value): (&HeaderName, &HeaderValue)) -> (String, String) {
 /// receives all headers and filters them itself.
 pub fn received_headers(forwarded: &[(String, String)], request: Option<&Request>) -> HeaderMap {
     let takes_all = request.is_some_and(Request::is_tunneled);
+    let is_known =
+        |name: &HeaderName| FORWARDED_HEADERS.contains(name) || *name == VIA || name.as_str().starts_with(IMPERSONATE);
     let header = |(name, value): &(String, String)| {
-        let name = HeaderName::from_bytes(name.as_bytes())
-            .ok()
-            .filter(|name| takes_all || FORWARDED_HEADERS.contains(name) || name.as_str().starts_with(IMPERSONATE))?;
+        let name = HeaderName::from_bytes(name.as_bytes()).ok().filter(|name| takes_all || is_known(name))?;
         Some((name, HeaderValue::from_str(value).ok()?))
     };
     forwarded.iter().filter_map(header).collect()
