@@ -15,6 +15,7 @@ use crate::response_format::ResponseFormat;
 use crate::selection::Selection;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::Response;
+use hanse_api_http::federation::moving;
 use hanse_api_http::limits::DELETE_BATCH_MAX;
 use hanse_api_http::query::ListOptions;
 use hanse_api_http::response;
@@ -52,6 +53,10 @@ async fn delete_each(
     for (key, _) in objects {
         let mut told = Vec::new();
         match delete_one(call, key, options, &mut told).await {
+            // The group has discarded it after a move, and the next home still has it.
+            Err(ApiError::NotFound(_)) if moving::is_away(&call.home.read_local(), &key.cluster()) => {
+                return Err(moving::interrupted());
+            }
             // Another request has deleted it.
             Ok(_) | Err(ApiError::NotFound(_)) => {}
             Err(failure) => return Err(failure),

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use hanse_base::id::Revision;
+use hanse_base::id::{ClusterId, Revision};
+use hanse_store::format;
 use hanse_store::state::State;
 use http::StatusCode;
 
@@ -11,6 +12,7 @@ use crate::default_role;
 use crate::response_format::ResponseFormat;
 use hanse_api_export::system;
 use hanse_api_http::body::Response;
+use hanse_api_http::federation::moving;
 use hanse_api_http::limits::REVISION_TIMEOUT;
 use hanse_api_http::query::RequestedRevision;
 use hanse_api_http::status::ApiError;
@@ -36,7 +38,31 @@ pub(crate) async fn state(call: &Call<'_>, desired: RequestedRevision) -> Result
     let state = match desired {
         RequestedRevision::Latest => call.home.read_linearizable().await?,
         RequestedRevision::Any => call.home.read_local(),
-        RequestedRevision::Given(revision) => call.home.read_from(Revision(revision), REVISION_TIMEOUT).await?,
+        RequestedRevision::Given(revision) => not_older(call, Revision(revision)).await?,
     };
     Ok(if call.path.verb.reads() { system::shown(state, call.cluster, call.kind) } else { state })
+}
+
+/// Waits for a revision. It may be one of the workspace's next home, while this replica has not applied the departure.
+async fn not_older(call: &Call<'_>, revision: Revision) -> Result<Arc<State>, ApiError> {
+    let state = call.home.read_local();
+    let may_have_left = |id: &&ClusterId| {
+        state.revision() < revision && state.format() >= format::WITH_MOVES && state.cluster(id).is_some()
+    };
+    let Some(id) = call.cluster.filter(may_have_left) else {
+        return Ok(call.home.read_from(revision, REVISION_TIMEOUT).await?);
+    };
+    if state.transit(id).is_some() {
+        expect_stayed(call, id).await?;
+    }
+    let reached = call.home.read_from(revision, REVISION_TIMEOUT).await;
+    if reached.is_err() {
+        expect_stayed(call, id).await?;
+    }
+    Ok(reached?)
+}
+
+async fn expect_stayed(call: &Call<'_>, id: &ClusterId) -> Result<(), ApiError> {
+    let newest = call.home.read_linearizable().await;
+    if newest.is_ok_and(|state| moving::is_away(&state, id)) { Err(moving::interrupted()) } else { Ok(()) }
 }

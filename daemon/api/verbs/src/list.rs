@@ -15,6 +15,7 @@ use crate::get;
 use crate::response_format::ResponseFormat;
 use crate::selection::{Objects, Selection};
 use hanse_api_http::body::{Body, Response};
+use hanse_api_http::federation::moving;
 use hanse_api_http::query::{ListOptions, RequestedRevision, RevisionMatch};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::table::ListHead;
@@ -126,8 +127,12 @@ struct ListRequest<'a, T> {
 const CHUNK: usize = 1_000;
 
 impl<T> ListRequest<'_, T> {
-    /// The page of objects at `revision` that follows the token's key. `None` if that revision is no longer retained.
+    /// The page of objects at `revision` that follows the token's key. `None` if that revision is no longer retained,
+    /// or is from before the workspace arrived in this group.
     async fn at(&self, state: &State, revision: Revision, token: Option<&Token>) -> Result<Option<Page<T>>, ApiError> {
+        if revision < state.revision() && revision < moving::arrived(state, self.scope) {
+            return Ok(None);
+        }
         let after = token.map(|token| &token.last);
         let is_now = revision >= state.revision() && !self.selection.needs_view(self.view);
         let held = if is_now {

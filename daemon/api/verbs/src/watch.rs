@@ -43,6 +43,7 @@ use hanse_api_context::metrics::WatchEnd;
 use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_http::body::{Body, BodyError, Response};
 use hanse_api_http::derived::DerivedCache;
+use hanse_api_http::federation::moving;
 use hanse_api_http::limits::{BODY_CHUNK_BYTES, BOOKMARK_INTERVAL, REVISION_TIMEOUT, WATCH_TIMEOUT};
 use hanse_api_http::negotiate::Format;
 use hanse_api_http::query::{ListOptions, RequestedRevision};
@@ -135,13 +136,17 @@ enum Start {
 impl Start {
     /// Determines the starting point. Rejects a revision that the group has not reached, or one from before the
     /// workspace got its path: it may belong to another workspace, whose objects would then stay in the client's cache.
+    /// Also rejects one from before the workspace arrived in this group.
     async fn find(call: &Call<'_>, options: &ListOptions) -> Result<(Arc<State>, Self), ApiError> {
         let state = get::state(call, options.revision).await?;
         let start = Self::of(options, &state);
-        if let (Self::After(revision), Some(cluster)) = (start, call.cluster)
-            && let Some(since) = logical_cluster::arrived_after(&state, cluster, revision)
-        {
-            return Err(ApiError::Expired(format!("too old resource version: {revision} ({since})")));
+        if let (Self::After(revision), Some(cluster)) = (start, call.cluster) {
+            let arrived = Some(moving::arrived(&state, &call.scope())).filter(|arrived| revision < *arrived);
+            // Workspaces were here before their parent, whose LogicalCluster tells only of later paths.
+            let known = state.custody(cluster).map_or(revision, |custody| revision.max(custody.arrived));
+            if let Some(since) = arrived.or_else(|| logical_cluster::arrived_after(&state, cluster, known)) {
+                return Err(ApiError::Expired(format!("too old resource version: {revision} ({since})")));
+            }
         }
         Ok((state, start))
     }
