@@ -1,4 +1,8 @@
 //! PUT, PATCH and DELETE of Workspaces. Each writes the row at the workspace's home.
+//!
+//! A write that a move of the workspace overtakes has changed nothing, and looks for the home again.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
@@ -21,7 +25,7 @@ use hanse_api_admission::Operation;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::{forwarded_response, with_warnings};
-use hanse_api_http::federation::{ForwardedResponse, Purpose};
+use hanse_api_http::federation::{ForwardedResponse, Purpose, moving};
 use hanse_api_http::headers::ROW_VERSION;
 use hanse_api_http::limits::REVISION_TIMEOUT;
 use hanse_api_http::negotiate;
@@ -52,7 +56,7 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
     may_write_part(call, name)?;
     let intent = Intent::parse(call, &body)?;
     let key = call.key(name)?;
-    let found = match find(call, &key).await {
+    let mut found = match find(call, sender, &key).await {
         Err(ApiError::NotFound(missing)) => return missing_one(call, sender, &intent, missing, body).await,
         found => found?,
     };
@@ -62,7 +66,13 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
         return missing_one(call, sender, &intent, call.subject(name), body).await;
     }
     if found.row.owner == *call.home.group() {
-        return here(call, sender, &form, &key, &intent).await;
+        if let Some(response) = here(call, sender, &form, &key, &intent).await? {
+            return Ok(response);
+        }
+        found = find(call, sender, &key).await?;
+        if found.row.owner == *call.home.group() {
+            return Err(moving::interrupted());
+        }
     }
     let version = match &intent.resource_version {
         Some(desired) if *desired == found.resource_version() => Some(found.row.version),
@@ -70,7 +80,10 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
         None => None,
     };
     let method = if call.path.verb == Verb::Update { "PUT" } else { "PATCH" };
-    if let Change::Replace(desired) = &intent.change {
+    // A forwarded object lacks the fields of its region.
+    if let Change::Replace(desired) = &intent.change
+        && !sender.forwarded
+    {
         may_set_system_fields(call, &desired.object, Some(&found.object))?;
     }
     let (body, dry_run) = (for_owner(&body, call.path.verb), intent.options.dry_run);
@@ -190,9 +203,24 @@ impl StoredWorkspace {
 }
 
 /// Reads the Workspace with a linearizable read in this region.
-async fn find(call: &Call<'_>, key: &Key) -> Result<StoredWorkspace, ApiError> {
-    let state = call.home.read_linearizable().await?;
+async fn find(call: &Call<'_>, sender: &Sender<'_>, key: &Key) -> Result<StoredWorkspace, ApiError> {
+    let state = settled(call, sender, key).await?;
     StoredWorkspace::in_state(&state, key)?.ok_or_else(|| ApiError::NotFound(call.subject(key.name())))
+}
+
+/// A linearizable read of a state in which the workspace at the key is not about to arrive here. So this group serves
+/// the workspace if it is the row's owner.
+pub(crate) async fn settled(call: &Call<'_>, sender: &Sender<'_>, key: &Key) -> Result<Arc<State>, ApiError> {
+    let state = call.home.read_linearizable().await?;
+    let may_arrive = |id: &ClusterId| {
+        state.cluster(id).is_none() && (state.transit(id).is_some() || moving::is_arriving(&state, id))
+    };
+    let Some(id) = state.workspace_row(key).map(|(id, _)| id).filter(may_arrive) else { return Ok(state) };
+    drop(state);
+    let from = moving::senders(call.headers).next_back().filter(|_| sender.forwarded);
+    moving::arrival(&**call.home, &id, from).await?;
+    let state = call.home.read_local();
+    if moving::is_arriving(&state, &id) { Err(moving::interrupted()) } else { Ok(state) }
 }
 
 /// A write to forward to the row's owner.
@@ -218,6 +246,13 @@ pub(crate) async fn elsewhere(
     if response.status != StatusCode::OK.as_u16() {
         return Ok(forwarded_response(response));
     }
+    if sender.forwarded {
+        // The first region responds with its own projection, and needs the row's version for that.
+        let version = row_version(&response).map(HeaderValue::from);
+        let mut response = forwarded_response(response);
+        response.headers_mut().extend(version.map(|version| (ROW_VERSION, version)));
+        return Ok(response);
+    }
     if dry_run {
         let warnings =
             ForwardedResponse { status: response.status, headers: response.headers.clone(), body: Body::empty() };
@@ -235,10 +270,10 @@ async fn forward(
     row: &RowView,
     outbound: Outbound<'_>,
 ) -> Result<ForwardedResponse, ApiError> {
-    if sender.forwarded {
-        return Err(ApiError::Unavailable("this group does not own the workspace, please try again".to_owned()));
-    }
     let mut forwarded = sender.forwarded(call, outbound.method, outbound.rest, outbound.body)?;
+    if sender.forwarded {
+        forwarded.headers.push(moving::onward(&call.home.read_local(), &row.id, call.headers)?);
+    }
     if outbound.method == "DELETE" {
         // The options were re-encoded as JSON, whatever their original encoding.
         forwarded.headers.retain(|(name, _)| name != CONTENT_TYPE.as_str());
@@ -249,7 +284,12 @@ async fn forward(
         forwarded.headers.retain(|(name, _)| name != ACCEPT.as_str());
         forwarded.headers.push((ACCEPT.as_str().to_owned(), "application/json".to_owned()));
     }
-    forwarded.purpose = Purpose::WriteWorkspace { id: Some(row.id.clone()), version: outbound.version };
+    // A write that goes on keeps the conditions of the first region.
+    let (id, version) = match call.purpose {
+        Purpose::WriteWorkspace { id, version } => (id.as_ref().unwrap_or(&row.id), *version),
+        Purpose::Plain | Purpose::CreateWorkspace { .. } => (&row.id, outbound.version),
+    };
+    forwarded.purpose = Purpose::WriteWorkspace { id: Some(id.clone()), version };
     Ok(call.services.federation.forward(&row.owner, forwarded).await?)
 }
 
@@ -302,16 +342,19 @@ fn for_owner(body: &Bytes, verb: Verb) -> Bytes {
 }
 
 /// Writes a row that this group owns. Retries on conflict until the request times out. Each round ends in a response or
-/// waits for a commit.
+/// waits for a commit. Returns `None` if the workspace has left.
 async fn here(
     call: &Call<'_>,
     sender: &Sender<'_>,
     form: &ResponseFormat,
     key: &Key,
     intent: &Intent,
-) -> Result<Response, ApiError> {
+) -> Result<Option<Response>, ApiError> {
     loop {
-        let StoredWorkspace { row, object: old } = find(call, key).await?;
+        let StoredWorkspace { row, object: old } = find(call, sender, key).await?;
+        if row.owner != *call.home.group() {
+            return Ok(None);
+        }
         expect_row(call, key, &row)?;
         let mut desired = intent.compute(call, &old)?;
         let seen = metadata::resource_version(&desired.object);
@@ -325,12 +368,12 @@ async fn here(
             RowWrite::begin(call, sender, &intent.options, Some(old), desired).await?.finish().await?;
         let content = content::of_row(&object);
         if content == before || intent.options.dry_run {
-            return answered(form, &Bytes::from(object.to_string()), row.version, &warnings);
+            return answered(form, &Bytes::from(object.to_string()), row.version, &warnings).map(Some);
         }
         let (id, version) = (row.id.clone(), row.version);
         let operation = txn::Operation::UpdateWorkspace { id, version, content, deleting };
         if let Some(bytes) = submit(call, key, &row, vec![], vec![operation]).await?.or_written(&object) {
-            return answered(form, &bytes, version.saturating_add(1), &warnings);
+            return answered(form, &bytes, version.saturating_add(1), &warnings).map(Some);
         }
     }
 }
@@ -358,7 +401,7 @@ pub(crate) enum RowOutcome {
     /// The row was written and has since been removed: the controller removes an empty workspace as soon as it sees the
     /// deletion mark.
     Gone,
-    /// Another write changed the row first.
+    /// Another write changed the row first, or the workspace has moved.
     Overtaken,
 }
 
@@ -384,6 +427,11 @@ pub(crate) async fn submit(
     let last = match call.home.submit(Txn { time_ms: call.now_ms(), preconditions, operations }).await? {
         Outcome::Done { last, .. } => last,
         Outcome::Refused(Refusal::Changed { .. }) => return Ok(RowOutcome::Overtaken),
+        Outcome::Refused(Refusal::NotHome { cluster })
+            if cluster == row.id && moving::has_moved(&call.home.read_local(), &row.id) =>
+        {
+            return Ok(RowOutcome::Overtaken);
+        }
         Outcome::Refused(refusal) => return Err(refused(call, key.name(), &key.cluster(), refusal)),
     };
     let state = call.home.read_from(last, REVISION_TIMEOUT).await?;
@@ -422,7 +470,7 @@ async fn delete_one(
     key: &Key,
     options: &DeleteOptions,
 ) -> Result<Response, ApiError> {
-    let found = find(call, key).await?;
+    let mut found = find(call, sender, key).await?;
     if found.row.owner == *call.home.group() {
         let (state, id) = (call.home.read_local(), &found.row.id);
         // The deletion records the descendants that this region knows. Catch up first, so that it misses none that was
@@ -430,7 +478,13 @@ async fn delete_one(
         if !metadata::is_deleting(&found.object) && (state.expects_children(id) || state.is_content_lost(id)) {
             Box::pin(merge::caught_up(&*call.services.federation)).await;
         }
-        return delete_here(call, sender, form, key, options).await;
+        if let Some(response) = delete_here(call, sender, form, key, options).await? {
+            return Ok(response);
+        }
+        found = find(call, sender, key).await?;
+        if found.row.owner == *call.home.group() {
+            return Err(moving::interrupted());
+        }
     }
     options.expect(call, key.name(), &found.object)?;
     let version = options.resource_version.as_ref().map(|_| found.row.version);
@@ -440,20 +494,23 @@ async fn delete_one(
     elsewhere(call, sender, form, key, &found.row, outbound).await
 }
 
-/// Marks a workspace that this group owns as terminating. Retries as in [`here`].
+/// Marks a workspace that this group owns as terminating. Retries and returns as [`here`].
 async fn delete_here(
     call: &Call<'_>,
     sender: &Sender<'_>,
     form: &ResponseFormat,
     key: &Key,
     options: &DeleteOptions,
-) -> Result<Response, ApiError> {
+) -> Result<Option<Response>, ApiError> {
     let parent = key.cluster();
     let mut admission = ParentAdmission::of(call, sender, &parent);
     loop {
-        let state = call.home.read_linearizable().await?;
+        let state = settled(call, sender, key).await?;
         let found =
             StoredWorkspace::in_state(&state, key)?.ok_or_else(|| ApiError::NotFound(call.subject(key.name())))?;
+        if found.row.owner != *call.home.group() {
+            return Ok(None);
+        }
         expect_row(call, key, &found.row)?;
         options.expect(call, key.name(), &found.object)?;
         let deletion = Operation::delete(found.object.clone(), options.to_json(), options.dry_run);
@@ -461,20 +518,20 @@ async fn delete_here(
         let name = call.path.name.as_deref().unwrap_or_default();
         let warnings = admission.check(name, &deletion).await?;
         if metadata::is_deleting(&found.object) {
-            return answered(form, &Bytes::from(found.object.to_string()), found.row.version, &warnings);
+            return answered(form, &Bytes::from(found.object.to_string()), found.row.version, &warnings).map(Some);
         }
         orphan::expect_nothing_whole_below(&state, &found.row.id, call.subject(key.name()))?;
         let mut object = found.object.clone();
         set_deleting(call, &mut object);
         if options.dry_run {
-            return answered(form, &Bytes::from(object.to_string()), found.row.version, &warnings);
+            return answered(form, &Bytes::from(object.to_string()), found.row.version, &warnings).map(Some);
         }
         let (id, version) = (found.row.id.clone(), found.row.version);
         let content = content::of_row(&object);
         let mut operations = vec![txn::Operation::UpdateWorkspace { id, version, content, deleting: true }];
         let preconditions = mark_cluster(call, &state, &found.row.id, &mut operations)?;
         if let Some(bytes) = submit(call, key, &found.row, preconditions, operations).await?.or_written(&object) {
-            return answered(form, &bytes, version.saturating_add(1), &warnings);
+            return answered(form, &bytes, version.saturating_add(1), &warnings).map(Some);
         }
     }
 }

@@ -15,7 +15,7 @@ use super::content::{self, NewCluster};
 use super::parent_admission::is_strict;
 use super::row_write::{RowWrite, may_set_system_fields};
 use super::types::Inheritance;
-use super::{Sender, merge, placement, types};
+use super::{Sender, merge, placement, types, whereabouts};
 use crate::spec::WorkspaceSpec;
 use hanse_api_admission::write_rules;
 use hanse_api_context::services::Services;
@@ -291,7 +291,7 @@ pub(crate) async fn reserve(
     name: &str,
 ) -> Result<bool, ApiError> {
     let Some(home) = view.home_of(parent).filter(|home| *home != call.home.group()) else { return Ok(true) };
-    match call.services.federation.reserve_name(home, parent, name, id).await {
+    match Box::pin(whereabouts::reserve_name(call.services, home, (parent, name), id)).await {
         Ok(NameReservation::Granted) => Ok(true),
         Ok(NameReservation::Taken { .. }) => Err(ApiError::AlreadyExists(call.subject(name))),
         Ok(NameReservation::ParentMissing) => Err(parent_missing(parent)),

@@ -28,7 +28,7 @@
 //! `Federation`.
 //!
 //! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `orphan`,
-//! `merge`; then `restore`, and `system_objects` with `survival` and `shard_write`.
+//! `merge`, `whereabouts`; then `restore`, and `system_objects` with `survival` and `shard_write`.
 
 pub mod adoption;
 pub mod content;
@@ -50,6 +50,7 @@ mod row_write;
 pub mod shard_write;
 mod spec;
 mod types;
+pub mod whereabouts;
 
 use hanse_schema::kind::Kind;
 use hanse_store::key::Key;
@@ -73,7 +74,7 @@ pub struct Sender<'a> {
     pub credentials: &'a ClientCredentials,
     /// The request as parsed from the client's URL.
     pub request: &'a Request,
-    /// Whether another daemon forwarded the request here. Such a request is not forwarded again.
+    /// Whether another daemon forwarded the request here. Such a request is forwarded again only after a move.
     pub forwarded: bool,
 }
 

@@ -18,7 +18,7 @@ use hanse_api_admission::{Admission, Operation};
 use hanse_api_context::Context;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::envelope::impersonation;
-use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose};
+use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, moving};
 use hanse_api_http::request::{ResourcePath, Verb};
 use hanse_api_http::response::json_page;
 use hanse_api_http::status::{ApiError, Denial};
@@ -55,6 +55,8 @@ pub(super) struct ParentAdmission<'a> {
     parent: &'a ClusterId,
     /// The group to call; `None` if the parent's home is this group, or the parent has no policies or webhooks.
     elsewhere: Option<GroupId>,
+    /// Whether the parent's home was this group when the write began.
+    is_local: bool,
 }
 
 impl<'a> ParentAdmission<'a> {
@@ -62,7 +64,16 @@ impl<'a> ParentAdmission<'a> {
     pub(super) fn of(call: &'a Call<'a>, sender: &'a Sender<'a>, parent: &'a ClusterId) -> Self {
         let view = call.home.read_local();
         let elsewhere = view.home_of(parent).filter(|home| *home != call.home.group()).cloned();
-        Self { call, sender, parent, elsewhere }
+        Self { call, sender, parent, elsewhere, is_local: view.home_of(parent) == Some(call.home.group()) }
+    }
+
+    /// Checks that local admission has all policies of the parent: this group has only some before and after a move.
+    pub(super) async fn expect_whole(&self) -> Result<(), ApiError> {
+        if self.is_local && moving::is_away(&self.call.home.read_local(), self.parent) {
+            moving::arrival(&**self.call.home, self.parent, None).await?;
+            return Err(moving::interrupted());
+        }
+        Ok(())
     }
 
     /// Runs the parent's mutating admission if its home is another region. Returns texts for `Warning` headers, or
@@ -100,12 +111,14 @@ impl<'a> ParentAdmission<'a> {
             } else {
                 here(self.call, self.parent, name, Subresource::Object, step, &mut operation.clone()).await?
             };
+            self.expect_whole().await?;
             all.extend(told.unwrap_or_default());
         }
         Ok(all)
     }
 
     async fn ask(&mut self, step: Step, name: &str, operation: &Operation) -> Result<Option<Value>, ApiError> {
+        self.expect_whole().await?;
         let Some(home) = &self.elsewhere else { return Ok(None) };
         let question = json!({
             "step": step.as_str(), "name": name, "subresource": self.call.subresource.segment(),

@@ -11,7 +11,7 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::change::{Outbound, RowOutcome, elsewhere, expect_row, rehearse, submit};
+use super::change::{Outbound, RowOutcome, elsewhere, expect_row, rehearse, settled, submit};
 use super::create::reserve;
 use super::row_write::RowWrite;
 use super::{Sender, arrival, content, orphan, row, types};
@@ -56,7 +56,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
     may_move(call, name, &parent).await?;
     let key = call.key(name)?;
     for _ in 0..ATTEMPTS_MAX {
-        let state = call.home.read_linearizable().await?;
+        let state = settled(call, sender, &key).await?;
         let row = row(&state, &key).ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
         if row.owner != *call.home.group() {
             let order = json!({"parent": parent.as_str(), "name": new_name});

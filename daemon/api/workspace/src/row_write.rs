@@ -45,7 +45,8 @@ impl<'a> RowWrite<'a> {
         let name = metadata::name(self.write.object()).to_owned();
         let warnings = self.parent.validate(&name, self.write.operation()).await?;
         self.write.warn(warnings);
-        self.write.approve().await.map(drop)
+        self.write.approve().await.map(drop)?;
+        self.parent.expect_whole().await
     }
 
     /// Validates and approves. Returns the object to commit, and texts for `Warning` headers.
