@@ -13,6 +13,7 @@ use std::time::Duration;
 use http::{HeaderValue, Method};
 
 use crate::audit::record::Record;
+use crate::route::passage::Passage;
 use hanse_api_authn::user::User;
 use hanse_api_context::metrics::{Origin, RequestLabels};
 use hanse_api_context::refusal_warnings::RefusalWarnings;
@@ -30,6 +31,7 @@ pub(crate) struct RequestInfo {
     /// The audit event, if the policy selects the request.
     pub(crate) record: Option<Box<Record>>,
     pub(crate) warnings: RefusalWarnings,
+    pub(crate) passage: Passage,
 }
 
 impl RequestInfo {
@@ -40,6 +42,7 @@ impl RequestInfo {
             user: None,
             record: None,
             warnings: RefusalWarnings::default(),
+            passage: Passage::default(),
         }
     }
 

@@ -1,6 +1,8 @@
 //! The API server, one for each daemon. It serves requests from clients ([`Api::respond`]) and requests that other
 //! daemons forward here ([`Api::serve_forwarded`]).
 
+mod rounds;
+
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -20,7 +22,7 @@ use tokio::sync::watch;
 
 use crate::access_log::{self, CompletedRequest, LineLimit, RequestInfo};
 use crate::audit::Audit;
-use crate::audit::record::{Arrival, Record, Source};
+use crate::audit::record::{Arrival, Record};
 use crate::config::ApiConfig;
 use crate::fairness::{Class, Fairness};
 use crate::health::Check;
@@ -29,9 +31,8 @@ use crate::internal;
 use crate::pages;
 use crate::route;
 use crate::route::authenticated_request::AuthenticatedRequest;
-use crate::route::authorization::Permit;
+use crate::route::authorization::{Permit, RouteTarget};
 use crate::route::token_user;
-use crate::websocket::Handshake;
 use hanse_api_admission::Admission;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
@@ -42,10 +43,10 @@ use hanse_api_context::metrics::{Metrics, Origin, RequestLabels};
 use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::body::{Body, Response};
-use hanse_api_http::federation::envelope::{all_headers, received_headers};
-use hanse_api_http::federation::{ClientCredentials, Federation, ForwardedRequest, ForwardedResponse, Purpose};
+use hanse_api_http::federation::envelope::all_headers;
+use hanse_api_http::federation::{ClientCredentials, Federation, ForwardedRequest, ForwardedResponse};
 use hanse_api_http::headers::AUDIT_ID;
-use hanse_api_http::limits::{REQUEST_TIMEOUT, REQUESTS_RESERVED, TARGET_BYTES_MAX};
+use hanse_api_http::limits::{REQUEST_TIMEOUT, REQUESTS_RESERVED};
 use hanse_api_http::request::Probe;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;
@@ -229,55 +230,9 @@ impl Api {
         }
     }
 
-    async fn attempt(
-        self: &Arc<Self>,
-        mut parts: http::request::Parts,
-        body: &mut RequestBody,
-        certificate: Option<&ClientCertificate>,
-        info: &mut RequestInfo,
-    ) -> Result<Response, ApiError> {
-        let handshake = Handshake::of(&mut parts.headers);
-        let (path, query) = (parts.uri.path(), parts.uri.query().unwrap_or_default());
-        if path.len() + query.len() > TARGET_BYTES_MAX {
-            return Err(ApiError::TargetTooLong);
-        }
-        let (authenticator, wall_ms) = (&self.services.authenticator, self.services.clock.wall_ms());
-        let identify = async {
-            let (holder, credentials) = authenticator.user(&parts.headers, certificate, wall_ms).await?;
-            if credentials == ClientCredentials::Anonymous && !authenticator.admits_anonymous(path) {
-                return Err(ApiError::Unauthorized);
-            }
-            Ok((self.identify(holder, &credentials, self.parse(&parts.method, path, query), info).await?, credentials))
-        };
-        let identified = identify.await;
-        let target = parts.uri.path_and_query().map_or(path, |target| target.as_str());
-        let source = Source::Client(parts.extensions.get().copied());
-        self.begin_audit(&Arrival { method: &parts.method, target, headers: &parts.headers, source, wall_ms }, info)?;
-        let ((request, user), credentials) = identified?;
-        let (method, headers) = (parts.method, parts.headers);
-        let handshake = handshake.filter(|_| request.is_watch() && !request.is_tunneled());
-        let purpose = Purpose::Plain;
-        let authenticated = AuthenticatedRequest {
-            method,
-            request,
-            headers,
-            body,
-            user,
-            credentials,
-            purpose,
-            forwarded: false,
-            annotations: None,
-            warnings: info.warnings.clone(),
-        };
-        match (self.guarded(authenticated, info).await, handshake) {
-            (Ok(response), Some(handshake)) if response.status().is_success() => handshake.accept(response),
-            (response, _) => response,
-        }
-    }
-
     /// Serves a request that a daemon of `from` forwarded here because this group is the home. The request is
-    /// authenticated and authorized again, and never forwarded further: at the wrong home it gets 503 with
-    /// `Retry-After`.
+    /// authenticated and authorized again. It is forwarded further only if its workspace has moved; at any other wrong
+    /// home it gets 503 with `Retry-After`.
     pub async fn serve_forwarded(self: &Arc<Self>, from: &GroupId, forwarded: ForwardedRequest) -> ForwardedResponse {
         if let Some(response) = internal::respond(&self.services, from, &forwarded).await {
             return response;
@@ -305,48 +260,6 @@ impl Api {
         let response = access_log::ID.scope(audit_id, work).await;
         let (head, body) = response.into_parts();
         ForwardedResponse { status: head.status.as_u16(), headers: all_headers(&head.headers), body }
-    }
-
-    async fn attempt_forwarded(
-        self: &Arc<Self>,
-        from: &GroupId,
-        forwarded: ForwardedRequest,
-        info: &mut RequestInfo,
-    ) -> Result<Response, ApiError> {
-        let method = http::Method::from_bytes(forwarded.method.as_bytes()).or(Err(ApiError::MethodNotServed))?;
-        let (path, query) = forwarded.target.split_once('?').unwrap_or((&forwarded.target, ""));
-        let request = self.parse(&method, path, query);
-        let (headers, wall_ms) =
-            (received_headers(&forwarded.headers, request.as_ref().ok()), self.services.clock.wall_ms());
-        let identify = async {
-            let holder = self.services.authenticator.forwarded_user(&forwarded.credentials, wall_ms).await?;
-            self.identify(holder, &forwarded.credentials, request, info).await
-        };
-        let identified = identify.await;
-        let (target, source) = (&forwarded.target, Source::Daemon);
-        self.begin_audit(&Arrival { method: &method, target, headers: &headers, source, wall_ms }, info)?;
-        let (request, user) = identified?;
-        if matches!(forwarded.credentials, ClientCredentials::Certificate(_)) {
-            route::authorization::believe(&self.services, from, &request, &user)?;
-        }
-        let (body, credentials, purpose) =
-            (&mut RequestBody::Whole(forwarded.body), forwarded.credentials, forwarded.purpose);
-        self.guarded(
-            AuthenticatedRequest {
-                method,
-                request,
-                headers,
-                body,
-                user,
-                credentials,
-                purpose,
-                forwarded: true,
-                annotations: None,
-                warnings: info.warnings.clone(),
-            },
-            info,
-        )
-        .await
     }
 
     fn parse(&self, method: &http::Method, path: &str, query: &str) -> Result<Request, ApiError> {
@@ -452,6 +365,9 @@ impl Api {
             authenticated.annotations.clone_from(&record.annotations);
         }
         let permit = permit?;
+        if let RouteTarget::Here(located) = permit.target() {
+            info.passage.confirm(&**self.services.federation.local(), &authenticated.request, &located.cluster)?;
+        }
         let class = sender.as_ref().map(|sender| Class::of(&authenticated, sender, permit.target()));
         let work = std::pin::pin!(self.perform(authenticated, permit, info));
         match class {

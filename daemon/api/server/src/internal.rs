@@ -7,7 +7,7 @@ use hanse_api_export::breakage;
 use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
 use hanse_api_mount::presence;
 use hanse_api_publication::{message, source};
-use hanse_api_workspace::{adoption, handover, merge};
+use hanse_api_workspace::{adoption, handover, merge, whereabouts};
 
 /// Serves an internal request from a daemon of `from`. Returns `None` for a forwarded client request.
 pub(super) async fn respond(
@@ -22,6 +22,7 @@ pub(super) async fn respond(
         adoption::TARGET => Box::pin(adoption::respond(home, &*services.clock, from, body)).await,
         handover::TARGET => Box::pin(handover::respond(services, from, body)).await,
         handover::migration::TARGET => Box::pin(handover::migration::respond(services, from, body)).await,
+        whereabouts::TARGET => Box::pin(whereabouts::respond(home, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,
         _ => return None,

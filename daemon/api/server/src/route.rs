@@ -7,12 +7,15 @@ pub(crate) mod authorization;
 mod documents;
 mod forwarding;
 mod inactive;
+mod ledger;
 mod lifecycle;
 mod mounted;
 mod moves;
+pub(crate) mod passage;
 mod provider;
 mod registration;
 pub(crate) mod token_user;
+mod watch_end;
 
 use std::sync::Arc;
 
@@ -21,12 +24,14 @@ use hanse_schema::export::provider_of;
 use hanse_schema::kind::Verb as KindVerb;
 use hanse_schema::kind::{Kind, Subresource};
 use hanse_schema::kinds::by_plural;
+use hanse_store::home::Home;
 use hanse_store::state::{ROOT, State};
 
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::authorization::{Permit, RouteTarget};
 use crate::route::provider::ProviderTarget;
 use crate::route::registration::Write;
+use crate::route::watch_end::WatchEnd;
 use hanse_api_admission::Admission;
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
@@ -159,14 +164,15 @@ async fn write_for_agent(
     let mut authenticated = AuthenticatedRequest {
         method,
         request,
-        headers: [(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/json"))]
-            .into_iter()
-            .collect(),
+        headers: Arc::new(
+            [(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/json"))].into_iter().collect(),
+        ),
         body: &mut RequestBody::Whole(object.to_string().into()),
         user: Arc::clone(user),
         credentials: ClientCredentials::Anonymous,
         purpose,
         forwarded: true,
+        ledger: None,
         annotations: None,
         warnings: RefusalWarnings::default(),
     };
@@ -218,9 +224,7 @@ async fn serve_bound(
         maximum::check(services, &key, &authenticated.user, cluster.as_str(), &Action::of(&authenticated.request))
             .await?;
     }
-    let body = authenticated.body.read().await?;
     loop {
-        *authenticated.body = RequestBody::Whole(body.clone());
         let response = serve_here(services, admission, authenticated, &target).await;
         let (state, ServedKind { kind, since, .. }) = (services.federation.local().read_local(), &target.found);
         let changed_nothing = authenticated.method == http::Method::GET
@@ -264,18 +268,20 @@ async fn serve_here(
         credentials,
         purpose,
         forwarded,
+        ledger,
         annotations,
         warnings,
         ..
     } = authenticated;
     let annotations = annotations.as_ref();
     let RequestKind::Resource(path) = &request.kind else { return Err(ApiError::NoSuchPath) };
-    let (user, purpose, headers, query) = (&**user, &*purpose, &*headers, &request.query);
+    let (user, purpose, headers, query) = (&**user, &*purpose, &**headers, &request.query);
     let (kind, subresource) = (&found.kind, subresource(&found.kind, path)?);
     let provider = kind.bound_as().and_then(provider_of).and_then(|id| ClusterId::new(id).ok());
     let view =
         View::new(found.clone(), Converter::new(&services.egress, &services.random, cluster.or(provider.as_ref())));
-    let home = services.federation.local();
+    let recording = ledger.as_ref().map(|ledger| Arc::clone(ledger) as Arc<dyn Home>);
+    let home = recording.as_ref().unwrap_or_else(|| services.federation.local());
     let context = Context {
         services,
         home,
@@ -294,7 +300,13 @@ async fn serve_here(
     };
     let call = Call { context, admission };
     let sender = hanse_api_workspace::Sender { credentials, request, forwarded: *forwarded };
-    if hanse_api_workspace::is_workspace(kind) && !path.verb.reads() {
+    let is_row = hanse_api_workspace::is_workspace(kind);
+    if let Some(ledger) = ledger
+        && (hanse_api_workspace::is_question(path) || !is_row && !shard::is_shards(path))
+    {
+        ledger.complete();
+    }
+    if is_row && !path.verb.reads() {
         return Box::pin(hanse_api_workspace::write(&call, sender, body)).await;
     }
     if hanse_api_workspace::home::is_asked_for(&call) {
@@ -303,17 +315,12 @@ async fn serve_here(
     if shard::is_shards(path) && !path.verb.reads() {
         return Box::pin(hanse_api_workspace::shard_write::write(&call, &sender, body)).await;
     }
-    let changes = (path.verb == Verb::Watch && (kind.group != "core.kcp.io" || claim.is_some()))
-        .then(|| inactive::subscribe(&**home, cluster));
+    let watch_end = (path.verb == Verb::Watch).then(|| WatchEnd::of(&call, request));
     let deprecation = kind.deprecation.as_ref().map(ToString::to_string);
     warnings.add(deprecation.as_slice());
     let mut response = hanse_api_verbs::respond(&call, body).await?;
-    if let Some(changes) = changes {
-        response = response.map(|body| body.until(inactive::went_offline(changes, cluster.is_some())));
-    }
-    if let Some((provider, _)) = request.export.as_ref().filter(|_| path.verb == Verb::Watch) {
-        response =
-            response.map(|body| body.until(inactive::ended(Arc::clone(home), provider.clone(), inactive::is_emptied)));
+    if let Some(watch_end) = watch_end {
+        response = response.map(|body| watch_end.applied_to(body));
     }
     response::warn(&mut response, deprecation.as_slice());
     Ok(response)

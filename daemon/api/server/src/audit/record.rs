@@ -109,6 +109,10 @@ impl Record {
 
     /// Records the authorization decision and the impersonated user, if any.
     pub(crate) fn authorized(&mut self, services: &Services, permit: &Result<Permit, ApiError>, user: &User) {
+        // A request that a move has overtaken is authorized again.
+        if let Some(annotations) = self.event.get_mut("annotations").and_then(Value::as_object_mut) {
+            annotations.retain(|key, _| !key.starts_with("authorization.k8s.io/") && key != "hanse.dev/forwarded-to");
+        }
         let place = permit.as_ref().map(Permit::target);
         if let Ok(RouteTarget::Here(located) | RouteTarget::Elsewhere(located)) = place {
             self.locate(&services.federation.local().read_local(), &located.cluster);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use http::header::HeaderMap;
 
+use crate::route::ledger::Ledger;
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::annotations::Annotations;
@@ -17,13 +18,15 @@ use hanse_api_http::status::ApiError;
 pub(crate) struct AuthenticatedRequest<'a> {
     pub(crate) method: http::Method,
     pub(crate) request: Request,
-    pub(crate) headers: HeaderMap,
+    pub(crate) headers: Arc<HeaderMap>,
     pub(crate) body: &'a mut RequestBody,
     pub(crate) user: Arc<User>,
     pub(crate) credentials: ClientCredentials,
     pub(crate) purpose: Purpose,
-    /// Whether another daemon forwarded it here. It is never forwarded again.
+    /// Whether another daemon forwarded it here. It is forwarded again only after a move.
     pub(crate) forwarded: bool,
+    /// `None` for a read.
+    pub(crate) ledger: Option<Arc<Ledger>>,
     /// `None` if the request is not audited.
     pub(crate) annotations: Option<Annotations>,
     pub(crate) warnings: RefusalWarnings,

@@ -93,8 +93,7 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     }
     // The region that owns the row has authorized the write. This request only runs the parent's admission, which
     // stores nothing.
-    let is_question = authenticated.forwarded
-        && matches!(&authenticated.request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_question(path));
+    let is_question = authenticated.forwarded && is_question(&authenticated.request);
     if authenticated.credentials == ClientCredentials::Anonymous {
         if !is_question {
             return Err(authenticated.refused(DENIED));
@@ -122,8 +121,10 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     {
         return Err(ApiError::Unavailable("the workspace has just been mounted, please try again".to_owned()));
     }
-    if located.group != *services.federation.local().group() && is_for_home(&authenticated.request) {
-        hide_from_strangers(services, authenticated, &located)?;
+    if located.group != *services.federation.local().group() && (is_question || is_for_home(&authenticated.request)) {
+        if !is_question {
+            hide_from_strangers(services, authenticated, &located)?;
+        }
         return Ok(Permit::to(RouteTarget::Elsewhere(located)));
     }
     if let Some(lifecycle) = &authenticated.request.lifecycle {
@@ -209,13 +210,17 @@ pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, us
     if is_foreign && matches!(request.kind, RequestKind::Agent(_, AgentVerb::Control | AgentVerb::Data)) {
         return Err(ApiError::Unauthorized);
     }
-    let is_question = matches!(&request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_question(path));
-    if is_question || !is_foreign || services.authenticator.believes(from) {
+    if is_question(request) || !is_foreign || services.authenticator.believes(from) {
         return Ok(());
     }
     let why =
         format!("client certificates do not count through region {from}: connect to {}, or use a token", services.url);
     Err(Action::of(request).refused(&user.name, &why))
+}
+
+/// Whether the request asks a parent's home to admit a Workspace.
+pub(super) fn is_question(request: &Request) -> bool {
+    matches!(&request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_question(path))
 }
 
 /// Whether only the home can serve the request. Every region holds all Workspaces and Shards.

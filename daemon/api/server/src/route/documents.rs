@@ -14,8 +14,8 @@ use crate::route::provider::ProviderTarget;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
 use hanse_api_http::body::Response;
-use hanse_api_http::federation::Purpose;
 use hanse_api_http::federation::locate::ClusterLocation;
+use hanse_api_http::federation::{Purpose, moving};
 use hanse_api_http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::response::json_page;
@@ -132,18 +132,21 @@ async fn forwarded(
     authenticated: &AuthenticatedRequest<'_>,
     located: &ClusterLocation,
 ) -> Result<Option<Response>, ApiError> {
-    if authenticated.forwarded || !services.policies.reaches(&located.group) {
+    let is_last_stop = authenticated.forwarded
+        && moving::onward(&services.federation.local().read_local(), &located.cluster, &authenticated.headers).is_err();
+    if is_last_stop || !services.policies.reaches(&located.group) {
         return Ok(None);
     }
     let authenticated = AuthenticatedRequest {
         method: authenticated.method.clone(),
         request: authenticated.request.clone(),
-        headers: authenticated.headers.clone(),
+        headers: Arc::clone(&authenticated.headers),
         body: &mut RequestBody::Whole(bytes::Bytes::new()),
         user: Arc::clone(&authenticated.user),
         credentials: authenticated.credentials.clone(),
         purpose: Purpose::Plain,
-        forwarded: false,
+        forwarded: authenticated.forwarded,
+        ledger: None,
         annotations: None,
         warnings: RefusalWarnings::default(),
     };

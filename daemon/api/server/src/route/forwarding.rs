@@ -13,23 +13,24 @@ use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_http::body::{Body, BodyError, Response};
 use hanse_api_http::federation::envelope::{forwarded_headers, forwarded_response, target};
 use hanse_api_http::federation::locate::ClusterLocation;
-use hanse_api_http::federation::{ForwardError, ForwardedRequest, ForwardedResponse, Purpose};
+use hanse_api_http::federation::{ForwardError, ForwardedRequest, ForwardedResponse, Purpose, moving};
 use hanse_api_http::status::ApiError;
 
-/// Forwards the request to the home of the logical cluster.
+/// Forwards the request to the home of the logical cluster. One that was forwarded here goes on only after a move.
 pub(super) async fn forward(
     services: &Arc<Services>,
     authenticated: AuthenticatedRequest<'_>,
     located: &ClusterLocation,
 ) -> Result<Response, ApiError> {
-    if authenticated.forwarded {
-        return Err(ApiError::Unavailable(format!(
-            "this group is not the home of the logical cluster {}, please try again",
-            located.cluster
-        )));
-    }
+    let onward = match authenticated.forwarded {
+        true => {
+            Some(moving::onward(&services.federation.local().read_local(), &located.cluster, &authenticated.headers)?)
+        }
+        false => None,
+    };
     let watch = authenticated.request.is_watch();
-    let request = forwarded_request(authenticated, &located.cluster).await?;
+    let mut request = forwarded_request(authenticated, &located.cluster).await?;
+    request.headers.extend(onward);
     let response = services.federation.forward(&located.group, request).await;
     services.metrics.forwarded_out(match &response {
         Ok(_) => ForwardOutcome::Answered,

@@ -1,18 +1,13 @@
 //! Inactive workspaces. A workspace that an administrator has taken offline rejects requests, and its watches end. The
-//! watches of its exports and the streams of its mounted cluster end too, also on deletion. A workspace's own watches
-//! also end when it moves, because another workspace may take its path.
+//! watches of its exports and the streams of its mounted cluster end too, also on deletion.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::select_all;
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata::LOGICAL_CLUSTER_NAME;
-use hanse_store::event_kind::EventKind;
-use hanse_store::history::Event;
 use hanse_store::home::Home;
 use hanse_store::state::{ROOT, State};
-use hanse_store::watch_hub::Subscription;
 use hanse_store::workspace::{PHASE_LABEL, WORKSPACES, is_inactive};
 
 use crate::route::authenticated_request::AuthenticatedRequest;
@@ -105,40 +100,5 @@ pub(super) async fn ended(home: Arc<dyn Home>, cluster: ClusterId, is_gone: fn(&
     }
 }
 
-/// Subscribes to future changes of one LogicalCluster, or of all.
-pub(super) fn subscribe(home: &dyn Home, cluster: Option<&ClusterId>) -> Subscription {
-    home.hub().subscribe(scope(LOGICAL_CLUSTERS, cluster), home.read_local().revision())
-}
-
-/// Completes when a subscribed logical cluster goes offline. With `is_one`, also when it moves or is deleted. A watch
-/// that has fallen behind the history window ends by itself.
-pub(super) async fn went_offline(mut changes: Subscription, is_one: bool) {
-    let moves = |event: &Event| {
-        event
-            .previous
-            .as_ref()
-            .is_some_and(|before| logical_cluster::path(before) != logical_cluster::path(&event.object))
-    };
-    while let Ok(batch) = changes.next().await {
-        // A later event would give the client a revision from which it can resume in the workspace that takes the path.
-        if is_one && batch.events.iter().any(|event| moves(event)) {
-            return;
-        }
-        if is_one && batch.events.iter().any(|event| event.kind == EventKind::Deleted) {
-            return tokio::time::sleep(LAST_EVENTS).await;
-        }
-        if batch
-            .events
-            .iter()
-            .any(|event| is_inactive(&event.object) && !event.previous.as_deref().is_some_and(is_inactive))
-        {
-            return;
-        }
-    }
-    std::future::pending().await
-}
-
-/// The time that a watch gets to send the deletion events of a deleted workspace.
-const LAST_EVENTS: Duration = Duration::from_secs(1);
 /// The path at which a mounted workspace serves its id.
 pub(super) const MOUNT_PAGE: &str = "/access/mount";

@@ -97,8 +97,9 @@ pub(super) async fn respond(
     let permit = services.concurrency.take(cluster, &shown_name(&authenticated.user, cluster))?;
     let target = if raw_query.is_empty() { rest.clone() } else { format!("{rest}?{raw_query}") };
     let is_watch = Request::parse(&authenticated.method, rest, raw_query).is_ok_and(|request| request.is_watch());
-    authenticated.headers = passing(&authenticated.headers);
-    authenticated.headers.remove(CONTENT_LENGTH);
+    let mut headers = passing(&authenticated.headers);
+    headers.remove(CONTENT_LENGTH);
+    authenticated.headers = headers.into();
     let body = authenticated.body.read().await?;
     let entering = MountRequest { services, authenticated, cluster, mount, path, target, body, is_watch };
     let response = match entering.here().await? {
@@ -181,7 +182,7 @@ impl MountRequest<'_> {
             .header(USER, name);
         let mut built =
             built.body(Full::new(self.body.clone())).map_err(|error| ApiError::BadRequest(error.to_string()))?;
-        built.headers_mut().extend(headers.clone());
+        built.headers_mut().extend(http::HeaderMap::clone(headers));
         built.headers_mut().extend(role.map(|role| (ROLE, HeaderValue::from_static(role))));
         Ok(built)
     }

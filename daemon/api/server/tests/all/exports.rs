@@ -7,6 +7,7 @@ mod deletion;
 mod growth;
 mod inactive;
 mod isolation;
+mod moving_consumer;
 mod provider;
 mod references;
 

@@ -78,6 +78,8 @@ pub(crate) struct Gate {
     /// The error that a submission returns.
     pub(crate) failure: Mutex<Option<HomeError>>,
     pub(crate) reads_fail: AtomicBool,
+    /// Whether a linearizable read ends the lag of the local replica.
+    pub(crate) catches_up: AtomicBool,
     /// Whether other writes happen between a read and the submission that follows it.
     pub(crate) others_between: AtomicBool,
     /// Runs right after a submission, before its sender reads again.
@@ -99,6 +101,9 @@ impl Home for Gate {
         if self.reads_fail.load(Ordering::Relaxed) {
             let error = HomeError::Unavailable { group: self.group().clone(), why: "no leader".into() };
             return Box::pin(std::future::ready(Err(error)));
+        }
+        if self.catches_up.load(Ordering::Relaxed) {
+            *self.late.lock().unwrap() = None;
         }
         self.home.read_linearizable()
     }
@@ -230,6 +235,10 @@ impl Federation for Link {
                 Outcome::Done { .. } => NameReservation::Granted,
                 Outcome::Refused(Refusal::Missing { .. }) => NameReservation::ParentMissing,
                 Outcome::Refused(Refusal::Deleting { .. }) => NameReservation::ParentDeleting,
+                Outcome::Refused(Refusal::NotHome { cluster }) if home.read_local().transit(&cluster).is_some() => {
+                    let region = RegionName::new(home.group().as_str()).unwrap();
+                    return Err(ForwardError::Unreachable { region, why: "it is not the home".into() });
+                }
                 Outcome::Refused(_) => NameReservation::Taken { by: ClusterId::new("another").unwrap() },
             })
         })
@@ -303,6 +312,7 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
         late: Mutex::default(),
         failure: Mutex::default(),
         reads_fail: AtomicBool::new(false),
+        catches_up: AtomicBool::new(false),
         others_between: AtomicBool::new(false),
         afterwards: Mutex::default(),
     });

@@ -21,6 +21,7 @@ mod junk;
 mod kcp_plugins;
 mod lists;
 mod move_orders;
+mod moving_requests;
 mod namespaces;
 mod objects;
 mod orphans;
